@@ -63,6 +63,7 @@ pub(crate) struct StreamThread {
     preparation: Option<Preparation>,
     queries: mpsc::Receiver<Query>,
     orders: watch::Receiver<Orders>,
+    polled_at: Instant,
     committed_at: Instant,
     checkpointed_at: Instant,
     purged_at: Instant,
@@ -101,6 +102,7 @@ impl StreamThread {
             preparation: None,
             queries,
             orders: application.orders.subscribe(),
+            polled_at: Instant::now(),
             committed_at: Instant::now(),
             checkpointed_at: Instant::now(),
             purged_at: Instant::now(),
@@ -191,6 +193,13 @@ impl StreamThread {
         if lengths.iter().all(|(_, length)| *length > 0) {
             return Ok(false);
         }
+        // The broker holds a fetch of idle partitions for `fetch.max.wait.ms`, and the paused ones wait behind it.
+        let has_paused = lengths.iter().any(|(_, length)| *length > limit);
+        let is_due = |(tp, length): &(_, usize)| *length <= limit && lag(&self.consumer, tp) != Some(0);
+        if has_paused && !lengths.iter().any(is_due) && self.polled_at.elapsed() < self.application.config.poll {
+            return Ok(false);
+        }
+        self.polled_at = Instant::now();
         for (tp, length) in &lengths {
             if *length > limit { self.consumer.pause(tp) } else { self.consumer.resume(tp) }
         }
