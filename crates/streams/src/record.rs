@@ -170,6 +170,7 @@ impl<'a> AnyRecord<'a> {
         downcast(self.old, "old value")
     }
 
+    #[inline]
     pub(crate) fn typed<K: 'static, V: 'static>(&self) -> Result<Record<'a, K, V>, BoxError> {
         Ok(Record { key: self.key()?, value: self.value()?, timestamp_ms: self.timestamp_ms, headers: self.headers })
     }
@@ -206,10 +207,12 @@ impl<'a, K: 'static, V: 'static> From<Record<'a, K, V>> for AnyRecord<'a> {
     }
 }
 
+#[inline]
 fn downcast<'a, T: 'static>(data: Option<&'a dyn Any>, what: &str) -> Result<Option<&'a T>, BoxError> {
-    data.map(|data| {
-        let wanted = std::any::type_name::<T>();
-        data.downcast_ref().ok_or_else(|| format!("the {what} of the record is not of the type {wanted}").into())
-    })
-    .transpose()
+    data.map(|data| data.downcast_ref().ok_or_else(|| wrong_type(what, std::any::type_name::<T>()))).transpose()
+}
+
+#[cold]
+fn wrong_type(what: &str, wanted: &str) -> BoxError {
+    format!("the {what} of the record is not of the type {wanted}").into()
 }

@@ -86,6 +86,7 @@ pub(crate) struct Schedule {
 
 impl TaskState {
     /// Hands a record to the children of a node.
+    #[inline]
     pub(crate) fn forward(&mut self, node: usize, record: AnyRecord<'_>) -> Result<(), BoxError> {
         let mut position = 0;
         while let Some(child) = self.nodes.get(node).and_then(|node| node.children.get(position)).copied() {
@@ -105,6 +106,7 @@ impl TaskState {
     }
 
     /// Runs the processor of a node. An error that the handler forgives ends the way of the record here.
+    #[inline]
     pub(crate) fn process(&mut self, node: usize, record: AnyRecord<'_>) -> Result<(), BoxError> {
         let before = std::mem::replace(&mut self.current.timestamp_ms, record.timestamp_ms);
         let outcome = self.run(node, |processor, state| processor.process(state, node, record));
@@ -141,13 +143,14 @@ impl TaskState {
         Ok(())
     }
 
+    #[inline]
     fn run(
         &mut self,
         node: usize,
         act: impl FnOnce(&mut dyn AnyProcessor, &mut Self) -> Result<(), BoxError>,
     ) -> Result<(), BoxError> {
         let Some(mut processor) = self.nodes.get_mut(node).and_then(|node| node.processor.take()) else {
-            return Err(format!("{} gets a record from itself", self.node_name(node)).into());
+            return Err(self.circle_at(node));
         };
         let outcome = act(&mut *processor, self);
         if let Some(node) = self.nodes.get_mut(node) {
@@ -156,7 +159,13 @@ impl TaskState {
         outcome.or_else(|cause| self.handle(node, cause))
     }
 
+    #[cold]
+    fn circle_at(&self, node: usize) -> BoxError {
+        format!("{} gets a record from itself", self.node_name(node)).into()
+    }
+
     /// Asks the processing exception handler, unless it has been asked about this error.
+    #[cold]
     fn handle(&mut self, node: usize, cause: BoxError) -> Result<(), BoxError> {
         // Without a place for its state the task cannot process the next record either.
         if cause.is::<ProcessingError>() || cause.is::<StateFull>() {

@@ -164,7 +164,10 @@ impl Arguments {
     fn call(self, body: Body, takes_null: bool, returns: SqlType) -> Node {
         let Self { nodes, types, lambdas } = self;
         Box::new(move |context| {
-            let arguments = nodes.iter().map(|node| node(context)).collect::<Result<Vec<_>, _>>()?;
+            let mut arguments = Vec::with_capacity(nodes.len());
+            for node in &nodes {
+                arguments.push(node(context)?);
+            }
             if !takes_null && arguments.iter().any(Value::is_null) {
                 return Ok(Value::Null);
             }

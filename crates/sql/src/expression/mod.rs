@@ -50,6 +50,8 @@ pub trait Scope {
 pub struct Compiled {
     sql_type: Option<SqlType>,
     node: Node,
+    /// The place of the column, if the expression is only its name.
+    column: Option<usize>,
 }
 
 impl fmt::Debug for Compiled {
@@ -62,7 +64,11 @@ impl fmt::Debug for Compiled {
 /// are errors here.
 pub fn compile(expression: &Expression, scope: &dyn Scope, registry: &Registry) -> Result<Compiled, TypeError> {
     let typed = Compiler::new(scope, registry).compile(expression)?;
-    Ok(Compiled { sql_type: typed.sql_type().cloned(), node: typed.node })
+    let column = match expression {
+        Expression::Column { source, name } => scope.column(source.as_deref(), name).map(|(place, _)| place),
+        _ => None,
+    };
+    Ok(Compiled { sql_type: typed.sql_type().cloned(), node: typed.node, column })
 }
 
 /// Settles a call of a table function. Its type is that of a row, its value an array of them.
@@ -72,7 +78,7 @@ pub fn compile_table_function(
     registry: &Registry,
 ) -> Result<Compiled, TypeError> {
     let (sql_type, node) = Compiler::new(scope, registry).table_function(expression)?;
-    Ok(Compiled { sql_type: Some(sql_type), node })
+    Ok(Compiled { sql_type: Some(sql_type), node, column: None })
 }
 
 impl Compiled {
@@ -80,6 +86,11 @@ impl Compiled {
     #[must_use]
     pub fn sql_type(&self) -> Option<&SqlType> {
         self.sql_type.as_ref()
+    }
+
+    /// The place of the column, if the expression is only its name.
+    pub(crate) fn column(&self) -> Option<usize> {
+        self.column
     }
 
     /// Computes the value for a row.

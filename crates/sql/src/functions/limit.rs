@@ -35,15 +35,20 @@ pub(crate) fn of_row<T>(evaluate: impl FnOnce() -> T) -> T {
     struct End;
     impl Drop for End {
         fn drop(&mut self) {
-            LEFT.set(None);
+            keep(None);
         }
     }
-    if LEFT.get().is_some() {
-        return evaluate();
-    }
-    LEFT.set(Some(WHOLE));
-    let _end = End;
+    let _end = LEFT.get().is_none().then(|| {
+        keep(Some(WHOLE));
+        End
+    });
     evaluate()
+}
+
+/// Stores what the row has left. The compiler does not inline `LocalKey::set`.
+#[inline]
+fn keep(left: Option<Left>) {
+    LEFT.with(|kept| kept.set(left));
 }
 
 fn too_many_bytes() -> FunctionError {
@@ -76,7 +81,7 @@ pub(crate) fn made(value: Value) -> Result<Value, FunctionError> {
         _ => 0,
     };
     let bytes = left.bytes.checked_sub(size).ok_or_else(too_many_bytes);
-    LEFT.set(LEFT.get().map(|_| Left { bytes: *bytes.as_ref().unwrap_or(&0), ..left }));
+    keep(LEFT.get().map(|_| Left { bytes: *bytes.as_ref().unwrap_or(&0), ..left }));
     bytes.map(|_| value)
 }
 
@@ -84,7 +89,7 @@ pub(crate) fn made(value: Value) -> Result<Value, FunctionError> {
 pub(crate) fn step() -> Result<(), FunctionError> {
     let Some(left) = LEFT.get() else { return Ok(()) };
     let steps = left.steps.checked_sub(1);
-    LEFT.set(Some(Left { steps: steps.unwrap_or(0), ..left }));
+    keep(Some(Left { steps: steps.unwrap_or(0), ..left }));
     let refusal = || FunctionError(format!("The expressions of the row call functions more than {MAX_STEPS} times"));
     steps.map(drop).ok_or_else(refusal)
 }

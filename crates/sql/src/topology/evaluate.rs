@@ -28,12 +28,17 @@ impl Evaluator {
     }
 
     /// The value of a row; null if the expression fails.
+    #[inline]
     pub(super) fn evaluate(&self, row: &[Value]) -> Value {
-        self.try_evaluate(row).unwrap_or(Value::Null)
+        match self.compiled.column() {
+            Some(place) => row.get(place).cloned(),
+            None => self.try_evaluate(row),
+        }
+        .unwrap_or(Value::Null)
     }
 
     /// Whether a condition is true.
     pub(super) fn is_true(&self, row: &[Value]) -> bool {
-        self.evaluate(row) == Value::Boolean(true)
+        matches!(self.evaluate(row), Value::Boolean(true))
     }
 }

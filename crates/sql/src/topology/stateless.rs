@@ -52,6 +52,11 @@ impl Map {
     fn row(&self, row: &Row) -> Row {
         limit::of_row(|| self.0.iter().map(|column| column.evaluate(row)).collect())
     }
+
+    /// Whether the columns are those of the row, as when a join only gives them other names.
+    fn keeps(&self, row: &Row) -> bool {
+        row.len() == self.0.len() && (0..).zip(&*self.0).all(|(place, column)| column.compiled.column() == Some(place))
+    }
 }
 
 impl<K: QueryKey> FixedKeyProcessor<K, Row, Row> for Map {
@@ -60,6 +65,9 @@ impl<K: QueryKey> FixedKeyProcessor<K, Row, Row> for Map {
         context: &mut FixedKeyContext<'_, K, Row>,
         record: FixedKeyRecord<'_, K, Row>,
     ) -> Result<(), BoxError> {
+        if record.value().is_some_and(|row| self.keeps(row)) {
+            return context.forward(record);
+        }
         let row = record.value().map(|row| self.row(row));
         context.forward(record.with_value(row.as_ref()))
     }

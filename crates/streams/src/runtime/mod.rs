@@ -23,6 +23,7 @@ mod partitions;
 mod query;
 mod relay;
 mod retention;
+mod slice_clock;
 mod sources;
 mod state;
 mod streams;

@@ -12,6 +12,7 @@ use ottla_env::time::{self, Instant};
 
 use super::error::RuntimeError;
 use super::metadata::OffsetTimes;
+use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
 use crate::store::{StateBudget, Taken};
 use crate::{InputRecord, OutputRecord, PunctuationType, StateStore, StreamsError, Task, TaskId};
@@ -314,12 +315,10 @@ fn process_some(
     began: Instant,
     lag: impl Fn(&TopicPartition) -> Option<i64>,
 ) -> Result<(), StreamsError> {
-    let began_ms = time::wall_clock_ms() - began.elapsed().as_millis() as i64;
+    let mut clock = SliceClock::since(began);
     let mut is_ready = false;
     loop {
-        // The clock is read once for each record.
-        let elapsed = began.elapsed();
-        let now_ms = began_ms + elapsed.as_millis() as i64;
+        let SliceTime { elapsed, wall_clock_ms: now_ms } = clock.tick();
         if work.is_over(elapsed) || work.output.len() + live.task.outbox_len() >= MAX_OUTPUT {
             return Ok(());
         }
