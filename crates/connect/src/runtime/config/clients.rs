@@ -22,6 +22,10 @@ const PATIENCE: Duration = Duration::from_millis(2_147_483_647);
 /// The size of a batch unless a property says it. Requests of small batches cost connectors most of their time.
 const BATCH_SIZE: usize = 256 << 10;
 
+/// Most requests of `max.request.size` that the default of `buffer.memory` has room for. A task that is faster than its
+/// brokers fills the whole buffer.
+const BUFFERED_REQUESTS: usize = 8;
+
 /// Brokers allow transactions of this length by default (`transaction.max.timeout.ms`).
 const MAX_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -48,6 +52,9 @@ impl WorkerConfig {
         config.set("client.id", client_id)?;
         for properties in [&self.producer, &connector.below("producer.override.")] {
             apply(properties, |name, value| config.set(name, value))?;
+        }
+        if !config.explicit.contains("buffer.memory") {
+            config.buffer_memory = config.buffer_memory.min(config.max_request_size.saturating_mul(BUFFERED_REQUESTS));
         }
         Ok(config)
     }

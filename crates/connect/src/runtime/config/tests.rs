@@ -79,6 +79,12 @@ fn a_connectors_own_client_properties_are_the_strongest() {
     assert_eq!((producer.linger, producer.batch_size, producer.acks), (Duration::from_millis(2), 10, Acks::All));
     assert_eq!(producer.max_block, Duration::from_millis(9));
     assert_eq!(producer.delivery_timeout.as_millis(), 2_147_483_647, "a task waits for brokers");
+    let buffer = |name: &str, bytes: usize| {
+        let connector = Config([own(&format!("producer.override.{name}"), &bytes.to_string())].into());
+        config.producer(&connector, "p").unwrap().buffer_memory
+    };
+    assert_eq!(producer.buffer_memory, 8 << 20);
+    assert_eq!((buffer("max.request.size", 20 << 20), buffer("buffer.memory", 64 << 20)), (32 << 20, 64 << 20));
     let consumer = config.consumer("files", &connector, "c").unwrap();
     assert_eq!((consumer.group_id.as_deref(), consumer.max_poll_records), (Some("connect-files"), 7));
     assert!(!consumer.enable_auto_commit);
