@@ -190,7 +190,7 @@ def installed():
     """The classes of the databases that this machine has, and a sentence for each other one."""
     there = {
         Postgres: (installed_postgres(), "PostgreSQL is not installed: apt-get install postgresql"),
-        MariaDb: (MARIADBD.exists(), "MariaDB is not installed: apt-get install mariadb-server-core"),
+        MariaDb: (MARIADBD.exists(), "MariaDB is not installed: apt-get install mariadb-server-core mariadb-client-core"),
         Mysql: (Path(os.environ.get("OTTLA_MYSQL", "/nowhere")).exists(), "MySQL is not installed: micromamba fetches it from conda-forge"),
     }
     return [kind for kind, (found, _) in there.items() if found], [advice for found, advice in there.values() if not found]

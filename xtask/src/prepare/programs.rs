@@ -45,6 +45,8 @@ pub(super) const ALL: &[Wanted] = &[
     ("systemd-analyze", "systemd", "the units of the package"),
     // This package has the server without a service that starts it.
     ("/usr/sbin/mariadbd", "mariadb-server-core", "connectors for databases"),
+    // `mariadb-install-db` needs a program of this package, too.
+    ("mariadb", "mariadb-client-core", "connectors for databases"),
     ("redis-server", "redis-server", "connectors for Redis"),
     ("/usr/sbin/mosquitto", "mosquitto", "connectors for MQTT"),
     ("mosquitto_pub", "mosquitto-clients", "connectors for MQTT"),

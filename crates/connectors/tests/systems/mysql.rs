@@ -29,7 +29,9 @@ impl Make {
     /// Returns the path of the server program. Prints a message if the program is not installed.
     fn program(self) -> Option<PathBuf> {
         let (variable, installed, advice) = match self {
-            Self::MariaDb => ("OTTLA_MARIADB", "/usr/sbin/mariadbd", "apt-get install mariadb-server-core"),
+            Self::MariaDb => {
+                ("OTTLA_MARIADB", "/usr/sbin/mariadbd", "apt-get install mariadb-server-core mariadb-client-core")
+            }
             Self::Mysql => {
                 let fetched = "target/conda/mysql-server/installed/bin/mysqld";
                 ("OTTLA_MYSQL", fetched, "`cargo xtask prepare` fetches it with micromamba")
