@@ -66,14 +66,15 @@ async fn layouts(
     let mut layouts: BTreeMap<TableId, Layout> = BTreeMap::new();
     let id = |row: &Row| Some(TableId { schema: text(row, 0)?, table: text(row, 1)? });
     let tables = format!(
-        "SELECT table_schema, table_name, table_collation, table_type FROM information_schema.tables \
+        "SELECT table_schema, table_name, table_collation, table_type, table_comment FROM information_schema.tables \
          WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND {condition}"
     );
     let tables: Vec<Row> = connection.exec(tables, names.clone()).await?;
     for row in &tables {
         let charset = text(row, 2).and_then(|collation| Some(collation.split('_').next()?.to_owned()));
         let is_versioned = text(row, 3).as_deref() == Some("SYSTEM VERSIONED");
-        layouts.extend(id(row).map(|id| (id, Layout { charset, is_versioned, ..Layout::default() })));
+        let comment = text(row, 4).filter(|comment| dialect.is_mariadb && !comment.is_empty());
+        layouts.extend(id(row).map(|id| (id, Layout { charset, is_versioned, comment, ..Layout::default() })));
     }
     let columns = format!(
         "SELECT table_schema, table_name, column_name, column_type, character_set_name, is_nullable, column_default, \

@@ -37,6 +37,7 @@ pub(super) fn to_json(layout: &Layout) -> Json {
         ("primaryKeyColumnNames", names(&layout.key())),
         ("columns", Json::Array(columns.collect())),
         ("attributes", Json::Array(attributes)),
+        ("comment", text(layout.comment.as_deref())),
     ])
 }
 
@@ -46,7 +47,8 @@ pub(super) fn layout_of(table: &Json, dialect: Dialect) -> Option<Layout> {
         names.as_array()?.iter().map(|name| name.as_str().map(str::to_owned)).collect()
     };
     let charset = table.get("defaultCharsetName").and_then(Json::as_str).map(str::to_owned);
-    let mut layout = Layout { charset, ..Layout::default() };
+    let comment = table.get("comment").and_then(Json::as_str).map(str::to_owned);
+    let mut layout = Layout { charset, comment, ..Layout::default() };
     for column in table.get("columns")?.as_array()? {
         let mut column = column_of(column, dialect)?;
         column.complete(layout.charset.as_deref().unwrap_or("utf8mb4"));

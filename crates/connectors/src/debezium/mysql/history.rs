@@ -180,6 +180,25 @@ mod tests {
     }
 
     #[test]
+    fn a_table_of_mariadb_keeps_its_comment() {
+        for is_mariadb in [true, false] {
+            let dialect = Dialect { is_mariadb, ..Dialect::default() };
+            let (mut tables, mut read) = (Tables::new("utf8mb4"), Tables::new("utf8mb4"));
+            for (ddl, comment) in [
+                ("CREATE TABLE a (id INT COMMENT 'of a column') ENGINE=InnoDB COMMENT='first'", "first"),
+                ("ALTER TABLE a ADD b INT COMMENT 'of a column', ADD INDEX (b) COMMENT 'of an index'", "first"),
+                ("ALTER TABLE a DROP b, COMMENT 'second'", "second"),
+            ] {
+                let changes = tables.apply(Ddl::read(ddl, "shop", dialect));
+                let record = record("server", &position(1), ("shop", ddl), &changes, &tables);
+                assert!(replay(&mut read, record.as_bytes(), "server", &position(1), dialect));
+                let comments: Vec<_> = read.iter().map(|(_, layout)| layout.comment.as_deref()).collect();
+                assert_eq!(comments, [is_mariadb.then_some(comment)], "{ddl}");
+            }
+        }
+    }
+
+    #[test]
     fn a_record_that_was_written_twice_counts_once() {
         let dialect = Dialect::default();
         for rename in ["a TO t, b TO a, t TO b", "a TO t, t TO u", "b TO t, t TO u, a TO t"] {

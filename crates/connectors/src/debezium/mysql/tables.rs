@@ -68,6 +68,8 @@ pub(super) struct Layout {
     /// Whether MariaDB keeps earlier rows, too (`WITH SYSTEM VERSIONING`), with two columns at the end of rows in the
     /// log that nobody has declared: since when, and until when a row is valid.
     pub(super) is_versioned: bool,
+    /// The comment of a table of MariaDB. Debezium's records for MySQL have none.
+    pub(super) comment: Option<String>,
 }
 
 impl Layout {

@@ -4,7 +4,7 @@ use super::super::super::names::TableId;
 use super::super::defaults::DefaultValue;
 use super::column::{Definition, charset, column, default, key};
 use super::tokens::Cursor;
-use super::{Dialect, Key, table_charset};
+use super::{Dialect, Key, table_charset, table_comment};
 
 /// One of the changes that `ALTER TABLE` makes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +30,8 @@ pub(in super::super) enum Alteration {
     Charset(String),
     /// Whether the table keeps earlier rows.
     Versions(bool),
+    /// The comment of the table.
+    Comment(String),
 }
 
 /// Reads a part of `ALTER TABLE` between commas. Some parts change no columns.
@@ -62,6 +64,7 @@ pub(super) fn read(
         found.push(Alteration::Convert(name.or(collation)));
     } else if !cursor.has("PARTITION") && !cursor.has("ORDER") {
         found.extend(table_charset(cursor).map(Alteration::Charset));
+        found.extend(table_comment(cursor, dialect).map(Alteration::Comment));
     }
     Some(())
 }

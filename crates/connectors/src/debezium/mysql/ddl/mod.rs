@@ -84,7 +84,9 @@ impl Ddl {
     pub(super) fn touches(&self, table: &TableId) -> bool {
         match self {
             Self::Create { id, .. } | Self::Like { id, .. } | Self::Odd(Some(id)) => id == table,
-            Self::Alter { id, alterations } => id == table && !alterations.is_empty(),
+            Self::Alter { id, alterations } => {
+                id == table && alterations.iter().any(|alteration| !matches!(alteration, Alteration::Comment(_)))
+            }
             Self::Rename(pairs) => pairs.iter().any(|(old, new)| old == table || new == table),
             Self::Drop(ids) => ids.contains(table),
             Self::DropDatabase(name) => *name == table.schema,
@@ -164,6 +166,7 @@ impl Reader<'_> {
             layout.columns.push(definition.column);
         }
         layout.charset = table_charset(self.cursor);
+        layout.comment = table_comment(self.cursor, self.dialect);
         layout.is_versioned = !has_start && (is_versioned || has_versions(self.cursor));
         primary.into_iter().chain(keys).for_each(|key| layout.add_key(key));
         Some(layout).filter(|layout| !layout.columns.is_empty())
@@ -268,6 +271,18 @@ fn table_charset(mut cursor: Cursor<'_>) -> Option<String> {
         }
     }
     found
+}
+
+/// The comment among the options of a table of MariaDB.
+fn table_comment(mut cursor: Cursor<'_>, dialect: Dialect) -> Option<String> {
+    while dialect.is_mariadb && !cursor.has("PARTITION") {
+        if cursor.take("COMMENT") {
+            cursor.take_sign('=');
+            return cursor.name();
+        }
+        cursor.next()?;
+    }
+    None
 }
 
 #[cfg(test)]

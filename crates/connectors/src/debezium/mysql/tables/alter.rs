@@ -42,6 +42,7 @@ pub(super) fn apply(layout: &mut Layout, alterations: Vec<Alteration>, database:
             Alteration::RenameTo(id) => table = Some(id),
             Alteration::Convert(_) => layout.columns.iter_mut().for_each(|column| convert(column, &work.charset)),
             Alteration::Versions(begin) => layout.is_versioned = begin && !has_start,
+            Alteration::Comment(comment) => layout.comment = Some(comment),
             Alteration::Charset(_) | Alteration::Drop(_) => {}
         }
     }
