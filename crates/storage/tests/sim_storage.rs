@@ -20,6 +20,8 @@ mod compaction;
 mod copy_stories;
 #[path = "sim_storage/cut_short.rs"]
 mod cut_short;
+#[path = "sim_storage/full_disk.rs"]
+mod full_disk;
 #[path = "sim_storage/many.rs"]
 mod many;
 #[path = "sim_storage/model.rs"]

@@ -22,7 +22,8 @@ impl Log {
     /// Truncates the log so that it ends at `offset`. Does nothing if it already ends below.
     ///
     /// # Errors
-    /// When files cannot be changed; the log directory is offline then.
+    /// When the disk has no space for a checkpoint; the log is unchanged then. When files cannot be changed; the log
+    /// directory is offline then.
     pub fn truncate_to(&self, offset: i64) -> Result<(), StorageError> {
         let first = self.segments.read().first().map_or(0, |segment| segment.base_offset());
         if offset < first {
@@ -45,7 +46,8 @@ impl Log {
         }
         self.interrupt_cleaning();
         self.record_truncation(offset);
-        let certain = self.or_offline(self.truncate_segments(offset))?;
+        let certain = self.before_removal(|| self.lower_checkpoints(offset))?;
+        self.or_offline(self.truncate_segments(offset))?;
         if self.epochs.write().truncate_from_end(offset) {
             self.epochs_dirty.store(true, Ordering::Release);
             self.write_epochs_now()?;
@@ -101,26 +103,40 @@ impl Log {
         self.raise_log_start(self.first_segment_offset())
     }
 
-    /// Lowers the recovery point, then removes the segments after `offset` durably, then truncates the segment that
-    /// holds `offset`. After a crash in between the log is longer than asked, but it has no gap and no record wrongly
-    /// counts as synced.
+    /// Runs the writes of a truncation that need disk space. No record is removed yet, so a full disk leaves the log
+    /// in use, and the caller can retry. The caller holds `flushing` and `appender`.
+    fn before_removal<T>(&self, writes: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
+        let flushed_offset = self.flushed_offset();
+        let written = self.or_offline_unless_full(writes());
+        if written.is_err() {
+            self.flushed_offset.store(flushed_offset, Ordering::Release);
+        }
+        written
+    }
+
+    /// Lowers the checkpoints before a truncation to `offset`, so that no new record counts as synced or compacted.
     ///
     /// Returns the end of the last batch, which is below `offset` if compaction left a gap there.
-    fn truncate_segments(&self, offset: i64) -> Result<i64, StorageError> {
+    fn lower_checkpoints(&self, offset: i64) -> Result<i64, StorageError> {
         self.verify_around(offset)?;
         let certain = self.end_before(offset)?;
         self.flushed_offset.fetch_min(certain, Ordering::AcqRel);
         self.folder.dir.recovery_points.lower(&self.topic, self.partition, certain)?;
         self.folder.dir.log_starts.lower(&self.topic, self.partition, offset)?;
         self.folder.dir.cleaned.lower(&self.topic, self.partition, offset)?;
+        Ok(certain)
+    }
+
+    /// Removes the segments after `offset` durably, then truncates the segment that holds `offset`. After a crash in
+    /// between the log is longer than asked, but it has no gap.
+    fn truncate_segments(&self, offset: i64) -> Result<(), StorageError> {
         let removed = self.segments.write().split_off(offset + 1);
         let active = self.segments.read().active().cloned().ok_or_else(|| self.no_segment())?;
         if !removed.is_empty() {
             self.delete_segments(&removed)?;
             fs::sync_dir(self.path())?;
         }
-        active.with_verification(|| self.bounds(&active), || active.truncate_to(offset))?;
-        Ok(certain)
+        active.with_verification(|| self.bounds(&active), || active.truncate_to(offset))
     }
 
     /// End of the last batch or damaged range that begins below `offset`; `offset` itself if a segment begins there.
@@ -150,7 +166,7 @@ impl Log {
     /// Removes all records. The log then starts and ends at `offset`.
     ///
     /// # Errors
-    /// When files cannot be changed; the log directory is offline then.
+    /// As [`Self::truncate_to`].
     pub fn truncate_fully_and_start_at(&self, offset: i64) -> Result<(), StorageError> {
         self.restart_at(offset, Kept { log_start_offset: offset, ..Kept::default() })
     }
@@ -171,6 +187,15 @@ impl Log {
         self.check_usable()?;
         self.interrupt_cleaning();
         self.record_truncation(i64::MIN);
+        if let Err(error) = self.before_removal(|| self.checkpoint_restart(offset, &kept)) {
+            // The log keeps its records, so the files of the empty log must not stay.
+            self.epochs_dirty.store(true, Ordering::Release);
+            self.names_dirty.store(true, Ordering::Release);
+            if error.may_pass() {
+                self.or_offline(self.snapshots.remove_after(self.log_end_offset()))?;
+            }
+            return Err(error);
+        }
         if let Err(error) = self.replace_segments(offset, &kept) {
             // The log may have no segment now, so it cannot continue after any error.
             self.folder.dir.set_offline(&error.to_string());
@@ -192,10 +217,9 @@ impl Log {
         Ok(())
     }
 
-    /// Lowers the recovery point first: if a crash leaves only some segments, the missing ones must not count as
-    /// synced. Syncs the names at the end, because a flush of the empty log would not, and everything below `offset`
-    /// counts as synced from then on.
-    fn replace_segments(&self, offset: i64, kept: &Kept) -> Result<(), StorageError> {
+    /// Writes the checkpoints of an empty log at `offset`. Lowers the recovery point first: if a crash leaves only some
+    /// segments, the missing ones must not count as synced.
+    fn checkpoint_restart(&self, offset: i64, kept: &Kept) -> Result<(), StorageError> {
         self.flushed_offset.store(0, Ordering::Release);
         self.folder.dir.recovery_points.lower(&self.topic, self.partition, 0)?;
         if let Some(producers) = &kept.producers {
@@ -210,7 +234,12 @@ impl Log {
             self.folder.dir.log_starts.lower(&self.topic, self.partition, offset)?;
         }
         // The next records are not compacted, whatever their offsets.
-        self.folder.dir.cleaned.set(&self.topic, self.partition, None)?;
+        self.folder.dir.cleaned.set(&self.topic, self.partition, None)
+    }
+
+    /// Syncs the names at the end, because a flush of the empty log would not, and everything below `offset` counts as
+    /// synced from then on.
+    fn replace_segments(&self, offset: i64, kept: &Kept) -> Result<(), StorageError> {
         let mut segments = self.segments.write();
         let removed = segments.split_off(i64::MIN);
         self.delete_segments(&removed)?;

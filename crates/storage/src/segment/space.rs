@@ -23,10 +23,14 @@ pub(super) struct Held {
 }
 
 impl Segment {
-    /// Extends the new, empty file to `bytes`. The batches are followed by zeros then, which recovery truncates.
+    /// Extends the new, empty file to `bytes`. The batches are followed by zeros then, which recovery truncates. On a
+    /// full disk the file stays empty: a log that has just removed all its segments needs this one.
     pub(crate) fn preallocate(&self, bytes: u64) -> Result<(), StorageError> {
-        self.file()?.set_len(bytes)?;
-        self.held.length.store(bytes, Ordering::Relaxed);
+        match self.file()?.set_len(bytes).map_err(StorageError::from) {
+            Ok(()) => self.held.length.store(bytes, Ordering::Relaxed),
+            Err(error) if error.may_pass() => {}
+            Err(error) => return Err(error),
+        }
         Ok(())
     }
 

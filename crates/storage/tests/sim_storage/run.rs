@@ -202,11 +202,7 @@ impl Run {
             Err(Failure::Storage(error)) => {
                 note(&format!("failed: {error}"));
                 if self.log(at).dir().check_online().is_err() {
-                    let is_append = matches!(open, InFlight::Append(_));
-                    assert!(
-                        self.is_broken() || !is_append,
-                        "nothing is broken, but the directory went offline: {error}"
-                    );
+                    assert!(self.is_broken(), "nothing is broken, but the directory went offline: {error}");
                     self.leave_open(at, open);
                 } else {
                     assert!(
