@@ -37,18 +37,23 @@ pub(super) fn read(text: &str, tests: &[String], ended: Option<&str>) -> BTreeMa
         };
         verdicts.insert(name.to_owned(), verdict);
     }
-    let failure = text.split("TEST FAILURE").nth(1).map(|after| {
-        let lines: Vec<&str> = after.lines().skip(1).take(2).collect();
-        lines.join(" ")
-    });
-    let early = || failure.as_deref().or(ended).unwrap_or("the runner ended without a verdict").to_owned();
-    tests
-        .iter()
-        .map(|test| {
-            let verdict = verdicts.remove(test).unwrap_or_else(|| Verdict::Failed(early()));
-            (test.clone(), verdict)
-        })
-        .collect()
+    let mut verdict = |test: &str| verdicts.remove(test).unwrap_or_else(|| without_table(&text, test, ended));
+    tests.iter().map(|test| (test.clone(), verdict(test))).collect()
+}
+
+/// The verdict of a test whose runner ended before its table. It does so when any test fails with open clients.
+fn without_table(text: &str, test: &str, ended: Option<&str>) -> Verdict {
+    let failure = |after: &str| after.lines().skip(1).take(2).collect::<Vec<_>>().join(" ");
+    let failures: Vec<String> = text.split("TEST FAILURE").skip(1).map(failure).collect();
+    let is_of = |failure: &str, name: &str| [' ', '"'].iter().any(|end| failure.contains(&format!("\"{name}{end}")));
+    let own = failures.iter().find(|failure| is_of(failure, test));
+    // Threads that are left at the end are a failure of all tests, unless one has failed before.
+    let has_culprit = failures.iter().any(|failure| !is_of(failure, "<MAIN>"));
+    if own.is_none() && has_culprit && text.contains(&format!("= Test {test} PASSED =")) {
+        return Verdict::Passed;
+    }
+    let why = own.or(failures.first()).map(String::as_str).or(ended);
+    Verdict::Failed(why.unwrap_or("the runner ended without a verdict").to_owned())
 }
 
 fn without_colors(text: &str) -> String {
@@ -140,6 +145,17 @@ mod tests {
         assert_eq!(verdicts["0055_latency"], Verdict::Failed("### at line 7 ### too slow".to_owned()));
         let verdicts = read("", &tests, Some("killed"));
         assert_eq!(verdicts["0055_latency"], Verdict::Failed("killed".to_owned()));
+    }
+
+    #[test]
+    fn the_failure_of_one_test_does_not_fail_the_others_of_its_number() {
+        let tests = ["0045_a", "0045_a_b"].map(str::to_owned);
+        let (passed, failed) = ("=== Test 0045_a PASSED ===\n", "TEST FAILURE\n### Test \"0045_a_b (x)\"\nwrong\n");
+        let at_the_end = "TEST FAILURE\n### Test \"<MAIN>\" failed\nthreads\n";
+        let verdicts = read(&[passed, failed, at_the_end].concat(), &tests, None);
+        assert_eq!(verdicts["0045_a"], Verdict::Passed);
+        assert_eq!(verdicts["0045_a_b"], Verdict::Failed("### Test \"0045_a_b (x)\" wrong".to_owned()));
+        assert!(read(&[passed, at_the_end].concat(), &tests, None)["0045_a"].is_failure());
     }
 
     #[test]
