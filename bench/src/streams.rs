@@ -21,6 +21,8 @@ use crate::{MAX_STOLEN_PERCENT, Options, target};
 pub const NAME: &str = "sql";
 /// Records of a full run.
 const RECORDS: f64 = 2_000_000.0;
+/// Events of Nexmark in a full run. Some of its queries write twenty records for an event.
+const EVENTS: f64 = 500_000.0;
 const EXAMPLE: &str = "streams_compare";
 /// Names of the programs in the example and in the report.
 const ENGINES: [(&str, &str); 3] = [("java", "Kafka Streams"), ("rust", "ottla-streams"), ("sql", "SQL")];
@@ -109,15 +111,25 @@ fn round(root: &Path, kind: &Kind, options: &Options, names: &[&str], is_reverse
     machine::sync()?;
     let home = kind.home(&["group.streams.initial.rebalance.delay.ms=0"])?;
     let mut broker = home.start()?;
-    let mut example = Command::new(target(root).join("release/examples").join(EXAMPLE));
-    example.arg(format!("127.0.0.1:{}", home.port())).arg(((RECORDS * options.scale) as u64).to_string()).args(names);
-    example.arg("--json").args(is_reversed.then_some("--reversed"));
-    example.env("OTTLA_KAFKA_STREAMS", jars).env("OTTLA_BIN", kind.ottla().context("it is Ottla")?);
-    let output = example.stderr(Stdio::inherit()).output()?;
-    ensure!(output.status.success(), "{EXAMPLE} failed");
-    broker.check_alive()?;
     let mut round = Round::new();
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
+    for (name, _, must) in WORKLOADS.iter().filter(|(name, ..)| names.is_empty() || names.contains(name)) {
+        let records = if must.is_some() { RECORDS } else { EVENTS } * options.scale;
+        let mut example = Command::new(target(root).join("release/examples").join(EXAMPLE));
+        example.arg(format!("127.0.0.1:{}", home.port())).arg((records as u64).to_string()).arg(name);
+        example.arg("--json").args(is_reversed.then_some("--reversed"));
+        example.env("OTTLA_KAFKA_STREAMS", &jars).env("OTTLA_BIN", kind.ottla().context("it is Ottla")?);
+        let output = example.stderr(Stdio::inherit()).output()?;
+        ensure!(output.status.success(), "{EXAMPLE} failed in {name}");
+        broker.check_alive()?;
+        round.insert((*name).to_owned(), runs(&String::from_utf8_lossy(&output.stdout))?);
+    }
+    Ok(round)
+}
+
+/// The runs of a workload by program, from the lines of the example.
+fn runs(lines: &str) -> Result<BTreeMap<String, Run>> {
+    let mut runs = BTreeMap::new();
+    for line in lines.lines() {
         let line: Line = serde_json::from_str(line).with_context(|| line.to_owned())?;
         let per_second = line.records / line.seconds;
         println!("{:8} {:5} {per_second:9.0} records/s", line.workload, line.engine);
@@ -129,9 +141,9 @@ fn round(root: &Path, kind: &Kind, options: &Options, names: &[&str], is_reverse
             written: line.written / line.records,
             ..Run::default()
         };
-        round.entry(line.workload).or_default().insert(line.engine, run);
+        runs.insert(line.engine, run);
     }
-    Ok(round)
+    Ok(runs)
 }
 
 /// The section of the report; nothing without a measurement.
@@ -143,7 +155,8 @@ pub fn report(text: &mut String, results: &Results) {
     let _ = write!(
         text,
         "\n## Streams and SQL\n\nRecords a second that one thread processes, at least once, with a commit a second and each update of a \
-         table written.\nWritten by `cargo xtask bench {NAME}`; the broker is Ottla's, on the same two cores.\n\n\
+         table written.\nWritten by `cargo xtask bench {NAME}`; the broker is Ottla's, on the same two cores.\n\
+         The first four workloads have {RECORDS} records, those of Nexmark {EVENTS} events.\n\n\
          | workload | | {} | {} | {} | must, both of ours | CPU, µs/record: {names} | MiB: {names} | rounds | when, commit, most stolen |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
         ENGINES[0].1, ENGINES[1].1, ENGINES[2].1,
