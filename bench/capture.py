@@ -4,6 +4,8 @@
     bench/capture.py BINARY[,BINARY...] [snapshot,updates,latency] [ROUNDS]
 
 BINARY is a release build of `ottla`. Several ones take turns. Needs Debian's package `postgresql`.
+The word `debezium` after the first binary is Debezium's connector in a worker of Apache Kafka, with that binary as the broker.
+`cargo xtask prepare` fetches its jars.
 Database, broker and worker run on ports from CAPTURE_PORT (19000) on, in a directory below CAPTURE_DIR.
 A worker has the defaults, with JSON and its schemas: about 3 KB a record.
 - snapshot: a table of 1,000,000 rows, or CAPTURE_ROWS
@@ -18,10 +20,10 @@ import sys
 import tempfile
 import threading
 import time
-import urllib.request
 from pathlib import Path
 
 ROWS, UPDATES = int(os.environ.get("CAPTURE_ROWS", "1_000_000")), int(os.environ.get("CAPTURE_UPDATES", "300_000"))
+DEBEZIUM, JARS = "debezium", Path(__file__).resolve().parent.parent / "target/kafka/debezium"
 TRANSACTIONS, RATE, SECONDS = 30, 1_000, 20
 PORT = int(os.environ.get("CAPTURE_PORT", "19000"))
 DATABASE, BROKER, CONTROLLER, WORKER = range(PORT, PORT + 4)
@@ -43,7 +45,7 @@ class Program:
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def peak(self):
-        """The most memory so far, in MB, without the pages of the program itself."""
+        """The most resident memory so far, and the anonymous memory now, in MB."""
         status = Path(f"/proc/{self.child.pid}/status").read_text()
         kilobytes = {line.split(":")[0]: int(line.split()[1]) for line in status.splitlines() if line.endswith("kB")}
         return kilobytes["VmHWM"] / 1000, kilobytes["RssAnon"] / 1000
@@ -85,8 +87,8 @@ class Postgres:
 class Worker:
     """A broker and a worker with one connector."""
 
-    def __init__(self, binary, root, table, schemas="true"):
-        self.root = Path(tempfile.mkdtemp(dir=root))
+    def __init__(self, binary, ottla, root, database, table, schemas="true"):
+        self.root, self.ottla, self.database, self.topic = Path(tempfile.mkdtemp(dir=root)), ottla, database, f"shop.public.{table}"
         server = f"""process.roles=broker,controller
 node.id=1
 controller.quorum.voters=1@127.0.0.1:{CONTROLLER}
@@ -111,27 +113,26 @@ database.user=shop
 database.password=none
 database.dbname=postgres
 topic.prefix=shop
+plugin.name=pgoutput
 slot.drop.on.stop=true
 table.include.list=public.{table}
 """
         for name, text in (("server", server), ("worker", worker), ("connector", connector)):
             (self.root / f"{name}.properties").write_text(text)
         environment = dict(os.environ, CLUSTER_ID="MkU3OEVBNTcwNTJENDM2Qk")
-        self.broker = Program(self.root / "server.log", binary, "server", "--config", self.root / "server.properties", env=environment)
-        self.began = time.monotonic()
-        self.program = Program(self.root / "worker.log", binary, "connect", "standalone", *(self.root / f"{name}.properties" for name in ("worker", "connector")))
+        self.broker = Program(self.root / "server.log", ottla, "server", "--config", self.root / "server.properties", env=environment)
+        java = ("java", "-Xms256M", "-Xmx2G", "-cp", f"{JARS}/*", "org.apache.kafka.connect.cli.ConnectStandalone")
+        command = java if binary == DEBEZIUM else (binary, "connect", "standalone")
+        self.program = Program(self.root / "worker.log", *command, *(self.root / f"{name}.properties" for name in ("worker", "connector")))
 
     def is_streaming(self):
-        return "reads changes" in (self.root / "worker.log").read_text()
+        return "streaming" in self.database.run("SELECT state FROM pg_stat_replication")
 
     def written(self):
-        """Records that the broker has acknowledged."""
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{WORKER}/metrics", timeout=10) as response:
-                lines = response.read().decode().splitlines()
-        except OSError:
-            return 0
-        return sum(int(float(line.split()[-1])) for line in lines if line.startswith("kafka_connect_source_task_source_record_write_total{"))
+        """Records in the topic."""
+        command = [self.ottla, "kafka-get-offsets", "--bootstrap-server", f"127.0.0.1:{BROKER}", "--topic", self.topic]
+        lines = subprocess.run(command, capture_output=True, text=True).stdout.split()
+        return sum(int(line.rsplit(":", 1)[1]) for line in lines if line.startswith(f"{self.topic}:"))
 
     def end(self):
         self.program.end()
@@ -145,31 +146,34 @@ def report(binary, what, records, seconds, processor, memory):
           f"load {os.getloadavg()[0]:.1f}", flush=True)
 
 
-def measure(binary, root, database, wanted):
+def measure(binary, ottla, root, database, wanted):
     if "snapshot" in wanted or "updates" in wanted:
-        worker = Worker(binary, root, "orders")
-        wait_until("the snapshot is written", lambda: worker.written() >= ROWS)
+        worker = Worker(binary, ottla, root, database, "orders")
+        # The start of a JVM is no part of the snapshot's time. Its processor time counts.
+        wait_until("the snapshot begins", lambda: worker.written() > 0)
+        began = time.monotonic()
+        wait_until("the snapshot is written", lambda: worker.written() >= ROWS, pause=0.2)
         if "snapshot" in wanted:
-            report(binary, "snapshot", ROWS, time.monotonic() - worker.began, worker.program.seconds(), worker.program.peak())
+            report(binary, "snapshot", ROWS, time.monotonic() - began, worker.program.seconds(), worker.program.peak())
         if "updates" in wanted:
             wait_until("the worker reads changes", worker.is_streaming)
             before, spent, began = worker.written(), worker.program.seconds(), time.monotonic()
             part = UPDATES // TRANSACTIONS
             database.run("".join(f"UPDATE orders SET state = 'paid', changed = now() WHERE id > {n * part} AND id <= {(n + 1) * part};\n" for n in range(TRANSACTIONS)))
-            wait_until("the updates are written", lambda: worker.written() >= before + UPDATES)
+            wait_until("the updates are written", lambda: worker.written() >= before + UPDATES, pause=0.2)
             report(binary, "updates", UPDATES, time.monotonic() - began, worker.program.seconds() - spent, worker.program.peak())
         worker.end()
     if "latency" in wanted:
-        latency(binary, root, database)
+        latency(binary, ottla, root, database)
 
 
-def latency(binary, root, database):
+def latency(binary, ottla, root, database):
     """Reads the time of a commit from its record. Database and consumer have one clock."""
     database.run("CREATE TABLE IF NOT EXISTS ticks (id BIGINT PRIMARY KEY, n BIGINT); TRUNCATE ticks; INSERT INTO ticks SELECT n, 0 FROM generate_series(1, 1000) n;")
-    worker = Worker(binary, root, "ticks", schemas="false")
+    worker = Worker(binary, ottla, root, database, "ticks", schemas="false")
     wait_until("the worker reads changes", lambda: worker.is_streaming() and worker.written() >= 1000)
     count = RATE * SECONDS
-    command = [binary, "consume", "shop.public.ticks", "--bootstrap-server", f"127.0.0.1:{BROKER}", "--offset", "1000", "-n", str(count)]
+    command = [ottla, "consume", "shop.public.ticks", "--bootstrap-server", f"127.0.0.1:{BROKER}", "--offset", "1000", "-n", str(count)]
     reader = subprocess.Popen(command, stdout=subprocess.PIPE)
     feeder = threading.Thread(target=feed, args=(database, count))
     feeder.start()
@@ -187,6 +191,8 @@ def latency(binary, root, database):
 def feed(database, count):
     """Runs a transaction each millisecond."""
     client = subprocess.Popen(database.client, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)
+    # PostgreSQL sends a change after its flush. Without a synchronous commit, that waits for `wal_writer_delay`, 200 ms.
+    client.stdin.write(b"SET synchronous_commit = on;\n")
     began = time.monotonic()
     for n in range(count):
         time.sleep(max(0, began + n / RATE - time.monotonic()))
@@ -205,7 +211,7 @@ def main(binaries, wanted, rounds):
                 database.run(TABLE.format(rows=ROWS))
             for round in range(rounds):
                 for binary in binaries if round % 2 == 0 else binaries[::-1]:
-                    measure(binary, root, database, wanted)
+                    measure(binary, binaries[0] if binary == DEBEZIUM else binary, root, database, wanted)
         finally:
             database.program.end()
 

@@ -112,23 +112,30 @@ fn round(root: &Path, kind: &Kind, options: &Options, names: &[&str], is_reverse
     let home = kind.home(&["group.streams.initial.rebalance.delay.ms=0"])?;
     let mut broker = home.start()?;
     let mut round = Round::new();
-    for (name, _, must) in WORKLOADS.iter().filter(|(name, ..)| names.is_empty() || names.contains(name)) {
-        let records = if must.is_some() { RECORDS } else { EVENTS } * options.scale;
+    // One process writes all topics of Nexmark, because its joins compare their timestamps.
+    for (records, has_bound) in [(RECORDS, true), (EVENTS, false)] {
+        let group = WORKLOADS.iter().filter(|(.., must)| must.is_some() == has_bound).map(|(name, ..)| *name);
+        let group: Vec<&str> = group.filter(|name| names.is_empty() || names.contains(name)).collect();
+        if group.is_empty() {
+            continue;
+        }
         let mut example = Command::new(target(root).join("release/examples").join(EXAMPLE));
-        example.arg(format!("127.0.0.1:{}", home.port())).arg((records as u64).to_string()).arg(name);
+        example
+            .arg(format!("127.0.0.1:{}", home.port()))
+            .arg(((records * options.scale) as u64).to_string())
+            .args(group);
         example.arg("--json").args(is_reversed.then_some("--reversed"));
         example.env("OTTLA_KAFKA_STREAMS", &jars).env("OTTLA_BIN", kind.ottla().context("it is Ottla")?);
         let output = example.stderr(Stdio::inherit()).output()?;
-        ensure!(output.status.success(), "{EXAMPLE} failed in {name}");
+        ensure!(output.status.success(), "{EXAMPLE} failed");
         broker.check_alive()?;
-        round.insert((*name).to_owned(), runs(&String::from_utf8_lossy(&output.stdout))?);
+        add_runs(&mut round, &String::from_utf8_lossy(&output.stdout))?;
     }
     Ok(round)
 }
 
-/// The runs of a workload by program, from the lines of the example.
-fn runs(lines: &str) -> Result<BTreeMap<String, Run>> {
-    let mut runs = BTreeMap::new();
+/// Adds the lines of the example to a round.
+fn add_runs(round: &mut Round, lines: &str) -> Result<()> {
     for line in lines.lines() {
         let line: Line = serde_json::from_str(line).with_context(|| line.to_owned())?;
         let per_second = line.records / line.seconds;
@@ -141,9 +148,9 @@ fn runs(lines: &str) -> Result<BTreeMap<String, Run>> {
             written: line.written / line.records,
             ..Run::default()
         };
-        runs.insert(line.engine, run);
+        round.entry(line.workload).or_default().insert(line.engine, run);
     }
-    Ok(runs)
+    Ok(())
 }
 
 /// The section of the report; nothing without a measurement.

@@ -59,7 +59,7 @@ public final class Load {
         switch (workload) {
             case "filter" -> builder.<String, String>stream("events").filter((key, value) -> !key.endsWith("0")).to(out);
             case "count" -> builder.<String, String>stream("events").groupByKey().count().toStream().to(out);
-            case "windows" -> builder.<String, String>stream("events").groupByKey()
+            case "windows" -> builder.<String, String>stream("events").groupByKey(Grouped.with(TEXT, TEXT))
                 .windowedBy(TimeWindows.ofSizeWithNoGrace(seconds(10))).count().toStream().to(out);
             case "join" -> builder.<String, String>stream("events")
                 .join(builder.<String, String>table("rows"), (event, row) -> (long) event.length() + row.length())
