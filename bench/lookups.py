@@ -99,6 +99,11 @@ log.retention.ms=-1
             same = same + 1 if now == before else 0
             before = now
 
+    def merge(self, topic, keys):
+        """Waits until the node has merged the files of its index. The first look-up starts the merges."""
+        self.find(topic, keys, 1, 1, 0.01)
+        self.settle(topic)
+
     def files(self, topic, names="*"):
         return glob.glob(f"{self.dir}/data/{topic}-0/{names}")
 
@@ -227,19 +232,19 @@ def row(name, one, many):
 def small(arguments, directory, ottla):
     keys = arguments.keys
     ottla.fill("small", keys, arguments.bytes)
-    ottla.settle("small")
+    ottla.merge("small", keys)
     ottla.find("small", keys, 4, TOGETHER)
     measured = [("**Ottla**", [ottla.find("small", keys, CLIENTS, 1), ottla.find("small", keys, CLIENTS, TOGETHER)])]
     measured.append(("Redis", redis(arguments, directory, ottla, keys)))
     measured.append(("PostgreSQL", postgres(arguments, directory, ottla, keys)))
-    text = (f"{keys:,} keys with values of {arguments.bytes:,} bytes, all in memory. {CLIENTS} clients ask for random keys, one request after the "
+    text = (f"{keys:,} keys with values of {arguments.bytes:,} bytes, all in memory.\n{CLIENTS} clients ask for random keys, one request after the "
             f"other each.\nProcessor time is that of the server, for each key.\n\n"
             f"| | one key a request: a second | p50 / p99, µs | processor time, µs | {TOGETHER} keys a request: keys a second | processor time, µs |\n"
             "|---|---|---|---|---|---|\n")
     text += "".join(row(name, *found) for name, found in measured)
     if arguments.kafka:
         seconds = kafka(arguments, keys)["p50_us"] / 1e6
-        text += f"\nApache Kafka has no index by key. `ottla get` reads the topic there, and takes {seconds:.1f} s for one key.\n"
+        text += f"\nApache Kafka has no index by key.\n`ottla get` reads the topic there, and takes {seconds:.1f} s for one key.\n"
     return text
 
 
@@ -249,7 +254,7 @@ def large(arguments, ottla):
     for keys in map(int, arguments.large.split(",")):
         topic = f"large{keys}"
         ottla.fill(topic, keys, arguments.large_bytes)
-        ottla.settle(topic)
+        ottla.merge(topic, keys)
         data, index = ottla.bytes(topic, "*.log"), ottla.bytes(topic, "*.keys")
         ottla.find(topic, keys, 4, TOGETHER)
         warm, many = ottla.find(topic, keys, 1, 1), ottla.find(topic, keys, 4, TOGETHER)

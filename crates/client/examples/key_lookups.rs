@@ -45,7 +45,7 @@ fn key(number: u64) -> String {
 
 async fn fill(server: &str, topic: &str, keys: u64, bytes: usize) -> Result<(), AnyError> {
     let mut config = ProducerConfig::default();
-    for (name, value) in [("bootstrap.servers", server), ("linger.ms", "5"), ("batch.size", "65536"), ("acks", "all")] {
+    for (name, value) in [("bootstrap.servers", server), ("linger.ms", "5"), ("acks", "all")] {
         config.set(name, value)?;
     }
     let producer = Producer::connect(config).await?;
