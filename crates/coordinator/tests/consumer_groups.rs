@@ -126,7 +126,7 @@ fn incomplete_requests_are_refused() {
     let topics = Topics::new(&[("t", 4)]);
     let mut driver = driver(&topics);
     type Change = fn(&mut ConsumerHeartbeatRequest);
-    let cases: [(Change, ErrorCode, &str); 12] = [
+    let cases: [(Change, ErrorCode, &str); 13] = [
         (|r| r.group_id.clear(), ErrorCode::InvalidRequest, "GroupId can't be empty."),
         (|r| r.member_id = " ".into(), ErrorCode::InvalidRequest, "MemberId can't be empty."),
         (|r| r.instance_id = Some(String::new()), ErrorCode::InvalidRequest, "InstanceId can't be empty."),
@@ -137,6 +137,7 @@ fn incomplete_requests_are_refused() {
             ErrorCode::InvalidRequest,
             "RebalanceTimeoutMs must be provided in first request.",
         ),
+        (|r| (r.rebalance_timeout_ms, r.owned) = (None, None), ErrorCode::FencedMemberEpoch, "The member must rejoin"),
         (|r| r.owned = None, ErrorCode::InvalidRequest, "TopicPartitions must be empty when (re-)joining."),
         (
             |r| r.topics = None,

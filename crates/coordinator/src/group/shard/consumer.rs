@@ -258,7 +258,15 @@ fn check(request: &ConsumerHeartbeatRequest, config: &ConsumerGroupConfig) -> Re
     if request.rack_id.as_deref().is_some_and(is_blank) {
         return invalid("RackId can't be empty.");
     }
+    let has_only_subscription = request.rebalance_timeout_ms.is_none()
+        && request.owned.is_none()
+        && (request.topics.is_some() || request.regex.is_some());
     match request.member_epoch {
+        // librdkafka sends this heartbeat if it subscribes right after the response to its leave. INVALID_REQUEST ends
+        // its consumer, and FENCED_MEMBER_EPOCH makes it join with all fields.
+        JOIN_EPOCH if has_only_subscription => {
+            return Err(Refusal::new(ErrorCode::FencedMemberEpoch, "The member must rejoin with all fields."));
+        }
         JOIN_EPOCH if request.rebalance_timeout_ms.is_none() => {
             return invalid("RebalanceTimeoutMs must be provided in first request.");
         }
