@@ -13,10 +13,15 @@ impl Segment {
             return Ok(*known);
         }
         let (mut next_offset, mut shows) = (None, false);
+        // The scan skips damaged batches. Their offsets are missing, too, and are no sign of compaction.
+        let damaged = self.damaged();
+        let is_gap = |from: i64, to: i64| {
+            from < to && !damaged.iter().any(|range| range.first_offset <= from && to <= range.end_offset)
+        };
         self.each_head(|header| {
             let offsets = i64::from(header.last_offset_delta) + 1;
-            shows |=
-                i64::from(header.record_count) < offsets || next_offset.is_some_and(|next| header.base_offset > next);
+            shows |= i64::from(header.record_count) < offsets
+                || next_offset.is_some_and(|next| is_gap(next, header.base_offset));
             next_offset = Some(header.next_offset());
         })?;
         Ok(*self.compaction.get_or_init(|| shows))
