@@ -22,6 +22,8 @@ mod copy_stories;
 mod cut_short;
 #[path = "sim_storage/full_disk.rs"]
 mod full_disk;
+#[path = "sim_storage/key_stories.rs"]
+mod key_stories;
 #[path = "sim_storage/many.rs"]
 mod many;
 #[path = "sim_storage/model.rs"]

@@ -15,7 +15,7 @@ use crate::operations::Operation::{
     Fetch, FillDisk, Flush, LookUp, MoveOverPowerCut, Refuse, Repeat, Replicate, Restart, Retention, Rot, Truncate,
     VisitCheckpoints,
 };
-use crate::{run, syncs};
+use crate::{key_stories, run, syncs};
 
 /// Number of seeds. Most bugs are noticed within the first ten.
 const SEEDS_MAX: u64 = 300;
@@ -106,6 +106,12 @@ const BUGS: &[(&str, &[Operation])] = &[
     ("damaged records are truncated as torn", &[Rot]),
 ];
 
+/// Bugs that random runs meet too rarely, with the story that notices each.
+const STORIES: &[(&str, fn())] = &[
+    ("a merge of the key index keeps one record of a key", key_stories::files_are_merged),
+    ("a look-up by key reads records of an earlier process unverified", key_stories::a_damaged_record_is_not_returned),
+];
+
 /// Returns the operations that make the bug in `OTTLA_OFTEN` or `OTTLA_PLANTED` likely to be noticed.
 pub(crate) fn often() -> &'static [Operation] {
     let bug = ["OTTLA_OFTEN", "OTTLA_PLANTED"].iter().find_map(|name| std::env::var(name).ok());
@@ -118,10 +124,13 @@ pub(crate) fn often() -> &'static [Operation] {
 fn every_planted_bug_is_found() {
     let flaw = |(bug, often): &(&'static str, &'static [Operation])| {
         let (bug, often) = (*bug, *often);
+        let story = STORIES.iter().find(|(name, _)| *name == bug).map(|(_, story)| *story);
         Flaw {
             name: bug,
             sim: Box::new(move |seed| Sim::with_planted(seed, bug)),
-            scenario: Box::new(move |sim| sim.run(async { run::run_with(often) })),
+            scenario: Box::new(move |sim| {
+                sim.run(async { story.map_or_else(|| run::run_with(often), |story| story()) })
+            }),
         }
     };
     hunt::all("planted bugs", SEEDS_MAX, &BUGS.iter().map(flaw).collect::<Vec<_>>());
