@@ -318,10 +318,8 @@ enum SegmentRead {
     Beyond,
 }
 
-/// Fails if the offset is in a damaged range of the segment.
+/// Fails if the offset is in a damaged range of the segment, or in a gap before a segment that begins with one.
 pub(super) fn check_damage(segment: &Segment, offset: i64) -> Result<(), ReadError> {
-    match segment.damage_at(offset) {
-        None => Ok(()),
-        Some(range) => Err(ReadError::Damaged { first_offset: range.first_offset, end_offset: range.end_offset }),
-    }
+    let Some(range) = segment.damage_at(offset.max(segment.base_offset())) else { return Ok(()) };
+    Err(ReadError::Damaged { first_offset: range.first_offset.min(offset), end_offset: range.end_offset })
 }

@@ -74,10 +74,13 @@ impl Log {
     }
 
     /// Checks for lost records after a segment's last batch, if `offset` is above it: the next segment begins above
-    /// `offset`, or there is none.
+    /// `offset`, or there is none. A damaged last batch that claims fewer offsets looks like a gap of compaction, so
+    /// the end of the segment is verified in a compacted log, too.
     pub(super) fn check_hole(&self, segment: &Segment, offset: i64, access: Access) -> Result<(), ReadError> {
         let bounds = self.bounds(segment);
-        if bounds.next_segment.is_some_and(|next| bounds.may_have_gap || next <= offset) {
+        if let Some(next) = bounds.next_segment
+            && (next <= offset || (bounds.may_have_gap && segment.is_verified_from(offset, access)))
+        {
             return Ok(());
         }
         if access == Access::Cached {

@@ -94,6 +94,15 @@ impl Segment {
         self.integrity.is_sound_from(0)
     }
 
+    /// Whether this process wrote or verified every batch that a search for `offset` reads, up to the end of the
+    /// segment. False if the offset index cannot be read with `access`.
+    pub(crate) fn is_verified_from(&self, offset: i64, access: Access) -> bool {
+        let size = self.size();
+        let is_checked = |from: u64| self.integrity.is_checked(from.min(size.saturating_sub(1)), size);
+        self.is_verified()
+            || self.offsets.floor(offset, access).is_ok_and(|entry| is_checked(entry.map_or(0, |entry| entry.position)))
+    }
+
     /// Verifies every byte from the batch before `around` up to `until`, and stores the result. Returns whether it
     /// found new damage.
     pub(crate) fn verify(&self, around: Around, until: Until, bounds: &Bounds) -> Result<bool, StorageError> {

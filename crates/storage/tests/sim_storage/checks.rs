@@ -98,7 +98,7 @@ impl Part {
         let info = result.unwrap_or_else(|error| panic!("{fetch:?}: {error}"));
         let bound = fetch.bound.min(self.end);
         let found = self.check_slice(&info, fetch);
-        let wanted = self.without_passed_over(fetch, self.from(fetch.offset), &found);
+        let wanted = self.from(fetch.offset);
         let Some(first) = wanted.first().filter(|batch| fetch.offset < bound && batch.header.next_offset() <= bound)
         else {
             assert!(found.is_empty(), "{fetch:?} finds {} batches, there is nothing", found.len());

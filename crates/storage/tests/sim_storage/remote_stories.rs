@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use ottla_env::sim::{Sim, crash, die_at_dir_sync};
+use ottla_env::sim::{Sim, crash, die_at_dir_sync, host};
 use ottla_env::{fs, random};
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_storage::{AppendOrigin, Log, LogConfig, LogManager, RemoteConfig, RemoteState, SegmentData};
 
-use crate::stories::{NOW, TOPIC, formatted, process_of, record};
+use crate::stories::{NOW, TOPIC, formatted, leave_space, process_of, record};
 
 /// Records of a log, one in each batch, three batches in a segment.
 const RECORDS: i64 = 7;
@@ -50,6 +50,45 @@ pub(crate) fn a_replica_starts_after_remote_segments() {
     }
     check(&replica, 1, next_offset);
     check_producer(&replica);
+}
+
+/// The disk has space for none or some of the files that a start after remote segments writes. The replica then keeps
+/// its record and its leader epoch, also after a power failure, and starts when there is space.
+#[test]
+fn a_start_after_remote_segments_waits_for_space() {
+    let refusals = (0..400).step_by(10).filter(|space| Sim::new(1).run(async { start_is_refused_with(*space) }));
+    assert!((2..40).contains(&refusals.count()), "the amounts of space reach from too little to enough");
+}
+
+fn start_is_refused_with(space: u64) -> bool {
+    const OWN_EPOCH: i32 = 5;
+    formatted();
+    let manager = process();
+    let (leader, replica) = (create(&manager, 1), create(&manager, 0));
+    append_all(&leader);
+    let (next_offset, copied) = copy(&leader);
+    let producer_snapshot = fs::read(&copied.producer_snapshot).expect("there");
+    let leader_epochs = copied.leader_epochs.as_bytes();
+    let state = RemoteState { next_offset, log_start_offset: 0, leader_epochs, producer_snapshot: &producer_snapshot };
+    replica.append_as_leader(&mut record(NOW, 30), OWN_EPOCH, AppendOrigin::Client, NOW).expect("appended");
+    replica.flush().expect("flushed");
+    manager.visit_checkpoints();
+    leave_space(space);
+    let started = replica.start_after_remote_segment(&state);
+    replica.dir().check_online().expect("a full disk is not a broken one");
+    drop((leader, replica, manager));
+    crash();
+    host("main").set_disk_capacity(1 << 40);
+    let replica = process().get(TOPIC.0, 0).expect("the log is there");
+    if let Err(error) = &started {
+        assert!(error.may_pass(), "{error}");
+        let kept = (replica.log_start_offset(), replica.log_end_offset(), replica.epoch_at(0));
+        assert_eq!(kept, (0, 1, Some(OWN_EPOCH)), "with {space} bytes");
+        replica.start_after_remote_segment(&state).expect("there is space");
+    }
+    check(&replica, 0, next_offset);
+    check_producer(&replica);
+    started.is_err()
 }
 
 /// A follower truncates its log below its first local segment.

@@ -17,7 +17,6 @@ use ottla_protocol::record_batch::{self, BatchHeader};
 use ottla_storage::{Log, checkpoint};
 
 use crate::chance;
-use crate::checks::Fetch;
 use crate::model::{Batch, Part, read_past};
 use crate::run::{End, Run};
 
@@ -175,11 +174,6 @@ impl Part {
         }
     }
 
-    /// Whether gaps between batches go unnoticed.
-    fn is_or_was_compacted(&self) -> bool {
-        self.was_compacted || self.config.cleanup_policy.compact
-    }
-
     /// Checks that a reported range contains only damaged batches.
     pub(crate) fn check_damage(&self, (first, end): (i64, i64)) {
         assert!(
@@ -212,35 +206,8 @@ impl Part {
         let rotten = self.visible().filter(|batch| self.is_damaged(batch)).map(|batch| batch.header.base_offset);
         for base in rotten.filter(|base| (from..log.log_end_offset()).contains(base)) {
             let is_told = told.iter().any(|(first, end)| (*first..*end).contains(&base));
-            // In a compacted topic, a batch with a lower last offset leaves a gap like compaction.
-            let is_known = is_told || self.is_or_was_compacted() || found.iter().any(|bytes| base_of(bytes) == base);
+            let is_known = is_told || found.iter().any(|bytes| base_of(bytes) == base);
             assert!(is_known, "the batch at {base} has rotted and is passed over without a word");
         }
-    }
-
-    /// Returns the batches that a fetch should have returned, without damaged ones that look like a gap.
-    pub(crate) fn without_passed_over<'a>(
-        &self,
-        fetch: Fetch,
-        wanted: Vec<&'a Batch>,
-        found: &[Batch],
-    ) -> Vec<&'a Batch> {
-        let rotten = wanted.iter().take_while(|batch| self.is_damaged(batch)).count();
-        let goes_on = wanted.get(rotten).map(|batch| batch.header.base_offset);
-        let is_there = |first: &Batch| Some(first.header.base_offset) == goes_on;
-        // A fetch without batches may have stopped before a damaged one for lack of space.
-        let fits = wanted.first().is_some_and(|first| first.header.size_bytes() <= fetch.budget as usize);
-        let is_passed = found.first().map_or(fits || fetch.at_least_one, is_there);
-        if !self.is_or_was_compacted() {
-            return wanted;
-        }
-        let passed = if is_passed { rotten } else { 0 };
-        // Compaction may also have removed batches that a future log had undamaged.
-        let is_passed_over = |batch: &&Batch| {
-            let base = batch.header.base_offset;
-            let is_before_last = found.last().is_some_and(|last| base < last.header.base_offset);
-            self.is_damaged(batch) && is_before_last && found.iter().all(|found| found.header.base_offset != base)
-        };
-        wanted.into_iter().skip(passed).filter(|batch| !is_passed_over(batch)).collect()
     }
 }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use ottla_env::fs;
 use ottla_env::sim::{Sim, host, kill};
 use ottla_protocol::record_batch::{self, BatchBuilder, BatchHeader, BatchOptions};
-use ottla_storage::{AppendOrigin, CopyError, Log, LogConfig, LogManager, ReadError};
+use ottla_storage::{AppendOrigin, CleanupPolicy, CopyError, Log, LogConfig, LogManager, ReadError};
 
 use crate::model::read_past;
-use crate::stories::{NOW, TOPIC, begin_move, format, formatted, process_of, record};
+use crate::stories::{NOW, TOPIC, begin_move, format, formatted, process_of, record, replicated};
 
 /// Appends six records in a batch each. Returns the size of a batch too.
 fn six_batches(manager: &LogManager, config: &LogConfig) -> (Arc<Log>, u64) {
@@ -278,8 +278,57 @@ fn a_damaged_last_batch_that_claims_fewer_offsets_is_reported() {
     });
 }
 
+/// Configuration of a compacted log with two batches in a segment.
+fn compacted() -> LogConfig {
+    let cleanup_policy = CleanupPolicy { compact: true, delete: false };
+    LogConfig { cleanup_policy, segment_bytes: 250, ..LogConfig::default() }
+}
+
+/// The last batch of a segment was damaged and claimed no offset. In a compacted log that looked like a gap: consumers
+/// skipped the batch without an error, and a look-up by key said that it had searched it (seed 777).
+#[test]
+fn a_damaged_batch_does_not_pass_for_a_gap_of_compaction() {
+    let opened =
+        || opened_again(&compacted(), 6, |folder, size| rot_in(folder, LOG, size + LAST_OFFSET_DELTA, &[0x80]));
+    Sim::new(1).run(async move {
+        let log = opened();
+        let read = log.read_verified(1, 100, i64::MAX, true);
+        assert!(matches!(read, Err(ReadError::Damaged { first_offset: 1, end_offset: 2 })), "{read:?}");
+    });
+    Sim::new(1).run(async move {
+        match opened().offsets_of_key(b"key", i64::MAX, usize::MAX) {
+            Ok(found) => assert!(found.as_ref().is_some_and(|found| found.searched_from > 1), "{found:?}"),
+            Err(error) => assert!(matches!(error, ReadError::Damaged { .. }), "{error}"),
+        }
+    });
+}
+
+/// A consumer stood in a gap of compaction at the end of a segment, and the next segment began with a damaged batch.
+/// The consumer skipped that batch without an error.
+#[test]
+fn a_read_from_a_gap_reports_damage_after_it() {
+    /// A follower leaves a gap between two segments only if relative offsets cannot span it.
+    const FAR: i64 = 1 << 32;
+    Sim::new(1).run(async {
+        formatted();
+        let config = LogConfig { segment_bytes: 200, ..compacted() };
+        let manager = process_of(&["/data"], config.clone());
+        let log = manager.create(TOPIC.0, 0, TOPIC.1, Arc::new(config.clone())).expect("created");
+        for base_offset in [0, 1, FAR, FAR + 1, FAR + 2] {
+            log.append_as_follower(&replicated(base_offset)).expect("appended");
+        }
+        let folder = log.path();
+        manager.stop(1).expect("a clean stop");
+        drop((log, manager));
+        rot_in(&folder, &format!("{FAR:020}.log"), 70, b"rot");
+        let log = process_of(&["/data"], config).get(TOPIC.0, 0).expect("open");
+        assert_eq!(read_careful(&log), (vec![0, 1, FAR + 1, FAR + 2], vec![(2, FAR + 1)]));
+    });
+}
+
 /// A synced batch was damaged, and a power failure tore unsynced batches after it. Those counted as damaged too: the
-/// valid batch between (seed 103499), or everything up to the next segment (seed 842195).
+/// valid batch between (seed 103499), or everything up to the next segment (seed 842195). Or the offsets of the damaged
+/// batch counted as a sign of compaction, and the log kept a gap before the next segment (seed 280).
 #[test]
 fn records_lost_after_a_damaged_batch_are_not_damaged() {
     let after_a_crash = |config: LogConfig, rotten: u64, left: u64| {
@@ -310,5 +359,10 @@ fn records_lost_after_a_damaged_batch_are_not_damaged() {
         let four = LogConfig { segment_bytes: 450, ..LogConfig::default() };
         let at_its_end = after_a_crash(four, 2, 6);
         assert_eq!(at_its_end, ((vec![0, 1], vec![(2, 3)]), 3), "the next segment begins with 4");
+    });
+    Sim::new(1).run(async move {
+        let four = LogConfig { segment_bytes: 450, ..LogConfig::default() };
+        let before_its_end = after_a_crash(four, 1, 6);
+        assert_eq!(before_its_end, ((vec![0, 2], vec![(1, 2)]), 3), "the log ends where its records were lost");
     });
 }

@@ -178,7 +178,7 @@ fn retention_that_cannot_read_takes_the_directory_offline() {
 }
 
 /// Creates a batch as a follower gets it from its leader.
-fn replicated(base_offset: i64) -> Vec<u8> {
+pub(crate) fn replicated(base_offset: i64) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchOptions { base_offset, leader_epoch: 0, ..BatchOptions::default() });
     builder.append(NOW + base_offset, Some(b"key"), Some(b"value"), &[]);
     builder.build()
