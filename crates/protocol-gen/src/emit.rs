@@ -251,7 +251,7 @@ impl Emitter<'_> {
                 self.write(f, context)
             );
         }
-        out.push_str("            unknown.write_below(w, u32::MAX);\n        }\n");
+        out.push_str("            unknown.write_rest(w);\n        }\n");
     }
 
     fn message_impl(&self, out: &mut String) {

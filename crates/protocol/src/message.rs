@@ -111,14 +111,17 @@ pub struct UnknownTagsIter<'t, 'a>(&'t [(u32, &'a [u8])]);
 impl UnknownTagsIter<'_, '_> {
     /// Writes the fields with a tag below `limit`, so that all tags ascend.
     pub(crate) fn write_below(&mut self, w: &mut Writer, limit: u32) {
-        while let Some(((tag, bytes), rest)) = self.0.split_first() {
-            if *tag >= limit {
-                return;
-            }
+        let (below, rest) = self.0.split_at(self.0.partition_point(|(tag, _)| *tag < limit));
+        Self(below).write_rest(w);
+        self.0 = rest;
+    }
+
+    /// Writes the fields that remain.
+    pub(crate) fn write_rest(&mut self, w: &mut Writer) {
+        for (tag, bytes) in std::mem::take(&mut self.0) {
             let start = w.begin_tag(*tag);
             w.raw(bytes);
             w.end_tag(start);
-            self.0 = rest;
         }
     }
 }

@@ -281,7 +281,7 @@ impl Writer {
     /// Writes the tagged fields of a struct without defined ones.
     pub(crate) fn unknown_tags(&mut self, tags: &UnknownTags<'_>) {
         self.tag_count(tags.len());
-        tags.iter().write_below(self, u32::MAX);
+        tags.iter().write_rest(self);
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::io::{self, Read};
 
-use super::{Compression, CompressionError, snappy::SnappyReader, zstd::ZstdReader};
+use lz4_flex::frame::FrameDecoder;
+
+use super::{Compression, CompressionError, lz4_frame, snappy::SnappyReader, zstd::ZstdReader};
 
 /// Minimum growth of the output buffer.
 const GROWTH_BYTES: usize = 16 << 10;
@@ -22,7 +24,7 @@ enum Inner<'a> {
     Plain(&'a [u8]),
     Gzip(Box<flate2::bufread::MultiGzDecoder<&'a [u8]>>),
     Snappy(SnappyReader<'a>),
-    Lz4(Box<lz4_flex::frame::FrameDecoder<&'a [u8]>>),
+    Lz4(Box<FrameDecoder<&'a [u8]>>),
     Zstd(ZstdReader<'a>),
 }
 
@@ -42,7 +44,7 @@ impl<'a> Decompressor<'a> {
             Compression::None => Inner::Plain(input),
             Compression::Gzip => Inner::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
             Compression::Snappy => Inner::Snappy(SnappyReader::new(input)),
-            Compression::Lz4 => Inner::Lz4(Box::new(lz4_flex::frame::FrameDecoder::new(input))),
+            Compression::Lz4 => Inner::Lz4(Box::new(FrameDecoder::new(lz4_frame::without_trailer(input)))),
             Compression::Zstd => {
                 Inner::Zstd(ZstdReader::new(input).map_err(|cause| CompressionError::Encoder { codec, cause })?)
             }
@@ -60,7 +62,7 @@ impl<'a> Decompressor<'a> {
                 Inner::Plain(bytes) => read_some(bytes, out),
                 Inner::Gzip(r) => read_some(r.as_mut(), out),
                 Inner::Snappy(r) => r.read(out),
-                Inner::Lz4(r) => read_some(r.as_mut(), out),
+                Inner::Lz4(r) => read_lz4(r, out),
                 Inner::Zstd(r) => r.read(out),
             };
             match result {
@@ -104,6 +106,17 @@ impl<'a> Decompressor<'a> {
                 out.truncate(filled);
                 return Ok(());
             }
+        }
+    }
+}
+
+/// The decoder of lz4 also returns no bytes for an empty block, and between two frames.
+fn read_lz4(decoder: &mut FrameDecoder<&[u8]>, out: &mut [u8]) -> io::Result<usize> {
+    loop {
+        let left = decoder.get_ref().len();
+        let n = read_some(decoder, out)?;
+        if n > 0 || decoder.get_ref().len() == left {
+            return Ok(n);
         }
     }
 }

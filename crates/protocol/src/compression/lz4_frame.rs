@@ -21,7 +21,6 @@ const INDEPENDENT_BLOCKS_BIT: u8 = 1 << 5;
 /// checksums.
 pub(super) fn check(frame: &[u8]) -> Result<(), &'static str> {
     let (&[m0, m1, m2, m3, flags, block_size], rest) = frame.split_first_chunk().ok_or("truncated header")?;
-    let size_if = |bit: u8, size: usize| if flags & bit == 0 { 0 } else { size };
     if u32::from_le_bytes([m0, m1, m2, m3]) != MAGIC || flags >> 6 != VERSION {
         return Err("unknown frame format");
     }
@@ -31,12 +30,28 @@ pub(super) fn check(frame: &[u8]) -> Result<(), &'static str> {
     if flags & 0b11 != 0 || !matches!(block_size, 0x40 | 0x50 | 0x60 | 0x70) {
         return Err("invalid header");
     }
+    if after_frame(flags, rest)?.is_empty() { Ok(()) } else { Err("unexpected data after the frame") }
+}
+
+/// The input without bytes that follow a frame and begin no other. Java does not read them.
+pub(super) fn without_trailer(input: &[u8]) -> &[u8] {
+    let mut rest = input;
+    while let Some(&[flags, _, ref blocks @ ..]) = rest.strip_prefix(&MAGIC.to_le_bytes()) {
+        let Ok(after) = after_frame(flags, blocks) else { return input };
+        rest = after;
+    }
+    // The legacy format has another magic, and no end mark.
+    if rest.len() == input.len() { input } else { input.get(..input.len() - rest.len()).unwrap_or(input) }
+}
+
+/// The bytes after a frame. `rest` begins after the frame's block size.
+fn after_frame(flags: u8, rest: &[u8]) -> Result<&[u8], &'static str> {
+    let size_if = |bit: u8, size: usize| if flags & bit == 0 { 0 } else { size };
     let mut rest = rest.get(size_if(CONTENT_SIZE_BIT, 8) + 1..).ok_or("truncated header")?;
     loop {
         let (length, after) = rest.split_first_chunk().ok_or("missing end mark")?;
         match u32::from_le_bytes(*length) & !UNCOMPRESSED_BIT {
-            0 if after.len() == size_if(CONTENT_CHECKSUM_BIT, 4) => return Ok(()),
-            0 => return Err("unexpected data after the frame"),
+            0 => return after.get(size_if(CONTENT_CHECKSUM_BIT, 4)..).ok_or("missing checksum"),
             length => {
                 let length = length as usize + size_if(BLOCK_CHECKSUM_BIT, 4);
                 rest = after.get(length..).ok_or("truncated block")?;
@@ -81,6 +96,21 @@ mod tests {
         assert_eq!(check(&ours), Ok(()));
         let info = independent().block_checksums(true).content_checksum(true).content_size(Some(200_000));
         assert_eq!(check(&frame(info)), Ok(()));
+    }
+
+    /// The decoder returns no bytes for an empty block, as at the end. The broker did not check the records after it.
+    #[test]
+    fn data_ends_at_the_end_mark_and_not_at_an_empty_block() {
+        const HEADER: usize = 7;
+        const EMPTY_BLOCK: [u8; 5] = [1, 0, 0, 0, 0];
+        let good = frame(independent());
+        let with_empty_blocks = [&good[..HEADER], &EMPTY_BLOCK, &EMPTY_BLOCK, &good[HEADER..]].concat();
+        let inputs = [(with_empty_blocks, 1), ([&good[..], b"trailer"].concat(), 1), (good.repeat(2), 2)];
+        for (frames, times) in inputs {
+            let mut out = Vec::new();
+            decompress(Compression::Lz4, &frames, &mut out, 1 << 20).unwrap();
+            assert!(out == input().repeat(times), "{} bytes", out.len());
+        }
     }
 
     /// Each of these frames can be decompressed here, so that stored ones stay readable.

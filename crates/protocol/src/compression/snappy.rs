@@ -32,8 +32,8 @@ enum Form<'a> {
 impl<'a> SnappyReader<'a> {
     pub(super) fn new(input: &'a [u8]) -> Self {
         // As Kafka's reader, ignore the version fields.
-        let form = match input.strip_prefix(XERIAL_MAGIC).and_then(|rest| rest.split_first_chunk::<8>()) {
-            Some((_versions, blocks)) => Form::Xerial(blocks),
+        let form = match after_header(input) {
+            Some(blocks) => Form::Xerial(blocks),
             None => Form::Raw(Some(input).filter(|b| !b.is_empty())),
         };
         Self { form, block: Vec::new(), at: 0 }
@@ -57,24 +57,28 @@ impl<'a> SnappyReader<'a> {
     }
 
     fn next_block(&mut self) -> io::Result<Option<&'a [u8]>> {
-        match &mut self.form {
-            Form::Raw(block) => Ok(block.take()),
-            Form::Xerial([]) => Ok(None),
-            Form::Xerial(rest) => {
-                let (length, after) = rest.split_first_chunk::<4>().ok_or_else(|| broken("missing block length"))?;
-                // If a stream was appended to another one, a header follows between two blocks.
-                if let Some((_, blocks)) = rest.strip_prefix(XERIAL_MAGIC).and_then(|r| r.split_first_chunk::<8>()) {
-                    *rest = blocks;
-                    return self.next_block();
-                }
-                let (block, after) = after
-                    .split_at_checked(u32::from_be_bytes(*length) as usize)
-                    .ok_or_else(|| broken("truncated block"))?;
-                *rest = after;
-                Ok(Some(block))
-            }
+        let rest = match &mut self.form {
+            Form::Raw(block) => return Ok(block.take()),
+            Form::Xerial(rest) => rest,
+        };
+        // If a stream was appended to another one, a header follows between two blocks.
+        while let Some(blocks) = after_header(rest) {
+            *rest = blocks;
         }
+        if rest.is_empty() {
+            return Ok(None);
+        }
+        let (length, after) = rest.split_first_chunk::<4>().ok_or_else(|| broken("missing block length"))?;
+        let (block, after) =
+            after.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or_else(|| broken("truncated block"))?;
+        *rest = after;
+        Ok(Some(block))
     }
+}
+
+/// The bytes after the header of a xerial stream: its magic and two versions. `None` without such a header.
+fn after_header(input: &[u8]) -> Option<&[u8]> {
+    input.strip_prefix(XERIAL_MAGIC)?.get(8..)
 }
 
 fn unpack(packed: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
@@ -171,6 +175,16 @@ mod tests {
         let mut out = Vec::new();
         decompress(Compression::Snappy, &packed, &mut out, 6).unwrap();
         assert_eq!(out, b"onetwo");
+    }
+
+    #[test]
+    fn many_empty_streams_take_no_stack() {
+        let (mut empty, mut out) = (Vec::new(), Vec::new());
+        compress(Compression::Snappy, None, b"", &mut empty).unwrap();
+        let mut packed = empty.repeat(200_000);
+        compress(Compression::Snappy, None, b"one", &mut packed).unwrap();
+        decompress(Compression::Snappy, &packed, &mut out, 3).unwrap();
+        assert_eq!(out, b"one");
     }
 
     #[test]
