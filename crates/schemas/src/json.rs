@@ -167,6 +167,15 @@ mod tests {
         assert_eq!(json.get("z").and_then(Json::as_str), Some("é\n"));
     }
 
+    /// Holds the feature `float_roundtrip` of `serde_json`, for every reader of JSON in the workspace.
+    #[test]
+    fn a_double_keeps_its_last_digit() {
+        for text in ["9.991111111111111e+39", "0.21291890726713458", "985.6906946328695", "2.2250738585072011e-308"] {
+            let Ok(Json::Number(read)) = Json::parse(text) else { panic!("{text} is a number") };
+            assert_eq!(read.as_f64(), text.parse().ok(), "{text}");
+        }
+    }
+
     #[test]
     fn deep_nesting_is_refused() {
         assert!(Json::parse(&"[".repeat(100_000)).is_err());

@@ -44,6 +44,7 @@ fn data_and_json_turn_into_each_other() {
         (r#"{"extra":{"a":[true]}}"#, &[82, 15, 42, 13, 10, 11, 10, 1, b'a', 18, 6, 50, 4, 10, 2, 32, 1]),
         (r#"{"note":"n","mask":"aB,c"}"#, &[90, 3, 10, 1, b'n', 98, 8, 10, 3, b'a', b'_', b'b', 10, 1, b'c']),
         (r#"{"packed":{"@type":"x/p.Line","sku":"a"}}"#, b"\x6a\x0f\x0a\x08x/p.Line\x12\x03\x0a\x01a"),
+        (r#"{"packed":{"@type":"","value":"CAE="}}"#, b"\x6a\x04\x12\x02\x08\x01"),
         (r#"{"deltas":[0,-1,1],"ratio":0.5}"#, &[114, 3, 0, 1, 2, 121, 0, 0, 0, 0, 0, 0, 224, 63]),
     ];
     for (text, bytes) in cases {

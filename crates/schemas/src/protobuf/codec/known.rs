@@ -154,7 +154,10 @@ fn name_in(url: &str) -> &str {
 fn any_decoded(decoder: &mut Decoder<'_>, mut members: Members, depth: usize) -> Result<Json, InvalidData> {
     let url = take(&mut members, "typeUrl");
     let data = take(&mut members, "value").unwrap_or(Json::String(String::new()));
-    let Some(url) = url.as_ref().and_then(Json::as_str) else { return Ok(object([])) };
+    let url = url.as_ref().and_then(Json::as_str).unwrap_or_default();
+    if url.is_empty() && data.as_str() == Some("") {
+        return Ok(object([]));
+    }
     let url_member = ("@type".to_owned(), Json::String(url.to_owned()));
     let Ok(message) = decoder.types.find(name_in(url)) else {
         return Ok(Json::Object(vec![url_member, ("value".to_owned(), data)]));
