@@ -73,9 +73,11 @@ impl Log {
         Bounds { next_segment, may_have_gap: compacted || removed, compacted, given: self.log_end_offset() }
     }
 
-    /// Checks for lost records after a segment's last batch, if `offset` is above it: the next segment begins above
-    /// `offset`, or there is none. A damaged last batch that claims fewer offsets looks like a gap of compaction, so
-    /// the end of the segment is verified in a compacted log, too.
+    /// Fails if a fetch offset above a segment's last batch belongs to lost or damaged records.
+    ///
+    /// A damaged batch header can have a lower last offset than the batch.
+    /// In a compacted log, the missing offsets look like records that the log cleaner removed.
+    /// The log therefore verifies the end of a compacted segment before a fetch skips it.
     pub(super) fn check_hole(&self, segment: &Segment, offset: i64, access: Access) -> Result<(), ReadError> {
         let bounds = self.bounds(segment);
         if let Some(next) = bounds.next_segment
