@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::{ConfigChange, ConfigResource, ElectionType};
+use ottla_client::cluster::PartitionView;
 use ottla_client::{Admin, TopicPartition};
 use ottla_env::sim::{DiskFaults, Host, note};
 use ottla_env::{fs, random, time};
@@ -122,10 +123,13 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
 /// The others have all records, but cannot prove it after their kill. Only the operator can decide then.
 async fn last_leader_gets_an_empty_disk(cluster: &mut Cluster, admin: &Admin, roles: Roles) {
     let Roles { x, y, z } = roles;
+    // A leader that sees `y` leave the ISR first commits records that only `z` has. An unclean election may choose `y`.
+    cluster.pause(x);
     cluster.kill(y);
     cluster.kill(z);
     pause(500, 1000).await;
     cluster.replace_disk(x);
+    cluster.heal();
     for node in [y, z] {
         cluster.hosts[node].enter(|| fs::remove_file(format!("{DATA}/.ottla-registration")).expect("removed"));
     }
@@ -137,9 +141,11 @@ async fn last_leader_gets_an_empty_disk(cluster: &mut Cluster, admin: &Admin, ro
     }
     pause(3000, 1).await;
     let partitions: Vec<_> = (0..PARTITIONS).map(|partition| TopicPartition::new(NUMBERS, partition)).collect();
+    // The metadata may name `x` as leader until the session of its earlier process expires. Only a leader that runs
+    // expands the ISR.
     let elected = async || {
         let _ = admin.elect_leaders(ElectionType::Unclean, &partitions).await;
-        partitions_are(admin, |_, leader, _| leader > 0).await
+        partitions_are(admin, |partition| partition.isr.len() > 1).await
     };
     within("the operator elects leaders", until(elected)).await;
 }
@@ -210,7 +216,7 @@ async fn replica_leaves_and_returns(cluster: &mut Cluster, admin: &Admin, roles:
         let moved = async || {
             let wanted = [(TopicPartition::new(NUMBERS, partition), Some(replicas.to_vec()))].into();
             let _ = admin.alter_partition_reassignments(&wanted).await;
-            partitions_are(admin, |index, _, all| index != partition || all == replicas).await
+            partitions_are(admin, |found| found.partition != partition || found.replicas == replicas).await
         };
         within("the reassignment completes", until(moved)).await;
     };
@@ -234,8 +240,10 @@ async fn directory_fails_at_the_start(cluster: &mut Cluster, committed: &Committ
     pause(500, 1000).await;
     cluster.kill(x);
     cluster.kill(y);
+    // The controller fences both: the partitions have no leader, and `x` is elected when it is unfenced.
+    pause(200, 200).await;
     cluster.run(x);
-    time::sleep(Duration::from_micros(random::below(20_000))).await;
+    time::sleep(Duration::from_micros(random::below(12_000))).await;
     cluster.hosts[x].set_disk_faults_below(MORE, FAILED);
     pause(3000, 1000).await;
     cluster.run(y);
@@ -247,9 +255,9 @@ async fn directory_fails_at_the_start(cluster: &mut Cluster, committed: &Committ
     cluster.kill(x);
 }
 
-/// Whether each partition of `numbers` fits: its number, leader and replicas.
-async fn partitions_are(admin: &Admin, fits: impl Fn(i32, i32, &[i32]) -> bool) -> bool {
+/// Whether each partition of `numbers` fits.
+async fn partitions_are(admin: &Admin, fits: impl Fn(&PartitionView) -> bool) -> bool {
     let Ok(topics) = admin.describe_topics(&[NUMBERS.to_owned()]).await else { return false };
     let partitions = topics.first().map(|topic| topic.partitions.as_slice()).unwrap_or_default();
-    !partitions.is_empty() && partitions.iter().all(|p| fits(p.partition, p.leader, &p.replicas))
+    !partitions.is_empty() && partitions.iter().all(fits)
 }
