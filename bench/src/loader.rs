@@ -7,7 +7,7 @@
 //! requests.rs     the n-th request, byte by byte                     schedule.rs      when it is due
 //! producer.rs     a connection that sends                            consumer.rs      one that reads
 //! link.rs         a socket that never waits                          poller.rs        what waits for all of them
-//! latencies.rs    percentiles
+//! latencies.rs    percentiles                                        topics.rs        a fixed rate over many topics
 //! ```
 //! One thread, so that on two cores the broker has the other one. It neither compresses nor looks at records: what it
 //! sends was made before, and of what it reads only the batches' headers are looked at.
@@ -21,6 +21,7 @@ mod producer;
 mod requests;
 mod round_trips;
 mod schedule;
+pub mod topics;
 
 pub use latencies::Latencies;
 pub use open_loop::{OpenLoop, Running};

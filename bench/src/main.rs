@@ -11,7 +11,7 @@
 //! workload.rs   what a row may be   bounds.rs   and not exceed       compaction.rs, idle.rs, device.rs  other rows' runs
 //! clients.rs    transactions, groups, logins                           encrypted.rs          TLS
 //! stage.rs      large directories   wire.rs, answers.rs, batch.rs    a little of Kafka's protocol
-//! trio.rs       clusters of three  streams.rs  Kafka Streams and SQL
+//! trio.rs       clusters of three  streams.rs  Kafka Streams and SQL   latency.rs, rounds.rs  fixed rates over many topics
 //! results.rs    results.json        report.rs, spread.rs, plot.rs    RESULTS.md, results.svg
 //! ```
 //!
@@ -31,6 +31,7 @@ mod compaction;
 mod device;
 mod encrypted;
 mod idle;
+mod latency;
 mod loader;
 mod machine;
 mod plot;
@@ -38,6 +39,7 @@ mod probe;
 mod process;
 mod report;
 mod results;
+mod rounds;
 mod rows;
 mod run;
 mod spread;
@@ -71,6 +73,7 @@ cargo xtask bench [WORKLOAD...] [--rounds N] [--scale FRACTION] [--without BROKE
 
   WORKLOAD           a row's name or the beginning of it: w1, w1-1kb, trio; all without one.
                      sql: Kafka Streams in Java, ottla-streams and SQL; names of its workloads may follow: sql filter q0
+                     latency: publish and end-to-end latency of three nodes, with 1, 3 and 100 topics
   --rounds N         rounds of each workload (5)
   --scale FRACTION   of the messages of a full run (1), to try the harness; implies --print
   --without BROKER   leaves one out: kafka, whose warm-up takes a minute a run, tansu, floor, ottla; implies --print
@@ -99,7 +102,13 @@ fn main() -> Result<()> {
     };
     let root = root();
     if options.only.iter().any(|name| name == streams::NAME) {
-        return streams_and_sql(&root, &options);
+        return section(&root, &options, streams::measure, streams::report).map(drop);
+    }
+    if options.only.iter().any(|name| name == latency::NAME) {
+        let _quiet = (options.scale >= 1.0).then(|| (machine::Cubic::set(), machine::WarmMemory::touch()));
+        let over = latency::exceeded(&section(&root, &options, latency::measure, latency::report)?);
+        ensure!(over.is_empty(), "not as it should be: {}", over.join("; "));
+        return Ok(());
     }
     let chosen: Vec<&Workload> = WORKLOADS
         .iter()
@@ -154,17 +163,22 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Measures Kafka Streams, `ottla-streams` and SQL.
-fn streams_and_sql(root: &Path, options: &Options) -> Result<()> {
+/// Measures and prints a section of the report that has rounds of its own.
+fn section(
+    root: &Path,
+    options: &Options,
+    measure: fn(&Path, &Options, &mut Results) -> Result<()>,
+    report: fn(&mut String, &Results),
+) -> Result<Results> {
     let mut results = if options.print { Results::default() } else { results::read(root)? };
-    streams::measure(root, options, &mut results)?;
+    measure(root, options, &mut results)?;
     if !options.print {
         write(root, &results)?;
     }
     let mut text = String::new();
-    streams::report(&mut text, &results);
+    report(&mut text, &results);
     println!("{text}");
-    Ok(())
+    Ok(results)
 }
 
 fn write(root: &Path, results: &Results) -> Result<()> {

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use crate::MAX_STOLEN_PERCENT;
 use crate::bounds::{self, BROKERS, LOADED, in_kafkas, in_row};
 use crate::plot::{self, Bar};
 use crate::results::{Results, Row};
 use crate::rows::WORKLOADS;
 use crate::run::Run;
 use crate::spread::{cell, median};
-use crate::streams;
 use crate::workload::Workload;
+use crate::{MAX_STOLEN_PERCENT, latency, streams};
 
 /// The whole report, in Markdown.
 pub fn text(results: &Results, notes: &str) -> String {
@@ -25,6 +24,7 @@ pub fn text(results: &Results, notes: &str) -> String {
     figures(&mut text, results);
     against_rows(&mut text, results);
     latencies(&mut text, results);
+    latency::report(&mut text, results);
     streams::report(&mut text, results);
     what_else(&mut text, results);
     let runs = || results.rows.values().flat_map(|row| row.rounds.iter().flat_map(|round| round.values()));

@@ -18,6 +18,9 @@ pub struct Results {
     /// Those of `streams.rs`, with programs in place of brokers.
     #[serde(default)]
     pub streams: BTreeMap<String, Row>,
+    /// Those of `latency.rs`.
+    #[serde(default)]
+    pub latencies: BTreeMap<String, Row>,
 }
 
 /// One row's measurement.

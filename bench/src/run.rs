@@ -49,6 +49,9 @@ pub struct Run {
     /// Percentiles 50, 99 and 99.9 of our loader's latencies, in microseconds; 0 where it did not load.
     #[serde(default)]
     pub latency_us: [f64; 3],
+    /// The same until a consumer has the record, where `latency_us` ends with its acknowledgement.
+    #[serde(default, skip_serializing_if = "is_unmeasured")]
+    pub end_to_end_us: [f64; 3],
     /// MiB that are resident beyond those of an empty node, where many partitions are opened.
     #[serde(default)]
     pub added_mib: f64,
@@ -57,6 +60,10 @@ pub struct Run {
     pub resident_mib: f64,
     /// The longest time that a spinning thread did not run, in the second before, in microseconds.
     pub longest_gap_us: u64,
+}
+
+fn is_unmeasured(percentiles: &[f64; 3]) -> bool {
+    matches!(percentiles, [0.0, ..])
 }
 
 impl fmt::Display for Run {

@@ -1,7 +1,6 @@
 //! Kafka Streams in Java, `ottla-streams` and SQL on the same topics, with one thread each.
 //! `crates/streams/examples/streams_compare` runs them; a round is a run of all three on a fresh broker of Ottla.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,12 +9,11 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
 use crate::broker::{self, Kind};
-use crate::machine::{self, Machine};
-use crate::process::CpuTimes;
-use crate::results::{Results, Row};
+use crate::results::Results;
+use crate::rounds::{self, Round};
 use crate::run::Run;
 use crate::spread::{cell, median};
-use crate::{MAX_STOLEN_PERCENT, Options, target};
+use crate::{Options, machine, target};
 
 /// Name of the measurement on the command line. Names of workloads may follow.
 pub const NAME: &str = "sql";
@@ -64,41 +62,11 @@ pub fn measure(root: &Path, options: &Options, results: &mut Results) -> Result<
     }
     let kind = Kind::build_ottla(root, options.port)?;
     broker::cargo_build(&["--release", "--package", "ottla-streams", "--example", EXAMPLE], root)?;
-    let before = Machine::look();
-    let (mut rounds, mut most_stolen) = (Vec::new(), 0.0_f64);
-    for attempt in 0..options.rounds * 2 {
-        if rounds.len() == options.rounds {
-            break;
-        }
-        let stolen = CpuTimes::now()?;
-        let round = round(root, &kind, options, &names, attempt % 2 == 1)?;
-        let stolen = stolen.stolen_percent_since()?;
-        if stolen > MAX_STOLEN_PERCENT {
-            println!("{NAME} round {} does not count: {stolen:.1} % of the CPU was stolen", attempt + 1);
-            continue;
-        }
-        most_stolen = most_stolen.max(stolen);
-        rounds.push(round);
-    }
-    ensure!(rounds.len() == options.rounds, "only {} rounds were undisturbed", rounds.len());
-    let load = [before.load, Machine::look().load];
-    let measured: BTreeSet<String> = rounds.iter().flat_map(BTreeMap::keys).cloned().collect();
-    for workload in measured {
-        let row = Row {
-            date: machine::today()?,
-            commit: machine::commit(root),
-            machine: before.what.clone(),
-            load: load.clone(),
-            stolen_percent: Some(most_stolen),
-            rounds: rounds.iter().filter_map(|round| round.get(&workload)).cloned().collect(),
-        };
-        results.streams.insert(workload, row);
-    }
+    let rows =
+        rounds::rows(NAME, root, options.rounds, |is_reversed| round(root, &kind, options, &names, is_reversed))?;
+    results.streams.extend(rows);
     Ok(())
 }
-
-/// The runs of a round by workload and program.
-type Round = BTreeMap<String, BTreeMap<String, Run>>;
 
 fn round(root: &Path, kind: &Kind, options: &Options, names: &[&str], is_reversed: bool) -> Result<Round> {
     let jars =

@@ -22,7 +22,7 @@ use crate::run::{Run, cost, warm_up};
 use crate::stage::TOPIC;
 use crate::wire::Replicas;
 use crate::workload::Figure;
-use cluster::Trio;
+pub use cluster::{NODES, Trio};
 
 /// What is done to three nodes.
 #[derive(PartialEq)]

@@ -16,14 +16,14 @@ const READ_BYTES: usize = 256 << 10;
 /// One.
 pub struct Consumer {
     link: Link,
-    topic: &'static str,
+    topic: String,
     next_offset: i64,
 }
 
 impl Consumer {
     /// Connects and asks for what will follow after an offset.
-    pub fn open(topic: &'static str, next_offset: i64) -> Result<Self> {
-        let mut consumer = Self { link: Link::open(READ_BYTES)?, topic, next_offset };
+    pub fn open(topic: &str, next_offset: i64) -> Result<Self> {
+        let mut consumer = Self { link: Link::open(READ_BYTES)?, topic: topic.to_owned(), next_offset };
         consumer.ask()?;
         Ok(consumer)
     }
@@ -59,7 +59,7 @@ impl Consumer {
     }
 
     fn ask(&mut self) -> Result<()> {
-        let body = wire::fetch_body(self.topic, self.next_offset, MAX_BYTES, MAX_WAIT);
+        let body = wire::fetch_body(&self.topic, self.next_offset, MAX_BYTES, MAX_WAIT);
         self.link.send(&wire::frame(wire::FETCH, 0, &body))
     }
 }

@@ -22,7 +22,7 @@ use crate::client::Load;
 use crate::wire::Connection;
 
 /// Requests that are due and not acknowledged; a broker with more cannot keep up.
-const BEHIND_MAX: u64 = 100_000;
+pub const BEHIND_MAX: u64 = 100_000;
 
 /// What is asked of the broker.
 #[derive(Clone, Copy, PartialEq, Debug)]

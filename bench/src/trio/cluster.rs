@@ -38,11 +38,7 @@ impl<'a> Trio<'a> {
             home.wait_for(broker.as_mut().context("it was started")?)?;
         }
         trio.create(FIRST, 1, Replicas::Any(3))?;
-        let leader = trio.wait_for_leader(FIRST)?;
-        while !trio.ask(leader)?.produce(FIRST, 0..1)? {
-            ensure!(began.elapsed() < PATIENCE, "no record is acknowledged within {PATIENCE:?}");
-            std::thread::sleep(RETRY);
-        }
+        trio.wait_for_record(FIRST)?;
         trio.first_record = began.elapsed();
         Ok(trio)
     }
@@ -112,6 +108,16 @@ impl<'a> Trio<'a> {
     /// The node that leads the first partition of a topic.
     pub fn wait_for_leader(&mut self, topic: &str) -> Result<usize> {
         self.ask_any(RETRY, |connection| Ok(connection.partitions(topic)?.first().and_then(|p| node_of(p.leader?))))
+    }
+
+    /// Sends a record to the first partition of a topic until it is acknowledged, and returns the leader.
+    pub fn wait_for_record(&mut self, topic: &str) -> Result<usize> {
+        let (began, leader) = (Instant::now(), self.wait_for_leader(topic)?);
+        while !self.ask(leader)?.produce(topic, 0..1)? {
+            ensure!(began.elapsed() < PATIENCE, "no record is acknowledged within {PATIENCE:?}");
+            std::thread::sleep(RETRY);
+        }
+        Ok(leader)
     }
 
     /// The node with the active controller.

@@ -1,0 +1,54 @@
+//! Repeats a measurement whose rounds have many workloads each, and makes a row of each workload.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use crate::MAX_STOLEN_PERCENT;
+use crate::machine::{self, Machine};
+use crate::process::CpuTimes;
+use crate::results::Row;
+use crate::run::Run;
+
+/// The runs of a round by workload, and by broker or program.
+pub type Round = BTreeMap<String, BTreeMap<String, Run>>;
+
+/// Runs rounds until `wanted` were undisturbed, of at most twice as many. Every second round is told to reverse its
+/// order.
+pub fn rows(
+    name: &str,
+    root: &Path,
+    wanted: usize,
+    mut round: impl FnMut(bool) -> Result<Round>,
+) -> Result<BTreeMap<String, Row>> {
+    let before = Machine::look();
+    let (mut rounds, mut most_stolen) = (Vec::new(), 0.0_f64);
+    for attempt in 0..wanted * 2 {
+        if rounds.len() == wanted {
+            break;
+        }
+        let stolen = CpuTimes::now()?;
+        let round = round(attempt % 2 == 1)?;
+        let stolen = stolen.stolen_percent_since()?;
+        if stolen > MAX_STOLEN_PERCENT {
+            println!("{name} round {} does not count: {stolen:.1} % of the CPU was stolen", attempt + 1);
+            continue;
+        }
+        most_stolen = most_stolen.max(stolen);
+        rounds.push(round);
+    }
+    ensure!(rounds.len() == wanted, "only {} rounds were undisturbed", rounds.len());
+    let (date, commit) = (machine::today()?, machine::commit(root));
+    let load = [before.load, Machine::look().load];
+    let row = |workload: &String| Row {
+        date: date.clone(),
+        commit: commit.clone(),
+        machine: before.what.clone(),
+        load: load.clone(),
+        stolen_percent: Some(most_stolen),
+        rounds: rounds.iter().filter_map(|round| round.get(workload)).cloned().collect(),
+    };
+    let measured: BTreeSet<&String> = rounds.iter().flat_map(BTreeMap::keys).collect();
+    Ok(measured.into_iter().map(|workload| (workload.clone(), row(workload))).collect())
+}
