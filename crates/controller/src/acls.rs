@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_metadata::acl_hosts::HostRange;
 use ottla_metadata::records::{AccessControlEntryRecord, MetadataRecord, RemoveAccessControlEntryRecord};
 use ottla_protocol::acl::{
     ANY, AclBinding, AclFilter, CLUSTER_NAME, MATCH, Operation, PatternType, PermissionType, ResourceType,
@@ -20,6 +21,7 @@ use ottla_protocol::messages::delete_acls_response::{
 use ottla_protocol::writer::EncodeError;
 
 use crate::decision::{Decision, RECORDS_PER_REQUEST_MAX, Refusal, View};
+use crate::features::{CIDR_ACLS_SINCE, metadata_version_name};
 
 fn invalid(message: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::InvalidRequest, message)
@@ -87,6 +89,7 @@ fn binding(view: &View<'_>, creation: &AclCreation<'_>) -> Result<AclBinding, Re
             creation.principal
         )));
     }
+    check_host(view, creation.host)?;
     Ok(AclBinding {
         resource_type: creation.resource_type,
         resource_name: creation.resource_name.to_owned(),
@@ -96,6 +99,22 @@ fn binding(view: &View<'_>, creation: &AclCreation<'_>) -> Result<AclBinding, Re
         operation,
         permission_type: permission,
     })
+}
+
+/// Checks the host of a new ACL: a range that nobody can read would deny nothing.
+fn check_host(view: &View<'_>, host: &str) -> Result<(), Refusal> {
+    if host.is_empty() {
+        return Err(invalid("Host pattern cannot be null or empty"));
+    }
+    if !host.contains('/') {
+        return Ok(());
+    }
+    if view.image.features.metadata_version() < CIDR_ACLS_SINCE {
+        let needed = metadata_version_name(CIDR_ACLS_SINCE);
+        let message = format!("CIDR-based ACL host patterns require metadata version {needed} or higher.");
+        return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+    }
+    HostRange::from_cidr(host).map(drop).map_err(|cause| invalid(format!("Invalid CIDR notation '{host}': {cause}")))
 }
 
 fn new_id(view: &View<'_>) -> Uuid {

@@ -121,3 +121,19 @@ fn a_cluster_without_an_authorizer_has_no_acls() {
     assert_eq!((results[0].0, records), (ErrorCode::SecurityDisabled.code(), 0));
     assert_eq!(delete_by(&mut cluster, everything()).0, ErrorCode::SecurityDisabled.code());
 }
+
+#[test]
+fn a_range_of_addresses_is_checked_and_needs_its_metadata_version() {
+    let from = |host| AclCreation { host, ..creation("orders") };
+    let (results, records) = create_all(&mut cluster(), vec![from("10.0.0.0/8"), from("10.0.0.0/33"), from("")]);
+    let refused = |message: &str| (ErrorCode::InvalidRequest.code(), message.to_owned());
+    let too_long = refused("Invalid CIDR notation '10.0.0.0/33': the prefix length must be between 0 and 32");
+    assert_eq!(results, [(0, String::new()), too_long, refused("Host pattern cannot be null or empty")]);
+    assert_eq!(records, 1);
+    let mut older = cluster();
+    let (name, feature_level) = (crate::features::METADATA_VERSION.to_owned(), CIDR_ACLS_SINCE - 1);
+    older.apply(&[ottla_metadata::records::FeatureLevelRecord { name, feature_level }.into()]);
+    let (results, records) = create_all(&mut older, vec![from("10.0.0.0/8")]);
+    let message = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.".to_owned();
+    assert_eq!((results, records), (vec![(ErrorCode::UnsupportedVersion.code(), message)], 0));
+}

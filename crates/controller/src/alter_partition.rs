@@ -113,7 +113,9 @@ fn check(
     if wanted.partition_epoch < partition.partition_epoch {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
-    let replicas_only = isr.iter().all(|(id, _)| partition.has_replica(*id));
+    // An id that stands twice in an ISR ends a controller of Apache Kafka when it leaves.
+    let members = partition.replicas.iter().filter(|replica| isr.iter().any(|(id, _)| id == *replica));
+    let replicas_only = members.count() == isr.len();
     let with_leader = isr.iter().any(|(id, _)| *id == broker);
     let state = wanted.leader_recovery_state;
     let bad_state = !(0..=RECOVERING).contains(&state)

@@ -6,8 +6,9 @@ use ottla_env::log_limit::LogLimit;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker_change::{check_rows, without_effect};
 use ottla_metadata::config::describe::{DescribedConfig, describe_topic};
+use ottla_metadata::config::value::Value;
 use ottla_metadata::config::{
-    Layers, check_group_configs, check_remote_storage, check_schema_validation, check_topic_configs,
+    self, Layers, check_group_configs, check_remote_storage, check_schema_validation, check_topic_configs,
 };
 use ottla_metadata::image::ConfigResourceType;
 use ottla_metadata::records::{ConfigRecord, MetadataRecord};
@@ -59,25 +60,28 @@ pub(crate) fn elr_safety(image: &MetadataImage, options: &ControllerOptions) -> 
 }
 
 /// Dynamic value of a topic property: of the topic, of this node, or cluster-wide, in this order. `None` means the
-/// value of the configuration file.
-fn topic_property<'a>(view: &View<'a>, topic: &str, name: &str) -> Option<&'a str> {
+/// value of the configuration file. The log has the text as it was typed, such as `True`.
+fn topic_property(view: &View<'_>, topic: &str, name: &str) -> Option<Value> {
     let image = view.image;
     let own = image.configs.topic(topic).and_then(|c| c.get(name));
     let of_this_node = || image.configs.broker(Some(view.options.node_id)).and_then(|c| c.get(name));
     let of_all = || image.configs.broker(None).and_then(|c| c.get(name));
-    own.or_else(of_this_node).or_else(of_all).map(String::as_str)
+    config::topic::row(name)?.parse(own.or_else(of_this_node).or_else(of_all)?).ok()
 }
 
 /// min.insync.replicas of a topic.
 pub(crate) fn min_insync_replicas(view: &View<'_>, topic: &str) -> usize {
-    let set = topic_property(view, topic, "min.insync.replicas").and_then(|v| v.parse().ok());
-    usize::try_from(set.unwrap_or(view.options.min_insync_replicas)).unwrap_or(1)
+    let replicas = match topic_property(view, topic, MIN_INSYNC_REPLICAS) {
+        Some(Value::Whole(replicas)) => replicas,
+        _ => view.options.min_insync_replicas.into(),
+    };
+    usize::try_from(replicas).unwrap_or(1)
 }
 
 /// unclean.leader.election.enable of a topic.
 pub(crate) fn unclean_leader_election(view: &View<'_>, topic: &str) -> bool {
-    let set = topic_property(view, topic, "unclean.leader.election.enable").and_then(|v| v.parse().ok());
-    set.unwrap_or(view.options.unclean_leader_election_enable)
+    let set = topic_property(view, topic, "unclean.leader.election.enable");
+    set.map_or(view.options.unclean_leader_election_enable, |value| value == Value::Boolean(true))
 }
 
 /// Validates the changed properties of a topic. Logs a warning for properties that have no effect yet.
@@ -184,6 +188,23 @@ mod tests {
 
         fn flush(&mut self) -> std::io::Result<()> {
             Ok(())
+        }
+    }
+
+    /// `False` of a topic counted as unset, so that a controller with `true` in its file elected uncleanly.
+    #[test]
+    fn values_count_as_they_were_typed() {
+        let (mut cluster, random) = (Cluster::new(1), || [0; 16]);
+        for (in_file, typed) in [(true, "False"), (false, " TRUE ")] {
+            cluster.options.unclean_leader_election_enable = in_file;
+            let records =
+                [("unclean.leader.election.enable", typed), (MIN_INSYNC_REPLICAS, " 2")].map(|(name, value)| {
+                    let (resource_name, name, value) = ("t".to_owned(), name.to_owned(), Some(value.to_owned()));
+                    ConfigRecord { resource_type: TOPIC, resource_name, name, value }.into()
+                });
+            cluster.apply(&records);
+            let view = cluster.view(&random);
+            assert_eq!((unclean_leader_election(&view, "t"), min_insync_replicas(&view, "t")), (!in_file, 2));
         }
     }
 

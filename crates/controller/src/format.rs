@@ -110,6 +110,12 @@ pub enum FormatError {
         /// Static or dynamic.
         kind: &'static str,
     },
+    /// SCRAM credentials for a metadata.version without them.
+    #[error("SCRAM is only supported in metadata.version 3.5-IV2 or later, and it is {found}")]
+    ScramUnsupported {
+        /// Name of the metadata.version.
+        found: String,
+    },
     /// This node is not among the initial controllers.
     #[error("the initial controllers do not name this node, {0}")]
     NotAmongInitialControllers(i32),
@@ -245,6 +251,11 @@ fn levels(options: &FormatOptions) -> Result<BTreeMap<String, i16>, FormatError>
         None => METADATA_VERSION_MAX,
     };
     let mut levels = features::levels(metadata_version, &options.features)?;
+    let found = levels.get(METADATA_VERSION).copied().unwrap_or(metadata_version);
+    // Apache Kafka could write no snapshot of such credentials.
+    if !options.scram.is_empty() && found < features::SCRAM_SINCE {
+        return Err(FormatError::ScramUnsupported { found: features::metadata_version_name(found) });
+    }
     let (fitting, kind) = match options.quorum {
         QuorumKind::Static => (0, "a static quorum (controller.quorum.voters)"),
         _ => (1, "a dynamic quorum"),

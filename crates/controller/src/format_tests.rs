@@ -31,6 +31,18 @@ fn bootstrap(root: &Path) -> snapshot_file::Snapshot {
 }
 
 #[test]
+fn scram_credentials_need_their_metadata_version() {
+    let root = tempfile::tempdir().expect("a directory");
+    let at = |release: &str| {
+        let (release_version, scram) = (Some(release.to_owned()), vec![Default::default()]);
+        run(&FormatOptions { release_version, scram, ..options(root.path(), QuorumKind::Static) })
+    };
+    let refusal = at("3.5-IV1").expect_err("refused").to_string();
+    assert_eq!(refusal, "SCRAM is only supported in metadata.version 3.5-IV2 or later, and it is 3.5-IV1");
+    at("3.5-IV2").expect("the refusal has formatted nothing");
+}
+
+#[test]
 fn a_standalone_directory_names_its_voter_and_kafkas_levels() {
     let root = tempfile::tempdir().expect("a directory");
     run(&options(root.path(), QuorumKind::Standalone { endpoint: endpoint() })).expect("formats");

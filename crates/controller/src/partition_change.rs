@@ -207,7 +207,8 @@ impl PartitionChange<'_> {
         self.target_adding.clear();
     }
 
-    /// Log directories of the target replicas; `None` if replay derives the same ones from the record's replicas.
+    /// Log directories of the target replicas; `None` if neither they nor the replicas change. Apache Kafka keeps the
+    /// old list for a record without one: it ends if the lengths differ, and else mixes up the brokers' directories.
     fn target_directories(&self) -> Option<Vec<Uuid>> {
         let old = self.partition;
         let current = self.directories.as_ref().unwrap_or(&old.directories);
@@ -216,9 +217,8 @@ impl PartitionChange<'_> {
             let known = place.and_then(|at| current.get(at)).or_else(|| self.new_directories.get(replica));
             known.copied().unwrap_or(Uuid::UNASSIGNED_DIRECTORY)
         };
-        let derived = |replica: &i32| old.directory_of(*replica).unwrap_or(Uuid::UNASSIGNED_DIRECTORY);
         let directories: Vec<Uuid> = self.target_replicas.iter().map(directory).collect();
-        (!directories.iter().copied().eq(self.target_replicas.iter().map(derived))).then_some(directories)
+        (directories != old.directories || self.target_replicas != old.replicas).then_some(directories)
     }
 
     fn difference(&self, new: &Outcome) -> PartitionChangeRecord {

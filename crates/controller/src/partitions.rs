@@ -224,7 +224,9 @@ pub(crate) fn restored_elr(view: &View<'_>, topic: Option<&str>) -> Vec<Metadata
 pub(crate) fn elr_as_isr(view: &View<'_>) -> Vec<MetadataRecord> {
     for_each_partition(view, |image, partition_id, partition| {
         let lists = [&partition.elr, &partition.last_known_elr];
-        let eligible = lists.into_iter().find(|list| !list.is_empty()).cloned()?;
+        let mut eligible = lists.into_iter().find(|list| !list.is_empty()).cloned()?;
+        // Apache Kafka may have stored -1 as the last known leader.
+        eligible.retain(|replica| partition.has_replica(*replica));
         let isr = (partition.leader == NO_LEADER && partition.isr.is_empty()).then_some(eligible);
         let (eligible_leader_replicas, last_known_elr) = (Some(Vec::new()), Some(Vec::new()));
         let change = PartitionChangeRecord {

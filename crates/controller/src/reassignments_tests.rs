@@ -95,6 +95,7 @@ fn a_reassignment_completes_when_the_added_replicas_are_in_sync() {
     assert_eq!(listed(&mut cluster), Some((vec![4], vec![1, 2])));
     let during = partition(&cluster);
     assert_eq!((during.leader, during.directory_of(4)), (1, Some(directory(4))));
+    assert_eq!(propose(&mut cluster, &[1, 2, 2]), ErrorCode::InvalidRequest as i16, "a replica stands twice");
     // The leader is among the removed replicas, so another one is elected.
     assert_eq!(propose(&mut cluster, &[1, 2, 3, 4]), ErrorCode::NewLeaderElected as i16);
     let after = partition(&cluster);
@@ -102,6 +103,22 @@ fn a_reassignment_completes_when_the_added_replicas_are_in_sync() {
     assert_eq!(after.directories, [directory(3), directory(4)]);
     assert!(after.leader_epoch > during.leader_epoch);
     assert_eq!((ongoing(&cluster), listed(&mut cluster)), (None, None));
+}
+
+/// Apache Kafka 4.4 ended with "The lengths for replicas and directories do not match" at such a record without them.
+#[test]
+fn a_change_of_the_replicas_names_their_directories() {
+    for (target, expected) in [(&[1, 2][..], &[1, 2][..]), (&[3, 2, 1], &[3, 2, 1]), (&[3, 4], &[3, 4, 1, 2])] {
+        let cluster = cluster();
+        let (old, may_lead) = (partition(&cluster), |_| true);
+        let topic = cluster.image.topics.by_id(TOPIC).expect("there");
+        let mut change = crate::partitions::change(&cluster.view(&|| [0; 16]), topic, 0, &old, &may_lead);
+        change.target_replicas = expected.iter().map(|broker| i32::from(*broker)).collect();
+        change.target_isr.retain(|broker| target.contains(broker));
+        change.new_directories.insert(4, directory(4));
+        let directories = change.build().expect("a change").directories;
+        assert_eq!(directories, Some(expected.iter().copied().map(directory).collect()), "to {target:?}");
+    }
 }
 
 #[test]

@@ -15,10 +15,7 @@ use ottla_protocol::writer::EncodeError;
 use ottla_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism};
 
 use crate::decision::{Decision, RECORDS_PER_REQUEST_MAX, Refusal, View};
-use crate::features::METADATA_VERSION;
-
-/// The first `metadata.version` with SCRAM: 3.5-IV2.
-const SINCE: i16 = 11;
+use crate::features::{METADATA_VERSION, SCRAM_SINCE};
 
 /// Changes the credentials of each user. All changes of a user succeed, or none.
 pub(crate) fn alter(
@@ -76,7 +73,7 @@ fn change(
     upsertion: Option<&ScramCredentialUpsertion<'_>>,
 ) -> Result<MetadataRecord, Refusal> {
     let unacceptable = |why: &str| Err(Refusal::new(ErrorCode::UnacceptableCredential, why));
-    if view.image.features.level(METADATA_VERSION) < SINCE {
+    if view.image.features.level(METADATA_VERSION) < SCRAM_SINCE {
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, "The current metadata.version does not support SCRAM"));
     }
     if user.is_empty() {

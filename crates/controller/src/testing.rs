@@ -98,6 +98,7 @@ impl Cluster {
         };
         let decided = decider(&self.view(&random));
         let records = records(&decided);
+        records.iter().for_each(assert_kafka_replays);
         self.apply(&records);
         decided
     }
@@ -118,6 +119,13 @@ impl Cluster {
         self.token_hmacs.replay(records);
         self.image = Arc::new(delta.apply(self.image.offset + records.len() as i64, 1));
         self.mutation_quotas.update(&self.image.client_quotas);
+    }
+}
+
+/// Asserts what Apache Kafka's replay needs of a decided record, and ours does not.
+fn assert_kafka_replays(record: &MetadataRecord) {
+    if let MetadataRecord::PartitionChange(change) = record {
+        assert!(change.replicas.is_none() || change.directories.is_some(), "replicas without directories: {change:?}");
     }
 }
 

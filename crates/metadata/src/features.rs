@@ -18,6 +18,10 @@ pub const METADATA_VERSION_MIN: i16 = 7;
 /// The newest, and the default of a new cluster: 4.4-IV2.
 pub const METADATA_VERSION_MAX: i16 = 33;
 
+/// First metadata.version with SCRAM credentials (3.5-IV2, KIP-900).
+pub const SCRAM_SINCE: i16 = 11;
+/// First metadata.version whose ACLs may name ranges of addresses (4.4-IV1, KIP-1276).
+pub const CIDR_ACLS_SINCE: i16 = 32;
 /// First metadata.version with delegation tokens (3.6-IV2, KIP-900).
 pub const DELEGATION_TOKENS_SINCE: i16 = 14;
 /// First metadata.version with RegisterControllerRecord (3.7-IV0).

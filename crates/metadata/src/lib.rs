@@ -8,6 +8,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`topic_name`] | validation of topic names |
+//! | [`acl_hosts`] | the client addresses that an ACL names |
 //! | [`records`] | the records of the metadata log, owned, and their frame |
 //! | [`image`] | the content of the log up to one offset, immutable and cheap to clone |
 //! | [`delta`] | creates the next image, and tracks the changes |
@@ -19,6 +20,7 @@
 //!
 //! The crate handles no requests, makes no decisions (`controller` does), and has no clock, file, socket or task.
 
+pub mod acl_hosts;
 pub mod chunked_map;
 pub mod config;
 pub mod controller_channel;

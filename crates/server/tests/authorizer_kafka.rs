@@ -26,6 +26,7 @@ const PRINCIPALS: [&str; 6] = ["User:a", "User:ab", "User:*", "Group:a", "User:a
 const CLIENTS: [&str; 5] = ["User:a", "User:ab", "Group:a", "User:a:b", "User:CN=x,O=y"];
 const NAMES: [&str; 11] = ["a", "ab", "abc", "abd", "ac", "b", "bc", "*", "hardcode", "hard", "日本"];
 const ADDRESSES: [&str; 4] = ["10.0.0.1", "10.0.0.2", "0:0:0:0:0:0:0:1", "2001:db8:0:0:0:0:0:7"];
+const RANGES: [&str; 6] = ["10.0.0.0/8", "010.0.0.3/31", "0.0.0.0/0", "::/0", "2001:DB8::/32", "10.0.0.1/33"];
 const SUPER_USERS: [&str; 3] = ["", "User:a", "User:CN=x,O=y; User:ab"];
 
 /// A small generator (SplitMix64): its numbers are the same in every run.
@@ -45,7 +46,7 @@ impl Numbers {
 }
 
 fn acl(numbers: &mut Numbers, id: u8) -> AccessControlEntryRecord {
-    let hosts = [&ADDRESSES[..], &["*", "*", "*", "::1", "localhost"]].concat();
+    let hosts = [&ADDRESSES[..], &RANGES, &["*", "*", "*", "*", "::1", "localhost"]].concat();
     let operations: [i8; 8] = [2, 3, 4, 7, 8, 10, 11, 12];
     AccessControlEntryRecord {
         id: Uuid([id + 1; 16]),

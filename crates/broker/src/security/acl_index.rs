@@ -12,6 +12,8 @@ use std::net::IpAddr;
 use std::ops::BitOrAssign;
 use std::sync::Arc;
 
+use ottla_metadata::acl_hosts::HostRange;
+pub use ottla_metadata::acl_hosts::host_address;
 use ottla_metadata::chunked_map::ChunkedMap;
 use ottla_protocol::Uuid;
 use ottla_protocol::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType, WILDCARD};
@@ -71,7 +73,7 @@ impl BitOrAssign for Operations {
 struct Rule {
     id: Uuid,
     /// `None` for every host.
-    host: Option<IpAddr>,
+    host: Option<HostRange>,
     operations: Operations,
 }
 
@@ -80,7 +82,7 @@ struct Rule {
 struct Rules {
     /// Operations from every host.
     of_all_hosts: Operations,
-    /// ACLs of single hosts first.
+    /// ACLs that name addresses first.
     rules: Vec<Rule>,
 }
 
@@ -106,7 +108,7 @@ impl Rules {
     fn operations(&self, address: IpAddr) -> Operations {
         let mut operations = self.of_all_hosts;
         for rule in self.rules.iter().take_while(|rule| rule.host.is_some()) {
-            if rule.host == Some(address) {
+            if rule.host.is_some_and(|range| range.contains(address)) {
                 operations |= rule.operations;
             }
         }
@@ -340,25 +342,15 @@ fn pattern_of(acl: &AclBinding) -> Option<(Pattern, PatternType)> {
     Some(((kind, acl.resource_name.as_str().into()), PatternType::from_code(acl.pattern_type)?))
 }
 
-/// The rule of an ACL. `None` if it can match no request: Kafka compares the host with the address as Java writes it,
-/// so neither the name of a host nor `::1` matches.
+/// The rule of an ACL. `None` if it can match no request.
 fn rule_of(id: Uuid, acl: &AclBinding) -> Option<Rule> {
     let host = match acl.host.as_str() {
         WILDCARD => None,
-        text => Some(text.parse().ok().filter(|address| host_address(*address) == text)?),
+        text => Some(HostRange::of_acl(text)?),
     };
     let operations =
         Operations::of(Operation::from_code(acl.operation)?, PermissionType::from_code(acl.permission_type)?);
     Some(Rule { id, host, operations })
-}
-
-/// An address as Java writes it (`InetAddress.getHostAddress`): IPv6 with all eight groups.
-#[must_use]
-pub fn host_address(address: IpAddr) -> String {
-    match address.to_canonical() {
-        IpAddr::V4(address) => address.to_string(),
-        IpAddr::V6(address) => address.segments().map(|group| format!("{group:x}")).join(":"),
-    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::*;
 
 const PRINCIPALS: [&str; 5] = ["User:a", "User:ab", "User:*", "Group:a", "User:a:b"];
 const NAMES: [&str; 8] = ["a", "ab", "abc", "abd", "b", "bc", "*", "aé"];
-const HOSTS: [&str; 5] = ["*", "10.0.0.1", "10.0.0.2", "0:0:0:0:0:0:0:1", "::1"];
+const HOSTS: [&str; 7] = ["*", "10.0.0.1", "10.0.0.2", "0:0:0:0:0:0:0:1", "::1", "10.0.0.2/31", "::/0"];
 const KINDS: [ResourceType; 2] = [ResourceType::Topic, ResourceType::Group];
 
 fn acl() -> impl Strategy<Value = AclBinding> {

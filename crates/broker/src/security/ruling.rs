@@ -5,9 +5,8 @@
 
 use std::net::IpAddr;
 
+use ottla_metadata::acl_hosts::HostRange;
 use ottla_protocol::acl::{ANY, AclBinding, AclFilter, MATCH, Operation, PermissionType, ResourceType, WILDCARD};
-
-use super::acl_index::host_address;
 
 /// The decision of the ACLs about an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,11 +49,12 @@ impl<'a> Ruling<'a> {
             operation: ANY,
             permission_type: ANY,
         };
-        let host = action.address.map(host_address);
+        let names_client =
+            |host| HostRange::of_acl(host).zip(action.address).is_some_and(|(range, at)| range.contains(at));
         let mut ruling = Ruling::NoAcl;
         for acl in acls.into_iter().filter(|acl| on_resource.matches(acl)) {
             let is_for_client = (acl.principal == action.principal || acl.principal == "User:*")
-                && (acl.host == WILDCARD || Some(&acl.host) == host.as_ref());
+                && (acl.host == WILDCARD || names_client(&acl.host));
             ruling = match PermissionType::from_code(acl.permission_type) {
                 Some(PermissionType::Deny) if is_for_client && denies(acl, action.operation) => {
                     return Ruling::Denied(acl);

@@ -61,7 +61,8 @@ pub fn check_remote_storage(
 ) -> Result<(), RemoteStorageConfigError> {
     let topic = TopicConfig::of_layers(&Layers::of_new_topic(broker, configs, new));
     if !topic.remote_storage_enable {
-        let was_enabled = old.get("remote.storage.enable").is_some_and(|value| value.trim() == "true");
+        let was_enabled =
+            old.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         let is_left = was_enabled && !topic.remote_log_delete_on_disable;
         return if is_left { Err(RemoteStorageConfigError::SegmentsLeft) } else { Ok(()) };
     }

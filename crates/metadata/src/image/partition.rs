@@ -144,9 +144,12 @@ impl PartitionRegistration {
         self.replicas.iter().position(|r| *r == broker).and_then(|at| self.directories.get(at).copied())
     }
 
-    /// Log directories for a new list of replicas: remaining ones keep theirs, new ones are unassigned.
+    /// Log directories for a record that names none. A partition without directories gets none, as in Apache Kafka. The
+    /// other case is for logs of earlier releases: remaining replicas keep theirs, and new ones are unassigned.
     fn directories_for(&self, replicas: &[i32]) -> Vec<Uuid> {
-        replicas.iter().map(|r| self.directory_of(*r).unwrap_or(Uuid::UNASSIGNED_DIRECTORY)).collect()
+        let has_none = self.directories.iter().all(|directory| *directory == MIGRATING_DIRECTORY);
+        let of_new = if has_none { MIGRATING_DIRECTORY } else { Uuid::UNASSIGNED_DIRECTORY };
+        replicas.iter().map(|r| self.directory_of(*r).unwrap_or(of_new)).collect()
     }
 
     fn checked(self, record: &'static str, partition: i32) -> Result<Self, ReplayError> {
@@ -198,6 +201,8 @@ mod tests {
         let change = PartitionChangeRecord { replicas: Some(vec![4, 3]), ..Default::default() };
         let after = partition().merge(&change).unwrap();
         assert_eq!(after.directories, vec![Uuid::UNASSIGNED_DIRECTORY, Uuid([3; 16])]);
+        let without = PartitionRegistration { directories: vec![MIGRATING_DIRECTORY; 3], ..partition() };
+        assert_eq!(without.merge(&change).unwrap().directories, [MIGRATING_DIRECTORY; 2]);
         let wrong = PartitionChangeRecord { directories: Some(vec![Uuid::ZERO]), ..Default::default() };
         assert!(matches!(partition().merge(&wrong), Err(ReplayError::DirectoriesDoNotMatch { .. })));
     }

@@ -61,7 +61,7 @@ pub(crate) struct RuleArgs {
     /// Deny instead of allow
     #[arg(long)]
     deny: bool,
-    /// Apply to clients with this address only
+    /// Apply only to clients with this address, or in this range such as 10.0.0.0/8
     #[arg(long, value_name = "ADDRESS", default_value = WILDCARD)]
     host: String,
     #[command(flatten)]
