@@ -1,12 +1,13 @@
 //! Remembers the parts that passed for one state of the tree, in `target/deep/passed`.
 //!
 //! The first line names the state; each further one is a part with its count and its time. A run that is ended between
-//! two lines, or within one, loses no other part.
+//! two lines, or within one, loses no other part. Runs of different parts may append to the file at the same time.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
@@ -80,10 +81,13 @@ impl Memory {
         let passed = if again { BTreeMap::new() } else { read(&text, &state) };
         println!("{}", greeting(&text, &passed, again));
         fs::create_dir_all(path.parent().context("the file has a directory")?)?;
-        let mut file = File::create(path).with_context(|| path.display().to_string())?;
-        writeln!(file, "{state}")?;
-        for (name, passed) in &passed {
-            writeln!(file, "{}", passed.to_line(name))?;
+        let file = OpenOptions::new().create(true).append(true).open(path);
+        let mut file = file.with_context(|| path.display().to_string())?;
+        if again || text.lines().next() != Some(&state) {
+            file.set_len(0)?;
+            writeln!(file, "{state}")?;
+        } else if !text.ends_with('\n') {
+            writeln!(file)?;
         }
         Ok(Self { passed, file: Some(Kept { file, state }) })
     }
@@ -105,7 +109,8 @@ impl Memory {
             self.file = None;
             return;
         }
-        if let Err(e) = writeln!(kept.file, "{}", passed.to_line(name)) {
+        // A single write keeps the lines of two runs apart.
+        if let Err(e) = kept.file.write_all((passed.to_line(name) + "\n").as_bytes()) {
             println!("{name} is not remembered: {e}");
         }
         self.passed.insert(name.to_owned(), passed);
@@ -144,7 +149,7 @@ fn content(checkout: &Path, scratch: &Path) -> Result<String> {
     let path = |name: &str| -> Result<PathBuf> {
         Ok(checkout.join(git(&["rev-parse", "--git-path", name]).output()?.trim_end()))
     };
-    let (index, objects) = (scratch.join("index"), scratch.join("objects"));
+    let (index, objects) = (scratch.join(index_name()), scratch.join("objects"));
     fs::create_dir_all(&objects)?;
     // It spares reading unchanged files. A new repository has none.
     if path("index")?.exists() {
@@ -155,8 +160,16 @@ fn content(checkout: &Path, scratch: &Path) -> Result<String> {
         let git = git(args).env("GIT_INDEX_FILE", &index).env("GIT_OBJECT_DIRECTORY", &objects);
         git.env("GIT_ALTERNATE_OBJECT_DIRECTORIES", &alternates).output()
     };
-    run(&["add", "--all"])?;
-    Ok(run(&["write-tree"])?.trim().to_owned())
+    let tree = run(&["add", "--all"]).and_then(|_| run(&["write-tree"]));
+    // A failed command may have left no index.
+    let _ = fs::remove_file(&index);
+    Ok(tree?.trim().to_owned())
+}
+
+/// No other process or thread has this name for its index.
+fn index_name() -> String {
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    format!("index-{}-{}", std::process::id(), CALLS.fetch_add(1, Ordering::Relaxed))
 }
 
 #[cfg(test)]
@@ -176,6 +189,20 @@ mod tests {
         let expected = BTreeMap::from([("checks".to_owned(), some), ("bench".to_owned(), other)]);
         assert_eq!(read(&text, "a1"), expected);
         assert_eq!(read(&text, "a2"), BTreeMap::new());
+    }
+
+    #[test]
+    fn two_runs_at_the_same_time_add_up_after_a_torn_line() {
+        let path = std::env::temp_dir().join(format!("deep-two-runs-{}", std::process::id()));
+        let state = state().expect("the tests run in a checkout");
+        fs::write(&path, format!("{state}\n{{\"part\":\"x\",\"pas")).expect("written");
+        let open = || Memory::of(&path, state.clone(), false).expect("a file");
+        let (mut one, mut other) = (open(), open());
+        one.keep("checks", passed(1, &[]));
+        other.keep("bench", passed(2, &[]));
+        one.keep("package", passed(3, &[]));
+        assert_eq!(open().passed.keys().collect::<Vec<_>>(), ["bench", "checks", "package"]);
+        fs::remove_file(&path).expect("the file goes");
     }
 
     #[test]
