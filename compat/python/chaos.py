@@ -80,7 +80,8 @@ class Run:
 
         def done(error, message):
             if error is None:
-                self.history.add("acked", now_us(), value, message.offset())
+                # librdkafka knows no offset of a batch that the acknowledgement of a later one has proven written.
+                self.history.add("acked", now_us(), value, -1 if message.offset() is None else message.offset())
                 if acked:
                     acked(partition)
 

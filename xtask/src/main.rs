@@ -72,10 +72,10 @@ cargo xtask VERB
                       N seeds of one simulation, built for release
   crash [SECONDS [LIFE_MS]]
                       kill -9 in a loop under load, then a checker over what was acknowledged; a broker lives LIFE_MS at most
-  chaos [MINUTES] [--into FILE]
+  chaos [MINUTES] [--into FILE [--kafka NODES]]
                       three nodes in network namespaces with real clients, while nodes and links fail; with a file also
                       transactions, groups, share groups and moving replicas, whose histories are checked: the file collects
-                      the outages and the results of all runs
+                      the outages and the results of all runs; with --kafka so many of the nodes are Apache Kafka
   chaos guests [THING]
                       a node under load, from which clients take memory, threads, connections and time
   compat [--full] [--write] [--peer kafka] [CLIENT...]
@@ -96,6 +96,7 @@ cargo xtask VERB
   bench [WORKLOAD...] Ottla beside the floor broker and Apache Kafka, alternating
   bench sql [WORKLOAD...]
                       SQL and ottla-streams beside Kafka Streams in Java: filters, counts, joins and Nexmark
+  bench latency       publish and end-to-end latency of three nodes beside Apache Kafka, with 1, 3 and 100 topics
   package [--check]   a Debian package and a tarball in target/package; --check installs and runs them
   run [ARGS...]       the broker, built for release
   docs                write: the generated pages of docs/reference/

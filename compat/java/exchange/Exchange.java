@@ -31,6 +31,8 @@ public final class Exchange {
             case "resume" -> KafkaOnly.resume();
             case "load" -> step("load", Load::start);
             case "load-goes-on" -> step(words[1], Load::goesOn);
+            case "change" -> step("change-" + words[1], () -> Changes.make(words[1]));
+            case "changes-stay" -> step("changes-stay", Changes::stay);
             case "fault" -> step("fault", Load::fault);
             case "moments" -> step("moments", Load::moments);
             case "load-ends" -> step("load-ends", Load::end);

@@ -15,6 +15,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.clients.admin.ListShareGroupOffsetsSpec;
 import org.apache.kafka.clients.admin.NewPartitionReassignment;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.OffsetSpec;
@@ -41,7 +42,7 @@ final class Proof {
     private static final long MOVE_MS = 4_000;
 
     private static final Queue<Exception> errors = new ConcurrentLinkedQueue<>();
-    private static final Set<String> accepted = ConcurrentHashMap.newKeySet();
+    private static final Set<String> delivered = ConcurrentHashMap.newKeySet();
     private static final List<Thread> threads = new ArrayList<>();
     private static BufferedWriter history;
     private static volatile boolean writes = true;
@@ -133,6 +134,7 @@ final class Proof {
                     add("shared " + nowUs() + " " + place(r));
                     consumer.acknowledge(r, AcknowledgeType.ACCEPT);
                     records.add(r);
+                    delivered.add(r.partition() + "/" + r.offset());
                 }
                 if (records.isEmpty()) continue;
                 Map<TopicIdPartition, ?> results = consumer.commitSync();
@@ -141,9 +143,7 @@ final class Proof {
                     if (error instanceof Optional<?> none && none.isEmpty()) stored.add(partition.partition());
                 });
                 for (var r : records) {
-                    if (!stored.contains(r.partition())) continue;
-                    add("accepted " + nowUs() + " " + place(r));
-                    accepted.add(r.partition() + "/" + r.offset());
+                    if (stored.contains(r.partition())) add("accepted " + nowUs() + " " + place(r));
                 }
             }
         }
@@ -161,7 +161,14 @@ final class Proof {
         return "";
     }
 
-    /** Waits until the share group has accepted all records, and ends it. */
+    /** Whether the brokers have stored an acknowledgement of each record. A member may have lost the response to it. */
+    private static boolean hasNoLag() throws Exception {
+        var listed = Clients.admin.listShareGroupOffsets(Map.of(GROUP, new ListShareGroupOffsetsSpec()));
+        var partitions = Clients.get(listed.partitionsToOffsetInfo(GROUP)).values();
+        return !partitions.isEmpty() && partitions.stream().allMatch(at -> at != null && at.lag().equals(Optional.of(0L)));
+    }
+
+    /** Waits until the share group has got and accepted all records, and ends it. */
     static String end() throws Exception {
         long total = 0;
         int partitions = Clients.get(Clients.admin.describeTopics(List.of(NUMBERS)).allTopicNames()).get(NUMBERS).partitions().size();
@@ -171,7 +178,8 @@ final class Proof {
         }
         long all = total;
         try {
-            Clients.until("the share group has all records", () -> !errors.isEmpty() || accepted.size() >= all);
+            Clients.until("the share group has all records", () -> !errors.isEmpty() || delivered.size() >= all);
+            Clients.until("the share group has no lag", () -> !errors.isEmpty() || hasNoLag());
         } finally {
             reads = false;
             for (Thread thread : threads) thread.join(Clients.PATIENCE_MS);
@@ -180,6 +188,6 @@ final class Proof {
             }
         }
         if (!errors.isEmpty()) throw errors.peek();
-        return accepted.size() + " records accepted";
+        return delivered.size() + " records accepted";
     }
 }

@@ -14,7 +14,7 @@ mod results;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::conversation::{self, Conversation};
 use super::peer::{Broker, Peer, Place};
@@ -25,6 +25,8 @@ use crate::shell::{Cmd, has, root};
 use crate::suites::{self, Build};
 
 const NAME: &str = "chaos";
+
+const NODES: usize = 3;
 
 /// Chooses the suite whose faults are clients.
 const GUESTS: &str = "guests";
@@ -47,32 +49,38 @@ struct Asked {
     minutes: f64,
     /// File for the results of a [proof](proof).
     into: Option<PathBuf>,
+    /// So many nodes of a proof are Apache Kafka.
+    kafkas: usize,
 }
 
 impl Asked {
     fn parse(args: &[String]) -> Result<Self> {
-        let mut asked = Self { minutes: 1.0, into: None };
+        let mut asked = Self { minutes: 1.0, into: None, kafkas: 0 };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             if arg == "--into" {
                 let file = args.next().context("--into needs a file")?;
                 asked.into = Some(std::path::absolute(file)?);
+            } else if arg == "--kafka" {
+                let nodes = args.next().and_then(|nodes| nodes.parse().ok()).filter(|nodes| *nodes <= NODES);
+                asked.kafkas = nodes.with_context(|| format!("--kafka needs a number of nodes, {NODES} at most"))?;
             } else {
                 asked.minutes = arg.parse().with_context(|| {
                     format!("{arg:?}: expected a number of minutes, --into FILE, or `{GUESTS}` and the name of a thing")
                 })?;
             }
         }
+        ensure!(asked.kafkas == 0 || asked.into.is_some(), "--kafka needs --into FILE");
         Ok(asked)
     }
 
     fn args(&self) -> Vec<String> {
         let into = self.into.iter().flat_map(|file| ["--into".to_owned(), file.display().to_string()]);
-        [self.minutes.to_string()].into_iter().chain(into).collect()
+        [self.minutes.to_string(), "--kafka".to_owned(), self.kafkas.to_string()].into_iter().chain(into).collect()
     }
 }
 
-/// `cargo xtask chaos [MINUTES] [--into FILE]`, and `cargo xtask chaos guests [THING]`.
+/// `cargo xtask chaos [MINUTES] [--into FILE [--kafka NODES]]`, and `cargo xtask chaos guests [THING]`.
 pub(crate) fn verb(args: &[String]) -> Result<()> {
     match args {
         [guests] if guests == GUESTS => return suites::guests(None),
@@ -96,7 +104,7 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
 
 /// Runs the faults for some minutes, in a network of its own.
 pub(crate) fn run(count: &mut Count, minutes: f64) -> Result<()> {
-    run_asked(count, &Asked { minutes, into: None })
+    run_asked(count, &Asked { minutes, into: None, kafkas: 0 })
 }
 
 fn run_asked(count: &mut Count, asked: &Asked) -> Result<()> {
@@ -144,7 +152,7 @@ fn inside(prepared: &Prepared, asked: &Asked) -> Result<Report> {
     build_network(&hosts)?;
     let mut report = Report::new(NAME);
     let outcome = match &asked.into {
-        Some(file) => proof::run(&mut report, prepared, (server, &classes), &dir, &hosts, asked.minutes, file),
+        Some(file) => proof::run(&mut report, prepared, (server, &classes), &dir, &hosts, asked, file),
         None => Place::apart(&dir, hosts, PROPERTIES)
             .and_then(|places| run_faults(&mut report, prepared, server, &classes, &dir, &places, asked.minutes)),
     };
@@ -191,10 +199,10 @@ impl Fault {
         }
     }
 
-    /// Ends the fault. A node that ended starts again, with its words in `log`.
-    fn end(self, node: usize, broker: &mut Broker, prepared: &Prepared, place: &Place, log: &str) -> Result<()> {
+    /// Ends the fault. `start` starts a node again that ended.
+    fn end(self, node: usize, broker: &mut Broker, start: impl FnOnce() -> Result<Broker>) -> Result<()> {
         match self {
-            Self::Kill | Self::Stop => *broker = Broker::start(Peer::Ottla(Build::Release), prepared, place, log)?,
+            Self::Kill | Self::Stop => *broker = start()?,
             Self::Pause => broker.pause(false),
             Self::Cut => set_link(node, "up")?,
         }
@@ -238,7 +246,8 @@ fn run_faults(
         let fault_ms = timeline::now_ms();
         fault.begin(node, &mut nodes[node])?;
         std::thread::sleep(lasts);
-        fault.end(node, &mut nodes[node], prepared, &places[node], &format!("Ottla-{round}.log"))?;
+        let start = || Broker::start(ottla, prepared, &places[node], &format!("Ottla-{round}.log"));
+        fault.end(node, &mut nodes[node], start)?;
         report.say(&mut java, &format!("load-goes-on {round}-{fault:?}"))?;
         let moments = java.say("moments")?.into_iter().map(|step| step.detail).collect::<String>();
         let title = format!("{fault:?} of node {}", node + 1);
@@ -256,5 +265,23 @@ impl Random {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % bound
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<Asked> {
+        Asked::parse(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn the_process_inside_is_asked_for_the_same_cluster() {
+        let inside = |line| parse(line).and_then(|asked| Asked::parse(&asked.args())).map(|a| (a.kafkas, a.into)).ok();
+        assert_eq!(inside("5 --kafka 2 --into /results"), Some((2, Some("/results".into()))));
+        assert_eq!(inside("5"), Some((0, None)));
+        assert_eq!(inside("--kafka 1"), None, "only a proof has nodes of Apache Kafka");
+        assert_eq!(inside("--into /results --kafka 4"), None);
     }
 }

@@ -7,6 +7,9 @@
 //! Java client (`compat/java/exchange/Load.java`) produces and copies in transactions all the while. The next node is
 //! replaced when every replica is in sync. The second time the quorum becomes dynamic once it is mixed: from then on
 //! voters of both change their records for each other.
+//!
+//! An administrator changes the metadata in every way (`compat/java/exchange/Changes.java`), once under each kind of
+//! controller. The nodes of the other kind replay those records, and must describe the same cluster.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -31,6 +34,8 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("transaction.state.log.num.partitions", "3"),
     ("min.insync.replicas", "2"),
     ("default.replication.factor", "3"),
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("super.users", "User:ANONYMOUS"),
 ];
 
 /// Longest wait until the quorum is dynamic.
@@ -69,25 +74,30 @@ fn replace_all(
     let bootstrap: Vec<String> = places.iter().map(Place::bootstrap).collect();
     report.say(&mut java, &format!("connect {}", bootstrap.join(",")))?;
     report.say(&mut java, "load")?;
+    report.say(&mut java, "change kafka")?;
 
-    let mut replace = |report: &mut Report, node: usize, peer: Peer, end: fn(&mut Broker) -> Result<()>| {
-        let step = format!("{}-{}", if peer == OTTLA { "ottla" } else { "kafka" }, node + 1);
-        end(&mut nodes[node]).with_context(|| format!("{step}: the node before"))?;
-        let log = if peer == OTTLA { "Ottla.log" } else { "Kafka-again.log" };
-        nodes[node] = Broker::start(peer, prepared, &places[node], log)?;
-        report.say(&mut java, &format!("load-goes-on {step}"))
-    };
-    replace(report, 2, OTTLA, Broker::stop)?;
+    let mut replace =
+        |report: &mut Report, java: &mut Conversation, node: usize, peer: Peer, end: fn(&mut Broker) -> Result<()>| {
+            let step = format!("{}-{}", if peer == OTTLA { "ottla" } else { "kafka" }, node + 1);
+            end(&mut nodes[node]).with_context(|| format!("{step}: the node before"))?;
+            let log = if peer == OTTLA { "Ottla.log" } else { "Kafka-again.log" };
+            nodes[node] = Broker::start(peer, prepared, &places[node], log)?;
+            report.say(java, &format!("load-goes-on {step}"))
+        };
+    replace(report, &mut java, 2, OTTLA, Broker::stop)?;
     if quorum == Quorum::Dynamic {
         report.note("kraft.version-1", make_dynamic(&bootstrap.join(",")));
     }
     for node in [1, 0] {
-        replace(report, node, OTTLA, Broker::stop)?;
+        replace(report, &mut java, node, OTTLA, Broker::stop)?;
     }
-    replace(report, 1, OTTLA, Broker::kill)?;
+    report.say(&mut java, "changes-stay")?;
+    report.say(&mut java, "change ottla")?;
+    replace(report, &mut java, 1, OTTLA, Broker::kill)?;
     for node in [0, 1, 2] {
-        replace(report, node, Peer::Kafka, Broker::stop)?;
+        replace(report, &mut java, node, Peer::Kafka, Broker::stop)?;
     }
+    report.say(&mut java, "changes-stay")?;
     // Dropping the nodes kills them: a controlled shutdown needs the majority that the last ones lack.
     report.say(&mut java, "load-ends")
 }

@@ -5,7 +5,7 @@
 //!   a piece of 10 minutes: new cluster ─> clients ─> fault, outage into FILE, fault, … ─> clients end ─> check, result into FILE
 //! ```
 //! `compat/python/chaos.py` has the clients on librdkafka, `compat/java/exchange/Proof.java` those in Java. Their
-//! histories are checked by `crates/testkit/src/clients.rs`.
+//! histories are checked by `crates/testkit/src/clients.rs`. With `--kafka NODES` the first nodes are Apache Kafka.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
 use super::results::Results;
-use super::{Fault, PROPERTIES, Random};
+use super::{Asked, Fault, LONGEST_FAULT_MS, NODES, PROPERTIES, Random};
 use crate::compat::conversation::Conversation;
 use crate::compat::peer::{Broker, Peer, Place};
 use crate::compat::{Report, timeline};
@@ -26,10 +26,17 @@ use crate::suites::Build;
 const PIECE: Duration = Duration::from_secs(600);
 
 /// Longest time between the end of a fault and the next one. Faults also hit clients that still recover.
-const PAUSE_MS: u64 = 3_000;
+const PAUSE_MS: u64 = 1_000;
 
-/// A node is paused or cut off for at least this time, so that the cluster notices.
-const SHORTEST_FAULT_MS: u64 = 1_000;
+/// A fault lasts at least as long as clients may wait, so that its end hides no outage that is too long.
+const SHORTEST_FAULT_MS: u64 = 1_500;
+
+/// One fault of so many is long. The others end within [`SHORT_FAULT_MS`] after the shortest time.
+const LONG_FAULTS: u64 = 5;
+const SHORT_FAULT_MS: u64 = 500;
+
+/// `broker.session.timeout.ms`: Apache Kafka fences no broker before it, so faults of its clusters last longer.
+const SESSION_MS: u64 = 9_000;
 
 /// More deliveries than a record needs while nodes fail.
 const SHARE_GROUPS: (&str, &str) = ("group.share.delivery.count.limit", "10");
@@ -49,10 +56,10 @@ pub(super) fn run(
     (server, classes): (&Path, &Path),
     dir: &Path,
     hosts: &[(String, String); 3],
-    minutes: f64,
+    asked: &Asked,
     file: &Path,
 ) -> Result<()> {
-    let end = Instant::now() + Duration::from_secs_f64(minutes * 60.0);
+    let end = Instant::now() + Duration::from_secs_f64(asked.minutes * 60.0);
     let mut results = Results::open(file)?;
     let mut random = Random(std::process::id().into());
     for piece in 1.. {
@@ -65,7 +72,7 @@ pub(super) fn run(
         let places = Place::apart(&dir, hosts.clone(), &[PROPERTIES, &[SHARE_GROUPS]].concat())?;
         let piece_end = end.min(Instant::now() + PIECE);
         // The nodes end with the piece, before the next ones start.
-        let outcome = Piece::start(prepared, (server, classes), places, &dir)
+        let outcome = Piece::start(prepared, (server, classes), places, asked.kafkas, &dir)
             .and_then(|mut piece| piece.run(&dir, &mut results, &mut random, piece_end))
             .and_then(|()| check(&histories, &mut results));
         if outcome.is_ok() {
@@ -82,6 +89,8 @@ pub(super) fn run(
 struct Piece<'a> {
     prepared: &'a Prepared,
     places: Vec<Place>,
+    /// So many of the first nodes are Apache Kafka.
+    kafkas: usize,
     nodes: Vec<Broker>,
     java: Conversation,
     python: Conversation,
@@ -92,17 +101,18 @@ impl<'a> Piece<'a> {
         prepared: &'a Prepared,
         (server, classes): (&Path, &Path),
         places: Vec<Place>,
+        kafkas: usize,
         dir: &Path,
     ) -> Result<Self> {
-        let spawn = |place| Broker::spawn(Peer::Ottla(Build::Release), prepared, place, "Ottla.log");
-        let mut nodes: Vec<Broker> = places.iter().map(spawn).collect::<Result<_>>()?;
+        let spawn = |(node, place)| Broker::spawn(peer(node, kafkas), prepared, place, "node.log");
+        let mut nodes: Vec<Broker> = places.iter().enumerate().map(spawn).collect::<Result<_>>()?;
         nodes.iter_mut().try_for_each(Broker::until_it_listens)?;
         let interpreter = prepared.python.as_ref().context("the Python clients are not there")?;
         let client = Cmd::new(interpreter).args([root().join("compat/python/chaos.py")]);
         let client = client.args([bootstrap(&places)]).args([dir.join("histories/librdkafka")]).args(["moved"]);
         let python = Conversation::start(client, &dir.join("python.log"))?;
         let java = Conversation::begin(server, classes, &dir.join("java.log"))?;
-        Ok(Self { prepared, places, nodes, java, python })
+        Ok(Self { prepared, places, kafkas, nodes, java, python })
     }
 
     fn run(&mut self, dir: &Path, results: &mut Results, random: &mut Random, end: Instant) -> Result<()> {
@@ -125,14 +135,16 @@ impl<'a> Piece<'a> {
 
     /// Lets a node fail for a time, and returns how long clients waited.
     fn fail(&mut self, random: &mut Random, round: u64) -> Result<Value> {
-        let node = random.below(3) as usize;
+        let node = random.below(NODES as u64) as usize;
         let fault = [Fault::Kill, Fault::Pause, Fault::Cut][random.below(3) as usize];
-        let lasts_ms = SHORTEST_FAULT_MS + random.below(super::LONGEST_FAULT_MS);
+        let lasts_ms = length_ms(random, self.kafkas);
         let at_ms = timeline::now_ms();
         say(&mut self.python, "fault")?;
         fault.begin(node, &mut self.nodes[node])?;
         std::thread::sleep(Duration::from_millis(lasts_ms));
-        fault.end(node, &mut self.nodes[node], self.prepared, &self.places[node], &format!("Ottla-{round}.log"))?;
+        let start =
+            || Broker::start(peer(node, self.kafkas), self.prepared, &self.places[node], &format!("node-{round}.log"));
+        fault.end(node, &mut self.nodes[node], start)?;
         say(&mut self.python, "goes-on")?;
         let gaps = say(&mut self.python, "gaps")?;
         let gap = |name: &str| gaps.split(' ').find_map(|gap| gap.strip_prefix(name)?.parse::<i64>().ok());
@@ -141,9 +153,23 @@ impl<'a> Piece<'a> {
         println!("    {fault} of node {} for {lasts_ms} ms: {gaps}", node + 1);
         Ok(json!({
             "at_ms": at_ms, "fault": fault, "node": node + 1, "lasts_ms": lasts_ms, "gap_ms": gap_ms,
-            "partition_gap_ms": partition_gap_ms,
+            "partition_gap_ms": partition_gap_ms, "kafkas": self.kafkas,
         }))
     }
+}
+
+fn peer(node: usize, kafkas: usize) -> Peer {
+    if node < kafkas { Peer::Kafka } else { Peer::Ottla(Build::Release) }
+}
+
+/// How long a fault lasts.
+fn length_ms(random: &mut Random, kafkas: usize) -> u64 {
+    let longest_ms = match kafkas {
+        0 if random.below(LONG_FAULTS) > 0 => SHORT_FAULT_MS,
+        0 => LONGEST_FAULT_MS,
+        _ => SESSION_MS + LONGEST_FAULT_MS,
+    };
+    SHORTEST_FAULT_MS + random.below(longest_ms)
 }
 
 fn bootstrap(places: &[Place]) -> String {

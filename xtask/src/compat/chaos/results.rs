@@ -42,13 +42,13 @@ impl fmt::Display for Results {
     }
 }
 
-/// The distribution of the outages by fault, and the sums of events and violations.
+/// The distribution of the outages by cluster and fault, and the sums of events and violations.
 fn summary(lines: &[Value]) -> String {
-    let mut outages: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+    let mut outages: BTreeMap<(String, &str), Vec<i64>> = BTreeMap::new();
     let (mut events, mut violations) = (BTreeMap::new(), BTreeMap::new());
     for line in lines {
         if let (Some(fault), Some(gap_ms)) = (line["fault"].as_str(), line["partition_gap_ms"].as_i64()) {
-            outages.entry(fault).or_default().push(gap_ms);
+            outages.entry((failed_node(line), fault)).or_default().push(gap_ms);
         }
         for (sums, key) in [(&mut events, "events"), (&mut violations, "violations")] {
             for (name, count) in line[key].as_object().into_iter().flatten() {
@@ -57,16 +57,26 @@ fn summary(lines: &[Value]) -> String {
         }
     }
     let mut text = "longest time without an acknowledgement in one partition, in ms:\n".to_owned();
-    text += "fault     count    p50    p90    p99    max\n";
-    for (fault, mut gaps) in outages {
+    text += &format!("{:<28} fault     count    p50    p90    p99    max\n", "node");
+    for ((node, fault), mut gaps) in outages {
         gaps.sort_unstable();
         let at = |percent: usize| gaps[(gaps.len() * percent / 100).min(gaps.len() - 1)];
-        text += &format!("{fault:<8} {:>6} {:>6} {:>6} {:>6} {:>6}\n", gaps.len(), at(50), at(90), at(99), at(100));
+        let (count, [p50, p90, p99, max]) = (gaps.len(), [50, 90, 99, 100].map(at));
+        text += &format!("{node:<28} {fault:<8} {count:>6} {p50:>6} {p90:>6} {p99:>6} {max:>6}\n");
     }
     let told =
         |sums: BTreeMap<&str, u64>| sums.iter().map(|(name, n)| format!("{n} {name}")).collect::<Vec<_>>().join(", ");
     let none = violations.is_empty();
     text + &format!("events: {}\nviolations: {}", told(events), if none { "none".to_owned() } else { told(violations) })
+}
+
+/// Whose node failed, in which cluster. The first nodes are those of Apache Kafka.
+fn failed_node(line: &Value) -> String {
+    let [node, kafkas] = ["node", "kafkas"].map(|key| line[key].as_u64().unwrap_or(0));
+    match kafkas {
+        0 => "Ottla".to_owned(),
+        _ => format!("{}, with {kafkas} of Kafka", if node <= kafkas { "Kafka" } else { "Ottla" }),
+    }
 }
 
 #[cfg(test)]
@@ -81,7 +91,10 @@ mod tests {
         let mut lines: Vec<Value> = (1..=100).map(|ms| outage("kill", ms)).collect();
         lines.push(outage("cut", 900));
         lines.extend([json!({ "events": { "sent": 3 }, "violations": {} }), json!({ "events": { "sent": 4 } })]);
+        lines.extend([1, 2].map(|node| json!({ "fault": "cut", "partition_gap_ms": node, "node": node, "kafkas": 1 })));
         let told = summary(&lines);
+        assert!(told.contains("Kafka, with 1 of Kafka       cut           1      1      1"), "{told}");
+        assert!(told.contains("Ottla, with 1 of Kafka       cut           1      2      2"), "{told}");
         assert!(told.contains("kill        100     51     91    100    100"), "{told}");
         assert!(told.contains("cut           1    900    900    900    900"), "{told}");
         assert!(told.ends_with("events: 7 sent\nviolations: none"), "{told}");
