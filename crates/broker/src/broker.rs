@@ -21,6 +21,7 @@ use crate::remote_log::RemoteLogManager;
 use crate::remote_log::fetch::RemoteLogReader;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::replication_throttles::ReplicationThrottles;
+use crate::retried_batches::RetriedBatches;
 use crate::schema_checks::SchemaChecks;
 use crate::server_context::ServerContext;
 use crate::share::leaders::ShareLeaders;
@@ -62,6 +63,8 @@ pub struct Broker {
     pub topic_creation: Arc<AutoTopicCreationManager>,
     /// Blocks of producer ids.
     pub producer_ids: ProducerIds,
+    /// Refused batches that their producers send again.
+    pub(crate) retried_batches: RetriedBatches,
     /// Leaders that have ended.
     pub(crate) lost_leaders: Arc<LostLeaders>,
     /// Other brokers that fell silent.
@@ -120,6 +123,7 @@ impl Broker {
             topic_creation,
             log_dirs: LogDirWatch::default(),
             group_lags: LagWatch::default(),
+            retried_batches: RetriedBatches::default(),
             schema_checks: SchemaChecks::default(),
             telemetry: Telemetry::default(),
             registration: OnceLock::new(),

@@ -14,6 +14,7 @@
 //! * [`replica`] manages this broker's partitions and applies metadata changes to them.
 //! * [`remote_log`] copies closed segments to remote storage, and reads them there.
 //! * [`schema_checks`] knows which schemas of produced records are registered.
+//! * `retried_batches` remembers refused batches of idempotent producers, so that later ones do not overtake them.
 //! * [`log_dirs`] watches the log directories for failures.
 //! * `hand_over` hands the leaderships of a stopping broker over.
 //! * [`silent_brokers`] closes idle connections of clients when another broker does not answer.
@@ -55,6 +56,7 @@ pub mod quota;
 pub mod remote_log;
 pub mod replica;
 pub mod request_times;
+mod retried_batches;
 pub mod schema_checks;
 pub mod security;
 pub mod server_context;

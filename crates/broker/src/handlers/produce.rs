@@ -12,11 +12,13 @@
 //!   `transaction`.
 //! * Some topics take only records with registered schemas: see `schemas`.
 //! * A new leader whose metadata is behind waits for it: see `succession`.
+//! * No batch of an idempotent producer overtakes one that was refused: see `order`.
 //! * A former leader passes requests on to the next leaders for a short time: see `next_leader`.
 //! * Since version 10 NOT_LEADER_OR_FOLLOWER includes the current leader (KIP-951). Since version 13 topics have only
 //!   ids.
 
 mod next_leader;
+mod order;
 mod schemas;
 mod succession;
 mod transaction;
@@ -177,8 +179,11 @@ fn append_all(
     if !has_waited && outcomes.iter().any(Outcome::is_not_leader) {
         return Ok(append_after_election(cx, plan, outcomes, waits));
     }
-    for (i, outcome) in outcomes.iter().enumerate() {
+    for (i, (outcome, partition)) in outcomes.iter().zip(&plan.partitions).enumerate() {
         cx.count_error(outcome.code);
+        if outcome.code.is_retriable() {
+            order::note_refusal(&cx, &plan, partition, now_ms);
+        }
         if outcome.is_not_leader() {
             next_leader::refuse(&cx, &plan, i);
         }
@@ -255,8 +260,11 @@ impl Plan {
         };
         let frame_start = cx.frame.as_ptr() as usize;
         for topic in &request.topic_data {
-            let named =
-                if cx.version >= 13 { cx.broker.replicas.topic_name(topic.topic_id) } else { Some(topic.name.into()) };
+            let named = if cx.version >= order::TOPIC_IDS_SINCE {
+                cx.broker.replicas.topic_name(topic.topic_id)
+            } else {
+                Some(topic.name.into())
+            };
             for partition in &topic.partition_data {
                 let bytes = partition.records.bytes();
                 let place = || {
@@ -304,6 +312,7 @@ fn append(
     if let Some(validation) = replica.schemas.get().filter(|_| !partition.has_checked_schemas) {
         schemas::check(cx, partition, &replica, validation)?;
     }
+    order::await_earlier(cx, plan, partition, &replica, now_ms);
     let Some(batches) = partition.records.clone().and_then(|range| cx.frame.get_mut(range)) else {
         return Err(Outcome::explained(ErrorCode::InvalidRecord, "the partition's records are null or empty").into());
     };

@@ -1,0 +1,50 @@
+//! Keeps a batch of an idempotent producer from overtaking an earlier one that this broker has refused:
+//! [`crate::retried_batches`].
+
+use ottla_protocol::record_batch::BatchHeader;
+
+use super::{PartitionPlan, Plan};
+use crate::context::BrokerRequest;
+use crate::replica::partition::Partition;
+use crate::retried_batches::Route;
+
+/// First version that names topics by their ids.
+pub(super) const TOPIC_IDS_SINCE: i16 = 13;
+
+/// Notes that a partition of the request got a retriable error.
+pub(super) fn note_refusal(cx: &BrokerRequest, plan: &Plan, partition: &PartitionPlan, now_ms: i64) {
+    if let Some((route, header)) = idempotent_batch(cx, plan, partition) {
+        cx.broker.retried_batches.refuse(route, &header, now_ms);
+    }
+}
+
+/// Tells the log of an earlier batch that is still to come. The log refuses this one then, unless it has the earlier
+/// one from another leader.
+pub(super) fn await_earlier(
+    cx: &BrokerRequest,
+    plan: &Plan,
+    partition: &PartitionPlan,
+    replica: &Partition,
+    now_ms: i64,
+) {
+    let retried = &cx.broker.retried_batches;
+    if retried.has_any(now_ms)
+        && let Some((route, header)) = idempotent_batch(cx, plan, partition)
+        && let Some(base_sequence) = retried.before(route, &header, now_ms)
+    {
+        replica.log().await_batch(&BatchHeader { base_sequence, ..header });
+    }
+}
+
+fn idempotent_batch<'a>(
+    cx: &BrokerRequest,
+    plan: &'a Plan,
+    partition: &PartitionPlan,
+) -> Option<(Route<'a>, BatchHeader)> {
+    let header =
+        BatchHeader::read(cx.frame.get(partition.records.clone()?)?).ok().filter(BatchHeader::has_producer_id)?;
+    let topic = plan.topics.get(partition.topic)?;
+    // The name of an id is unknown until the broker has the topic.
+    let name = if cx.version >= TOPIC_IDS_SINCE { "" } else { &topic.name };
+    Some((Route { peer: cx.connection.peer, topic: name, topic_id: topic.id, partition: partition.index }, header))
+}
