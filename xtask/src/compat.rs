@@ -17,6 +17,7 @@ mod late_ends;
 mod librdkafka;
 mod mcp;
 pub(crate) mod parts;
+mod new_topics;
 mod peer;
 mod programs;
 #[expect(
@@ -249,10 +250,16 @@ fn run_dir() -> PathBuf {
 /// What has brokers of its own.
 type Alone = fn(&mut Count, &Options, &Prepared, &Path) -> Result<()>;
 
-const ALONE: [(&str, Alone); 18] = [
+const ALONE: [(&str, Alone); 19] = [
     (rolling::NAME, |count, options, prepared, dir| {
         if options.peer != Peer::Kafka {
             count.outcome(rolling::NAME, rolling::run(prepared, dir));
+        }
+        Ok(())
+    }),
+    (new_topics::NAME, |count, options, prepared, dir| {
+        if options.peer != Peer::Kafka {
+            count.outcome(new_topics::NAME, new_topics::run(prepared, dir));
         }
         Ok(())
     }),
