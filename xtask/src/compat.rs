@@ -16,8 +16,8 @@ mod kerberos;
 mod late_ends;
 mod librdkafka;
 mod mcp;
-pub(crate) mod parts;
 mod new_topics;
+pub(crate) mod parts;
 mod peer;
 mod programs;
 #[expect(
