@@ -14,8 +14,10 @@ use crate::run::Run;
 /// The runs of a round by workload, and by broker or program.
 pub type Round = BTreeMap<String, BTreeMap<String, Run>>;
 
-/// Runs rounds until `wanted` were undisturbed, of at most twice as many. Every second round is told to reverse its
-/// order.
+/// Runs `wanted` rounds, and returns a row for each workload.
+/// A round with more than [`MAX_STOLEN_PERCENT`] of stolen processor time is repeated.
+/// The measurement fails after `2 * wanted` attempts.
+/// Every second attempt calls `round(true)`, which runs the brokers or programs in reverse order.
 pub fn rows(
     name: &str,
     root: &Path,
