@@ -30,6 +30,8 @@ pub(super) struct Links {
     backoff: Backoff,
     on_lost: OnLost,
     links: Mutex<BTreeMap<(Lane, Address), Arc<Link>>>,
+    /// One permit: its holder refreshes metadata over these connections.
+    pub(super) refreshing: Semaphore,
 }
 
 impl fmt::Debug for Links {
@@ -41,7 +43,7 @@ impl fmt::Debug for Links {
 impl Links {
     /// `on_lost` runs when a connection ends for another reason than idleness or [`Self::close`].
     pub(super) fn new(options: ConnectionOptions, backoff: Backoff, on_lost: OnLost) -> Self {
-        Self { options, backoff, on_lost, links: Mutex::default() }
+        Self { options, backoff, on_lost, links: Mutex::default(), refreshing: Semaphore::new(1) }
     }
 
     /// Connections of the same client to the same brokers, none open yet.

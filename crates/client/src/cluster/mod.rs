@@ -11,21 +11,21 @@
 mod attempts;
 mod controllers;
 mod links;
+mod refresh;
 mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::time::{self, Instant};
-use ottla_env::{random, task};
+use ottla_env::random;
+use ottla_env::time::Instant;
 use ottla_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use ottla_protocol::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 pub(crate) use attempts::Attempts;
-use attempts::timed_out;
 pub(crate) use controllers::{CONTROLLERS, is_controller};
 pub use links::Lane;
 pub use view::{Broker, ClusterView, PartitionView, TopicView};
@@ -55,7 +55,7 @@ struct Inner {
     config: ClientConfig,
     bootstrap: Vec<Address>,
     known: Mutex<Known>,
-    /// One permit: its holder fetches metadata.
+    /// One permit: its holder has a metadata request in flight.
     turn: Semaphore,
 }
 
@@ -309,121 +309,6 @@ impl Cluster {
         let news = leader >= 0 && Arc::make_mut(&mut known.view).apply_hint(topic, partition, leader, epoch, broker);
         known.stale |= !news;
         news
-    }
-
-    /// Refreshes metadata, trying brokers until one answers or `default.api.timeout.ms` is over. A refresh that another
-    /// caller has begun meanwhile counts.
-    ///
-    /// # Errors
-    /// [`Error::Bootstrap`] when no broker can be reached; a broker's refusal.
-    pub async fn refresh(&self, topics: Topics, auto_create: bool) -> Result<Arc<ClusterView>, Error> {
-        self.refresh_within(topics, auto_create, self.inner.config.default_api_timeout).await
-    }
-
-    /// As [`Self::refresh`], for at most `timeout`.
-    pub(crate) async fn refresh_within(
-        &self,
-        topics: Topics,
-        auto_create: bool,
-        timeout: Duration,
-    ) -> Result<Arc<ClusterView>, Error> {
-        // The time can end during an attempt, and the failure before it says why.
-        let last_failure = Arc::new(Mutex::new(None));
-        let refreshing = self.start_refresh(topics, auto_create, timeout, Arc::clone(&last_failure));
-        match time::timeout(timeout, refreshing).await {
-            Ok(outcome) => outcome.unwrap_or(Err(Error::Closed)),
-            Err(_) => Err(timed_out("fetching metadata", timeout, last_failure.lock().take())),
-        }
-    }
-
-    /// Refreshes metadata on a task of its own: a caller that is not polled for a while must not hold the permit. Not
-    /// an `async fn`: the crates that wait for it would compile the task again.
-    fn start_refresh(
-        &self,
-        topics: Topics,
-        auto_create: bool,
-        timeout: Duration,
-        last_failure: Arc<Mutex<Option<Error>>>,
-    ) -> task::JoinHandle<Result<Arc<ClusterView>, Error>> {
-        let seen = self.inner.known.lock().generation;
-        let cluster = self.clone();
-        task::spawn("client-metadata", async move {
-            cluster.refresh_in_turn(topics, auto_create, timeout, seen, &last_failure).await
-        })
-    }
-
-    async fn refresh_in_turn(
-        &self,
-        topics: Topics,
-        auto_create: bool,
-        timeout: Duration,
-        seen: u64,
-        last_failure: &Mutex<Option<Error>>,
-    ) -> Result<Arc<ClusterView>, Error> {
-        let mut attempts = Attempts::within(self, "fetching metadata", timeout);
-        let _turn = self.inner.turn.acquire().await.ok();
-        {
-            let known = self.inner.known.lock();
-            if topics == Topics::Used && known.generation != seen && !known.stale {
-                return Ok(Arc::clone(&known.view));
-            }
-        }
-        loop {
-            match self.fetch_metadata(topics, auto_create).await {
-                Ok(view) => return Ok(view),
-                Err(e) if e.code() == Some(ErrorCode::RebootstrapRequired) => {
-                    self.forget_brokers();
-                    attempts.wait_after(Error::broker("metadata", ErrorCode::BrokerNotAvailable.code(), None)).await?;
-                }
-                Err(e) => {
-                    *last_failure.lock() = Some(e.clone());
-                    attempts.wait_after(e).await?;
-                }
-            }
-        }
-    }
-
-    /// Drops all brokers and connections, so that the next request connects to a bootstrap server (KIP-1102).
-    fn forget_brokers(&self) {
-        Arc::make_mut(&mut self.inner.known.lock().view).brokers.clear();
-        self.links.close();
-    }
-
-    async fn fetch_metadata(&self, topics: Topics, auto_create: bool) -> Result<Arc<ClusterView>, Error> {
-        let connection = self.any_broker().await?;
-        if is_controller(&connection) {
-            let view = Arc::new(self.fetch_controllers(&connection).await?);
-            let mut known = self.inner.known.lock();
-            known.view = Arc::clone(&view);
-            let losses = known.losses;
-            known.refreshed(losses);
-            return Ok(view);
-        }
-        let version = connection.version::<MetadataRequest<'_>>()?;
-        let (used, losses) = {
-            let mut known = self.inner.known.lock();
-            let max_idle = TOPIC_MAX_IDLE.max(self.inner.config.metadata_max_age * 2);
-            (known.topics_in_use(max_idle), known.losses)
-        };
-        let named = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
-        let request = MetadataRequest {
-            topics: (topics == Topics::Used).then(|| used.iter().map(|t| named(&**t)).collect()),
-            allow_auto_topic_creation: auto_create || version < 4,
-            ..Default::default()
-        };
-        let response = connection.send_at(version, &request, self.inner.config.request_timeout).await?;
-        let mut decoded = response.decode()?;
-        check(decoded.error_code, || "metadata".to_owned(), None)?;
-        if version < RELIABLE_EPOCHS {
-            let partitions = decoded.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-            partitions.for_each(|partition| partition.leader_epoch = -1);
-        }
-        let mut known = self.inner.known.lock();
-        Arc::make_mut(&mut known.view).merge(&decoded, topics == Topics::All);
-        known.refreshed(losses);
-        // The response may be older than a topic that came into use since the request.
-        known.stale |= topics == Topics::Used && known.used.len() != used.len();
-        Ok(Arc::clone(&known.view))
     }
 
     /// Fetches topics by id (KIP-516), and adds them to those in use. Topics that do not exist stay unknown.
