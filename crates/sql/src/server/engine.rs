@@ -29,6 +29,7 @@ use super::new_topic;
 use super::others::Others;
 use super::push::PushQueries;
 use super::queries::Queries;
+use super::readers::Readers;
 use super::schemas;
 use crate::ast::{InsertValues, Parsed, Statement};
 use crate::functions::Registry;
@@ -80,6 +81,7 @@ pub(crate) struct Engine {
     /// What users may do; `None` if everybody may do everything.
     pub(crate) rights: Option<Arc<dyn Rights>>,
     pub(crate) admin: Admin,
+    pub(crate) readers: Readers,
     /// Finds records by key in topics that no stream or table declares.
     pub(super) keys: KeyReader,
     producer: Producer,
@@ -114,6 +116,7 @@ impl Engine {
         Ok(Self {
             keys: KeyReader::new(&cluster),
             admin: Admin::with_cluster(cluster),
+            readers: Readers::new(budget.share()),
             rights: config.rights.clone(),
             config,
             budget,

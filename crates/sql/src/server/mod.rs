@@ -27,6 +27,7 @@ mod properties;
 mod pull;
 mod push;
 mod queries;
+mod readers;
 mod rest;
 mod running;
 mod schemas;

@@ -32,8 +32,6 @@ use crate::value::Value;
 const MAX_WAITING: usize = 1_000;
 /// One wait for records.
 const POLL: Duration = Duration::from_millis(100);
-/// Push queries of a server at a time.
-const MAX_QUERIES: usize = 1_000;
 
 /// The push queries that run, with what ends them.
 #[derive(Debug, Default)]
@@ -106,6 +104,7 @@ impl Engine {
         let output = Arc::new(move |row| output.lock().push(item(row, &shown, &keys)));
         let topology = build_push(&plan, &self.environment(&settings), output)?;
         let config = streams_config(&ClientConfig::default(), &settings, &settings.application_id(&plan.id));
+        let place = self.readers.enter()?;
         // The client sees all rows that come after the header of the response.
         let streams = LocalStreams::open(&topology, &config, &handlers(), self.admin.cluster()).await;
         let streams = streams.map_err(|error| match error {
@@ -114,13 +113,8 @@ impl Engine {
         })?;
         let ends = if to_end { Some(self.ends(streams.partitions()).await?) } else { None };
         let (stop, stopped) = watch::channel(false);
-        {
-            let mut running = self.pushes.running.lock();
-            if running.len() >= MAX_QUERIES {
-                return Err(Fault::new(40003, format!("A server runs {MAX_QUERIES} push queries at most")));
-            }
-            running.insert(plan.id.clone(), RunningPush { text: parsed.text.clone(), actor: actor.clone(), stop });
-        }
+        let running = RunningPush { text: parsed.text.clone(), actor: actor.clone(), stop };
+        self.pushes.running.lock().insert(plan.id.clone(), running);
         let (sender, items) = mpsc::channel(MAX_WAITING);
         let (actor, topics) = (actor.clone(), plan.topics());
         let tables = Tables { memory: self.budget.memory().clone(), counted: Counted::default(), bytes: 0 };
@@ -128,6 +122,7 @@ impl Engine {
         let mut push = Push { streams, waiting, sender, stopped, left, ends, actor, topics, tables };
         let (engine, id) = (Arc::clone(self), plan.id.clone());
         task::spawn("push query", async move {
+            let _place = place;
             push.run().await;
             engine.pushes.running.lock().remove(&id);
         });

@@ -9,7 +9,7 @@ use ottla_client::admin::NewTopic;
 use ottla_env::time;
 use serde_json::{Value, json};
 
-use super::call::{Answer, crowd, post, request};
+use super::call::{Answer, ask, crowd, post, request};
 use super::host::{Guest, LARGE};
 use super::kafka::number;
 
@@ -83,7 +83,7 @@ pub(super) async fn unread_results(guest: Guest, count: usize) -> Result<(), Str
     pending().await
 }
 
-/// WebSockets with large records, which nobody reads.
+/// WebSockets with large records, which nobody reads. The server stays healthy meanwhile.
 pub(super) async fn unread_websockets(guest: Guest, count: usize) -> Result<(), String> {
     let statement = format!("%7B%22ksql%22%3A%22PRINT%20{LARGE}%20FROM%20BEGINNING%3B%22%7D");
     let head = format!(
@@ -92,7 +92,15 @@ pub(super) async fn unread_websockets(guest: Guest, count: usize) -> Result<(), 
         guest.sql
     );
     let _held = crowd(guest.sql, count, head.as_bytes()).await;
-    pending().await
+    loop {
+        time::sleep(Duration::from_millis(100)).await;
+        // A crowd may take the place of a new connection.
+        if let Ok(answer) = ask(guest.sql, "GET /healthcheck", &[], "").await
+            && answer.body.contains(r#""isHealthy":false"#)
+        {
+            return Err(format!("/healthcheck: {}", answer.body));
+        }
+    }
 }
 
 /// Queries that compute for long, whose clients leave.

@@ -62,7 +62,7 @@ pub const THINGS: &[Thing] = things! {
     sql statements_without_a_registry 16, 1_500 ms;
     sql groups_with_many_keys 1, 1_500 ms;
     sql unread_results 8, 1_000 ms;
-    sql unread_websockets 64, 1_000 ms;
+    sql unread_websockets 64, 3_000 ms;
     sql abandoned_work 4, 1_000 ms;
     sql wide_decimal 2, 500 ms;
 };

@@ -74,12 +74,14 @@ impl Engine {
         config
             .set("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" })
             .map_err(Fault::server)?;
+        let place = self.readers.enter()?;
         let mut consumer = Consumer::with_cluster(config, self.admin.cluster().clone());
         consumer.assign((0..topic.partitions).map(|partition| TopicPartition::new(print.topic.as_str(), partition)));
         let formats = [true, false].map(|is_key| Formats::new(is_key, self.schemas.clone()));
         let (sender, pieces) = mpsc::channel(MAX_WAITING);
         let ([key, value], actor) = (formats, actor.clone());
         task::spawn("print", async move {
+            let _place = place;
             let told = [String::new(), String::new()];
             let mut printer = Printer { print, actor, key, value, seen: 0, printed: 0, told };
             if let Err(error) = printer.run(&mut consumer, &sender, form).await {

@@ -17,10 +17,11 @@ mod worker;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use form::Form;
 use ottla_client::rights::Actor;
-use ottla_env::task;
+use ottla_env::{task, time};
 use ottla_http::{
     Api, Caller, Handler, Incoming, Method, Reply, Request, StatusCode, header, header_text, preflight, read_body,
     reply, respond, stream,
@@ -41,6 +42,8 @@ use select::Selected;
 
 /// Most bytes of a request's body: more than the parser takes.
 const MAX_BODY: usize = 2 << 20;
+/// `/healthcheck` reports Kafka as unhealthy if no broker responds within this time.
+const HEALTH_PATIENCE: Duration = Duration::from_secs(2);
 const JSON: &str = "application/json";
 /// Paths without a login, as in ksqlDB.
 pub(super) const OPEN_PATHS: [&str; 3] = ["/healthcheck", "/v1/metadata", "/v1/metadata/id"];
@@ -122,7 +125,8 @@ impl Rest {
     }
 
     async fn health(&self) -> Json {
-        let kafka = self.engine.admin.describe_cluster().await.is_ok();
+        let described = time::timeout(HEALTH_PATIENCE, self.engine.admin.describe_cluster()).await;
+        let kafka = matches!(described, Ok(Ok(_)));
         let metastore = self.engine.is_ready();
         json!({ "isHealthy": kafka && metastore, "details": {
             "metastore": { "isHealthy": metastore }, "kafka": { "isHealthy": kafka }, "commandRunner": { "isHealthy": metastore },
