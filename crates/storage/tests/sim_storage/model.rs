@@ -410,7 +410,8 @@ impl Part {
         // In a compacted log, unsynced records that were lost at the end of a segment look like compacted ones.
         let may_be_lost = |batch: &Batch, before: i64| {
             let is_end_of_segment = bases.range(batch.header.next_offset()..=before).next().is_some();
-            tolerant && batch.header.base_offset >= kept && is_end_of_segment
+            let looks_compacted = tolerant || (power_cut && self.has_gap_before(batch, &bases));
+            looks_compacted && batch.header.base_offset >= kept && is_end_of_segment
         };
         // Records that were lost right after a damaged batch cannot be told from it.
         let is_torn = |batch: &Batch| {
@@ -451,8 +452,8 @@ impl Part {
         let rotten: Vec<Batch> = missing.clone().filter(|batch| self.is_damaged(batch)).cloned().collect();
         let is_let_pass = |batch: &Batch| may_be_gone(batch) || may_be_lost(batch, end) || self.is_damaged(batch);
         let is_gap = end <= self.end && missing.clone().next().is_none();
-        let may_be_open =
-            end <= self.start || is_gap || ((was_compacted || !rotten.is_empty()) && missing.clone().all(is_let_pass));
+        let may_lack = was_compacted || !rotten.is_empty() || missing.clone().any(|batch| may_be_lost(batch, end));
+        let may_be_open = end <= self.start || is_gap || (may_lack && missing.clone().all(is_let_pass));
         assert!(
             next == end || (next < end && may_be_open),
             "everything from {next} to {end} can be read: {kept} was promised, {told:?} is told to be damaged, of {}",
@@ -474,6 +475,14 @@ impl Part {
         self.bound_by(end);
         self.check_reported(log, start, &found, &told);
         self.check_damaged(log);
+    }
+
+    /// Whether a follower copied a gap into the segment of a batch, before the batch. Recovery takes it for compaction.
+    fn has_gap_before(&self, batch: &Batch, bases: &BTreeSet<i64>) -> bool {
+        let offset = batch.header.base_offset;
+        let segment = bases.range(..=offset).next_back().copied().unwrap_or(offset);
+        let mut earlier = self.batches.iter().filter(|earlier| earlier.header.base_offset < offset);
+        earlier.any(|earlier| segment < earlier.after && earlier.after < earlier.header.base_offset)
     }
 
     /// Finds an acknowledged batch with these bytes or, unless `promised_only`, one that may have returned.
