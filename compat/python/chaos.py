@@ -101,6 +101,9 @@ class Run:
                 continue
             self.send(producer, number, sequence, "numbers", sequence % PARTITIONS, acked=acked)
             sequence += 1
+            if sequence == PARTITIONS:
+                # Apache Kafka loses the first batch of a partition if the second one overtakes it (KAFKA-15591).
+                producer.flush(PATIENCE_S)
         assert producer.flush(PATIENCE_S) == 0, "records without a result"
 
     def produce(self, number):

@@ -68,13 +68,19 @@ def round_trip(name, **config):
     return compare(sent, consume_all(topic, len(sent)))
 
 
+def subscribe(topic, group, **config):
+    """A consumer in a group. Without metadata before its first join, it joins again, and can miss that assignment."""
+    consumer = KafkaConsumer(topic, bootstrap_servers=BOOTSTRAP, group_id=group, auto_offset_reset="earliest", **config)
+    consumer.partitions_for_topic(topic)
+    return consumer
+
+
 class Member:
     """One group member polling on its own thread."""
 
     def __init__(self, topic, group):
         self.assigned, self.got, self.stop = set(), [], threading.Event()
-        self.consumer = KafkaConsumer(topic, bootstrap_servers=BOOTSTRAP, group_id=group, auto_offset_reset="earliest",
-                                      session_timeout_ms=10000, heartbeat_interval_ms=300, metadata_max_age_ms=2000)
+        self.consumer = subscribe(topic, group, session_timeout_ms=10000, heartbeat_interval_ms=300, metadata_max_age_ms=2000)
         self.thread = threading.Thread(target=self.run, daemon=True)
         self.thread.start()
 
@@ -118,8 +124,7 @@ def commit_resume():
     produce(topic, sent)
 
     def read(count):
-        consumer = KafkaConsumer(topic, bootstrap_servers=BOOTSTRAP, group_id=group, enable_auto_commit=False,
-                                 auto_offset_reset="earliest", max_poll_records=7)
+        consumer = subscribe(topic, group, enable_auto_commit=False, max_poll_records=7)
         got = []
 
         def enough():

@@ -58,6 +58,8 @@ def use(login, group):
         producer.close(1)
     consumer = KafkaConsumer("orders", **common, group_id=group, auto_offset_reset="earliest")
     try:
+        # Without metadata before its first join, kafka-python joins again, and can miss that assignment.
+        consumer.partitions_for_topic("orders")
         wait_until("the record arrives", lambda: any(
             record.value == group.encode() for batch in consumer.poll(200).values() for record in batch))
     finally:
