@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use super::memory::Passed;
 use super::{Deep, Line};
@@ -15,6 +15,9 @@ use crate::shell::Cmd;
 use crate::simulation::PLANTED_TEST;
 use crate::suites::Build;
 use crate::test_build::Binary;
+
+/// Parts that bound a time. Each runs alone: a part beside it would take its processor.
+const TIMED: [&str; 2] = ["testkit: guests, deep", "server: server many_partitions, deep"];
 
 /// Runs the parts that have not passed, some at a time.
 pub(super) fn tests(deep: &mut Deep, prepared: &Prepared) {
@@ -35,16 +38,26 @@ pub(super) fn tests(deep: &mut Deep, prepared: &Prepared) {
                 }
             }
         }
-        Ok(())
+        match TIMED.iter().find(|timed| !jobs.iter().any(|job| job.name == **timed)) {
+            Some(timed) => bail!("no part is called {timed:?}"),
+            None => Ok(()),
+        }
     });
     jobs.retain(|job| deep.wants(&job.name) && !deep.has_passed(&job.name));
     // The deep ones take longest, so they begin.
     jobs.sort_by_key(|job| !job.name.ends_with(DEEP));
+    let (timed, others) = jobs.into_iter().partition(|job| TIMED.contains(&job.name.as_str()));
+    run(deep, "tests of the workspace that bound a time", timed, 1, prepared);
+    run(deep, "tests of the workspace", others, binaries::cores(), prepared);
+}
+
+/// Runs parts, and remembers those that pass.
+fn run(deep: &mut Deep, title: &str, jobs: Vec<Job>, at_a_time: usize, prepared: &Prepared) {
     if jobs.is_empty() {
         return;
     }
-    println!("==> tests of the workspace: {} parts", jobs.len());
-    let result = binaries::run_all(jobs, &env(deep.has_release, prepared), binaries::cores(), |finished, count| {
+    println!("==> {title}: {} parts", jobs.len());
+    let result = binaries::run_all(jobs, &env(deep.has_release, prepared), at_a_time, |finished, count| {
         let passed = Passed { count, took: finished.took };
         let (name, verdict) = (finished.name.clone(), passed.verdict());
         deep.total.add(passed.count.clone());
@@ -53,7 +66,7 @@ pub(super) fn tests(deep: &mut Deep, prepared: &Prepared) {
         }
         deep.lines.push(Line { name, verdict, took: finished.took });
     });
-    println!("<== tests of the workspace: {}", result.map_or_else(|e| format!("{e:#}"), |()| "passed".to_owned()));
+    println!("<== {title}: {}", result.map_or_else(|e| format!("{e:#}"), |()| "passed".to_owned()));
 }
 
 /// What the tests find beside the tree.
