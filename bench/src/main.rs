@@ -56,10 +56,8 @@ use anyhow::{Result, bail, ensure};
 
 use broker::Kind;
 use client::Client;
-use machine::Machine;
 use results::{Results, Row};
 use rows::WORKLOADS;
-use run::Run;
 use workload::Workload;
 
 /// Rounds in which more CPU time than this was stolen do not count.
@@ -246,51 +244,27 @@ fn measure(
     options: &Options,
     root: &Path,
 ) -> Result<Result<Row, String>> {
-    let before = Machine::look();
-    let mut rounds: Vec<BTreeMap<String, Run>> = Vec::new();
-    let mut stages = BTreeMap::new();
-    let mut most_stolen: f64 = 0.0;
-    let kinds = kinds.iter().filter(|kind| kind.can(&workload.shape));
+    let name = workload.name;
     // Apache Kafka takes minutes of a row, and many rows are about Ottla alone.
     let is_beside_kafka = workload.bounds.kafkas.is_some() || workload.shape.is_beside_kafka();
-    let kinds = kinds.filter(|kind| !kind.has_compiler() || is_beside_kafka);
-    for attempt in 0..options.rounds * 2 {
-        if rounds.len() == options.rounds {
-            break;
-        }
-        let stolen = process::CpuTimes::now()?;
-        let mut order: Vec<&Kind> = kinds.clone().collect();
-        if attempt % 2 == 1 {
+    let kinds = kinds.iter().filter(|kind| kind.can(&workload.shape) && (!kind.has_compiler() || is_beside_kafka));
+    // A resident set does not depend on the time that the broker had.
+    let max_stolen = if workload.unit().starts_with("resident") { f64::INFINITY } else { MAX_STOLEN_PERCENT };
+    let mut stages = BTreeMap::new();
+    let rows = rounds::undisturbed(name, root, options.rounds, max_stolen, |is_reversed| {
+        let (mut runs, mut order) = (BTreeMap::new(), Vec::from_iter(kinds.clone()));
+        if is_reversed {
             order.reverse();
         }
-        let mut round = BTreeMap::new();
         for kind in order {
             let run = run::run(kind, workload, client, options.scale, stages.entry(kind.name).or_default())?;
-            println!("{:10} round {} {:12} {}", workload.name, attempt + 1, kind.name, run);
-            round.insert(kind.name.to_owned(), run);
+            println!("{name:10} {:12} {run}", kind.name);
+            runs.insert(kind.name.to_owned(), run);
         }
-        let stolen = stolen.stolen_percent_since()?;
-        // A resident set does not depend on the time that the broker had.
-        if stolen > MAX_STOLEN_PERCENT && !workload.unit().starts_with("resident") {
-            println!("{:10} round {} does not count: {stolen:.1} % of the CPU was stolen", workload.name, attempt + 1);
-            continue;
-        }
-        most_stolen = most_stolen.max(stolen);
-        rounds.push(round);
-    }
-    if rounds.len() < options.rounds {
-        let (name, all, few) = (workload.name, options.rounds * 2, rounds.len());
-        return Ok(Err(format!("{name}: of {all} rounds only {few} were undisturbed, and the former row stays")));
-    }
-    let after = Machine::look();
-    Ok(Ok(Row {
-        date: machine::today()?,
-        commit: machine::commit(root),
-        machine: before.what,
-        load: [before.load, after.load],
-        stolen_percent: Some(most_stolen),
-        rounds,
-    }))
+        Ok([(name.to_owned(), runs)].into())
+    })?;
+    let row = rows.and_then(|mut rows| rows.remove(name).ok_or_else(|| "no round ran".to_owned()));
+    Ok(row.map_err(|why| format!("{name}: {why}, and the former row stays")))
 }
 
 /// The directory of built programs, which the environment may have moved.

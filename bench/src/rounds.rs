@@ -1,9 +1,9 @@
-//! Repeats a measurement whose rounds have many workloads each, and makes a row of each workload.
+//! Repeats the rounds of a measurement, and makes a row of each workload.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Error, Result};
 
 use crate::MAX_STOLEN_PERCENT;
 use crate::machine::{self, Machine};
@@ -14,16 +14,27 @@ use crate::run::Run;
 /// The runs of a round by workload, and by broker or program.
 pub type Round = BTreeMap<String, BTreeMap<String, Run>>;
 
-/// Runs `wanted` rounds, and returns a row for each workload.
-/// A round with more than [`MAX_STOLEN_PERCENT`] of stolen processor time is repeated.
-/// The measurement fails after `2 * wanted` attempts.
-/// Every second attempt calls `round(true)`, which runs the brokers or programs in reverse order.
+/// Runs [`undisturbed`] with [`MAX_STOLEN_PERCENT`], and fails without enough rounds.
 pub fn rows(
     name: &str,
     root: &Path,
     wanted: usize,
-    mut round: impl FnMut(bool) -> Result<Round>,
+    round: impl FnMut(bool) -> Result<Round>,
 ) -> Result<BTreeMap<String, Row>> {
+    undisturbed(name, root, wanted, MAX_STOLEN_PERCENT, round)?.map_err(Error::msg)
+}
+
+/// Runs `wanted` rounds, and returns a row for each workload.
+/// A round with more than `max_stolen` percent of stolen processor time is repeated.
+/// After `2 * wanted` attempts, the inner error says how many rounds counted.
+/// Every second attempt calls `round(true)`, which runs the brokers or programs in reverse order.
+pub fn undisturbed(
+    name: &str,
+    root: &Path,
+    wanted: usize,
+    max_stolen: f64,
+    mut round: impl FnMut(bool) -> Result<Round>,
+) -> Result<Result<BTreeMap<String, Row>, String>> {
     let before = Machine::look();
     let (mut rounds, mut most_stolen) = (Vec::new(), 0.0_f64);
     for attempt in 0..wanted * 2 {
@@ -33,14 +44,16 @@ pub fn rows(
         let stolen = CpuTimes::now()?;
         let round = round(attempt % 2 == 1)?;
         let stolen = stolen.stolen_percent_since()?;
-        if stolen > MAX_STOLEN_PERCENT {
+        if stolen > max_stolen {
             println!("{name} round {} does not count: {stolen:.1} % of the CPU was stolen", attempt + 1);
             continue;
         }
         most_stolen = most_stolen.max(stolen);
         rounds.push(round);
     }
-    ensure!(rounds.len() == wanted, "only {} rounds were undisturbed", rounds.len());
+    if rounds.len() < wanted {
+        return Ok(Err(format!("of {} rounds only {} were undisturbed", wanted * 2, rounds.len())));
+    }
     let (date, commit) = (machine::today()?, machine::commit(root));
     let load = [before.load, Machine::look().load];
     let row = |workload: &String| Row {
@@ -52,5 +65,5 @@ pub fn rows(
         rounds: rounds.iter().filter_map(|round| round.get(workload)).cloned().collect(),
     };
     let measured: BTreeSet<&String> = rounds.iter().flat_map(BTreeMap::keys).collect();
-    Ok(measured.into_iter().map(|workload| (workload.clone(), row(workload))).collect())
+    Ok(Ok(measured.into_iter().map(|workload| (workload.clone(), row(workload))).collect()))
 }
