@@ -112,7 +112,8 @@ class Run:
 
     def produce_idempotently(self, number):
         self.history.add("producer", number, "idempotent")
-        self.produce_all(number, IDEMPOTENT_RATE, **{"enable.idempotence": True})
+        # The log says why the producer bumps its epoch. It then sends unacknowledged records again, as new ones.
+        self.produce_all(number, IDEMPOTENT_RATE, **{"enable.idempotence": True, "debug": "eos", "log_level": 7})
 
     def transactional(self, name):
         producer = Producer({**self.client, "transactional.id": name, "transaction.timeout.ms": 30000})

@@ -92,6 +92,8 @@ struct Piece<'a> {
     /// So many of the first nodes are Apache Kafka.
     kafkas: usize,
     nodes: Vec<Broker>,
+    /// Whether a node was paused or cut off since its start. The controller waits longer for it the next time.
+    was_silent: [bool; NODES],
     java: Conversation,
     python: Conversation,
 }
@@ -112,7 +114,7 @@ impl<'a> Piece<'a> {
         let client = client.args([bootstrap(&places)]).args([dir.join("histories/librdkafka")]).args(["moved"]);
         let python = Conversation::start(client, &dir.join("python.log"))?;
         let java = Conversation::begin(server, classes, &dir.join("java.log"))?;
-        Ok(Self { prepared, places, kafkas, nodes, java, python })
+        Ok(Self { prepared, places, kafkas, nodes, was_silent: [false; NODES], java, python })
     }
 
     fn run(&mut self, dir: &Path, results: &mut Results, random: &mut Random, end: Instant) -> Result<()> {
@@ -148,12 +150,14 @@ impl<'a> Piece<'a> {
         say(&mut self.python, "goes-on")?;
         let gaps = say(&mut self.python, "gaps")?;
         let gap = |name: &str| gaps.split(' ').find_map(|gap| gap.strip_prefix(name)?.parse::<i64>().ok());
+        let is_silent = !matches!(fault, Fault::Kill);
+        let again = std::mem::replace(&mut self.was_silent[node], is_silent) && is_silent;
         let fault = format!("{fault:?}").to_lowercase();
         let (gap_ms, partition_gap_ms) = (gap("gap_ms="), gap("partition_gap_ms="));
         println!("    {fault} of node {} for {lasts_ms} ms: {gaps}", node + 1);
         Ok(json!({
             "at_ms": at_ms, "fault": fault, "node": node + 1, "lasts_ms": lasts_ms, "gap_ms": gap_ms,
-            "partition_gap_ms": partition_gap_ms, "kafkas": self.kafkas,
+            "partition_gap_ms": partition_gap_ms, "kafkas": self.kafkas, "again": again,
         }))
     }
 }
