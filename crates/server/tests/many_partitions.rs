@@ -4,11 +4,14 @@
 
 use crate::support;
 
+use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ottla_client::ProducerRecord;
 use ottla_env::fs;
+use ottla_env::net::TcpStream;
 use ottla_env::task::Runtime;
 use ottla_env::time::Instant;
 use ottla_testkit::process::{Program, Server};
@@ -23,8 +26,13 @@ const DESCRIPTORS: usize = 1_024;
 
 /// Longest scrape of 10,000 partitions.
 const SCRAPE_MAX: Duration = Duration::from_millis(50);
+/// On a slow machine a scrape may take this share of the time of [`format_lines`].
+const SCRAPE_MAX_SHARE: f64 = 2.0 / 3.0;
+const SCRAPE_LINES: usize = 160_000;
 /// The fastest of so many scrapes counts, because others use the machine meanwhile.
 const SCRAPES: usize = 30;
+/// Each partition has more than 100 bytes of metrics.
+const SCRAPE_BYTES_MIN: usize = 1_000_000;
 
 /// The node's program, with a lower limit of descriptors.
 fn limited(dir: &Path) -> PathBuf {
@@ -83,6 +91,29 @@ fn more_partitions_than_descriptors_are_written_in_turn() {
     });
 }
 
+/// The time in which this machine formats as many lines as a scrape has.
+fn format_lines() -> Duration {
+    let (begun, mut text) = (Instant::now(), String::new());
+    for line in 0..SCRAPE_LINES {
+        let (topic, partition) = (line % 10, line % 1_000);
+        writeln!(text, r#"kafka_log_log_size{{topic="t{topic}",partition="{partition}"}} {line}"#).unwrap();
+    }
+    begun.elapsed()
+}
+
+/// The time from the request for the metrics to their last byte. The bytes are dropped: copies would count as well.
+async fn scrape(address: SocketAddr) -> Duration {
+    let (stream, mut piece, mut bytes) = (TcpStream::connect(address).await.unwrap(), vec![0; 1 << 16], 0);
+    let request = format!("GET /metrics HTTP/1.1\r\nConnection: close\r\nHost: {address}\r\n\r\n");
+    let begun = Instant::now();
+    stream.write_all(request.as_bytes()).await.unwrap();
+    while let count @ 1.. = stream.read(&mut piece).await.unwrap() {
+        bytes += count;
+    }
+    assert!(bytes > SCRAPE_BYTES_MIN, "{bytes} bytes are not the metrics of all partitions");
+    begun.elapsed()
+}
+
 #[test]
 #[ignore = "deep: ten thousand partitions"]
 fn a_scrape_of_ten_thousand_partitions_is_fast() {
@@ -101,13 +132,12 @@ fn a_scrape_of_ten_thousand_partitions_is_fast() {
         let last = r#"kafka_topic_partition_current_offset{topic="t9",partition="999"}"#;
         eventually("all partitions have metrics", async || http::get(address, "/metrics").await.body.contains(last))
             .await;
-        let mut fastest = Duration::MAX;
+        let (mut fastest, mut formatting) = (Duration::MAX, Duration::MAX);
         for _ in 0..SCRAPES {
-            let begun = Instant::now();
-            http::get(address, "/metrics").await;
-            fastest = fastest.min(begun.elapsed());
+            fastest = fastest.min(scrape(address).await);
+            formatting = formatting.min(format_lines());
         }
-        println!("the fastest scrape took {} ms", fastest.as_millis());
-        assert!(fastest <= SCRAPE_MAX, "{fastest:?}");
+        println!("the fastest scrape took {} ms, formatting {} ms", fastest.as_millis(), formatting.as_millis());
+        assert!(fastest <= SCRAPE_MAX.max(formatting.mul_f64(SCRAPE_MAX_SHARE)), "{fastest:?}");
     });
 }
