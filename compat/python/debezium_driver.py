@@ -210,6 +210,15 @@ def compare(database):
     return f"{total} records, {len(known)} known differences"
 
 
+def is_later_commit(path, wanted, found):
+    """Whether a `sequence` has a position between the last commit and its own. Ottla stores one as the last commit if
+    PostgreSQL has logged something else since, so that the slot can advance."""
+    if records.place(path) != "source.sequence" or not (wanted and found):
+        return False
+    (commit, lsn), (stored, its_lsn) = json.loads(wanted), json.loads(found)
+    return lsn == its_lsn and None not in (commit, stored) and int(commit) < int(stored) <= int(lsn)
+
+
 def compare_turns(database):
     """The connector that moved between Java and Ottla wrote each record once, as one of the other connectors did."""
     lanes = [topics(lane, database) for lane in LANES]
@@ -223,7 +232,7 @@ def compare_turns(database):
         assert found == wanted, f"{topic}: {records.first_difference(wanted, found)}"
         for place, record in enumerate(turns if len(turns) == len(debezium) else []):
             others = [of[place] for of in (debezium, ottla) if place < len(of)]
-            if record not in others:
+            if not any(all(is_later_commit(*differs) for differs in records.walk(other, record)) for other in others):
                 differing = [f"{records.place(path)}: {records.shown(one)}, {records.shown(its)}" for path, one, its in records.walk(debezium[place], record)]
                 raise AssertionError(f"{topic}, record {place}: {'; '.join(differing[:3])}")
         total += len(turns)
