@@ -77,7 +77,9 @@ impl Deep {
         // Never left out: the clients need the binary of this tree, whatever was built since.
         self.has_release = self.run("release build", |_| Build::Release.make()).is_some();
         workspace::tests(self, prepared);
-        self.part("documentation tests", |count| cargo_test(count, Cmd::cargo(["test", "--workspace", "--doc"])));
+        // With the compiler of the other tests, so that no crate is built twice.
+        let examples = Cmd::cargo(["test", "--workspace", "--doc"]).with_clippy();
+        self.part("documentation tests", |count| cargo_test(count, examples));
         self.part("bench", |count| {
             cargo_test(count, Cmd::cargo_on_bench(["test", "--no-fail-fast"]).args(["--", "--show-output"]))
         });
