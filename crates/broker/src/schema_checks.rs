@@ -7,8 +7,8 @@
 //! ```
 //! The node implements [`SchemaRegistry`], with its own schema registry or another one.
 //!
-//! Any client can send ids that nobody has registered. The schema registry is asked about at most [`PLACES`] of them at
-//! the same time, and each takes [`SECOND_LOOK`]. The requests wait in their order, one for each connection.
+//! Any client can send ids that nobody has registered. The schema registry is asked about at most `PLACES` of them at
+//! the same time, and each takes `SECOND_LOOK`. The requests wait in their order, one for each connection.
 
 pub(crate) mod batch;
 mod cache;

@@ -163,7 +163,7 @@ impl HttpClient {
         })
     }
 
-    /// Sets the most bytes that an [`Answer`] may have, in place of 16 MiB.
+    /// Sets the most bytes that an answer may have, in place of 16 MiB.
     #[must_use]
     pub fn with_largest_answer(self, bytes: usize) -> Self {
         Self { largest_answer: bytes, ..self }

@@ -5,7 +5,7 @@
 //! * An [`Api`] has the addresses of a server for programs. [`respond`] does what all of them need.
 //! * [`read_body`], [`segments`], [`Query`] and [`Login`] read a request; their error is a [`BadRequest`].
 //! * [`Caller::of`] says who has sent it.
-//! * [`reply`], [`text`], [`json`], [`stream`] and [`websocket`] make a [`Reply`].
+//! * [`reply()`], [`text()`], [`json()`], [`stream()`] and [`websocket()`] make a [`Reply`].
 //!
 //! A [`Handler`] with a name has `/healthz` and `/metrics`. [`write_metrics`] writes the metrics of several servers.
 //!

@@ -12,7 +12,7 @@
 //! * [`planner`] says what a statement changes, [`topology`] makes operations of its query.
 //! * [`expression`] computes values from a row.
 //! * [`formats`] turns rows into bytes and back.
-//! * [`parser`] reads statements, [`print`] writes them.
+//! * [`parser`] reads statements, [`mod@print`] writes them.
 //! * [`functions`] says what a function is, and has those in the box.
 //! * [`registry`] finds the schema registry of the server.
 //! * [`server`] takes statements over HTTP and runs their queries.

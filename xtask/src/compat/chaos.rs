@@ -47,7 +47,7 @@ const PROPERTIES: &[(&str, &str)] = &[
 /// What the verb was asked for.
 struct Asked {
     minutes: f64,
-    /// File for the results of a [proof](proof).
+    /// File for the results of a [proof].
     into: Option<PathBuf>,
     /// So many nodes of a proof are Apache Kafka.
     kafkas: usize,

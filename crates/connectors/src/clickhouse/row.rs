@@ -1,4 +1,4 @@
-//! [`write`]: a record as a row of JSON, in the forms that the columns of a table take.
+//! [`write()`]: a record as a row of JSON, in the forms that the columns of a table take.
 
 use std::collections::BTreeMap;
 

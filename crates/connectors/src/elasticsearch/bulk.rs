@@ -1,4 +1,4 @@
-//! [`write`]: a batch of operations as bulk requests, until each operation has a lasting verdict.
+//! [`write()`]: a batch of operations as bulk requests, until each operation has a lasting verdict.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

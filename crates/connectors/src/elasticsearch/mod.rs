@@ -6,7 +6,7 @@
 //!      └─ index (created, with a mapping from the schema) ──┘      │
 //!   dead letter queue, or the end of the task <──── verdict ───────┘
 //! ```
-//! [`settings`] turns the properties of either connector into the same [`Settings`]. Everything else knows those only.
+//! `settings` turns the properties of either connector into the same `Settings`. Everything else knows those only.
 
 mod access;
 mod bulk;

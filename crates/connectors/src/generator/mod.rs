@@ -1,6 +1,6 @@
 //! `DatagenConnector`: records with example data. It takes the configurations of Confluent's connector of this name.
 //!
-//! `quickstart` names a schema in the box. `schema.string` and `schema.filename` have any Avro schema, as [`plan`]
+//! `quickstart` names a schema in the box. `schema.string` and `schema.filename` have any Avro schema, as `plan`
 //! describes.
 
 mod pattern;

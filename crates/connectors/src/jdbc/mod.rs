@@ -4,8 +4,8 @@
 //!   JdbcSourceConnector ──tables──> tasks ──query──> rows ──schema──> records
 //!   records ──layout──> keys and columns ──INSERT, UPDATE, DELETE──> one transaction a batch ──> table
 //! ```
-//! The drivers are [`database`]'s. Everything above them knows a [`Cell`](value::Cell), and SQL in one of two
-//! [`dialect`]s.
+//! The drivers are `database`'s. Everything above them knows a `Cell`, and SQL in one of two
+//! `dialect`s.
 
 pub(crate) mod clock;
 mod database;

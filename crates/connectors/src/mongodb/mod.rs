@@ -1,6 +1,6 @@
 //! Connectors for MongoDB, with the properties, the records and the offsets of MongoDB's own Java connector.
 //!
-//! [`source`] reads change streams, and [`sink`] writes documents. [`bson`] has the data of MongoDB, and [`client`]
+//! `source` reads change streams, and `sink` writes documents. `bson` has the data of MongoDB, and `client`
 //! sends commands.
 
 mod bson;

@@ -4,7 +4,7 @@
 //!   broker ──PUBLISH──> record ──> topic ──settled──> acknowledged
 //!   record ──message──> PUBLISH ──acknowledged──> offset committed
 //! ```
-//! [`packet`] has the bytes of the protocol, and [`connection`] speaks it.
+//! `packet` has the bytes of the protocol, and `connection` speaks it.
 
 mod connection;
 mod packet;

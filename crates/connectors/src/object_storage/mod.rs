@@ -1,7 +1,7 @@
 //! Records of topics into files of an object store, with the properties, names and formats of Confluent's connectors
 //! for S3 and Google Cloud Storage, and back.
 //!
-//! [`sink`] writes files, and [`source`] reads them. Both know their [`format`].
+//! `sink` writes files, and `source` reads them. Both know their `format`.
 
 mod format;
 mod properties;

@@ -4,7 +4,7 @@
 //!   record ──write──> commands ──sink──> server
 //!   stream ──entries──> topic ──settled──> acknowledged
 //! ```
-//! [`resp`] is the protocol, [`connection`] speaks it, and [`access`] says where and as whom.
+//! `resp` is the protocol, `connection` speaks it, and `access` says where and as whom.
 
 mod abandoned;
 mod access;

@@ -11,7 +11,7 @@ use super::data::{Fault, InvalidData, MAX_DEPTH};
 use super::types::{Definition, Field, Kind, NamedId, Primitive, Type};
 use crate::json::Json;
 
-/// Writes a value, in the JSON of [`super::decode`]. Members that are no fields of their record are left out.
+/// Writes a value, in the JSON of [`super::decode()`]. Members that are no fields of their record are left out.
 ///
 /// # Errors
 /// When the value does not fit the schema, or is nested too deeply.

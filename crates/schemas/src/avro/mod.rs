@@ -2,7 +2,7 @@
 //!
 //! * [`Schema`] is a parsed schema: its canonical text, its normal form, its types.
 //! * [`types`] has the typed form, [`LogicalType`] the meaning of data.
-//! * [`decode`] and [`encode`] turn binary data into JSON and back.
+//! * [`decode()`] and [`encode()`] turn binary data into JSON and back.
 //! * [`incompatibilities`] says why data of one schema cannot be read with another.
 
 mod canonical;

@@ -5,7 +5,7 @@
 //!                               variables: what replaces ${name}
 //! ```
 //!
-//! A parser looks at the next token with [`Parser::take`], which also notes what may stand there; an error lists it.
+//! A parser looks at the next token with `Parser::take`, which also notes what may stand there; an error lists it.
 
 mod error;
 mod expression;

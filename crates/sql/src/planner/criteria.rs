@@ -40,7 +40,7 @@ impl Criteria {
         if self.is_flipped { (&self.right_key, &self.left_key) } else { (&self.left_key, &self.right_key) }
     }
 
-    /// "A LEFT [OUTER] JOIN B".
+    /// `A LEFT [OUTER] JOIN B`.
     pub(super) fn describe(&self) -> String {
         let kind = match self.kind {
             JoinKind::Inner => "[INNER] JOIN",

@@ -6,15 +6,15 @@
 //!   tables ──snapshot, one query each───────────────┤
 //!   binary log ──events──> changes ──tracker────────┴──> records ──output──> worker
 //! ```
-//! * [`capture`] is the work from the start on: [`server`], [`snapshot`], then [`changes`].
-//! * [`known`] has the [`tables`] at the place that is read: [`catalog`] reads them from the server, statements of the
-//!   log change them, which [`ddl`] understands, and [`history`] keeps them in a topic. [`declaration`] compares one
-//!   with what the log tells of it. [`table`] makes rows of them: [`kind`] says how records have a type, [`value`]
-//!   reads its values, [`charset`] its text, [`json`] its documents, and [`defaults`] its defaults.
-//! * [`schema_topic`] writes records about statements that change tables.
-//! * [`tracker`] follows the [`position`], which the worker stores in Debezium's form, with the transactions of
-//!   [`gtids`].
-//! * [`chunks`] reads tables for incremental snapshots, which [`obedience`] starts as signals say.
+//! * `capture` is the work from the start on: `server`, `snapshot`, then `changes`.
+//! * `known` has the `tables` at the place that is read: `catalog` reads them from the server, statements of the
+//!   log change them, which `ddl` understands, and `history` keeps them in a topic. `declaration` compares one
+//!   with what the log tells of it. `table` makes rows of them: `kind` says how records have a type, `value`
+//!   reads its values, `charset` its text, `json` its documents, and `defaults` its defaults.
+//! * `schema_topic` writes records about statements that change tables.
+//! * `tracker` follows the `position`, which the worker stores in Debezium's form, with the transactions of
+//!   `gtids`.
+//! * `chunks` reads tables for incremental snapshots, which `obedience` starts as signals say.
 
 mod capture;
 mod catalog;

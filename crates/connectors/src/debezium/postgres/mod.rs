@@ -5,13 +5,13 @@
 //!   tables ──snapshot, one query each─────┤
 //!   slot ──frames──> feed ──decode──> changes ──table──> records ──output──> worker
 //! ```
-//! * [`capture`] is the work from the start on: [`publication`], [`slot`], [`snapshot`], then [`changes`].
-//! * [`session`] is an ordinary [`connection`]. [`replication`] is one that streams, with the messages of [`frames`],
-//!   which [`feed`] reads ahead.
-//! * [`decode`] reads the plugin's messages. [`table`] makes rows of them: [`types`] are the database's, [`kind`] says
-//!   how records have them, and [`value`] reads their text.
-//! * [`position`] is what the worker stores, in Debezium's form.
-//! * [`chunks`] reads tables for incremental snapshots.
+//! * `capture` is the work from the start on: `publication`, `slot`, `snapshot`, then `changes`.
+//! * `session` is an ordinary `connection`. `replication` is one that streams, with the messages of `frames`,
+//!   which `feed` reads ahead.
+//! * `decode` reads the plugin's messages. `table` makes rows of them: `types` are the database's, `kind` says
+//!   how records have them, and `value` reads their text.
+//! * `position` is what the worker stores, in Debezium's form.
+//! * `chunks` reads tables for incremental snapshots.
 
 mod address;
 mod capture;

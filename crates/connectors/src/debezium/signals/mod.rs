@@ -3,7 +3,7 @@
 //! ```text
 //!   signal table, file, topic ──signal──> action ──> snapshots ──chunks──> records
 //! ```
-//! * [`signal`] reads signals: rows of a table that the stream shows, lines of a [`file`], or records of a [`topic`].
+//! * [`signal`] reads signals: rows of a table that the stream shows, lines of a `file`, or records of a [`topic`].
 //!   [`channels`] pass on the last two.
 //! * [`incremental`] reads tables in chunks, each between two watermarks, with the queries of [`query`]. [`window`]
 //!   drops rows that have changed meanwhile.

@@ -1,4 +1,4 @@
-//! The columns of a Parquet file for a table: [`parquet`] for the file, [`rows`] for what divides rows among them.
+//! The columns of a Parquet file for a table: [`parquet()`] for the file, [`rows`] for what divides rows among them.
 
 use std::sync::Arc;
 

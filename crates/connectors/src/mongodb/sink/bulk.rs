@@ -1,4 +1,4 @@
-//! [`write`]: documents of one collection, in commands that servers take.
+//! [`write()`]: documents of one collection, in commands that servers take.
 
 use ottla_connect_api::DataError;
 
