@@ -2,16 +2,23 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use ottla_env::time;
+use ottla_env::{fs, time};
 use ottla_protocol::ids::Uuid;
-use ottla_storage::{AppendOrigin, CleanupPolicy, Log, LogConfig, LogDir, OpenOptions, Reserve, StorageError};
+use ottla_storage::{
+    AppendError, AppendOrigin, CleanupPolicy, Log, LogConfig, LogDir, OpenOptions, ReadError, Reserve, StorageError,
+};
 
 use crate::error::ControllerError;
 use crate::quorum_wire::METADATA_TOPIC;
 
 /// Disk space that is reserved for the log, so that topics can still be deleted when partitions have filled the disk.
 const RESERVE_BYTES: u64 = 4 << 20;
+
+/// A call that the system refuses is repeated so often, with this pause: for five seconds.
+const REPEATS: u32 = 500;
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// Name of the log's folder in a log directory.
 pub(crate) const METADATA_FOLDER: &str = "__cluster_metadata-0";
@@ -67,42 +74,40 @@ impl MetadataLog {
 
     /// Appends a batch of this leader in `epoch`.
     pub(crate) fn append(&self, bytes: &mut [u8], epoch: i32) -> Result<(), ControllerError> {
-        self.0.append_as_leader(bytes, epoch, AppendOrigin::RaftLeader, time::wall_clock_ms())?;
-        Ok(())
+        patiently(|| self.0.append_as_leader(bytes, epoch, AppendOrigin::RaftLeader, time::wall_clock_ms())).map(drop)
     }
 
     /// Appends a batch that was fetched from the leader.
     pub(crate) fn append_fetched(&self, bytes: &[u8]) -> Result<(), ControllerError> {
-        self.0.append_as_follower(bytes)?;
-        Ok(())
+        patiently(|| self.0.append_as_follower(bytes)).map(drop)
     }
 
     /// Truncates the log.
     pub(crate) fn truncate_to(&self, offset: i64) -> Result<(), ControllerError> {
-        Ok(self.0.truncate_to(offset)?)
+        patiently(|| self.0.truncate_to(offset))
     }
 
     /// Deletes all records and continues at `offset`, the end of a snapshot.
     pub(crate) fn restart_at(&self, offset: i64) -> Result<(), ControllerError> {
-        Ok(self.0.truncate_fully_and_start_at(offset)?)
+        patiently(|| self.0.truncate_fully_and_start_at(offset))
     }
 
     /// Syncs the log.
     pub(crate) fn sync(&self) -> Result<(), ControllerError> {
-        Ok(self.0.flush()?)
+        patiently(|| self.0.flush())
     }
 
     /// Checkpoints the recovery point. The next start refuses to truncate records below it.
     pub(crate) fn checkpoint_recovery_point(&self) -> Result<(), ControllerError> {
-        Ok(self.0.checkpoint_recovery_point()?)
+        patiently(|| self.0.checkpoint_recovery_point())
     }
 
     /// Reads complete batches, starting with the one that contains `from`. Returns at least one, unless the log ends
     /// there.
     pub(crate) fn read(&self, from: i64, max_bytes: u32) -> Result<Vec<u8>, ControllerError> {
-        let info = self.0.read_verified(from, max_bytes, self.0.log_end_offset(), true)?;
+        let info = patiently(|| self.0.read_verified(from, max_bytes, self.0.log_end_offset(), true))?;
         let io = |source| ControllerError::Io { path: self.path(), source };
-        info.slice.map_or(Ok(Vec::new()), |slice| slice.read().map_err(io))
+        info.slice.map_or(Ok(Vec::new()), |slice| patiently(|| slice.read().map_err(io)))
     }
 
     /// Log start offset.
@@ -118,8 +123,8 @@ impl MetadataLog {
     /// Deletes the segments before `offset`, which a snapshot covers.
     pub(crate) fn delete_before(&self, offset: i64) -> Result<(), ControllerError> {
         self.0.set_high_watermark(offset);
-        self.0.advance_log_start_offset(offset)?;
-        self.0.delete_old_segments(time::wall_clock_ms())?;
+        patiently(|| self.0.advance_log_start_offset(offset))?;
+        patiently(|| self.0.delete_old_segments(time::wall_clock_ms()))?;
         // Those of the snapshot before are due by now.
         self.0.remove_deleted_files();
         Ok(())
@@ -129,5 +134,53 @@ impl MetadataLog {
     pub(crate) fn close(&self) -> Result<(), ControllerError> {
         self.0.close()?;
         self.checkpoint_recovery_point()
+    }
+}
+
+/// Repeats a call while the system refuses it. An error of the metadata log ends the node, and a log directory closes
+/// the files of all its logs when the process has no file descriptor left.
+pub(crate) fn patiently<T, E: Into<ControllerError>>(
+    mut call: impl FnMut() -> Result<T, E>,
+) -> Result<T, ControllerError> {
+    for _ in 0..REPEATS {
+        match call().map_err(Into::into) {
+            Err(error) if is_refusal(&error) => time::sleep_thread(PAUSE),
+            outcome => return outcome,
+        }
+    }
+    call().map_err(Into::into)
+}
+
+/// Whether the system lacks a file descriptor or memory for a moment.
+fn is_refusal(error: &ControllerError) -> bool {
+    match error {
+        ControllerError::Io { source, .. } => fs::is_refusal(source),
+        ControllerError::Storage(error)
+        | ControllerError::Append(AppendError::Storage(error))
+        | ControllerError::Read(ReadError::Storage(error)) => {
+            matches!(error, StorageError::Open(source) | StorageError::Io(source) if fs::is_refusal(source))
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_call_is_repeated_and_a_failed_one_is_not() {
+        const EIO: i32 = 5;
+        const EMFILE: i32 = 24;
+        let calls = |errno: i32| {
+            let mut count = 0;
+            let outcome = patiently(|| {
+                count += 1;
+                let error = StorageError::Open(std::io::Error::from_raw_os_error(errno));
+                if count > 3 { Ok(()) } else { Err(AppendError::Storage(error)) }
+            });
+            (outcome.is_ok(), count)
+        };
+        assert_eq!([EMFILE, EIO].map(calls), [(true, 4), (false, 1)]);
     }
 }

@@ -20,7 +20,7 @@ use crate::control_records::Control;
 use crate::error::ControllerError;
 use crate::format::BOOTSTRAP;
 use crate::log_check::{self, CheckedLog, Expected};
-use crate::metadata_log::MetadataLog;
+use crate::metadata_log::{MetadataLog, patiently};
 use crate::options::QuorumOptions;
 use crate::raft::{
     ControlRecord, ElectionState, Endpoint, LogView, RaftCore, ReplicaKey, SnapshotId, VoterHistory, VoterSet,
@@ -308,18 +308,20 @@ pub(crate) fn write_snapshot_chunk(
         }
         file.write_all_at(bytes, position.unsigned_abs())
     };
-    write().map_err(|source| ControllerError::Io { path: path.clone(), source })
+    patiently(|| write().map_err(|source| ControllerError::Io { path: path.clone(), source }))
 }
 
 /// Syncs, renames and reads a snapshot that was fetched completely.
 pub(crate) fn finish_snapshot(dir: &Path, id: SnapshotId) -> Result<Snapshot, ControllerError> {
     let (part, whole) = (dir.join(snapshot_file::part_file_name(id)), dir.join(snapshot_file::file_name(id)));
+    let failed = |source| ControllerError::Io { path: part.clone(), source };
+    let file = patiently(|| fs::File::open_rw(&part).map_err(failed))?;
     let finish = || {
-        fs::File::open_rw(&part)?.sync_all()?;
+        file.sync_all()?;
         fs::rename(&part, &whole)?;
         fs::sync_dir(dir)
     };
-    finish().map_err(|source| ControllerError::Io { path: part.clone(), source })?;
+    finish().map_err(failed)?;
     Ok(snapshot_file::read(dir, id)?)
 }
 
