@@ -12,7 +12,10 @@ import subprocess
 import tempfile
 import urllib.request
 from contextlib import suppress
+from copy import deepcopy
+from functools import reduce
 from itertools import product
+from operator import getitem
 from pathlib import Path
 
 import debezium_records as records
@@ -219,6 +222,15 @@ def is_later_commit(path, wanted, found):
     return lsn == its_lsn and None not in (commit, stored) and int(commit) < int(stored) <= int(lsn)
 
 
+def with_commit_of(other, record):
+    """A copy of a record that has the `sequence` of the other one in place of a later commit."""
+    changed = deepcopy(record)
+    for path, wanted, found in records.walk(other, record):
+        if is_later_commit(path, wanted, found):
+            reduce(getitem, path[:-1], changed)[path[-1]] = wanted
+    return changed
+
+
 def compare_turns(database):
     """The connector that moved between Java and Ottla wrote each record once, as one of the other connectors did."""
     lanes = [topics(lane, database) for lane in LANES]
@@ -232,7 +244,7 @@ def compare_turns(database):
         assert found == wanted, f"{topic}: {records.first_difference(wanted, found)}"
         for place, record in enumerate(turns if len(turns) == len(debezium) else []):
             others = [of[place] for of in (debezium, ottla) if place < len(of)]
-            if not any(all(is_later_commit(*differs) for differs in records.walk(other, record)) for other in others):
+            if not any(with_commit_of(other, record) == other for other in others):
                 differing = [f"{records.place(path)}: {records.shown(one)}, {records.shown(its)}" for path, one, its in records.walk(debezium[place], record)]
                 raise AssertionError(f"{topic}, record {place}: {'; '.join(differing[:3])}")
         total += len(turns)
