@@ -160,7 +160,7 @@ fn a_batch_does_not_overtake_one_that_was_refused() {
             let client = rig.connect().await;
             let (first, second) = (records(0), records(10));
             let codes = produce_both(&client, version, [&first, &second]).await;
-            assert_eq!(codes, [ErrorCode::NotEnoughReplicas, ErrorCode::OutOfOrderSequenceNumber]);
+            assert_eq!(codes, [ErrorCode::NotEnoughReplicas; 2]);
             assert_eq!(produce_both(&client, version, [&first, &second]).await, [ErrorCode::None; 2]);
         });
     }

@@ -126,7 +126,7 @@ fn refused_batches_leave_the_sequence_of_the_producer() {
         let (code, _, message, _) = send(&client, &of_producer(8, 0, 5)).await;
         assert_eq!(code, ErrorCode::NotEnoughReplicas);
         assert!(message.unwrap().ends_with("it is down"));
-        assert_eq!(send(&client, &of_producer(8, 1, GOOD)).await.0, ErrorCode::OutOfOrderSequenceNumber);
+        assert_eq!(send(&client, &of_producer(8, 1, GOOD)).await.0, ErrorCode::NotEnoughReplicas);
         assert_eq!(send(&client, &of_producer(8, 0, GOOD)).await.1, 2, "known schemas need no registry");
     });
 }

@@ -64,9 +64,14 @@ fn load(rig: &Rig, last_offset: i64, records: impl IntoIterator<Item = MetadataR
     rig.loader.load_batches([CommittedBatch { last_offset, epoch: 1, records }]).unwrap();
 }
 
+fn elect(rig: &Rig, offset: i64, leader: i32) {
+    let change = PartitionChangeRecord { topic_id: TOPIC_ID, partition_id: 0, leader, ..Default::default() };
+    load(rig, offset, [change.into()]);
+}
+
 /// The second batch is refused until the first one is written.
 async fn assert_in_order(client: &Client, to: (i16, &str, Uuid)) {
-    assert_eq!(send_to(client, to, 1, 1).await, (Some(ErrorCode::OutOfOrderSequenceNumber), -1));
+    assert_eq!(send_to(client, to, 1, 1).await, (Some(ErrorCode::NotEnoughReplicas), -1));
     for sequence in 0..2 {
         assert_eq!(send_to(client, to, 1, sequence).await, (Some(ErrorCode::None), i64::from(sequence)));
     }
@@ -89,14 +94,31 @@ fn no_batch_overtakes_one_that_came_before_its_topic() {
 #[test]
 fn no_batch_overtakes_one_that_came_before_the_election() {
     with_broker(&[1, 2], &[], |rig| async move {
-        let elect = |leader| {
-            [PartitionChangeRecord { topic_id: TOPIC_ID, partition_id: 0, leader, ..Default::default() }.into()]
-        };
         let client = rig.connect().await;
-        load(&rig, 11, elect(-1));
+        elect(&rig, 11, -1);
         assert_eq!(send(&client, 1, 0).await.0, Some(ErrorCode::NotLeaderOrFollower));
-        load(&rig, 12, elect(1));
+        elect(&rig, 12, 1);
         assert_in_order(&client, (9, TOPIC, TOPIC_ID)).await;
+    });
+}
+
+/// After OUT_OF_ORDER_SEQUENCE_NUMBER for the third batch, librdkafka would write the first one again in a new epoch.
+#[test]
+fn a_gap_that_an_election_has_made_is_retriable() {
+    with_broker(&[1, 2], &[], |rig| async move {
+        let client = rig.connect().await;
+        assert_eq!(send(&client, 1, 0).await, (Some(ErrorCode::None), 0));
+        elect(&rig, 11, -1);
+        for sequence in 0..2 {
+            assert_eq!(send(&client, 1, sequence).await.0, Some(ErrorCode::NotLeaderOrFollower));
+        }
+        elect(&rig, 12, 1);
+        assert_eq!(send(&client, 1, 2).await, (Some(ErrorCode::NotEnoughReplicas), -1));
+        for sequence in 0..3 {
+            assert_eq!(send(&client, 1, sequence).await, (Some(ErrorCode::None), i64::from(sequence)));
+        }
+        let own_gap = send(&client, 1, 4).await.0;
+        assert_eq!(own_gap, Some(ErrorCode::OutOfOrderSequenceNumber), "the broker has not refused sequence 3");
     });
 }
 

@@ -312,7 +312,7 @@ fn append(
     if let Some(validation) = replica.schemas.get().filter(|_| !partition.has_checked_schemas) {
         schemas::check(cx, partition, &replica, validation)?;
     }
-    order::await_earlier(cx, plan, partition, &replica, now_ms);
+    let earlier = order::await_earlier(cx, plan, partition, &replica, now_ms);
     let Some(batches) = partition.records.clone().and_then(|range| cx.frame.get_mut(range)) else {
         return Err(Outcome::explained(ErrorCode::InvalidRecord, "the partition's records are null or empty").into());
     };
@@ -320,7 +320,7 @@ fn append(
     let bytes = batches.len() as u64;
     let appended = replica.append(batches, acks_all, AppendOrigin::Client, now_ms).map_err(|refused| {
         replica.traffic.failed_produce_requests.add(1);
-        Outcome::refused(&replica, &refused)
+        order::excuse_gap(Outcome::refused(&replica, &refused), earlier)
     })?;
     let info = appended.info;
     let records = info.offset_count();

@@ -1,9 +1,10 @@
 //! Keeps a batch of an idempotent producer from overtaking an earlier one that this broker has refused:
 //! [`crate::retried_batches`].
 
+use ottla_protocol::ErrorCode;
 use ottla_protocol::record_batch::BatchHeader;
 
-use super::{PartitionPlan, Plan};
+use super::{Outcome, PartitionPlan, Plan};
 use crate::context::BrokerRequest;
 use crate::replica::partition::Partition;
 use crate::retried_batches::Route;
@@ -19,20 +20,35 @@ pub(super) fn note_refusal(cx: &BrokerRequest, plan: &Plan, partition: &Partitio
 }
 
 /// Tells the log of an earlier batch that is still to come. The log refuses this one then, unless it has the earlier
-/// one from another leader.
+/// one from another leader. Returns the sequence of the earlier batch.
 pub(super) fn await_earlier(
     cx: &BrokerRequest,
     plan: &Plan,
     partition: &PartitionPlan,
     replica: &Partition,
     now_ms: i64,
-) {
+) -> Option<i32> {
     let retried = &cx.broker.retried_batches;
-    if retried.has_any(now_ms)
-        && let Some((route, header)) = idempotent_batch(cx, plan, partition)
-        && let Some(base_sequence) = retried.before(route, &header, now_ms)
-    {
-        replica.log().await_batch(&BatchHeader { base_sequence, ..header });
+    if !retried.has_any(now_ms) {
+        return None;
+    }
+    let (route, header) = idempotent_batch(cx, plan, partition)?;
+    let base_sequence = retried.before(route, &header, now_ms)?;
+    replica.log().await_batch(&BatchHeader { base_sequence, ..header });
+    Some(base_sequence)
+}
+
+/// Makes the error for a gap in the sequences retriable, if the broker has refused an earlier batch itself.
+///
+/// After OUT_OF_ORDER_SEQUENCE_NUMBER librdkafka bumps its epoch, and sends all unacknowledged records as new ones. It
+/// thus repeats those that a former leader has written.
+pub(super) fn excuse_gap(outcome: Outcome, earlier: Option<i32>) -> Outcome {
+    match earlier {
+        Some(sequence) if outcome.code == ErrorCode::OutOfOrderSequenceNumber => {
+            let message = format!("the batch with sequence {sequence} was refused, and has to be written first");
+            Outcome::explained(ErrorCode::NotEnoughReplicas, message)
+        }
+        Some(_) | None => outcome,
     }
 }
 
