@@ -179,6 +179,8 @@ impl Tasks {
                 let Some(live) = self.live.get_mut(id).filter(|_| !work.is_over(began.elapsed())) else { break };
                 self.turn = self.turn.wrapping_add(1);
                 let before = work.processed;
+                // What a task wrote when it started comes first: a changelog must end with the latest value of a key.
+                live.task.write_outbox(&mut work.output);
                 // All tasks write into one list, whose records need not move.
                 live.task.swap_outbox(&mut work.output);
                 let outcome = guarded(|| process_some(live, work, began, &lag));
@@ -386,17 +388,17 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_punctuation_on_stream_time_follows_each_record_that_makes_it_due() {
+    /// Starts a task at a committed stream time, with records of these timestamps. Returns the times of its ticks.
+    fn ticks(stream_time_ms: i64, timestamps: &[i64]) -> Vec<i64> {
         let builder = StreamsBuilder::new();
         builder.stream::<String, String>("in").process(|| Ticker, &[]).to("out");
         let id = TaskId { subtopology: 0, partition: 0 };
         let (config, globals) = (Arc::new(TaskConfig::new("app")), Arc::new(GlobalStores::default()));
         let mut task = Task::new(&builder.build().unwrap(), id, config, globals, 0).unwrap();
-        task.start(0).unwrap();
         let tp = TopicPartition::new("in", 0);
+        task.resume(&tp.topic, 0, stream_time_ms, BTreeMap::new());
         let mut sources = Sources::new([tp.clone()], TaskIdle::Disabled);
-        for (offset, timestamp_ms) in [0, 100, 1_000, 1_500, 5_000].into_iter().enumerate() {
+        for (offset, timestamp_ms) in timestamps.iter().copied().enumerate() {
             task.enqueue(InputRecord {
                 topic: tp.topic.clone(),
                 partition: 0,
@@ -409,10 +411,21 @@ mod tests {
             sources.queued(&tp, 1);
         }
         let mut tasks = Tasks::new(0, &StateBudget::default());
-        tasks.live.insert(id, LiveTask { task, phase: TaskPhase::Running, sources, restored: BTreeMap::new() });
+        tasks.live.insert(id, LiveTask { task, phase: TaskPhase::Restoring, sources, restored: BTreeMap::new() });
+        tasks.start(id).unwrap();
         let mut work = Work::default();
         tasks.work(&mut work, |_| Some(0)).unwrap();
-        let ticks: Vec<_> = work.output.iter().filter_map(|record| record.timestamp_ms).collect();
-        assert_eq!((work.processed, ticks), (5, vec![0, 1_000, 5_000]));
+        assert_eq!(work.processed, timestamps.len() as u64);
+        work.output.iter().filter_map(|record| record.timestamp_ms).collect()
+    }
+
+    #[test]
+    fn a_punctuation_on_stream_time_follows_each_record_that_makes_it_due() {
+        assert_eq!(ticks(-1, &[0, 100, 1_000, 1_500, 5_000]), [0, 1_000, 5_000]);
+    }
+
+    #[test]
+    fn what_a_task_writes_at_its_start_precedes_the_output_of_its_records() {
+        assert_eq!(ticks(3_100, &[3_200, 4_500]), [3_100, 4_500]);
     }
 }
