@@ -32,8 +32,8 @@ impl Readers {
     /// Takes a place, which the reader keeps until it ends.
     pub(crate) fn enter(&self) -> Result<OwnedSemaphorePermit, Fault> {
         let limit = self.limit;
-        let full = format!("A server runs {limit} push queries at most, with PRINT and pull queries of streams");
-        Arc::clone(&self.places).try_acquire_owned().map_err(|_| Fault::new(40003, full))
+        let full = || format!("A server runs {limit} push queries at most, with PRINT and pull queries of streams");
+        Arc::clone(&self.places).try_acquire_owned().map_err(|_| Fault::new(40003, full()))
     }
 }
 
