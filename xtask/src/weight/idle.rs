@@ -1,7 +1,7 @@
 //! A node as a first start makes it, with all its servers, that nobody asks anything.
 
 use std::net::{Ipv4Addr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
@@ -33,10 +33,7 @@ pub(super) struct Resident {
 }
 
 pub(super) fn resident(binary: &Path) -> Result<Resident> {
-    // The node starts in another directory.
-    let binary = std::fs::canonicalize(binary).with_context(|| binary.display().to_string())?;
-    // Only pages that are in memory are mapped beside those that the program touches.
-    std::fs::read(&binary)?;
+    let binary = in_single_pages(binary)?;
     let mut least: Option<Resident> = None;
     for _ in 0..STARTS {
         let now = started(&binary)?;
@@ -44,7 +41,19 @@ pub(super) fn resident(binary: &Path) -> Result<Resident> {
             least.map_or(now, |least| Resident { own: least.own.min(now.own), files: least.files.min(now.files) }),
         );
     }
+    std::fs::remove_file(&binary)?;
     least.context("no start")
+}
+
+/// Copies a program page by page. The kernel maps the cached neighbours of each page that a program touches, and more
+/// of them if the file was written in large pieces: a binary from the linker seemed a quarter heavier.
+fn in_single_pages(binary: &Path) -> Result<PathBuf> {
+    // The node starts in another directory.
+    let copy = std::path::absolute(target().join("weighed-ottla"))?;
+    let files = [format!("if={}", binary.display()), format!("of={}", copy.display())];
+    Cmd::new("dd").args(files).args(["bs=4096", "status=none"]).run()?;
+    Cmd::new("chmod").args(["755"]).args([&copy]).run()?;
+    Ok(copy)
 }
 
 /// One start in an empty directory.
