@@ -88,7 +88,7 @@ impl Deep {
         }
         self.part("counted instructions", instructions::gate);
         self.part_of_release("weights", weight::gate);
-        self.part("package", package::check);
+        self.part("package", |count| package::check(count, package::Profile::Release));
         self.part_of_release("chaos", |count| compat::chaos::run(count, 1.0));
         for options in compat::parts::all(prepared) {
             self.part_of_release(&options.title(), |count| {

@@ -24,13 +24,31 @@ use anyhow::{Context, Result, bail};
 use crate::count::Count;
 use crate::prepare;
 use crate::shell::{Cmd, has, root, target};
-use crate::suites::alone;
+use crate::suites::{Build, alone};
+
+/// The cargo profile of the binary in a package.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Profile {
+    /// For users. Every crate is compiled for it.
+    Dist,
+    /// For the deep tests, which have the release build: only the last crate is compiled again, and linked statically.
+    Release,
+}
+
+impl Profile {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Dist => "dist",
+            Self::Release => "release",
+        }
+    }
+}
 
 /// The verb.
 pub(crate) fn verb(args: &[String]) -> Result<()> {
     match args {
-        [] => build().map(|_| ()),
-        [flag] if flag == "--check" => alone(check),
+        [] => build(Profile::Dist).map(|_| ()),
+        [flag] if flag == "--check" => alone(|count| check(count, Profile::Dist)),
         // `check` calls these in a network namespace.
         [flag, system] if flag == "--run-installed" => installed::run(Path::new(system)),
         [flag, files] if flag == "--run-image" => image::run(Path::new(files)),
@@ -39,14 +57,14 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
 }
 
 /// Builds the package, installs it in a directory and runs its node. Then the same with the container image.
-pub(crate) fn check(count: &mut Count) -> Result<()> {
+pub(crate) fn check(count: &mut Count, profile: Profile) -> Result<()> {
     for program in ["dpkg-deb", "useradd", "unshare", "chroot", "ip"] {
         if !has(program) {
             count.not_run(&format!("package: {program} is not installed"));
             return Ok(());
         }
     }
-    let package = build();
+    let package = build(profile);
     count.failed += u64::from(package.is_err());
     let (package, binaries) = (package?, target().join("package/root/usr/bin"));
     let units = match has("systemd-analyze") {
@@ -97,14 +115,14 @@ fn needs_libraries(program: &Path) -> bool {
     Cmd::new("ldd").args([program]).output().is_ok_and(|libraries| libraries.contains("=>"))
 }
 
-fn build() -> Result<PathBuf> {
+fn build(profile: Profile) -> Result<PathBuf> {
     let out = target().join("package");
     let tree = out.join("root");
     if out.exists() {
         fs::remove_dir_all(&out)?;
     }
     fs::create_dir_all(&out)?;
-    let ottla = static_binary(&out)?;
+    let ottla = static_binary(&out, profile)?;
     let packaging = root().join("packaging");
     let files = [
         (ottla.clone(), "usr/bin/ottla"),
@@ -136,17 +154,21 @@ fn build() -> Result<PathBuf> {
 }
 
 /// Builds a binary that needs no library of the system, and has no debug information. `OTTLA_BIN` names another.
-fn static_binary(out: &Path) -> Result<PathBuf> {
+fn static_binary(out: &Path, profile: Profile) -> Result<PathBuf> {
     if let Some(named) = std::env::var_os("OTTLA_BIN") {
         return Ok(named.into());
     }
     let (names, ottla) = (out.join("names.o"), out.join("ottla"));
     Cmd::new("cc").args(["-O2", "-c", "packaging/names.c", "-o"]).args([&names]).run()?;
     // These flags are for the last crate alone, which is linked.
-    Cmd::cargo(["rustc", "--quiet", "--profile", "dist", "--package", "ottla-server", "--bin", "ottla"])
+    Cmd::cargo(["rustc", "--quiet", "--profile", profile.name(), "--package", "ottla-server", "--bin", "ottla"])
         .args(["--", "-C", "target-feature=+crt-static", "-C", &format!("link-arg={}", names.display())])
         .run()?;
-    Cmd::new("objcopy").args(["--strip-debug"]).args([&target().join("dist/ottla"), &ottla]).run()?;
+    Cmd::new("objcopy").args(["--strip-debug"]).args([&target().join(profile.name()).join("ottla"), &ottla]).run()?;
+    if profile == Profile::Release {
+        // The static binary has replaced the one that clients and weights test.
+        Build::Release.make()?;
+    }
     Ok(ottla)
 }
 
