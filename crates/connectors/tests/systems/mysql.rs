@@ -97,6 +97,8 @@ impl Mysql {
         }
         let made = make
             .installer(&program)
+            // A server that starts deletes the temporary tables in this directory, those of other servers too.
+            .env("TMPDIR", directory.path())
             .arg("--user=root")
             .arg(format!("--datadir={}", path("data").display()))
             .stdout(Stdio::null())
@@ -107,6 +109,7 @@ impl Mysql {
         let port = listener.local_addr().unwrap().port();
         drop(listener);
         let child = Command::new(program)
+            .env("TMPDIR", directory.path())
             .args(["--no-defaults", "--user=root", "--bind-address=127.0.0.1", "--skip-name-resolve"])
             .args(["--server-id=7", "--log-bin=binlog", "--binlog-format=ROW"])
             // No test pulls the plug.
