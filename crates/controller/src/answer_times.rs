@@ -1,9 +1,9 @@
 //! Computes the time limit for a broker's answer to this controller. Later the broker counts as silent.
 //!
 //! The limit follows the answer times that this controller sees: those of all brokers, and its own delays. A busy
-//! machine, or a busy cluster, answers later and keeps its leaders. A broker that was silent gets twice the time when
-//! it comes back with the same registration, so a machine that pauses repeatedly does not lose its partitions each
-//! time.
+//! machine, or a busy cluster, answers later and keeps its leaders. A broker that was silent for a moment gets twice
+//! the time when it comes back with the same registration, so a machine that pauses repeatedly does not lose its
+//! partitions each time. A long silence changes no limit: clients would only wait longer at the next one.
 
 use std::collections::BTreeMap;
 
@@ -24,8 +24,11 @@ const FACTOR: i64 = 8;
 /// A slow answer affects the limit for one to two of these periods.
 const PERIOD_MS: i64 = 30_000;
 
+/// A delay of this length is an outage and not load, so it does not affect the limit.
+const OUTAGE_MS: i64 = 1_500;
+
 /// Most times that the limit doubles.
-const DOUBLINGS_MAX: u32 = 4;
+const DOUBLINGS_MAX: u32 = 2;
 
 /// Time after which an earlier silence no longer affects the limit.
 const SILENCE_COUNTS_MS: i64 = 600_000;
@@ -51,8 +54,18 @@ struct Answers {
     is_silent: bool,
     /// Whether a task sends requests to this broker.
     is_watched: bool,
-    /// Broker epoch, number and last time of its silences.
-    silences: (i64, u32, i64),
+    silences: Silences,
+}
+
+/// The silences of one registration of a broker, since its last long one.
+#[derive(Debug, Default)]
+struct Silences {
+    broker_epoch: i64,
+    count: u32,
+    /// When the last one was noticed.
+    last_ms: i64,
+    /// The current silence is long if it lasts beyond this time: no doubled limit would have covered it.
+    short_until_ms: Option<i64>,
 }
 
 /// The longest delay of the current period and of the one before.
@@ -75,7 +88,9 @@ impl Slowest {
 
     fn add(&mut self, delay_ms: i64, now_ms: i64) {
         *self = self.at(now_ms);
-        self.current_ms = self.current_ms.max(delay_ms);
+        if delay_ms < OUTAGE_MS {
+            self.current_ms = self.current_ms.max(delay_ms);
+        }
     }
 
     fn ms(self, now_ms: i64) -> i64 {
@@ -100,6 +115,9 @@ impl AnswerTimes {
             && !answers.is_silent
         {
             answers.slowest.add(now_ms - asked_ms, now_ms);
+        }
+        if answers.silences.short_until_ms.take().is_some_and(|until_ms| now_ms > until_ms) {
+            answers.silences.count = 0;
         }
     }
 
@@ -131,26 +149,36 @@ impl AnswerTimes {
     /// Since when a broker is silent; `None` while it has time to answer.
     pub(crate) fn silent_since(&self, broker: i32, epoch: i64, now_ms: i64) -> Option<i64> {
         let mut state = self.0.lock();
-        let limit_ms = state.limit_ms(broker, epoch, now_ms);
+        let (first_ms, limit_ms) = (state.first_limit_ms(broker, now_ms), state.limit_ms(broker, epoch, now_ms));
         let answers = state.brokers.get_mut(&broker)?;
         let asked_ms = answers.asked_ms?;
         if !answers.is_silent && now_ms - asked_ms >= limit_ms {
             answers.is_silent = true;
-            answers.silences = (epoch, answers.silences_at(epoch, now_ms).saturating_add(1), now_ms);
+            answers.silences = Silences {
+                broker_epoch: epoch,
+                count: answers.silences.count_at(epoch, now_ms).saturating_add(1),
+                last_ms: now_ms,
+                short_until_ms: Some(asked_ms + (first_ms << DOUBLINGS_MAX)),
+            };
         }
         answers.is_silent.then_some(asked_ms)
     }
 }
 
-impl Answers {
-    fn silences_at(&self, epoch: i64, now_ms: i64) -> u32 {
-        let (of_epoch, count, at_ms) = self.silences;
-        if of_epoch == epoch && now_ms - at_ms < SILENCE_COUNTS_MS { count } else { 0 }
+impl Silences {
+    fn count_at(&self, epoch: i64, now_ms: i64) -> u32 {
+        if self.broker_epoch == epoch && now_ms - self.last_ms < SILENCE_COUNTS_MS { self.count } else { 0 }
     }
 }
 
 impl State {
     fn limit_ms(&self, broker: i32, epoch: i64, now_ms: i64) -> i64 {
+        let silences = self.brokers.get(&broker).map_or(0, |answers| answers.silences.count_at(epoch, now_ms));
+        self.first_limit_ms(broker, now_ms) << silences.min(DOUBLINGS_MAX)
+    }
+
+    /// The limit for a broker that was not silent before.
+    fn first_limit_ms(&self, broker: i32, now_ms: i64) -> i64 {
         let waits_ms = |answers: &Answers| answers.asked_ms.map_or(0, |asked_ms| now_ms - asked_ms);
         let others = || self.brokers.iter().filter(|(id, answers)| **id != broker && answers.is_watched);
         let answering = others().filter(|(_, answers)| waits_ms(answers) < LEAST_MS).count();
@@ -158,9 +186,7 @@ impl State {
         let waiting = others().map(|(_, answers)| waits_ms(answers)).max().unwrap_or(0);
         let seen_ms = slowest.max(waiting).max(self.own.ms(now_ms));
         let least_ms = if answering * 2 > others().count() { LEAST_MS } else { ALONE_MS };
-        let limit_ms = seen_ms.saturating_mul(FACTOR).clamp(least_ms, MOST_MS);
-        let silences = self.brokers.get(&broker).map_or(0, |answers| answers.silences_at(epoch, now_ms));
-        limit_ms << silences.min(DOUBLINGS_MAX)
+        seen_ms.saturating_mul(FACTOR).clamp(least_ms, MOST_MS)
     }
 }
 
@@ -231,5 +257,30 @@ mod tests {
         (0..=DOUBLINGS_MAX).for_each(|doublings| silence(LEAST_MS << doublings));
         silence(LEAST_MS << DOUBLINGS_MAX);
         assert_eq!(times.0.lock().limit_ms(1, 8, asked_ms), LEAST_MS, "its next process");
+    }
+
+    /// After four outages of a broker, its clients waited 4.8 s at the fifth.
+    #[test]
+    fn a_long_silence_gives_no_more_time() {
+        let times = after([1, 1, 1]);
+        for (asked_ms, lasts_ms, next_limit_ms) in [(1_000, 1_000, 2 * LEAST_MS), (5_000, 2_000, LEAST_MS)] {
+            times.asked(1, asked_ms);
+            assert_eq!(times.silent_since(1, 7, asked_ms + 900), Some(asked_ms));
+            // The watch ends when the broker is fenced. The next one begins when it is unfenced.
+            times.forget(1);
+            times.answered(1, asked_ms + lasts_ms);
+            assert_eq!(limit_ms(&times, 1, asked_ms + lasts_ms), next_limit_ms);
+        }
+    }
+
+    /// A controller that had been cut off or paused gave all brokers 6 s for the next minute.
+    #[test]
+    fn an_outage_of_this_controller_is_no_load() {
+        let times = after([1, 1, 1]);
+        (1..=3).for_each(|broker| times.asked(broker, 1_000));
+        assert_eq!(times.silent_since(1, 7, 3_000), None);
+        (1..=3).for_each(|broker| times.answered(broker, 3_000));
+        times.woke_late(1, 2_000, 6_000);
+        assert_eq!(limit_ms(&times, 1, 6_000), LEAST_MS);
     }
 }
