@@ -10,9 +10,11 @@
 //!
 //! A broker checks a leader only when a client requests metadata, and all requests within ten milliseconds share the
 //! result. A leader that does not answer in time delays responses by [`ANSWER_TIMEOUT`]: the leader may be far away or
-//! busy, and only the controller fences it.
+//! busy, and only the controller fences it. If the leader has just closed a connection, responses wait for the result
+//! of the check: a process that ends may leave new connections unanswered for a while.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,11 +63,29 @@ pub(crate) struct LostLeaders {
 #[derive(Debug, Default)]
 struct Look {
     began_ms: i64,
-    /// Whether the broker's process has ended; `None` before the broker has answered.
-    has_ended: Option<watch::Receiver<Option<bool>>>,
+    process: Option<watch::Receiver<Process>>,
     connection: Option<Connection>,
     /// Broker epoch and time of the first refused connection.
     refused: Option<(i64, i64)>,
+}
+
+/// What a check has found out about a broker's process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Process {
+    /// No answer yet.
+    Unknown,
+    /// No answer yet, and it has closed a connection.
+    Closing,
+    /// It runs, or may run.
+    Running,
+    /// Its host refuses connections.
+    Ended,
+}
+
+impl Process {
+    fn is_known(&self) -> bool {
+        matches!(self, Self::Running | Self::Ended)
+    }
 }
 
 impl LostLeaders {
@@ -87,26 +107,30 @@ impl LostLeaders {
             leaders(&image).into_iter().filter(is_other).filter_map(epoch).collect::<BTreeSet<_>>()
         };
         let looks: Vec<_> = lead().into_iter().map(|leader| (leader, self.look(leader.0))).collect();
-        let mut ended = BTreeSet::new();
+        let mut ending = BTreeMap::new();
         let until = time::Instant::now() + ANSWER_TIMEOUT;
-        for (leader, mut has_ended) in looks {
+        for (leader, mut process) in looks {
             let left = until.saturating_duration_since(time::Instant::now());
-            let answer = async { has_ended.wait_for(Option::is_some).await.is_ok_and(|answer| *answer == Some(true)) };
-            if time::timeout(left, answer).await == Ok(true) {
-                ended.insert(leader);
+            let _is_known = time::timeout(left, async { process.wait_for(Process::is_known).await.is_ok() }).await;
+            if matches!(*process.borrow(), Process::Closing | Process::Ended) {
+                ending.insert(leader, process);
             }
         }
-        if ended.is_empty() {
+        if ending.is_empty() {
             return BTreeSet::new();
         }
-        let still_lead = || lead().intersection(&ended).map(|(id, _)| *id).collect::<BTreeSet<i32>>();
+        let ended = || {
+            let ended = ending.iter().filter(|(_, process)| *process.borrow() != Process::Running);
+            ended.map(|(leader, _)| *leader).collect::<BTreeSet<_>>()
+        };
+        let still_lead = || lead().intersection(&ended()).map(|(id, _)| *id).collect::<BTreeSet<i32>>();
         let elected = async {
             let ((mut pause, longest), mut seen) = (PAUSE, None);
             loop {
                 // Many clients can wait for thousands of partitions, so the leaders are checked only after a change of
-                // the metadata.
-                let offset = self.context.image().offset;
-                if seen.replace(offset) != Some(offset) && still_lead().is_empty() {
+                // the metadata or of a check.
+                let now = (self.context.image().offset, ended().len());
+                if seen.replace(now) != Some(now) && still_lead().is_empty() {
                     return;
                 }
                 time::sleep(pause).await;
@@ -116,60 +140,62 @@ impl LostLeaders {
         if time::timeout(ELECTION_TIMEOUT, elected).await.is_err() {
             tracing::debug!(leaders = ?still_lead(), "leaders have stopped, and the controller has not elected new ones yet");
         }
-        for (id, _) in &ended {
-            self.silences.begin(*id);
+        for (id, _) in ended() {
+            self.silences.begin(id);
         }
         still_lead()
     }
 
     /// Checks a broker, unless a recent result is valid.
-    fn look(self: &Arc<Self>, id: i32) -> watch::Receiver<Option<bool>> {
+    fn look(self: &Arc<Self>, id: i32) -> watch::Receiver<Process> {
         let now_ms = time::monotonic_ms();
         let mut looks = self.looks.lock();
         let look = looks.entry(id).or_default();
-        if let Some(has_ended) = &look.has_ended
-            && (is_pending(has_ended) || now_ms < look.began_ms + FRESH_MS)
+        if let Some(process) = &look.process
+            && (is_pending(process) || now_ms < look.began_ms + FRESH_MS)
         {
-            return has_ended.clone();
+            return process.clone();
         }
-        let (answer, has_ended) = watch::channel(None);
-        (look.began_ms, look.has_ended) = (now_ms, Some(has_ended.clone()));
+        let (answer, process) = watch::channel(Process::Unknown);
+        (look.began_ms, look.process) = (now_ms, Some(process.clone()));
         let this = Arc::clone(self);
         task::spawn("lost leaders", async move {
-            let has_ended = this.has_ended(id).await;
-            answer.send_replace(Some(has_ended));
+            let has_ended = this.has_ended(id, &answer).await;
+            answer.send_replace(if has_ended { Process::Ended } else { Process::Running });
         });
-        has_ended
+        process
     }
 
     /// Whether a broker has ended: its host refuses connections.
-    async fn has_ended(&self, id: i32) -> bool {
-        let known = self.looks.lock().get(&id).and_then(|look| look.connection.clone());
-        if let Some(connection) = known.as_ref().filter(|connection| connection.is_open()) {
+    async fn has_ended(&self, id: i32, answer: &watch::Sender<Process>) -> bool {
+        let known = self.looks.lock().get_mut(&id).and_then(|look| look.connection.take());
+        if let Some(connection) = known {
             // Version 0 has no fields.
             match connection.send_at(0, &ApiVersionsRequest::default(), LOOK_TIMEOUT).await {
-                Ok(_) => return self.found(id, None),
+                Ok(_) => return self.found(id, connection),
                 Err(ConnectionError::Timeout { .. }) => return false,
-                Err(_) => {}
+                Err(_) => drop(answer.send_replace(Process::Closing)),
             }
         }
         let client_id = format!("broker-{}", self.context.config.node_id);
         for _ in 0..ATTEMPTS {
             match self.peers.connect(id, client_id.clone(), LOOK_TIMEOUT).await {
-                Ok(connection) => return self.found(id, Some(connection)),
+                Ok(connection) => return self.found(id, connection),
                 Err(PeerError::Connection(error)) if error.has_no_process() => return self.refused(id),
                 // A process that ends closes its connections some milliseconds before its listeners.
-                Err(PeerError::Connection(ConnectionError::Lost { .. })) => time::sleep(ATTEMPT_PAUSE).await,
+                Err(PeerError::Connection(error)) if is_reset(&error) => {
+                    answer.send_replace(Process::Closing);
+                    time::sleep(ATTEMPT_PAUSE).await;
+                }
                 Err(_) => return false,
             }
         }
         false
     }
 
-    fn found(&self, id: i32, connection: Option<Connection>) -> bool {
+    fn found(&self, id: i32, connection: Connection) -> bool {
         if let Some(look) = self.looks.lock().get_mut(&id) {
-            look.refused = None;
-            look.connection = connection.or(look.connection.take());
+            (look.refused, look.connection) = (None, Some(connection));
         }
         false
     }
@@ -187,6 +213,15 @@ impl LostLeaders {
 }
 
 /// Whether a task still waits for the answer.
-fn is_pending(has_ended: &watch::Receiver<Option<bool>>) -> bool {
-    has_ended.borrow().is_none() && has_ended.has_changed().is_ok()
+fn is_pending(process: &watch::Receiver<Process>) -> bool {
+    !process.borrow().is_known() && process.has_changed().is_ok()
+}
+
+/// Whether the host accepted a connection and ended it at once.
+fn is_reset(error: &ConnectionError) -> bool {
+    match error {
+        ConnectionError::Lost { .. } => true,
+        ConnectionError::Connect { source, .. } => source.kind() == ErrorKind::ConnectionReset,
+        _ => false,
+    }
 }

@@ -49,6 +49,11 @@ const SHORT_PAUSE: Duration = Duration::from_millis(2);
 /// Longest wait for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Attempts to connect after a connection has closed, with [`QUICK_TIMEOUT`] and without [`RETRY`] between them. A
+/// listener that is closing resets a new connection, or drops its first packet, which TCP repeats after a second.
+const QUICK_ATTEMPTS: u32 = 3;
+const QUICK_TIMEOUT: Duration = Duration::from_millis(30);
+
 /// Interval of the active controller's requests to a broker of Ottla.
 const PING: Duration = Duration::from_millis(100);
 
@@ -155,15 +160,15 @@ impl Watch {
 
     /// Returns when the controller has ended.
     async fn follow(&self) {
-        let (mut was_reachable, mut refusals, mut short) = (false, 0, 0_u32);
+        let (mut was_reachable, mut refusals, mut short, mut quick) = (false, 0, 0_u32, 0);
         loop {
-            match time::timeout(CONNECT_TIMEOUT, self.connect()).await {
+            match time::timeout(if quick > 0 { QUICK_TIMEOUT } else { CONNECT_TIMEOUT }, self.connect()).await {
                 Ok(Ok(connection)) => {
                     let is_known = was_reachable || self.answers;
                     if (refusals > 1 || !is_known) && !self.report(Process::Running).await {
                         return;
                     }
-                    (was_reachable, refusals) = (true, 0);
+                    (was_reachable, refusals, quick) = (true, 0, QUICK_ATTEMPTS);
                     let connected_ms = time::monotonic_ms();
                     if self.answers {
                         self.question(connection).await;
@@ -181,6 +186,10 @@ impl Watch {
                     continue;
                 }
                 Ok(Err(e)) if has_no_process(&e) && was_reachable => refusals += 1,
+                Ok(Err(_)) | Err(_) if quick > 0 => {
+                    quick -= 1;
+                    continue;
+                }
                 Ok(Err(_)) | Err(_) => refusals = 0,
             }
             if refusals == 2 && !self.report(Process::Ended).await {
