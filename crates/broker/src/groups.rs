@@ -48,10 +48,10 @@ impl Groups {
         C::response(self.ask(group, call.into_request()).await?).ok_or(ErrorCode::UnknownServerError)
     }
 
-    /// Ends the session of a member in `after_ms` unless it sends a heartbeat.
-    fn expect_heartbeat(&self, group: &str, member: &str, after_ms: i64) {
-        // Another coordinator gives its members a new session.
-        if let Ok(slot) = self.slot_of(group) {
+    /// Ends the session of a member in `after_ms` unless it sends a heartbeat. Its last one came at `heard_ms`.
+    fn expect_heartbeat(&self, (group, member): (&str, &str), heard_ms: i64, after_ms: i64) {
+        // Each new coordinator gives its members a whole session, also if it is this broker again.
+        if let Some(slot) = self.slot_of(group).ok().filter(|slot| slot.began_ms() <= heard_ms) {
             self.act(&slot, |shard, now| shard.expect_heartbeat(group, member, after_ms, now));
         }
     }

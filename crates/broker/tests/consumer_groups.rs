@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ottla_env::time;
 use ottla_metadata::CommittedBatch;
-use ottla_metadata::records::{ConfigRecord, FeatureLevelRecord, PartitionRecord, TopicRecord};
+use ottla_metadata::records::{ConfigRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, TopicRecord};
 use ottla_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use ottla_protocol::messages::consumer_group_describe_response::ConsumerGroupDescribeResponse;
 use ottla_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
@@ -93,6 +93,31 @@ async fn becomes_empty(client: &Client) {
         assert!(time::Instant::now() < deadline, "the session of the member ends");
         time::sleep(Duration::from_millis(5)).await;
     }
+}
+
+/// A coordinator that was cut off led again when the end of a member's old connection reached it. It removed the
+/// member, which still sent its heartbeats to the coordinator between.
+#[test]
+fn a_connection_from_before_an_election_ends_no_session() {
+    with_broker(&[1], &["ottla.group.reconnect.ms=0"], |rig| async move {
+        prepare(&rig);
+        let (earlier, later, watcher) = (rig.connect().await, rig.connect().await, rig.connect().await);
+        let joined = heartbeat(&earlier, "earlier", 0).await;
+        // The clock of the broker has milliseconds.
+        time::sleep(Duration::from_millis(2)).await;
+        for (offset, leader) in [(21, -1), (22, 1)] {
+            let change = PartitionChangeRecord { partition_id: 0, topic_id: OFFSETS_ID, leader, ..Default::default() };
+            load(&rig, offset, vec![change.into()]);
+        }
+        heartbeat(&later, "later", 0).await;
+        drop((earlier, later));
+        let deadline = time::Instant::now() + Duration::from_secs(20);
+        while describe(&watcher).await.3 == 2 {
+            assert!(time::Instant::now() < deadline, "the session of the later member ends");
+            time::sleep(Duration::from_millis(20)).await;
+        }
+        assert_eq!(heartbeat(&watcher, "earlier", joined.epoch).await.code, ErrorCode::None);
+    });
 }
 
 #[test]

@@ -7,6 +7,7 @@ use ottla_coordinator::runtime::{Effect, Effects};
 use ottla_coordinator::transaction::Producer;
 use ottla_coordinator::{Coordinator, CoordinatorRecord, CoordinatorShard, Now};
 use ottla_env::log_limit::LogLimit;
+use ottla_env::time;
 use ottla_protocol::compression::Compression;
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_protocol::{ErrorCode, Uuid};
@@ -24,6 +25,7 @@ use crate::replica::partition_errors;
 pub(crate) struct Slot<S: CoordinatorShard> {
     partition: Arc<Partition>,
     leader_epoch: i32,
+    began_ms: i64,
     /// Codec of the records.
     compression: Compression,
     /// Wakes the driver's task when records of the shard are committed.
@@ -71,7 +73,8 @@ impl<S: CoordinatorShard> Slot<S> {
         waiter: Arc<Waiter>,
     ) -> Self {
         let state = Mutex::new(State::Loading { config, deleted: Vec::new(), has_failed: false });
-        Self { partition, leader_epoch, compression, waiter, ended: Waiter::new(), actions, state }
+        let began_ms = time::monotonic_ms();
+        Self { partition, leader_epoch, began_ms, compression, waiter, ended: Waiter::new(), actions, state }
     }
 
     pub(super) fn ended(&self) -> &Arc<Waiter> {
@@ -85,6 +88,11 @@ impl<S: CoordinatorShard> Slot<S> {
 
     pub(crate) fn leader_epoch(&self) -> i32 {
         self.leader_epoch
+    }
+
+    /// Monotonic time at which this broker became the coordinator.
+    pub(crate) fn began_ms(&self) -> i64 {
+        self.began_ms
     }
 
     /// Settings of the shard to load. `None` if the slot has ended.

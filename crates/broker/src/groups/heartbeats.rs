@@ -14,6 +14,7 @@
 //! - static ones (KIP-345), which come back under their names
 //! - those whose connection the broker has closed
 //! - those whose heartbeat was late before the connection ended: client or broker stood still, and needs time
+//! - those whose group this broker has loaded again since their last heartbeat: they may use another coordinator
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -119,8 +120,8 @@ impl Heartbeats {
     pub(crate) fn ended(&self, connection: &ConnectionInfo, by_client: bool, groups: &Groups, now_ms: i64) {
         let members = self.members.lock().ended(key_of(connection));
         let Some(reconnect_ms) = self.reconnect_ms.filter(|_| by_client) else { return };
-        for ((group, member), due_ms) in members.into_iter().filter(|(_, due_ms)| *due_ms >= now_ms) {
-            groups.expect_heartbeat(&group, &member, due_ms - now_ms + reconnect_ms);
+        for ((group, member), rhythm) in members.into_iter().filter(|(_, rhythm)| rhythm.due_ms() >= now_ms) {
+            groups.expect_heartbeat((&group, &member), rhythm.last_ms, rhythm.due_ms() - now_ms + reconnect_ms);
         }
     }
 }
@@ -179,14 +180,10 @@ impl Members {
         }
     }
 
-    /// The members of a connection, each with the time when its next heartbeat is due.
-    fn ended(&mut self, connection: usize) -> Vec<(MemberKey, i64)> {
+    /// Removes the members of a connection, and returns them.
+    fn ended(&mut self, connection: usize) -> Vec<(MemberKey, Rhythm)> {
         let members = self.by_connection.remove(&connection).unwrap_or_default();
-        let due = members.into_iter().filter_map(|member| {
-            let rhythm = self.rhythms.remove(&member)?;
-            Some((member, rhythm.due_ms()))
-        });
-        due.collect()
+        members.iter().filter_map(|member| self.rhythms.remove_entry(member)).collect()
     }
 }
 
@@ -199,7 +196,7 @@ mod tests {
     }
 
     fn due(members: &mut Members, connection: usize) -> Option<i64> {
-        members.ended(connection).first().map(|(_, due_ms)| *due_ms)
+        members.ended(connection).first().map(|(_, rhythm)| rhythm.due_ms())
     }
 
     #[test]
@@ -246,7 +243,8 @@ mod tests {
         members.heard(1, key(7), None, 4_000);
         assert!(!members.rhythms.contains_key(&key(7)), "the heartbeats of all others are still due");
         members.heard(1, key(7), None, 5_005);
-        assert_eq!(members.ended(1), [(key(MAX_MEMBERS), 5_010), (key(7), 10_005)], "the others are late");
+        let due: Vec<_> = members.ended(1).into_iter().map(|(member, rhythm)| (member, rhythm.due_ms())).collect();
+        assert_eq!(due, [(key(MAX_MEMBERS), 5_010), (key(7), 10_005)], "the others are late");
         assert!(members.rhythms.is_empty());
     }
 }
