@@ -18,7 +18,9 @@
 //! librdkafka asks any broker to which it is connected, also the silent one, and asks again only when another
 //! connection closes. So the brokers close connections in several rounds.
 //!
-//! A running broker that learns that it was fenced sends a heartbeat at once, and soon leads again.
+//! A running broker that learns that it was fenced sends a heartbeat at once, and soon leads again. It closes the
+//! connections of its clients first. TCP may still deliver requests on them that their clients have long repeated
+//! elsewhere: a late OffsetCommit would set a group back, and a late EndTxn would end the next transaction.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -48,15 +50,21 @@ const STAGGER: Duration = Duration::from_millis(150);
 const STAGGERED_MAX: usize = 3;
 /// Start of each round of a broker, in milliseconds. With two live brokers, every second client asks the silent one in
 /// each of them. Later rounds leave librdkafka time to connect again: its pauses double.
-const ROUNDS_MS: &[u64] = &[0, 300, 600, 1_500];
+const ROUNDS_MS: &[u64] = &[0, 300, 600];
 /// The same with more live brokers than these. Clients seldom ask the silent one then.
 const FEW_BROKERS: usize = 3;
 const ROUNDS_OF_MANY_MS: &[u64] = &[0, 600];
+/// One more round, also if the broker is back by then. A transaction of librdkafka that waits for the silent broker
+/// looks for its group's coordinator only when a connection changes, and not within the first second.
+const LAST_ROUND_MS: u64 = 1_500;
 /// Most connections that a broker closes at once, and the pause after them: 2,000 a second.
 const AT_ONCE: usize = 10;
 const PAUSE: Duration = Duration::from_millis(5);
 /// Connections that are busy for this time stay open in this round.
 const BUSY: Duration = Duration::from_millis(100);
+/// Time in which the connections of a fenced broker may complete their requests. A connection that waits for the
+/// offsets of a transaction ends by itself within it.
+const DRAIN: Duration = Duration::from_secs(2);
 
 /// Brokers that ended or fell silent, and the monotonic time until which metadata responses list them. Otherwise
 /// librdkafka could lose the next leaders of their partitions for half a second.
@@ -114,11 +122,19 @@ impl MetadataPublisher for SilentBrokers {
         for id in delta.brokers() {
             let Some(broker) = delta.base().cluster.broker(*id).filter(|broker| !broker.fenced) else { continue };
             let now = image.cluster.broker(*id);
-            if now.is_some_and(|now| !now.fenced) {
+            let is_fenced = now.is_none_or(|now| now.fenced);
+            if *id == self.context.config.node_id {
+                if is_fenced {
+                    self.heartbeat_due.wake();
+                }
+                // One delta may fence the broker and unfence it again.
+                if (is_fenced || now == Some(broker)) && !broker.in_controlled_shutdown {
+                    self.connections.lost_broker(time::monotonic_ms());
+                    task::spawn("clients from before an outage", close_all(self.connections.of_clients()));
+                }
                 continue;
             }
-            if *id == self.context.config.node_id {
-                self.heartbeat_due.wake();
+            if !is_fenced {
                 continue;
             }
             self.connections.lost_broker(time::monotonic_ms());
@@ -155,13 +171,13 @@ async fn close_connections(
         "a fenced broker does not answer; closing idle connections so that clients refresh their metadata"
     );
     let first = time::Instant::now() + STAGGER * before.min(STAGGERED_MAX) as u32;
-    for round_ms in rounds_ms {
+    for round_ms in rounds_ms.iter().chain([&LAST_ROUND_MS]) {
         let start = first + Duration::from_millis(*round_ms);
         time::sleep(start.saturating_duration_since(time::Instant::now())).await;
-        if context.image().cluster.broker(silent).is_none_or(|broker| !broker.fenced) {
-            return;
+        let is_silent = context.image().cluster.broker(silent).is_some_and(|broker| broker.fenced);
+        if is_silent || *round_ms == LAST_ROUND_MS {
+            close_idle(connections.without_metadata_since(listed_until_ms), BUSY).await;
         }
-        close_idle(connections.without_metadata_since(listed_until_ms)).await;
     }
 }
 
@@ -176,9 +192,15 @@ fn is_silence(error: &PeerError) -> bool {
     }
 }
 
-/// Closes each of these connections once it is idle.
-async fn close_idle(mut open: Vec<Arc<ConnectionState>>) {
-    let due = time::Instant::now() + BUSY + PAUSE * (open.len() / AT_ONCE) as u32;
+/// Closes each of these connections, if possible after its responses.
+async fn close_all(open: Vec<Arc<ConnectionState>>) {
+    close_idle(open.clone(), DRAIN).await;
+    open.iter().for_each(|connection| connection.close());
+}
+
+/// Closes each of these connections once it is idle, if that is within `patience`.
+async fn close_idle(mut open: Vec<Arc<ConnectionState>>, patience: Duration) {
+    let due = time::Instant::now() + patience + PAUSE * (open.len() / AT_ONCE) as u32;
     while !open.is_empty() && time::Instant::now() < due {
         let mut closed = 0;
         open.retain(|connection| {

@@ -27,6 +27,7 @@ mod groups;
 mod half_a_frame;
 mod hostile_bytes;
 mod limits;
+mod lost_coordinators;
 mod metrics;
 mod offsets_after_an_election;
 mod pauses;

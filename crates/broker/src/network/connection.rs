@@ -89,7 +89,8 @@ struct Connection {
     in_flight: VecDeque<InFlight>,
     /// Whether the last request in flight is exclusive: no other is handled until its response is written.
     is_exclusive: bool,
-    /// Whether the last request was AddOffsetsToTxn: the client asks the coordinator of a group next.
+    /// Whether the last request, but for AddPartitionsToTxn, was AddOffsetsToTxn: the client asks the coordinator of a
+    /// group next.
     adds_offsets: bool,
 }
 
@@ -195,19 +196,18 @@ impl Connection {
 
     /// Waits until the client sent bytes or closed its side, or the first response is ready.
     async fn wait(&mut self) -> Result<(), End> {
+        let awaits_offsets = self.adds_offsets && self.half_read.is_none() && self.info.is_librdkafka();
         self.state.enter(match (&self.half_read, self.in_flight.is_empty()) {
             (_, false) if self.is_full() || self.info.has_stream_ended() => Phase::Full,
             (None, false) if self.in_flight.iter().all(InFlight::is_repeatable) => Phase::Fetching,
             (_, false) => Phase::Working,
             (Some(_), _) => Phase::Reading,
+            // An earlier end of the connection would not help the client, and the next one would have no timeout.
+            (None, true) if awaits_offsets => Phase::Working,
             (None, true) => Phase::Idle,
         });
         if self.in_flight.is_empty() {
-            let may_wait = self.adds_offsets && self.half_read.is_none() && self.info.is_librdkafka();
-            if !may_wait || !self.server.connections.has_lost_broker(time::monotonic_ms()) {
-                return self.read().await;
-            }
-            return time::timeout(LOST_COORDINATOR, self.read()).await.unwrap_or(Err(End::LostCoordinator));
+            return if awaits_offsets { self.read_after_add_offsets().await } else { self.read().await };
         }
         let may_read = !self.is_at_end && self.may_handle();
         let state = (!may_read && self.half_read.is_some()).then(|| Arc::clone(&self.state));
@@ -225,6 +225,15 @@ impl Connection {
         self.info.end_stream();
         self.is_at_end = may_read;
         Ok(())
+    }
+
+    /// Reads, or ends the connection if the client may wait for a group coordinator that has left the cluster.
+    async fn read_after_add_offsets(&mut self) -> Result<(), End> {
+        if let Ok(read) = time::timeout(LOST_COORDINATOR, self.read()).await {
+            return read;
+        }
+        self.adds_offsets = false;
+        if self.server.connections.has_lost_broker(time::monotonic_ms()) { Err(End::LostCoordinator) } else { Ok(()) }
     }
 
     /// Reads if the connection may read. Otherwise waits only for the end of the stream, even behind unread requests.
@@ -349,7 +358,9 @@ impl Connection {
         }
         let permit = self.server.memory.permit(size);
         let mut stopwatch = Stopwatch::start(request.api, self.read_at);
-        self.adds_offsets = request.api == ApiKey::AddOffsetsToTxn;
+        if request.api != ApiKey::AddPartitionsToTxn {
+            self.adds_offsets = request.api == ApiKey::AddOffsetsToTxn;
+        }
         if request.api == ApiKey::Metadata {
             self.state.asked_metadata();
         }

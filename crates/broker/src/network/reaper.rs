@@ -257,7 +257,7 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Another broker ended, or is fenced.
+    /// A broker ended, or is fenced.
     pub(crate) fn lost_broker(&self, now_ms: i64) {
         self.remembered_until_ms.store(now_ms + REMEMBERED_MS, Ordering::Relaxed);
     }
@@ -315,7 +315,7 @@ impl Connections {
     }
 
     /// The connections of clients.
-    fn of_clients(&self) -> Vec<Arc<ConnectionState>> {
+    pub(crate) fn of_clients(&self) -> Vec<Arc<ConnectionState>> {
         let is_of_node = |state: &ConnectionState| {
             state.is_of_node.load(Ordering::Relaxed) || state.serves_node.load(Ordering::Relaxed)
         };
