@@ -12,6 +12,7 @@ use crate::fetch_session::FetchSessions;
 use crate::groups::heartbeats::{Heartbeats, reconnect_ms};
 use crate::groups::{self, Groups, Rebalance};
 use crate::hand_over::HandOver;
+use crate::leader_lease::LeaderLease;
 use crate::lifecycle::OwnRegistration;
 use crate::log_dirs::LogDirWatch;
 use crate::lost_leaders::LostLeaders;
@@ -65,6 +66,8 @@ pub struct Broker {
     pub producer_ids: ProducerIds,
     /// Refused batches that their producers send again.
     pub(crate) retried_batches: RetriedBatches,
+    /// Whether this broker can rely on its leaderships.
+    pub(crate) leader_lease: LeaderLease,
     /// Leaders that have ended.
     pub(crate) lost_leaders: Arc<LostLeaders>,
     /// Other brokers that fell silent.
@@ -108,6 +111,7 @@ impl Broker {
             producer_ids: ProducerIds::new(Arc::clone(&context)),
             fetch_sessions: FetchSessions::new(config.max_incremental_fetch_session_cache_slots),
             config: Arc::clone(config),
+            leader_lease: LeaderLease::default(),
             lost_leaders: LostLeaders::new(&context, &silences),
             silences,
             hand_over: HandOver::new(&context),

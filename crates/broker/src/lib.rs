@@ -44,6 +44,7 @@ pub mod groups;
 mod hand_over;
 mod handlers;
 mod internal_topics;
+mod leader_lease;
 pub mod lifecycle;
 pub mod log_dirs;
 mod lost_leaders;

@@ -14,6 +14,7 @@
 //! | `controllers.rs` | the active controller ends, stands still or is busy |
 //! | `succession.rs` | partition leaders follow one another while links are slow or cut |
 //! | `failover.rs` | the leader ends, is out of reach, or answers late: bounds on the time without a leader |
+//! | `former_leaders.rs` | clients reach a broker that returns from an outage before its metadata does |
 //! | `pipelined.rs` | leaders change while a client sends requests without waiting for responses |
 //! | `late_proposals.rs` | an ISR or its answer arrives late, while leaders and followers fail |
 //! | `disks.rs` | a disk is replaced by an empty one, restored from an old copy, or fails while its broker starts |
@@ -46,6 +47,8 @@ mod disks;
 mod failover;
 #[path = "sim_cluster/fencing.rs"]
 mod fencing;
+#[path = "sim_cluster/former_leaders.rs"]
+mod former_leaders;
 #[path = "sim_cluster/late_ends.rs"]
 mod late_ends;
 #[path = "sim_cluster/late_proposals.rs"]
@@ -134,6 +137,11 @@ fn no_committed_record_is_lost_over_elections() {
 #[test]
 fn a_partition_has_its_next_leader_soon() {
     simulate(1, failover::run);
+}
+
+#[test]
+fn a_former_leader_answers_for_no_partition() {
+    simulate(3, former_leaders::run);
 }
 
 #[test]

@@ -19,6 +19,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_broker.dynamic_config",
     "ottla_broker.hand_over",
     "ottla_broker.handlers",
+    "ottla_broker.leader_lease",
     "ottla_broker.lifecycle",
     "ottla_broker.log_dirs",
     "ottla_broker.lost_leaders",

@@ -14,6 +14,7 @@ use ottla_storage::{AbortedTransaction, Log, LogReadResult, ReadError};
 
 use crate::context::BrokerRequest;
 use crate::fetch_session::{FetchPartition, FetchPlan, SentOffsets};
+use crate::leader_lease::LeaderLease;
 use crate::purgatory::{Subscription, Waiter};
 use crate::remote_log::fetch::{RemoteFetch, RemoteRecords};
 use crate::replica::partition::Partition;
@@ -216,10 +217,15 @@ async fn read_blocking(fetch: &DelayedFetch) -> FetchResult {
 
 /// Records the fetch offsets of a follower. Called once for each request, before the first read.
 pub(crate) fn record_fetch(cx: &BrokerRequest, partitions: &[FetchPartition], reader: Reader) {
+    let mut follows = false;
     for partition in partitions {
         if let Ok(replica) = find(cx, partition, reader) {
             replica.record_fetch(&read_of(partition, reader), partition.log_start_offset);
+            follows = follows || replica.check_leader(partition.current_leader_epoch).is_ok();
         }
+    }
+    if follows {
+        cx.broker.leader_lease.fetched(cx.connection.peer, time::monotonic_ms());
     }
 }
 
@@ -416,8 +422,8 @@ fn find(cx: &BrokerRequest, partition: &FetchPartition, reader: Reader) -> Resul
     replicas.find(&topic, partition.index).map_err(partition_errors::missing)
 }
 
-/// Waits until the fetch has enough bytes, `max_wait_ms` is over, or the client has closed its side. Returns the last
-/// read.
+/// Waits until the fetch has enough bytes, `max_wait_ms` is over, the client has closed its side, or the leader's lease
+/// needs the next fetch of a follower. Returns the last read.
 pub(crate) async fn wait(fetch: &DelayedFetch) -> FetchResult {
     let DelayedFetch { cx, plan, params } = fetch;
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(params.max_wait_ms).unwrap_or(0));
@@ -427,6 +433,8 @@ pub(crate) async fn wait(fetch: &DelayedFetch) -> FetchResult {
         Some(subscribe(&replica, partition.fetch_offset, params.reader, &waiter))
     };
     let subscriptions: Vec<Subscription> = plan.partitions.iter().filter_map(subscribe).collect();
+    let lease = matches!(params.reader, Reader::Follower { .. }).then_some(&cx.broker.leader_lease);
+    let _renews = lease.map(|lease| lease.subscribe(&waiter));
     let mut is_first = true;
     loop {
         let began = Instant::now();
@@ -443,7 +451,7 @@ pub(crate) async fn wait(fetch: &DelayedFetch) -> FetchResult {
             _ => Duration::ZERO,
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        if result.is_enough(params) || left.is_zero() {
+        if result.is_enough(params) || left.is_zero() || lease.is_some_and(LeaderLease::wants_fetch) {
             return result;
         }
         let waits_since = Instant::now();

@@ -165,6 +165,7 @@ fn answer(
     let is_follower = matches!(reader, Reader::Follower { .. });
     if is_follower {
         delayed::record_throttled(cx, &plan.partitions, &result);
+        cx.broker.leader_lease.responded(cx.connection.peer, time::monotonic_ms());
     } else {
         let throttle_ms = cx.throttle_fetch(result.bytes);
         if throttle_ms > 0 {

@@ -11,6 +11,7 @@
 //! * After a leader election the high watermark may be below the start offset of the leader epoch. Until it catches up,
 //!   consumers get OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE before 5), because the latest offset would go backwards
 //!   (KIP-207).
+//! * Consumers wait while the leader may have been replaced: see [`crate::leader_lease`].
 //! * Searches by timestamp read the log, so they run on the blocking pool.
 //! * A partition of a consumer can also have keys to search for: `list_offsets/keys.rs`.
 
@@ -66,6 +67,9 @@ const NOTHING: TimestampAndOffset = TimestampAndOffset { timestamp: -1, offset: 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: ListOffsetsRequest<'_> = cx.decode()?;
     let reader = fetch_isolation::reader(cx, request.replica_id, None, request.isolation_level);
+    if matches!(reader, Ok(Reader::Uncommitted | Reader::Committed)) {
+        cx.broker.leader_lease.confirm(|| has_successor(cx, &request)).await;
+    }
     let repeated = repeated(&request);
     let default_ms = cx.broker.context.dynamic_config.load().remote_list_offsets_request_timeout_ms;
     let timeout_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).unwrap_or(default_ms);
@@ -101,6 +105,14 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     Ok(match records.get() {
         0 => response,
         bytes => response.throttled(cx.pause_ms(QuotaKind::Fetch, bytes)),
+    })
+}
+
+/// Whether this broker leads a partition of the request that another one could take over.
+fn has_successor(cx: &BrokerRequest, request: &ListOffsetsRequest<'_>) -> bool {
+    request.topics.iter().any(|topic| {
+        let replicas = topic.partitions.iter().map(|asked| cx.broker.replicas.find(topic.name, asked.partition_index));
+        replicas.flatten().any(|replica| replica.has_other_replicas_in_sync())
     })
 }
 

@@ -7,6 +7,7 @@
 //! * Since version 9 a member of a consumer group names itself: else UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH (KIP-848).
 //! * An error of the group is at the top level since version 2, and per group since version 8. In version 1 it applies
 //!   to every partition.
+//! * The request waits while the coordinator may have been replaced: see [`crate::leader_lease`].
 
 use std::collections::BTreeSet;
 
@@ -44,6 +45,7 @@ struct OfGroup {
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: OffsetFetchRequest<'_> = cx.decode()?;
+    cx.broker.leader_lease.confirm(|| has_successor(cx, &request)).await;
     let image = cx.broker.image();
     if cx.version < 8 {
         let topics = request.topics.as_ref().map(|topics| {
@@ -69,6 +71,13 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         .collect();
     let groups = groups.iter().map(|(id, fetched)| group_response(id, fetched)).collect();
     cx.answer(&OffsetFetchResponse { groups, ..OffsetFetchResponse::default() })
+}
+
+/// Whether this broker coordinates a group of the request that another one could take over.
+fn has_successor(cx: &BrokerRequest, request: &OffsetFetchRequest<'_>) -> bool {
+    let only = (cx.version < 8).then_some(request.group_id);
+    let groups = only.into_iter().chain(request.groups.iter().map(|group| group.group_id));
+    groups.flat_map(|group| cx.broker.groups.slot_of(group)).any(|slot| slot.partition().has_other_replicas_in_sync())
 }
 
 fn fetch_group(

@@ -12,6 +12,7 @@
 //!   `transaction`.
 //! * Some topics take only records with registered schemas: see `schemas`.
 //! * A new leader whose metadata is behind waits for it: see `succession`.
+//! * With acks=1, a leader that may have been replaced waits before the append: see [`crate::leader_lease`].
 //! * No batch of an idempotent producer overtakes one that was refused: see `order`.
 //! * A former leader passes requests on to the next leaders for a short time: see `next_leader`.
 //! * Since version 10 NOT_LEADER_OR_FOLLOWER includes the current leader (KIP-951). Since version 13 topics have only
@@ -130,6 +131,12 @@ struct Known {
 
 pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let plan = Plan::read(&cx)?;
+    if plan.acks == 1 && !cx.broker.leader_lease.holds() && plan.has_successor(&cx) {
+        return Ok(HandlerResult::Exclusive(Box::pin(async move {
+            cx.broker.leader_lease.confirm(|| plan.has_successor(&cx)).await;
+            join_and_append(cx, plan, Known::default())
+        })));
+    }
     join_and_append(cx, plan, Known::default())
 }
 
@@ -245,6 +252,12 @@ impl Plan {
     fn replica(&self, cx: &BrokerRequest, i: usize) -> Option<Arc<Partition>> {
         let partition = self.partitions.get(i)?;
         cx.broker.replicas.find(&self.topics.get(partition.topic)?.name, partition.index).ok()
+    }
+
+    /// Whether this broker leads a partition of the request that another one could take over.
+    fn has_successor(&self, cx: &BrokerRequest) -> bool {
+        let mut replicas = (0..self.partitions.len()).filter_map(|i| self.replica(cx, i));
+        replicas.any(|replica| replica.has_other_replicas_in_sync())
     }
 
     fn read(cx: &BrokerRequest) -> Result<Self, CloseReason> {

@@ -94,6 +94,17 @@ pub(crate) async fn results(
     is_idempotent: bool,
     timeout_ms: i32,
 ) -> Option<Vec<Produced>> {
+    results_with(connection, topic_id, value, is_idempotent, (-1, timeout_ms)).await
+}
+
+/// As [`results`], with any `acks`.
+pub(crate) async fn results_with(
+    connection: &Connection,
+    topic_id: Uuid,
+    value: u64,
+    is_idempotent: bool,
+    (acks, timeout_ms): (i16, i32),
+) -> Option<Vec<Produced>> {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     if is_idempotent {
         batch.set_producer((value >> 1) as i64, 0, 0);
@@ -103,7 +114,7 @@ pub(crate) async fn results(
     let data = |index| PartitionProduceData { index, records: message::Records::Bytes(&batch), ..Default::default() };
     let partition_data = (0..PARTITIONS).map(data).collect();
     let topic = TopicProduceData { name: NUMBERS, topic_id, partition_data, ..Default::default() };
-    let request = ProduceRequest { acks: -1, timeout_ms, topic_data: vec![topic], ..Default::default() };
+    let request = ProduceRequest { acks, timeout_ms, topic_data: vec![topic], ..Default::default() };
     // The response may take a little longer than the wait.
     let timeout = Duration::from_millis(timeout_ms as u64) + TIMEOUT;
     let response = connection.request(&request, timeout).await.ok()?;

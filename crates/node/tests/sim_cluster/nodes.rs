@@ -92,9 +92,16 @@ pub(crate) async fn known_at(node: usize) -> Option<Known> {
 /// The largest end offset that a leader reported, by partition and leader epoch.
 pub(crate) type Ends = Arc<Mutex<BTreeMap<(i32, i32), i64>>>;
 
-/// Asks a broker for the ends of the partitions that it leads. A later leader must not report less than an earlier one
-/// has.
-pub(crate) async fn watch_ends_at(node: usize, ends: Ends, stopped: watch::Receiver<bool>) {
+/// The end of a partition, as its leader reports it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct End {
+    pub(crate) partition: i32,
+    pub(crate) leader_epoch: i32,
+    pub(crate) offset: i64,
+}
+
+/// The ends of the partitions that a broker leads; `None` if it does not answer.
+pub(crate) async fn ends_at(connection: &Connection) -> Option<Vec<End>> {
     let partition = |partition_index| ListOffsetsPartition {
         partition_index,
         current_leader_epoch: -1,
@@ -104,6 +111,15 @@ pub(crate) async fn watch_ends_at(node: usize, ends: Ends, stopped: watch::Recei
     let partitions = (0..PARTITIONS).map(partition).collect();
     let topics = vec![ListOffsetsTopic { name: NUMBERS, partitions, ..ListOffsetsTopic::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
+    let response = connection.request(&request, TIMEOUT).await.ok()?;
+    let answer = response.decode().expect("a response");
+    let found = answer.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.error_code == 0);
+    Some(found.map(|p| End { partition: p.partition_index, leader_epoch: p.leader_epoch, offset: p.offset }).collect())
+}
+
+/// Asks a broker for the ends of the partitions that it leads. A later leader must not report less than an earlier one
+/// has.
+pub(crate) async fn watch_ends_at(node: usize, ends: Ends, stopped: watch::Receiver<bool>) {
     while !*stopped.borrow() {
         let Some(connection) = connect(node).await else {
             time::sleep(Duration::from_millis(100)).await;
@@ -112,10 +128,8 @@ pub(crate) async fn watch_ends_at(node: usize, ends: Ends, stopped: watch::Recei
         loop {
             // Another node may report more while this one answers.
             let before = ends.lock().clone();
-            let Ok(response) = connection.request(&request, TIMEOUT).await else { break };
-            let answer = response.decode().expect("a response");
-            for found in answer.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.error_code == 0) {
-                let (partition, epoch, end) = (found.partition_index, found.leader_epoch, found.offset);
+            let Some(found) = ends_at(&connection).await else { break };
+            for End { partition, leader_epoch: epoch, offset: end } in found {
                 let earlier = before.range((partition, 0)..=(partition, epoch)).map(|(_, end)| *end).max();
                 assert!(
                     earlier <= Some(end),

@@ -10,7 +10,7 @@
 use ottla_env::sim::hunt::{self, Flaw};
 use ottla_env::sim::{Sim, seeds};
 
-use crate::{disks, late_proposals, lookups, markers, members, metadata, quorum, run, succession};
+use crate::{disks, former_leaders, late_proposals, lookups, markers, members, metadata, quorum, run, succession};
 
 /// Number of seeds. Most bugs are noticed within the first five.
 const SEEDS_MAX: u64 = 100;
@@ -129,8 +129,11 @@ const MEMBER_BUGS: &[&str] =
 /// Names of the bugs that look-ups by key show.
 const LOOK_UP_BUGS: &[&str] = &["a look-up by key leaves out the newest records"];
 
+/// Names of the bugs that the return of a former leader shows.
+const FORMER_LEADER_BUGS: &[&str] = &["a leader needs no lease"];
+
 /// The scenarios, each with the bugs that it notices.
-const SCENARIOS: [(Scenario, &[&str]); 10] = [
+const SCENARIOS: [(Scenario, &[&str]); 11] = [
     (|sim| sim.run(run()), BUGS),
     (|sim| sim.run(metadata::run()), METADATA_BUGS),
     (|sim| sim.run(quorum::run()), QUORUM_BUGS),
@@ -141,6 +144,7 @@ const SCENARIOS: [(Scenario, &[&str]); 10] = [
     (|sim| sim.run(markers::run()), MARKER_BUGS),
     (|sim| sim.run(members::run()), MEMBER_BUGS),
     (|sim| sim.run(lookups::run()), LOOK_UP_BUGS),
+    (|sim| sim.run(former_leaders::run()), FORMER_LEADER_BUGS),
 ];
 
 type Scenario = fn(&Sim);

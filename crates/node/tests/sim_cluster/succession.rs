@@ -199,7 +199,7 @@ pub(crate) async fn create_topic(admin: &Admin) {
     create_topic_with(admin, &[]).await;
 }
 
-async fn create_topic_with(admin: &Admin, configs: &[(&str, &str)]) {
+pub(crate) async fn create_topic_with(admin: &Admin, configs: &[(&str, &str)]) {
     let configs = configs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     let topic = NewTopic { name: NUMBERS.to_owned(), partitions: Some(PARTITIONS), configs, ..NewTopic::default() };
     while !is_in_sync(admin).await {

@@ -1,0 +1,197 @@
+//! Keeps a leader that was paused or cut off from answering for partitions that another broker leads by now.
+//!
+//! ```text
+//!   response to a follower at T ──> its next fetch ──> the lease holds until T + 200 ms
+//!   request without a lease ──> waiting fetches of followers complete ──> a follower fetches again ──> request is handled
+//!                                                                     └─> metadata has other leaders ─> request is refused
+//! ```
+//! The controller fences a silent broker after 300 ms at the earliest. The requests in that broker's sockets arrive
+//! before its metadata has the elections. Produce with acks=1 would acknowledge records that the broker then truncates,
+//! ListOffsets and OffsetFetch would return old offsets, and ShareFetch records that the next leader has delivered.
+//! Requests with acks=all need no lease: they wait for the followers anyway.
+//!
+//! A follower stops fetching from a fenced broker. Its first fetch after an outage may be older than the outage, so
+//! the lease begins with the response before a fetch, not with the fetch.
+
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use ottla_env::collections::HashMap;
+use ottla_env::time;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::purgatory::{Subscription, Waiter, WatchList};
+
+/// Length of the lease in milliseconds, if followers fetch again at once.
+const LEASE_MS: i64 = 200;
+/// Longest pause between two checks whether this broker still leads.
+const LOOK: Duration = Duration::from_millis(5);
+/// Most checks of one request: 3 s. A pause of the process uses only one of them.
+const LOOKS: u32 = 600;
+/// Time after the last response in which the connection of a replica fetcher is remembered.
+const REMEMBERED_MS: i64 = 60_000;
+/// End of the lease of a broker that needs none: no follower fetches from it.
+const NOT_NEEDED: i64 = i64::MAX;
+
+/// The time until which no other broker can have taken this broker's leaderships unnoticed.
+#[derive(Debug)]
+pub(crate) struct LeaderLease {
+    /// Monotonic time. It changes under the lock of `fetchers`.
+    until_ms: AtomicI64,
+    /// The replica fetchers of followers, by the address of their connection.
+    fetchers: Mutex<HashMap<SocketAddr, LastResponse>>,
+    /// Number of requests that wait for a renewal.
+    waiting: AtomicUsize,
+    renewed: Notify,
+    /// Fetches of followers that wait for records.
+    fetches: Arc<WatchList>,
+}
+
+/// The last Fetch response to a replica fetcher.
+#[derive(Debug, Clone, Copy)]
+struct LastResponse {
+    at_ms: i64,
+    /// Time between an earlier response and the next fetch.
+    round_ms: i64,
+}
+
+impl Default for LeaderLease {
+    fn default() -> Self {
+        Self {
+            until_ms: AtomicI64::new(NOT_NEEDED),
+            fetchers: Mutex::default(),
+            waiting: AtomicUsize::new(0),
+            renewed: Notify::new(),
+            fetches: Arc::default(),
+        }
+    }
+}
+
+impl LeaderLease {
+    /// Notes a Fetch response to a follower.
+    pub(crate) fn responded(&self, fetcher: SocketAddr, now_ms: i64) {
+        let mut fetchers = self.fetchers.lock();
+        if let Some(last) = fetchers.get_mut(&fetcher) {
+            last.at_ms = now_ms;
+            return;
+        }
+        fetchers.retain(|_, last| now_ms - last.at_ms < REMEMBERED_MS);
+        fetchers.insert(fetcher, LastResponse { at_ms: now_ms, round_ms: 0 });
+    }
+
+    /// Renews the lease: a follower fetches a partition that this broker leads.
+    pub(crate) fn fetched(&self, fetcher: SocketAddr, now_ms: i64) {
+        let mut fetchers = self.fetchers.lock();
+        let Some(last) = fetchers.get_mut(&fetcher) else { return };
+        // Slow followers must not slow producers with acks=1. An outage makes only one round long.
+        let round_ms = now_ms - last.at_ms;
+        let usual_ms = std::mem::replace(&mut last.round_ms, round_ms).min(round_ms);
+        let (before_ms, until_ms) = (self.until_ms.load(Ordering::Relaxed), last.at_ms + LEASE_MS + 2 * usual_ms);
+        if before_ms == NOT_NEEDED || before_ms < until_ms {
+            self.until_ms.store(until_ms, Ordering::SeqCst);
+        }
+        drop(fetchers);
+        if self.is_awaited() {
+            self.renewed.notify_waiters();
+        }
+    }
+
+    /// Whether requests may rely on this broker's roles.
+    pub(crate) fn holds(&self) -> bool {
+        let until_ms = self.until_ms.load(Ordering::SeqCst);
+        until_ms == NOT_NEEDED || time::monotonic_ms() < until_ms
+    }
+
+    /// Whether a fetch of a follower must complete without records, so that the next one renews the lease.
+    pub(crate) fn wants_fetch(&self) -> bool {
+        self.is_awaited() && !self.holds()
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.waiting.load(Ordering::SeqCst) > 0
+    }
+
+    /// Wakes a follower's fetch when [`Self::wants_fetch`] becomes true.
+    pub(crate) fn subscribe(&self, fetch: &Arc<Waiter>) -> Subscription {
+        self.fetches.subscribe(0, fetch)
+    }
+
+    /// Waits for the lease, as long as `has_successor`: this broker leads a partition of the request, and another
+    /// replica is in sync.
+    ///
+    /// If neither a follower nor the controller is heard in time, the broker goes on without a lease, as Apache Kafka
+    /// does. They may all be down.
+    pub(crate) async fn confirm(&self, has_successor: impl Fn() -> bool + Send) {
+        let mut waiting = None;
+        for _ in 0..LOOKS {
+            let mut renewed = pin!(self.renewed.notified());
+            renewed.as_mut().enable();
+            if self.holds() || !has_successor() {
+                return;
+            }
+            waiting.get_or_insert_with(|| Waiting::begin(&self.waiting));
+            self.fetches.wake_all();
+            let _is_renewed = time::timeout(LOOK, renewed).await;
+        }
+        let _fetchers = self.fetchers.lock();
+        if self.until_ms.swap(NOT_NEEDED, Ordering::SeqCst) != NOT_NEEDED {
+            tracing::warn!(
+                event = "leadership_unconfirmed",
+                "no follower fetches, and the ISR has not changed; this broker goes on as the leader"
+            );
+        }
+    }
+}
+
+/// Counts a request that waits, also if its connection closes meanwhile.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl<'a> Waiting<'a> {
+    fn begin(count: &'a AtomicUsize) -> Self {
+        count.fetch_add(1, Ordering::SeqCst);
+        Self(count)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fetcher(port: u16) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], port))
+    }
+
+    /// The end of the lease after a response and the next fetch.
+    fn round(lease: &LeaderLease, responded_ms: i64, fetched_ms: i64) -> i64 {
+        lease.responded(fetcher(1), responded_ms);
+        lease.fetched(fetcher(1), fetched_ms);
+        lease.until_ms.load(Ordering::Relaxed)
+    }
+
+    #[test]
+    fn a_fetch_that_waited_in_the_socket_renews_nothing() {
+        let lease = LeaderLease::default();
+        assert_eq!(round(&lease, 1_000, 1_000), 1_000 + LEASE_MS);
+        assert_eq!(round(&lease, 1_500, 9_000), 1_500 + LEASE_MS);
+        lease.responded(fetcher(1), 9_001);
+        lease.fetched(fetcher(2), 9_002);
+        assert_eq!(lease.until_ms.load(Ordering::Relaxed), 1_500 + LEASE_MS, "another fetcher's may be as old");
+    }
+
+    #[test]
+    fn the_lease_outlasts_the_rounds_of_a_slow_follower() {
+        let lease = LeaderLease::default();
+        round(&lease, 1_000, 1_500);
+        assert!(round(&lease, 1_500, 2_000) > 2_500, "the next fetch comes at 2,500");
+    }
+}
