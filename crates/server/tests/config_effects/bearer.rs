@@ -105,6 +105,10 @@ impl Provider {
 const HANDLERS: &str = "org.apache.kafka.common.security.oauthbearer";
 
 async fn accepts(node: &Node, token: &str) -> bool {
+    connect(node, token).await.is_ok()
+}
+
+async fn connect(node: &Node, token: &str) -> Result<Admin, ottla_client::Error> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write_atomically(file.path(), token).unwrap();
     let url = format!("file:{}", file.path().display());
@@ -113,7 +117,7 @@ async fn accepts(node: &Node, token: &str) -> bool {
         ("sasl.mechanism", "OAUTHBEARER"),
         ("sasl.oauthbearer.token.endpoint.url", &*url),
     ];
-    Admin::connect(&client(node, &properties)).await.is_ok()
+    Admin::connect(&client(node, &properties)).await
 }
 
 #[test]
@@ -146,7 +150,9 @@ fn tokens_of_an_identity_provider_authenticate() {
         assert!(!accepts(&node, &provider.token("alice", "kafka", 600)).await, "there are no keys yet");
         provider.is_down.store(false, Ordering::Relaxed);
         eventually("the keys are fetched", async || accepts(&node, &provider.token("alice", "kafka", 600)).await).await;
-        assert!(accepts(&node, &provider.token("alice", "kafka", -2)).await, "within the allowed clock difference");
+        // The session of an expired token ends at once, so the request after the login may come too late.
+        let late = connect(&node, &provider.token("alice", "kafka", -2)).await;
+        assert!(!late.is_err_and(|error| error.is_authentication_failure()), "within the allowed clock difference");
         assert!(!accepts(&node, &provider.token("alice", "kafka", -120)).await, "expired");
         assert!(!accepts(&node, &provider.token("alice", "elsewhere", 600)).await, "for another audience");
         assert!(!accepts(&node, &provider.token("", "kafka", 600)).await, "without a user");
