@@ -1,4 +1,4 @@
-"""Clients on librdkafka for `cargo xtask chaos --into FILE`, with its defaults, while nodes fail.
+"""Clients on librdkafka for `cargo xtask chaos --into FILE`, while nodes fail.
 
     producer ──┬──> numbers ──> copier, in transactions ──> copies
     idempotent ┘       ├──────> members of a group, which commit offsets
@@ -7,18 +7,24 @@
 A line of standard input is a verb, as of ../java/exchange/Exchange.java. What the clients see is written to the history
 file, one event a line; ../../crates/testkit/src/clients/operations.rs describes and checks it.
 """
+import faulthandler
 import os
 import random
 import sys
 import threading
 import time
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, ElectionType, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 PARTITIONS, PATIENCE_S = 6, 120
 # Records a second of the producer with the client's defaults, and of the idempotent one.
 RATE, IDEMPOTENT_RATE = 300, 60
+# The copier replaces a producer whose call takes longer than this, and than any fault, as a supervisor would.
+STANDS_STILL_S = 25
+# librdkafka doubles its pause before a connection up to 10 s, and forgets that after 10 s without one. Faults come
+# sooner here. With the default, clients would pause during most of them.
+QUICK = {"reconnect.backoff.max.ms": 400}
 
 
 def now_us():
@@ -45,11 +51,15 @@ class Run:
     """All clients of one run."""
 
     def __init__(self, bootstrap, path):
-        self.client = {"bootstrap.servers": bootstrap, "log_level": 0}
+        self.defaults = {"bootstrap.servers": bootstrap, "log_level": 0}
+        self.client = {**self.defaults, **QUICK}
         self.history, self.errors = History(path), []
         # The producers stop first, then everything else.
         self.written, self.stopped = False, False
         self.acks, self.copied, self.fault = [], 0, time.monotonic()
+        # Set while the producer that measures outages is replaced by a new one.
+        self.renews = False
+        self.stood_still = 0
         self.admin = AdminClient(self.client)
         for topic in ("numbers", "copies", "mixed"):
             self.admin.create_topics([NewTopic(topic, PARTITIONS, 3)])[topic].result(PATIENCE_S)
@@ -91,13 +101,14 @@ class Run:
             except BufferError:
                 producer.poll(0.05)
 
-    def produce_all(self, number, rate, acked=None, **own):
-        producer = Producer({**self.client, "acks": "all", **own})
-        began, sequence = time.monotonic(), 0
-        while not self.written:
-            left = began + sequence / rate - time.monotonic()
+    def produce_until(self, ends, number, rate, first=0, acked=None, **own):
+        """Sends records with a new producer, and returns the sequence number of the next one."""
+        producer = Producer({**self.defaults, "acks": "all", **own})
+        began, sequence = time.monotonic(), first
+        while not ends():
+            left = began + (sequence - first) / rate - time.monotonic()
             if left > 0:
-                producer.poll(min(left, 0.005))
+                producer.poll(max(left, 0.003))
                 continue
             self.send(producer, number, sequence, "numbers", sequence % PARTITIONS, acked=acked)
             sequence += 1
@@ -105,15 +116,45 @@ class Run:
                 # Apache Kafka loses the first batch of a partition if the second one overtakes it (KAFKA-15591).
                 producer.flush(PATIENCE_S)
         assert producer.flush(PATIENCE_S) == 0, "records without a result"
+        return sequence
 
     def produce(self, number):
+        """Measures outages with the client's defaults. Each gets a new producer, which remembers no earlier one."""
+        def acked(partition):
+            self.acks.append((time.monotonic(), partition))
+
         self.history.add("producer", number, "plain")
-        self.produce_all(number, RATE, lambda partition: self.acks.append((time.monotonic(), partition)))
+        # The log says what the producer waits for in an outage.
+        sequence, own = 0, {"client.id": "measuring", "debug": "broker,metadata,topic", "log_level": 7}
+        while not self.written:
+            sequence = self.produce_until(lambda: self.written or self.renews, number, RATE, sequence, acked, **own)
+            self.renews = False
+
+    def renew(self):
+        """Does what minutes without a fault would do: preferred replicas lead again, and the producer forgets."""
+        until("preferred replicas lead", self.elect_preferred)
+        self.renews = True
+        until("the producer has ended", lambda: self.errors or not self.renews)
+        self.until_all_partitions_acknowledge()
+
+    def elect_preferred(self):
+        """Returns whether the preferred replicas of `numbers` lead already."""
+        partitions = self.admin.list_topics("numbers", timeout=10).topics["numbers"].partitions.values()
+        if all(p.leader == p.replicas[0] for p in partitions):
+            return True
+        self.admin.elect_leaders(ElectionType.PREFERRED).result()
+        return False
+
+    def until_all_partitions_acknowledge(self):
+        before = len(self.acks)
+        partitions = lambda: {partition for _, partition in self.acks[before:]}
+        until("all partitions acknowledge", lambda: self.errors or len(partitions()) == PARTITIONS)
 
     def produce_idempotently(self, number):
         self.history.add("producer", number, "idempotent")
         # The log says why the producer bumps its epoch. It then sends unacknowledged records again, as new ones.
-        self.produce_all(number, IDEMPOTENT_RATE, **{"enable.idempotence": True, "debug": "eos", "log_level": 7})
+        own = {**QUICK, "enable.idempotence": True, "debug": "eos", "log_level": 7}
+        self.produce_until(lambda: self.written, number, IDEMPOTENT_RATE, **own)
 
     def transactional(self, name):
         producer = Producer({**self.client, "transactional.id": name, "transaction.timeout.ms": 30000})
@@ -172,7 +213,13 @@ class Run:
                     producer.produce("copies", m.value(), partition=m.partition())
                 offsets = {m.partition(): m.offset() + 1 for m in messages}
                 offsets = [TopicPartition("numbers", partition, offset) for partition, offset in offsets.items()]
-                producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), 20)
+                group = consumer.consumer_group_metadata()
+                supervised(producer.send_offsets_to_transaction, offsets, group, 20)
+            except StandsStill:
+                self.stood_still += 1
+                producer = self.transactional("copier")
+                self.rewind(consumer)
+                continue
             except KafkaException as error:
                 commits = False
                 print(f"copier: {error}", file=sys.stderr)
@@ -251,13 +298,15 @@ class Run:
         def longest(times):
             return round(1000 * max(b - a for a, b in zip([self.fault, *times], [*times, now])))
 
+        stood_still, self.stood_still = self.stood_still, 0
         each = [longest([at for at, of in acks if of == partition]) for partition in range(PARTITIONS)]
-        return f"gap_ms={longest([at for at, _ in acks])} partition_gap_ms={max(each)}"
+        return f"gap_ms={longest([at for at, _ in acks])} partition_gap_ms={max(each)} stood_still={stood_still}"
 
     def goes_on(self):
         acked, copied = len(self.acks) + RATE // 2, self.copied + RATE // 2
         until("the clients go on", lambda: self.errors or len(self.acks) >= acked and self.copied >= copied)
         until("all replicas are in sync", lambda: self.errors or self.in_sync())
+        self.until_all_partitions_acknowledge()
         assert not self.errors, self.errors
 
     def finish(self):
@@ -289,6 +338,29 @@ class Run:
             self.history.add("log-end", topic, partition, ends.get(partition, -1), high)
 
 
+class StandsStill(Exception):
+    """A call of librdkafka has ignored its timeout."""
+
+
+def supervised(call, *args):
+    """Calls a function in a thread that is left behind if it stands still."""
+    errors = []
+
+    def guarded():
+        try:
+            call(*args)
+        except KafkaException as error:
+            errors.append(error)
+
+    thread = threading.Thread(target=guarded, daemon=True)
+    thread.start()
+    thread.join(STANDS_STILL_S)
+    if thread.is_alive():
+        raise StandsStill()
+    if errors:
+        raise errors[0]
+
+
 def until(what, holds):
     end, last = time.monotonic() + PATIENCE_S, None
     while time.monotonic() < end:
@@ -297,7 +369,7 @@ def until(what, holds):
                 return found
         except KafkaException as error:
             last = error
-        time.sleep(0.1)
+        time.sleep(0.03)
     raise AssertionError(f"not within {PATIENCE_S} s: {what}; {last}")
 
 
@@ -314,12 +386,16 @@ def main(bootstrap, path):
                 detail = run.gaps_ms()
             elif verb == "goes-on":
                 run.goes_on()
+            elif verb == "renew":
+                run.renew()
             elif verb == "end":
                 run.finish()
             else:
                 raise AssertionError(f"no verb {verb!r}")
             print(f"STEP {verb} ok {detail}", flush=True)
         except Exception as error:
+            # The log shows where each client waits.
+            faulthandler.dump_traceback()
             print(f"STEP {verb} fail {error!r}".replace("\n", " "), flush=True)
         print("DONE", flush=True)
     os._exit(0)

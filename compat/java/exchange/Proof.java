@@ -40,6 +40,8 @@ final class Proof {
     private static final int PARTITIONS = 3;
     private static final int PRODUCER = 100;
     private static final long MOVE_MS = 4_000;
+    /** Time that a member needs for its records. Without it, each record is a request, and the machine is busy with these. */
+    private static final long WORK_MS = 100;
 
     private static final Queue<Exception> errors = new ConcurrentLinkedQueue<>();
     private static final Set<String> delivered = ConcurrentHashMap.newKeySet();
@@ -123,8 +125,23 @@ final class Proof {
         }
     }
 
-    /** A member of the share group, which accepts each record. */
+    /**
+     * Replaces a member whose client has failed. The client of 4.4 refuses the next poll after one that had the same record twice: from a
+     * former leader whose response was late, and from the next one.
+     */
     private static void share() throws Exception {
+        while (reads) {
+            try {
+                acceptAll();
+            } catch (IllegalStateException e) {
+                if (!String.valueOf(e.getMessage()).startsWith("All records must be acknowledged")) throw e;
+                System.err.println("the member begins again: " + e);
+            }
+        }
+    }
+
+    /** A member of the share group, which accepts each record. */
+    private static void acceptAll() throws Exception {
         var own = Map.of("group.id", GROUP, "share.acknowledgement.mode", "explicit", "max.poll.records", "200");
         try (var consumer = new KafkaShareConsumer<>(Clients.properties(own), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(NUMBERS));
@@ -137,6 +154,7 @@ final class Proof {
                     delivered.add(r.partition() + "/" + r.offset());
                 }
                 if (records.isEmpty()) continue;
+                Thread.sleep(WORK_MS);
                 Map<TopicIdPartition, ?> results = consumer.commitSync();
                 Set<Integer> stored = ConcurrentHashMap.newKeySet();
                 results.forEach((partition, error) -> {

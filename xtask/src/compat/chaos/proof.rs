@@ -26,20 +26,21 @@ use crate::suites::Build;
 const PIECE: Duration = Duration::from_secs(600);
 
 /// Longest time between the end of a fault and the next one. Faults also hit clients that still recover.
-const PAUSE_MS: u64 = 1_000;
+const PAUSE_MS: u64 = 500;
 
 /// A fault lasts at least as long as clients may wait, so that its end hides no outage that is too long.
 const SHORTEST_FAULT_MS: u64 = 1_500;
 
 /// One fault of so many is long. The others end within [`SHORT_FAULT_MS`] after the shortest time.
-const LONG_FAULTS: u64 = 5;
+const LONG_FAULTS: u64 = 10;
 const SHORT_FAULT_MS: u64 = 500;
 
 /// `broker.session.timeout.ms`: Apache Kafka fences no broker before it, so faults of its clusters last longer.
 const SESSION_MS: u64 = 9_000;
 
-/// More deliveries than a record needs while nodes fail.
-const SHARE_GROUPS: (&str, &str) = ("group.share.delivery.count.limit", "10");
+/// More deliveries than a record needs while nodes fail, and as many partitions as the other coordinators have.
+const SHARE_GROUPS: &[(&str, &str)] =
+    &[("group.share.delivery.count.limit", "10"), ("share.coordinator.state.topic.num.partitions", "3")];
 
 /// The test that checks histories.
 const CHECK: [&str; 4] = ["test", "--package", "ottla-testkit", "--lib"];
@@ -69,7 +70,7 @@ pub(super) fn run(
         let dir = dir.join(format!("piece-{piece}"));
         let histories = dir.join("histories");
         std::fs::create_dir_all(&histories)?;
-        let places = Place::apart(&dir, hosts.clone(), &[PROPERTIES, &[SHARE_GROUPS]].concat())?;
+        let places = Place::apart(&dir, hosts.clone(), &[PROPERTIES, SHARE_GROUPS].concat())?;
         let piece_end = end.min(Instant::now() + PIECE);
         // The nodes end with the piece, before the next ones start.
         let outcome = Piece::start(prepared, (server, classes), places, asked.kafkas, &dir)
@@ -92,7 +93,7 @@ struct Piece<'a> {
     /// So many of the first nodes are Apache Kafka.
     kafkas: usize,
     nodes: Vec<Broker>,
-    /// Whether a node was paused or cut off since its start. The controller waits longer for it the next time.
+    /// Whether a node was paused or cut off since its start. The controller may wait longer for it the next time.
     was_silent: [bool; NODES],
     java: Conversation,
     python: Conversation,
@@ -126,6 +127,7 @@ impl<'a> Piece<'a> {
             if Instant::now() > end {
                 break;
             }
+            say(&mut self.python, "renew")?;
             std::thread::sleep(Duration::from_millis(random.below(PAUSE_MS)));
             let outage = self.fail(random, round).with_context(|| format!("round {round}"))?;
             results.add(&outage)?;
@@ -158,6 +160,7 @@ impl<'a> Piece<'a> {
         Ok(json!({
             "at_ms": at_ms, "fault": fault, "node": node + 1, "lasts_ms": lasts_ms, "gap_ms": gap_ms,
             "partition_gap_ms": partition_gap_ms, "kafkas": self.kafkas, "again": again,
+            "events": { "workers that stood still": gap("stood_still=") },
         }))
     }
 }
