@@ -17,7 +17,8 @@
 //! * `retried_batches` remembers refused batches of idempotent producers, so that later ones do not overtake them.
 //! * [`log_dirs`] watches the log directories for failures.
 //! * `hand_over` hands the leaderships of a stopping broker over.
-//! * [`silent_brokers`] closes idle connections of clients when another broker does not answer.
+//! * `leader_lease` delays the answers of a leader that may have been replaced during an outage.
+//! * [`silent_brokers`] closes connections of clients when another broker does not answer, or this one was fenced.
 //! * [`dynamic_config`] applies dynamic configuration.
 //! * [`metrics`] writes the metrics for Prometheus.
 //! * [`broker_context`] has what the parts below the handlers share.

@@ -18,8 +18,8 @@
 //! librdkafka asks any broker to which it is connected, also the silent one, and asks again only when another
 //! connection closes. So the brokers close connections in several rounds.
 //!
-//! A running broker that learns that it was fenced sends a heartbeat at once, and soon leads again. It closes the
-//! connections of its clients first. TCP may still deliver requests on them that their clients have long repeated
+//! A running broker that learns that it was fenced sends a heartbeat at once, and soon leads again. It also closes
+//! the connections of its clients. TCP may still deliver requests on them that their clients have long repeated
 //! elsewhere: a late OffsetCommit would set a group back, and a late EndTxn would end the next transaction.
 
 use std::collections::BTreeMap;

@@ -1,6 +1,5 @@
 //! A broker returns from an outage in which others took over its partitions and groups. Its clients reach it before
-//! the metadata does. It acknowledges no record that is lost later,
-//! returns no old offset, and keeps no connection.
+//! the metadata does. It acknowledges no record that is lost later, returns no old offset, and keeps no connection.
 //!
 //! ```text
 //!   one node leads ─> all its links are cut ─> records and offsets at the next leaders ─> links of clients heal ─> requests
