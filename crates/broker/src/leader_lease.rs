@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::purgatory::{Subscription, Waiter, WatchList};
+use crate::replica::partition::Partition;
 
 /// Length of the lease in milliseconds, if followers fetch again at once.
 const LEASE_MS: i64 = 200;
@@ -101,7 +102,7 @@ impl LeaderLease {
     }
 
     /// Whether requests may rely on this broker's roles.
-    pub(crate) fn holds(&self) -> bool {
+    fn holds(&self) -> bool {
         let until_ms = self.until_ms.load(Ordering::SeqCst);
         until_ms == NOT_NEEDED || time::monotonic_ms() < until_ms
     }
@@ -120,17 +121,22 @@ impl LeaderLease {
         self.fetches.subscribe(0, fetch)
     }
 
-    /// Waits for the lease, as long as `has_successor`: this broker leads a partition of the request, and another
-    /// replica is in sync.
+    /// Whether a request for these partitions must wait: there is no lease, and this broker leads one of them that
+    /// another replica could have taken over.
+    pub(crate) fn is_missing_for(&self, mut partitions: impl Iterator<Item = Arc<Partition>>) -> bool {
+        !self.holds() && partitions.any(|partition| partition.has_other_replicas_in_sync())
+    }
+
+    /// Waits as long as the lease [is missing](Self::is_missing_for) for the partitions of a request.
     ///
     /// If neither a follower nor the controller is heard in time, the broker goes on without a lease, as Apache Kafka
     /// does. They may all be down.
-    pub(crate) async fn confirm(&self, has_successor: impl Fn() -> bool + Send) {
+    pub(crate) async fn confirm<P: Iterator<Item = Arc<Partition>>>(&self, partitions: impl Fn() -> P + Send) {
         let mut waiting = None;
         for _ in 0..LOOKS {
             let mut renewed = pin!(self.renewed.notified());
             renewed.as_mut().enable();
-            if self.holds() || !has_successor() {
+            if !self.is_missing_for(partitions()) {
                 return;
             }
             waiting.get_or_insert_with(|| Waiting::begin(&self.waiting));

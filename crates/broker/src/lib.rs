@@ -18,7 +18,8 @@
 //! * [`log_dirs`] watches the log directories for failures.
 //! * `hand_over` hands the leaderships of a stopping broker over.
 //! * `leader_lease` delays the answers of a leader that may have been replaced during an outage.
-//! * [`silent_brokers`] closes connections of clients when another broker does not answer, or this one was fenced.
+//! * [`silent_brokers`] closes connections of clients when another broker does not answer.
+//! * [`own_fencing`] closes them when this broker was fenced.
 //! * [`dynamic_config`] applies dynamic configuration.
 //! * [`metrics`] writes the metrics for Prometheus.
 //! * [`broker_context`] has what the parts below the handlers share.
@@ -51,6 +52,7 @@ pub mod log_dirs;
 mod lost_leaders;
 pub mod metrics;
 pub mod network;
+pub mod own_fencing;
 mod peers;
 pub mod producer_ids;
 pub mod purgatory;

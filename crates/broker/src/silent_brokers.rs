@@ -17,10 +17,6 @@
 //!
 //! librdkafka asks any broker to which it is connected, also the silent one, and asks again only when another
 //! connection closes. So the brokers close connections in several rounds.
-//!
-//! A running broker that learns that it was fenced sends a heartbeat at once, and soon leads again. It also closes
-//! the connections of its clients. TCP may still deliver requests on them that their clients have long repeated
-//! elsewhere: a late OffsetCommit would set a group back, and a late EndTxn would end the next transaction.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -36,9 +32,9 @@ use parking_lot::Mutex;
 
 use crate::broker::Broker;
 use crate::broker_context::BrokerContext;
-use crate::network::reaper::{ConnectionState, Connections};
+use crate::network::closing::close_idle;
+use crate::network::reaper::Connections;
 use crate::peers::PeerError;
-use crate::purgatory::Waiter;
 
 /// Longest wait for an answer of the fenced broker.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(50);
@@ -57,14 +53,8 @@ const ROUNDS_OF_MANY_MS: &[u64] = &[0, 600];
 /// One more round, also if the broker is back by then. A transaction of librdkafka that waits for the silent broker
 /// looks for its group's coordinator only when a connection changes, and not within the first second.
 const LAST_ROUND_MS: u64 = 1_500;
-/// Most connections that a broker closes at once, and the pause after them: 2,000 a second.
-const AT_ONCE: usize = 10;
-const PAUSE: Duration = Duration::from_millis(5);
 /// Connections that are busy for this time stay open in this round.
 const BUSY: Duration = Duration::from_millis(100);
-/// Time in which the connections of a fenced broker may complete their requests. A connection that waits for the
-/// offsets of a transaction ends by itself within it.
-const DRAIN: Duration = Duration::from_secs(2);
 
 /// Brokers that ended or fell silent, and the monotonic time until which metadata responses list them. Otherwise
 /// librdkafka could lose the next leaders of their partitions for half a second.
@@ -91,7 +81,6 @@ pub struct SilentBrokers {
     context: Arc<BrokerContext>,
     silences: Arc<Silences>,
     connections: Arc<Connections>,
-    heartbeat_due: Arc<Waiter>,
 }
 
 impl fmt::Debug for SilentBrokers {
@@ -108,7 +97,6 @@ impl SilentBrokers {
             context: Arc::clone(&broker.context),
             silences: Arc::clone(&broker.silences),
             connections: Arc::clone(&broker.server.connections),
-            heartbeat_due: Arc::clone(&broker.log_dirs.heartbeat_due),
         }
     }
 }
@@ -122,19 +110,7 @@ impl MetadataPublisher for SilentBrokers {
         for id in delta.brokers() {
             let Some(broker) = delta.base().cluster.broker(*id).filter(|broker| !broker.fenced) else { continue };
             let now = image.cluster.broker(*id);
-            let is_fenced = now.is_none_or(|now| now.fenced);
-            if *id == self.context.config.node_id {
-                if is_fenced {
-                    self.heartbeat_due.wake();
-                }
-                // One delta may fence the broker and unfence it again.
-                if (is_fenced || now == Some(broker)) && !broker.in_controlled_shutdown {
-                    self.connections.lost_broker(time::monotonic_ms());
-                    task::spawn("clients from before an outage", close_all(self.connections.of_clients()));
-                }
-                continue;
-            }
-            if !is_fenced {
+            if *id == self.context.config.node_id || now.is_some_and(|now| !now.fenced) {
                 continue;
             }
             self.connections.lost_broker(time::monotonic_ms());
@@ -189,25 +165,5 @@ fn is_silence(error: &PeerError) -> bool {
         ConnectionError::ConnectTimeout { .. } | ConnectionError::Timeout { .. } => true,
         ConnectionError::Connect { source, .. } => unreachable.contains(&source.kind()),
         _ => false,
-    }
-}
-
-/// Closes each of these connections, if possible after its responses.
-async fn close_all(open: Vec<Arc<ConnectionState>>) {
-    close_idle(open.clone(), DRAIN).await;
-    open.iter().for_each(|connection| connection.close());
-}
-
-/// Closes each of these connections once it is idle, if that is within `patience`.
-async fn close_idle(mut open: Vec<Arc<ConnectionState>>, patience: Duration) {
-    let due = time::Instant::now() + patience + PAUSE * (open.len() / AT_ONCE) as u32;
-    while !open.is_empty() && time::Instant::now() < due {
-        let mut closed = 0;
-        open.retain(|connection| {
-            let closes = closed < AT_ONCE && connection.close_if_idle();
-            closed += usize::from(closes);
-            !closes
-        });
-        time::sleep(PAUSE).await;
     }
 }

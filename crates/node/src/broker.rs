@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use ottla_broker::dynamic_config::{DynamicConfigPublisher, cleaner_config};
 use ottla_broker::lifecycle::{self, BoundListener, Registration, Running};
+use ottla_broker::own_fencing::OwnFencing;
 use ottla_broker::silent_brokers::SilentBrokers;
 use ottla_broker::topic_log_config::log_config;
 use ottla_broker::{Broker, ServerContext};
@@ -118,6 +119,7 @@ async fn add_publishers(
     loader.add_publisher(Arc::clone(&broker.share_states) as _);
     loader.add_publisher(Arc::clone(&broker.share_leaders) as _);
     loader.add_publisher(Arc::new(SilentBrokers::new(broker)));
+    loader.add_publisher(Arc::new(OwnFencing::new(broker)));
     if let Some(rests) = rests {
         loader.add_publisher(Arc::clone(rests) as _);
     }

@@ -145,6 +145,11 @@ fn a_former_leader_answers_for_no_partition() {
 }
 
 #[test]
+fn a_leader_that_hears_no_node_answers_after_three_seconds() {
+    simulate(1, former_leaders::alone);
+}
+
+#[test]
 fn no_record_overtakes_one_that_comes_again() {
     simulate(1, pipelined::run);
 }

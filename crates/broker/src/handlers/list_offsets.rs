@@ -68,7 +68,9 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     let request: ListOffsetsRequest<'_> = cx.decode()?;
     let reader = fetch_isolation::reader(cx, request.replica_id, None, request.isolation_level);
     if matches!(reader, Ok(Reader::Uncommitted | Reader::Committed)) {
-        cx.broker.leader_lease.confirm(|| has_successor(cx, &request)).await;
+        let asked = || request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.name, p.partition_index)));
+        let replica = |(topic, index)| cx.broker.replicas.find(topic, index).ok();
+        cx.broker.leader_lease.confirm(|| asked().filter_map(replica)).await;
     }
     let repeated = repeated(&request);
     let default_ms = cx.broker.context.dynamic_config.load().remote_list_offsets_request_timeout_ms;
@@ -105,14 +107,6 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     Ok(match records.get() {
         0 => response,
         bytes => response.throttled(cx.pause_ms(QuotaKind::Fetch, bytes)),
-    })
-}
-
-/// Whether this broker leads a partition of the request that another one could take over.
-fn has_successor(cx: &BrokerRequest, request: &ListOffsetsRequest<'_>) -> bool {
-    request.topics.iter().any(|topic| {
-        let replicas = topic.partitions.iter().map(|asked| cx.broker.replicas.find(topic.name, asked.partition_index));
-        replicas.flatten().any(|replica| replica.has_other_replicas_in_sync())
     })
 }
 

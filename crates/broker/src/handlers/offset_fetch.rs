@@ -10,6 +10,7 @@
 //! * The request waits while the coordinator may have been replaced: see [`crate::leader_lease`].
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ottla_coordinator::group::api::{FetchedOffset, FetchedTopic, OffsetFetchTopics};
 use ottla_metadata::image::MetadataImage;
@@ -45,7 +46,10 @@ struct OfGroup {
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: OffsetFetchRequest<'_> = cx.decode()?;
-    cx.broker.leader_lease.confirm(|| has_successor(cx, &request)).await;
+    let only = (cx.version < 8).then_some(request.group_id);
+    let groups = || only.into_iter().chain(request.groups.iter().map(|group| group.group_id));
+    let replica = |group| cx.broker.groups.slot_of(group).ok().map(|slot| Arc::clone(slot.partition()));
+    cx.broker.leader_lease.confirm(|| groups().filter_map(replica)).await;
     let image = cx.broker.image();
     if cx.version < 8 {
         let topics = request.topics.as_ref().map(|topics| {
@@ -71,13 +75,6 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         .collect();
     let groups = groups.iter().map(|(id, fetched)| group_response(id, fetched)).collect();
     cx.answer(&OffsetFetchResponse { groups, ..OffsetFetchResponse::default() })
-}
-
-/// Whether this broker coordinates a group of the request that another one could take over.
-fn has_successor(cx: &BrokerRequest, request: &OffsetFetchRequest<'_>) -> bool {
-    let only = (cx.version < 8).then_some(request.group_id);
-    let groups = only.into_iter().chain(request.groups.iter().map(|group| group.group_id));
-    groups.flat_map(|group| cx.broker.groups.slot_of(group)).any(|slot| slot.partition().has_other_replicas_in_sync())
 }
 
 fn fetch_group(

@@ -131,9 +131,9 @@ struct Known {
 
 pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let plan = Plan::read(&cx)?;
-    if plan.acks == 1 && !cx.broker.leader_lease.holds() && plan.has_successor(&cx) {
+    if plan.acks == 1 && cx.broker.leader_lease.is_missing_for(plan.replicas(&cx)) {
         return Ok(HandlerResult::Exclusive(Box::pin(async move {
-            cx.broker.leader_lease.confirm(|| plan.has_successor(&cx)).await;
+            cx.broker.leader_lease.confirm(|| plan.replicas(&cx)).await;
             join_and_append(cx, plan, Known::default())
         })));
     }
@@ -254,10 +254,9 @@ impl Plan {
         cx.broker.replicas.find(&self.topics.get(partition.topic)?.name, partition.index).ok()
     }
 
-    /// Whether this broker leads a partition of the request that another one could take over.
-    fn has_successor(&self, cx: &BrokerRequest) -> bool {
-        let mut replicas = (0..self.partitions.len()).filter_map(|i| self.replica(cx, i));
-        replicas.any(|replica| replica.has_other_replicas_in_sync())
+    /// This broker's replicas of the request's partitions.
+    fn replicas(&self, cx: &BrokerRequest) -> impl Iterator<Item = Arc<Partition>> {
+        (0..self.partitions.len()).filter_map(|i| self.replica(cx, i))
     }
 
     fn read(cx: &BrokerRequest) -> Result<Self, CloseReason> {

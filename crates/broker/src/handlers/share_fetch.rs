@@ -127,18 +127,13 @@ async fn fetch_records(
         batch_size: request.batch_size,
         is_exact: request.share_acquire_mode == RECORD_LIMIT,
     };
-    cx.broker.leader_lease.confirm(|| has_successor(cx, &partitions)).await;
+    let replicas = &cx.broker.replicas;
+    let replica = |(topic_id, index)| replicas.find(&replicas.topic_name(topic_id)?, index).ok();
+    cx.broker.leader_lease.confirm(|| partitions.iter().copied().filter_map(replica)).await;
     let remote_log = cx.broker.remote_log_reader();
     let results = fetch::fetch(&cx.broker.share_leaders, remote_log.as_ref(), &fetch, &allowed).await;
     let has_news = |records: &SharedRecords| is_new || !records.error.is_none() || !records.acquired.is_empty();
     partitions.into_iter().zip(results).filter(|(_, records)| has_news(records)).collect()
-}
-
-/// Whether this broker leads one of the partitions, and another one could take it over.
-fn has_successor(cx: &BrokerRequest, partitions: &[TopicIdPartition]) -> bool {
-    let replicas = &cx.broker.replicas;
-    let replica = |(topic_id, index): &TopicIdPartition| replicas.find(&replicas.topic_name(*topic_id)?, *index).ok();
-    partitions.iter().filter_map(replica).any(|replica| replica.has_other_replicas_in_sync())
 }
 
 fn respond(cx: &BrokerRequest, answer: &Answer) -> Result<HandlerResult, CloseReason> {

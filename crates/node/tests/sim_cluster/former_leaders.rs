@@ -14,6 +14,7 @@ use ottla_client::connection::Connection;
 use ottla_client::{ErrorCode, OffsetAndMetadata, TopicPartition, Uuid};
 use ottla_env::{random, time};
 use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
+use ottla_protocol::messages::share_fetch_request::{FetchPartition, FetchTopic, ShareFetchRequest};
 
 use crate::cluster::{CUT, Cluster, NODES, Voters, admin};
 use crate::direct::{self, Produced};
@@ -21,6 +22,8 @@ use crate::late_proposals::lead;
 use crate::load::{self, NUMBERS, PARTITIONS};
 use crate::{nodes, succession, within};
 
+/// Each broker leads a partition of the offsets topic.
+const COORDINATORS: &str = "offsets.topic.num.partitions=3\n";
 /// So many groups that each broker coordinates one.
 const GROUPS: usize = 9;
 
@@ -33,14 +36,8 @@ const LATE: u64 = 7;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run() {
-    let cluster = Cluster::start_with(Voters::Apart, "");
-    let admin = admin().await;
-    succession::create_topic_with(&admin, &[]).await;
-    let topic = admin.describe_topics(&[NUMBERS.to_owned()]).await.expect("a broker answers")[0].id;
-    let node = random::below(NODES as u64) as usize;
-    within("the preferred replica leads", lead(&admin, node)).await;
-    within("the groups commit", commit(1)).await;
-    within("all replicas are in sync", succession::in_sync(&admin)).await;
+    let cluster = Cluster::start_with(Voters::Apart, COORDINATORS);
+    let (admin, (node, topic)) = (admin().await, prepare().await);
     let connect = async || nodes::connect(node + 1).await.expect("the node runs");
     let (producer, watcher, member, idle) = (connect().await, connect().await, connect().await, connect().await);
     let began_ms = time::monotonic_ms();
@@ -58,7 +55,8 @@ pub(crate) async fn run() {
         cluster.heal();
     };
     let produce = direct::results_with(&producer, topic, LATE, false, (1, TIMEOUT.as_millis() as i32));
-    let (produced, ends, offsets, ()) = tokio::join!(produce, nodes::ends_at(&watcher), committed(&member), heals);
+    let (produced, ends, offsets, ()) =
+        tokio::join!(produce, nodes::ends_at(&watcher, TIMEOUT), committed(&member), heals);
 
     // A closed connection is no wrong response.
     let (produced, ends, offsets) =
@@ -72,6 +70,62 @@ pub(crate) async fn run() {
         let is_kept = found.get(&(partition, offset)) == Some(&LATE);
         assert!(is_kept || error != ErrorCode::None, "{NUMBERS}-{partition} lost offset {offset}, with acks=1");
     }
+}
+
+/// All other nodes may be down. The leader delays each request that needs the lease, and then goes on without one.
+pub(crate) async fn alone() {
+    let cluster = Cluster::start_with(Voters::Apart, COORDINATORS);
+    let (node, topic) = prepare().await;
+    let connect = async || nodes::connect(node + 1).await.expect("the node runs");
+    let (producer, watcher, member, sharer) = (connect().await, connect().await, connect().await, connect().await);
+    cluster.isolate(node);
+    cluster.set_controller_links(node, CUT, CUT);
+    time::sleep(Duration::from_secs(1)).await;
+
+    let produce = || direct::results_with(&producer, topic, LATE, false, (1, TIMEOUT.as_millis() as i32));
+    let times_ms = tokio::join!(
+        time_ms(produce()),
+        time_ms(nodes::ends_at(&watcher, TIMEOUT)),
+        time_ms(committed(&member)),
+        time_ms(share_fetch(&sharer, topic)),
+    );
+    let times_ms = <[i64; 4]>::from(times_ms);
+    assert!(times_ms.iter().all(|ms| (2_900..4_000).contains(ms)), "each request waits for 3 s: {times_ms:?}");
+    assert!(time_ms(produce()).await < 50, "later requests do not wait again");
+}
+
+/// Lets a random node lead partitions of the topic and coordinate groups. Returns the node and the topic.
+async fn prepare() -> (usize, Uuid) {
+    let admin = admin().await;
+    succession::create_topic_with(&admin, &[]).await;
+    let topic = admin.describe_topics(&[NUMBERS.to_owned()]).await.expect("a broker answers")[0].id;
+    let node = random::below(NODES as u64) as usize;
+    within("the preferred replica leads", lead(&admin, node)).await;
+    within("the groups commit", commit(1)).await;
+    within("all replicas are in sync", succession::in_sync(&admin)).await;
+    (node, topic)
+}
+
+/// Milliseconds until a request has its response.
+async fn time_ms<T>(request: impl Future<Output = Option<T>>) -> i64 {
+    let began_ms = time::monotonic_ms();
+    assert!(request.await.is_some(), "the connection stays open");
+    time::monotonic_ms() - began_ms
+}
+
+/// Begins a share session with all partitions.
+async fn share_fetch(connection: &Connection, topic_id: Uuid) -> Option<()> {
+    let partition = |partition_index| FetchPartition { partition_index, ..FetchPartition::default() };
+    let topic = FetchTopic { topic_id, partitions: (0..PARTITIONS).map(partition).collect(), ..FetchTopic::default() };
+    let request = ShareFetchRequest {
+        group_id: Some("sharers"),
+        member_id: Some("member"),
+        max_bytes: 1 << 20,
+        max_records: 1,
+        topics: vec![topic],
+        ..ShareFetchRequest::default()
+    };
+    connection.request(&request, TIMEOUT).await.ok().map(drop)
 }
 
 fn group(n: usize) -> String {

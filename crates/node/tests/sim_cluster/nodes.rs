@@ -101,7 +101,7 @@ pub(crate) struct End {
 }
 
 /// The ends of the partitions that a broker leads; `None` if it does not answer.
-pub(crate) async fn ends_at(connection: &Connection) -> Option<Vec<End>> {
+pub(crate) async fn ends_at(connection: &Connection, timeout: Duration) -> Option<Vec<End>> {
     let partition = |partition_index| ListOffsetsPartition {
         partition_index,
         current_leader_epoch: -1,
@@ -111,7 +111,7 @@ pub(crate) async fn ends_at(connection: &Connection) -> Option<Vec<End>> {
     let partitions = (0..PARTITIONS).map(partition).collect();
     let topics = vec![ListOffsetsTopic { name: NUMBERS, partitions, ..ListOffsetsTopic::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..ListOffsetsRequest::default() };
-    let response = connection.request(&request, TIMEOUT).await.ok()?;
+    let response = connection.request(&request, timeout).await.ok()?;
     let answer = response.decode().expect("a response");
     let found = answer.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.error_code == 0);
     Some(found.map(|p| End { partition: p.partition_index, leader_epoch: p.leader_epoch, offset: p.offset }).collect())
@@ -128,7 +128,7 @@ pub(crate) async fn watch_ends_at(node: usize, ends: Ends, stopped: watch::Recei
         loop {
             // Another node may report more while this one answers.
             let before = ends.lock().clone();
-            let Some(found) = ends_at(&connection).await else { break };
+            let Some(found) = ends_at(&connection, TIMEOUT).await else { break };
             for End { partition, leader_epoch: epoch, offset: end } in found {
                 let earlier = before.range((partition, 0)..=(partition, epoch)).map(|(_, end)| *end).max();
                 assert!(
