@@ -7,7 +7,7 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use ottla_client::Admin;
+use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
 use ottla_env::{fs, task, time};
@@ -104,11 +104,8 @@ impl Provider {
 
 const HANDLERS: &str = "org.apache.kafka.common.security.oauthbearer";
 
+/// Whether the login succeeds. It sends no request after it: the session of an expired token ends at once.
 async fn accepts(node: &Node, token: &str) -> bool {
-    connect(node, token).await.is_ok()
-}
-
-async fn connect(node: &Node, token: &str) -> Result<Admin, ottla_client::Error> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write_atomically(file.path(), token).unwrap();
     let url = format!("file:{}", file.path().display());
@@ -117,7 +114,9 @@ async fn connect(node: &Node, token: &str) -> Result<Admin, ottla_client::Error>
         ("sasl.mechanism", "OAUTHBEARER"),
         ("sasl.oauthbearer.token.endpoint.url", &*url),
     ];
-    Admin::connect(&client(node, &properties)).await
+    let security = client(node, &properties).security.resolve().unwrap();
+    let address = Address::parse(&node.server.address().to_string()).unwrap();
+    Connection::connect(&address, &ConnectionOptions { security, ..ConnectionOptions::default() }).await.is_ok()
 }
 
 #[test]
@@ -150,9 +149,7 @@ fn tokens_of_an_identity_provider_authenticate() {
         assert!(!accepts(&node, &provider.token("alice", "kafka", 600)).await, "there are no keys yet");
         provider.is_down.store(false, Ordering::Relaxed);
         eventually("the keys are fetched", async || accepts(&node, &provider.token("alice", "kafka", 600)).await).await;
-        // The session of an expired token ends at once, so the request after the login may come too late.
-        let late = connect(&node, &provider.token("alice", "kafka", -2)).await;
-        assert!(!late.is_err_and(|error| error.is_authentication_failure()), "within the allowed clock difference");
+        assert!(accepts(&node, &provider.token("alice", "kafka", -2)).await, "within the allowed clock difference");
         assert!(!accepts(&node, &provider.token("alice", "kafka", -120)).await, "expired");
         assert!(!accepts(&node, &provider.token("alice", "elsewhere", 600)).await, "for another audience");
         assert!(!accepts(&node, &provider.token("", "kafka", 600)).await, "without a user");
