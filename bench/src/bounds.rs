@@ -33,6 +33,11 @@ pub const fn floors_and_kafkas(floors: f64, kafkas: f64) -> Bounds {
     Bounds { floors: Some(floors), kafkas: Some(kafkas), ..NONE }
 }
 
+/// At most so many floors.
+pub const fn floors(floors: f64) -> Bounds {
+    Bounds { floors: Some(floors), ..NONE }
+}
+
 /// At most so many Kafkas.
 pub const fn kafkas(kafkas: f64) -> Bounds {
     Bounds { kafkas: Some(kafkas), ..NONE }

@@ -1,6 +1,6 @@
 //! The rows of the report, each with a name that stays, so that results can be compared over commits.
 
-use crate::bounds::{NONE, against, figure, floors_and_kafkas, kafkas, kafkas_and_figure, throughput};
+use crate::bounds::{NONE, against, figure, floors, floors_and_kafkas, kafkas, kafkas_and_figure, throughput};
 use crate::clients::Work;
 use crate::loader::OpenLoop;
 use crate::trio::Trial;
@@ -48,7 +48,7 @@ const fn flushed(in_flight: usize, requests: u64) -> Shape {
 pub const SUMMARY: [&str; 6] = ["w1-100b", "w1-1kb", "w1-lz4", "w1-zstd", "w3-16", "w7-warm"];
 
 /// All rows, in the report's order.
-pub const WORKLOADS: [Workload; 54] = [
+pub const WORKLOADS: [Workload; 56] = [
     Workload {
         name: "w1-100b",
         title: "produce 100 B, batches up to 1 MB",
@@ -72,6 +72,13 @@ pub const WORKLOADS: [Workload; 54] = [
         title: "the same, acks=0",
         shape: Shape::Produce { size: 1_024, messages: 1_500_000, processes: 1, properties: UNANSWERED },
         bounds: NONE,
+    },
+    // A size that no code was tuned for.
+    Workload {
+        name: "w1-900b",
+        title: "produce 900 B, batches up to 1 MB",
+        shape: Shape::Produce { size: 900, messages: 1_500_000, processes: 1, properties: LARGE },
+        bounds: throughput(0.9),
     },
     Workload {
         name: "w1-100kb",
@@ -156,11 +163,17 @@ pub const WORKLOADS: [Workload; 54] = [
         name: "w7-warm",
         title: "consume 1 KB, warm",
         shape: Shape::Consume { size: 1_024, messages: 1_500_000, is_cold: false },
-        bounds: floors_and_kafkas(1.2, 0.8),
+        bounds: floors_and_kafkas(1.1, 0.8),
+    },
+    Workload {
+        name: "w7-900b",
+        title: "consume 900 B, warm",
+        shape: Shape::Consume { size: 900, messages: 1_500_000, is_cold: false },
+        bounds: floors(1.1),
     },
     Workload {
         name: "w7-cold",
-        title: "the same, from the device",
+        title: "consume 1 KB from the device",
         shape: Shape::Consume { size: 1_024, messages: 1_500_000, is_cold: true },
         bounds: NONE,
     },
@@ -270,38 +283,38 @@ pub const WORKLOADS: [Workload; 54] = [
         name: "trio-cpu",
         title: "three nodes: 10 MB/s of 1 KB, three replicas, acks=all",
         shape: replicated(Figure::Cpu),
-        bounds: kafkas(0.35),
+        bounds: kafkas(0.3),
     },
-    Workload { name: "trio-p99", title: "the same, p99", shape: replicated(Figure::Latency(1)), bounds: kafkas(0.5) },
+    Workload { name: "trio-p99", title: "the same, p99", shape: replicated(Figure::Latency(1)), bounds: kafkas(0.3) },
     Workload {
         name: "trio-kill",
         title: "three nodes: the leader is killed, p99",
         shape: Shape::Trio(Trial::Kill { times: 5 }),
-        bounds: figure(1_500.0),
+        bounds: figure(400.0),
     },
     Workload {
         name: "trio-pause",
         title: "three nodes: the leader stands still for 10 s and returns",
         shape: Shape::Trio(Trial::Pause { times: 2 }),
-        bounds: figure(3_000.0),
+        bounds: figure(1_500.0),
     },
     Workload {
         name: "trio-stop",
         title: "three nodes: a leader of 100 partitions stops in order, produce p99.9",
         shape: Shape::Trio(Trial::Stop { partitions: 100, is_controller: false }),
-        bounds: figure(150.0),
+        bounds: figure(50.0),
     },
     Workload {
         name: "trio-stop-active",
         title: "the same, if it is the active controller too",
         shape: Shape::Trio(Trial::Stop { partitions: 100, is_controller: true }),
-        bounds: figure(150.0),
+        bounds: figure(50.0),
     },
     Workload {
         name: "trio-controller",
         title: "three nodes, 10,000 partitions: the active controller is killed",
         shape: Shape::Trio(Trial::NextTopic { partitions: 10_000 }),
-        bounds: figure(2_000.0),
+        bounds: figure(500.0),
     },
     Workload {
         name: "trio-memory",
