@@ -149,16 +149,17 @@ impl AnswerTimes {
     /// Since when a broker is silent; `None` while it has time to answer.
     pub(crate) fn silent_since(&self, broker: i32, epoch: i64, now_ms: i64) -> Option<i64> {
         let mut state = self.0.lock();
-        let (first_ms, limit_ms) = (state.first_limit_ms(broker, now_ms), state.limit_ms(broker, epoch, now_ms));
+        let limit_ms = state.limit_ms(broker, epoch, now_ms);
         let answers = state.brokers.get_mut(&broker)?;
         let asked_ms = answers.asked_ms?;
         if !answers.is_silent && now_ms - asked_ms >= limit_ms {
             answers.is_silent = true;
+            let before = answers.silences.count_at(epoch, now_ms);
             answers.silences = Silences {
                 broker_epoch: epoch,
-                count: answers.silences.count_at(epoch, now_ms).saturating_add(1),
+                count: before.saturating_add(1),
                 last_ms: now_ms,
-                short_until_ms: Some(asked_ms + (first_ms << DOUBLINGS_MAX)),
+                short_until_ms: Some(asked_ms + (limit_ms << DOUBLINGS_MAX.saturating_sub(before))),
             };
         }
         answers.is_silent.then_some(asked_ms)
