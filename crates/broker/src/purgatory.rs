@@ -21,6 +21,18 @@ use tokio::sync::Notify;
 pub struct Waiter {
     woken: AtomicBool,
     notify: Notify,
+    relay: Mutex<Relay>,
+}
+
+/// Whether a waiter wakes another one when its own task runs.
+#[derive(Debug, Default)]
+enum Relay {
+    #[default]
+    Off,
+    /// The task waits in [`Waiter::woken_in_turn`].
+    Ready,
+    /// The task was woken, and wakes this waiter next.
+    Holds(Arc<Waiter>),
 }
 
 impl Waiter {
@@ -42,6 +54,43 @@ impl Waiter {
     pub async fn woken(&self) {
         while !self.woken.swap(false, Ordering::SeqCst) {
             self.notify.notified().await;
+        }
+    }
+
+    /// As [`Self::woken`]. If an advance wakes this waiter and one more, this task wakes the other one.
+    ///
+    /// Both tasks then run on the thread of the advance. For two tasks at once, the runtime would wake other threads,
+    /// which costs more than a fetch response. The other request waits until this future is polled or dropped, so it
+    /// is not for clients: a connection with unread responses polls no later request.
+    pub(crate) async fn woken_in_turn(&self) {
+        *self.relay.lock() = Relay::Ready;
+        let _turn = Turn(self);
+        self.woken().await;
+    }
+
+    /// Wakes this waiter and `next`: in turn if possible, else at once.
+    fn wake_before(&self, next: &Arc<Self>) {
+        let mut relay = self.relay.lock();
+        let is_ready = matches!(*relay, Relay::Ready);
+        if is_ready {
+            *relay = Relay::Holds(Arc::clone(next));
+        }
+        drop(relay);
+        self.wake();
+        if !is_ready {
+            next.wake();
+        }
+    }
+}
+
+/// Wakes the next waiter when a wait ends, also by its timeout or with its connection.
+struct Turn<'a>(&'a Waiter);
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let relay = std::mem::take(&mut *self.0.relay.lock());
+        if let Relay::Holds(next) = relay {
+            next.wake();
         }
     }
 }
@@ -84,7 +133,11 @@ impl WatchList {
             waiters.by_offset.range(..=(offset, u64::MAX)).map(|(_, waiter)| Arc::clone(waiter)).collect();
         // Another thread may run the first request at once, and remove the request's subscription.
         drop(waiters);
-        due.iter().for_each(|waiter| waiter.wake());
+        match &due[..] {
+            // The followers of a partition with three replicas.
+            [first, second] => first.wake_before(second),
+            all => all.iter().for_each(|waiter| waiter.wake()),
+        }
     }
 
     /// Wakes all requests, because the leader changed or the partition was deleted.
@@ -153,6 +206,44 @@ mod tests {
         assert!(list.is_empty());
         list.reached(100);
         assert!(!is_woken(&near));
+    }
+
+    #[test]
+    fn the_first_of_two_followers_wakes_the_second_however_its_wait_ends() {
+        for completes in [true, false] {
+            let list = Arc::new(WatchList::default());
+            let (first, second) = (Waiter::new(), Waiter::new());
+            let _subscriptions = (list.subscribe(1, &first), list.subscribe(1, &second));
+            let cx = &mut Context::from_waker(Waker::noop());
+            let mut wait = Box::pin(first.woken_in_turn());
+            assert!(wait.as_mut().poll(cx).is_pending());
+            list.reached(1);
+            assert!(!is_woken(&second), "the first one has not run yet");
+            if completes {
+                assert!(wait.as_mut().poll(cx).is_ready());
+            } else {
+                drop(wait);
+            }
+            assert!(is_woken(&second));
+        }
+    }
+
+    #[test]
+    fn no_request_waits_for_a_client_or_twice_for_a_follower() {
+        let list = Arc::new(WatchList::default());
+        let (first, second) = (Waiter::new(), Waiter::new());
+        let _subscriptions = (list.subscribe(1, &first), list.subscribe(1, &second));
+        let cx = &mut Context::from_waker(Waker::noop());
+        let mut of_client = pin!(first.woken());
+        assert!(of_client.as_mut().poll(cx).is_pending());
+        list.reached(1);
+        assert!(is_woken(&second) && of_client.poll(cx).is_ready());
+
+        let mut of_follower = pin!(first.woken_in_turn());
+        assert!(of_follower.as_mut().poll(cx).is_pending());
+        list.reached(1);
+        list.reached(2);
+        assert!(is_woken(&second));
     }
 
     /// An append between the check of a fetch and its wait must wake the fetch.

@@ -455,7 +455,7 @@ pub(crate) async fn wait(fetch: &DelayedFetch) -> FetchResult {
             return result;
         }
         let waits_since = Instant::now();
-        let woken = cx.connection.until_stream_ends(time::timeout(left, waiter.woken())).await;
+        let woken = cx.connection.until_stream_ends(time::timeout(left, woken(&waiter, params.reader))).await;
         if !matches!(woken, Some(Ok(()))) {
             return result;
         }
@@ -467,6 +467,11 @@ pub(crate) async fn wait(fetch: &DelayedFetch) -> FetchResult {
             cx.connection.until_stream_ends(time::sleep(pause.min(left))).await;
         }
     }
+}
+
+/// Waits for an advance of an offset. Followers take turns on the thread of the append.
+async fn woken(waiter: &Waiter, reader: Reader) {
+    if matches!(reader, Reader::Follower { .. }) { waiter.woken_in_turn().await } else { waiter.woken().await }
 }
 
 /// Whether a fetch that an append woke after `waited` gathers the records of more requests.

@@ -304,7 +304,8 @@ impl Connection {
             missing => missing.min(bytes.len().max(NEXT_READ).max(self.usual_frame)),
         };
         let spare = bytes.capacity() - bytes.len();
-        let too_little = if self.missing > 0 { wanted } else { wanted.min(LEAST_READ) };
+        // A frame that does not fit takes a second read, and a copy of its first part.
+        let too_little = if self.missing > 0 { wanted } else { wanted.min(LEAST_READ.max(self.usual_frame + SPARE)) };
         if spare < too_little {
             let (memory, half_read) = (&self.server.memory, self.half_read.as_ref());
             if !memory.try_grow(permit, wanted, half_read) {
