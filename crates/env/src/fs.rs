@@ -165,6 +165,25 @@ pub(crate) fn fill_exactly(
     Ok(())
 }
 
+/// Reads a range by `read_at`, up to the end of the file, and keeps none of its bytes.
+pub(crate) fn read_and_discard(
+    offset: u64,
+    len: u64,
+    read_at: impl Fn(&mut [u8], u64) -> io::Result<usize>,
+) -> io::Result<()> {
+    /// Most bytes of one read.
+    const CHUNK: u64 = 128 << 10;
+    let mut scratch = vec![0; CHUNK.min(len) as usize];
+    let (mut at, end) = (offset, offset.saturating_add(len));
+    while at < end {
+        match read_at(&mut scratch, at)? {
+            0 => break,
+            n => at += n as u64,
+        }
+    }
+    Ok(())
+}
+
 /// Directory of a path; `.` for a bare name.
 pub(crate) fn parent(path: &Path) -> &Path {
     match path.parent() {

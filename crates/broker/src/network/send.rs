@@ -20,8 +20,6 @@ const GATHER: usize = 32;
 const AT_ONCE: usize = 20 << 10;
 /// Most bytes of one sendfile call, so that one connection does not occupy its thread for long.
 const FILE_CHUNK: u64 = 1 << 20;
-/// Bytes of one read that loads a range into the page cache.
-const WARM_CHUNK: u32 = 128 << 10;
 
 thread_local! {
     /// Responses with the copies of their records, [`AT_ONCE`] bytes. Each use begins and ends within one call.
@@ -195,22 +193,10 @@ async fn open(slice: &FileSlice) -> io::Result<Arc<File>> {
 /// Loads the slice into the page cache on the blocking pool, because sendfile would block this network thread on the
 /// disk.
 async fn warm(file: &Arc<File>, slice: &FileSlice) -> io::Result<()> {
-    if file.is_cached(slice.position, u64::from(slice.len)) {
+    let (position, len) = (slice.position, u64::from(slice.len));
+    if file.is_cached(position, len) {
         return Ok(());
     }
-    let (file, slice) = (Arc::clone(file), slice.clone());
-    task::blocking("warm", move || {
-        let mut scratch = vec![0; WARM_CHUNK.min(slice.len) as usize];
-        let end = slice.position + u64::from(slice.len);
-        let mut at = slice.position;
-        while at < end {
-            let n = file.read_at(&mut scratch, at)?;
-            if n == 0 {
-                break;
-            }
-            at += n as u64;
-        }
-        Ok(())
-    })
-    .await
+    let file = Arc::clone(file);
+    task::blocking("warm", move || file.load(position, len)).await
 }

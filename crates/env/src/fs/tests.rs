@@ -154,6 +154,30 @@ fn what_was_just_written_is_cached() {
     file.will_need(0, 300_000);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn loading_brings_an_evicted_range_back_into_the_page_cache() {
+    const LEN: u64 = 16 << 20;
+    let dir = dir();
+    let file = File::create(dir.path().join("log")).expect("created");
+    file.write_all_at(&vec![1; LEN as usize], 0).expect("written");
+    file.sync_data().expect("synced");
+    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("evicted");
+    // The range ends after the file, as that of a fetch after a truncation.
+    file.load(LEN / 2, LEN).expect("loaded");
+    let mut half = vec![0; LEN as usize / 2];
+    file.read_cached_at(&mut half, LEN / 2).expect("all is cached");
+    assert!(half.iter().all(|byte| *byte == 1));
+}
+
+#[test]
+fn loading_names_the_file_that_cannot_be_read() {
+    let dir = dir();
+    let error = File::open(dir.path()).expect("opened").load(0, 100).expect_err("a directory");
+    assert_eq!(error.kind(), ErrorKind::IsADirectory);
+    assert!(error.to_string().contains(&*dir.path().to_string_lossy()), "{error}");
+}
+
 #[test]
 fn a_lock_is_refused_twice_and_given_again_after() {
     let dir = dir();

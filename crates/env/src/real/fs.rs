@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::refusals::{patiently, with_spare_descriptors};
-use crate::fs::{DirEntry, Space, fill_exactly, named, named_sync, with_text};
+use crate::fs::{DirEntry, Space, named, named_sync, with_text};
 
 /// An open file. Dropping it closes it without a sync.
 #[derive(Debug)]
@@ -179,70 +179,7 @@ impl File {
             Err(named("reserve", &self.path, io::ErrorKind::Unsupported.into()))
         }
     }
-
-    /// Asks the system to read a range in the background. This is a hint, so errors are ignored.
-    pub fn will_need(&self, offset: u64, len: u64) {
-        #[cfg(target_os = "linux")]
-        if let Some(len) = std::num::NonZeroU64::new(len) {
-            let _ = rustix::fs::fadvise(&self.file, offset, Some(len), rustix::fs::Advice::WillNeed);
-        }
-        #[cfg(not(target_os = "linux"))]
-        let _ = (offset, len);
-    }
-
-    /// Whether a range can probably be read without waiting for the disk. Checks the middle of every MiB. Returns true
-    /// if the system cannot tell.
-    #[must_use]
-    pub fn is_cached(&self, offset: u64, len: u64) -> bool {
-        let mut middles = (0..len).step_by(PROBE_STEP).map(|at| at + (len - at).min(PROBE_STEP as u64) / 2);
-        middles.all(|at| self.byte_is_cached(offset.saturating_add(at)))
-    }
-
-    /// Fills `buf` like [`crate::fs::File::read_exact_at`], but only from the page cache and with one call.
-    ///
-    /// # Errors
-    /// `WouldBlock` if not all bytes are cached or the file is too short; errors of reading.
-    pub fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> io::Result<()> {
-        #[cfg(target_os = "linux")]
-        {
-            let wanted = buf.len();
-            let no_wait = rustix::io::ReadWriteFlags::NOWAIT;
-            match rustix::io::preadv2(&self.file, &mut [io::IoSliceMut::new(buf)], offset, no_wait) {
-                Ok(got) if got == wanted => return Ok(()),
-                Err(error) if lacks_no_wait(error) => {}
-                Ok(_) | Err(rustix::io::Errno::AGAIN) => return Err(io::ErrorKind::WouldBlock.into()),
-                Err(error) => return Err(named("read", &self.path, error.into())),
-            }
-        }
-        fill_exactly(&self.path, buf, offset, |buf, offset| self.read_at(buf, offset))
-    }
-
-    #[cfg(target_os = "linux")]
-    fn byte_is_cached(&self, offset: u64) -> bool {
-        let mut byte = [0];
-        let mut bufs = [io::IoSliceMut::new(&mut byte)];
-        let no_wait = rustix::io::ReadWriteFlags::NOWAIT;
-        rustix::io::preadv2(&self.file, &mut bufs, offset, no_wait) != Err(rustix::io::Errno::AGAIN)
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn byte_is_cached(&self, _offset: u64) -> bool {
-        true
-    }
 }
-
-/// Whether an error of preadv2(2) means that `RWF_NOWAIT` is not available: the file system lacks it, Linux is older
-/// than 4.14, or a filter forbids the call.
-#[cfg(target_os = "linux")]
-fn lacks_no_wait(error: rustix::io::Errno) -> bool {
-    use rustix::io::Errno;
-    matches!(error, Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM)
-}
-
-/// Distance between the probes of [`File::is_cached`]. The caller has just read both ends of the range, and Linux
-/// evicts the oldest pages of a log first, so gaps between two cached pages are unlikely. More probes are expensive:
-/// nine of them took a tenth of the time of a 1 MiB fetch.
-const PROBE_STEP: usize = 1 << 20;
 
 impl AsFd for File {
     fn as_fd(&self) -> BorrowedFd<'_> {
@@ -250,7 +187,7 @@ impl AsFd for File {
     }
 }
 
-fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub(super) fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
         match call() {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}

@@ -12,7 +12,7 @@ use super::faults::DiskOperation;
 use super::fs;
 use super::rng::Rng;
 use super::world::World;
-use crate::fs::{fill_exactly, is_refusal, named};
+use crate::fs::{fill_exactly, is_refusal, named, read_and_discard};
 
 /// An open file of a simulated host. All calls fail after a kill or power cut of the host.
 #[derive(Debug)]
@@ -305,6 +305,14 @@ impl File {
 
     /// No effect: there is no cache to fill.
     pub fn will_need(&self, _offset: u64, _len: u64) {}
+
+    /// Reads a range, so that faults of the disk apply.
+    ///
+    /// # Errors
+    /// Errors of reading.
+    pub fn load(&self, offset: u64, len: u64) -> io::Result<()> {
+        read_and_discard(offset, len, |buf, offset| self.read_at(buf, offset))
+    }
 
     /// Fills `buf` if [`Self::is_cached`].
     ///
