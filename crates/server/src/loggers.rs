@@ -105,6 +105,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_storage.log",
     "ottla_storage.log_dir",
     "ottla_storage.log_manager",
+    "ottla_storage.open_files",
     "ottla_storage.parallel",
     "ottla_storage.recovery",
     "ottla_storage.segment",

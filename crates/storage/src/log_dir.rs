@@ -16,7 +16,7 @@ use crate::checkpoint::{CLEANER, CheckpointFile, HIGH_WATERMARK, LOG_START, RECO
 use crate::disk_full::DiskFull;
 use crate::error::{OpenError, StorageError};
 use crate::meta_properties::{self, MetaProperties};
-use crate::open_files::{OpenFiles, affordable};
+use crate::open_files::{OPEN_MIN, OpenFiles};
 use crate::registration_file;
 
 const LOCK_FILE: &str = ".lock";
@@ -141,7 +141,7 @@ impl LogDir {
             flush_behind_bytes: AtomicU64::new(FLUSH_BEHIND_BYTES),
             damage_found: AtomicU64::new(0),
             flush_times: Histogram::default(),
-            open_files: OpenFiles::new(affordable(1)),
+            open_files: OpenFiles::new(OPEN_MIN),
             log_count: AtomicUsize::new(0),
             cordoned: AtomicBool::new(false),
             names_dirty: Mutex::new(false),
@@ -212,7 +212,7 @@ impl LogDir {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    /// Sets the maximum number of open segment files.
+    /// Sets the maximum number of open segment files. Until then it suits a single log.
     pub fn set_open_files_max(&self, max: usize) {
         self.open_files.set_max(max);
     }

@@ -22,16 +22,25 @@ use crate::error::StorageError;
 use crate::file_names::{LOG, offset_file};
 use crate::log_folder::LogFolder;
 
-/// Minimum number of open files, whatever the limit: enough to append to one partition while another is read.
-const OPEN_MIN: usize = 16;
+/// Minimum number of open files, whatever the limit: enough to append to one partition while another is read. A
+/// directory with the metadata log alone has this many.
+pub(crate) const OPEN_MIN: usize = 16;
 /// Maximum number of open files; more gain nothing.
 const OPEN_MAX: usize = 1 << 16;
+/// Most unsynced files that the hand skips in search of a synced one. If all have unsynced bytes, each opening would otherwise
+/// walk the whole list.
+const SEARCH_MAX: usize = 256;
 
 /// Maximum number of open segment files per log directory. All directories together get 3/8 of the process's
 /// descriptors. `docs/develop/design/threads.md` has the other parts.
 pub(crate) fn affordable(directories: usize) -> usize {
-    let all = usize::try_from(process::descriptor_limit() / 8 * 3).unwrap_or(OPEN_MAX).min(OPEN_MAX);
-    (all / directories.max(1)).max(OPEN_MIN)
+    share_of(process::descriptor_limit(), directories)
+}
+
+fn share_of(descriptors: u64, directories: usize) -> usize {
+    let all = usize::try_from(descriptors / 8 * 3).unwrap_or(OPEN_MAX).min(OPEN_MAX);
+    // The metadata log may have a directory of its own.
+    (all.saturating_sub(OPEN_MIN) / directories.max(1)).max(OPEN_MIN)
 }
 
 /// The open segment files of a log directory.
@@ -41,11 +50,13 @@ pub(crate) struct OpenFiles {
     /// Every open file, and some that were closed or dropped since. Weak, because each file refers to the directory
     /// that holds this list.
     listed: Mutex<VecDeque<Weak<LogFile>>>,
+    /// The log has said that a file was synced only to close it.
+    has_warned: AtomicBool,
 }
 
 impl OpenFiles {
     pub(crate) fn new(max: usize) -> Self {
-        Self { max: AtomicUsize::new(max), listed: Mutex::default() }
+        Self { max: AtomicUsize::new(max), listed: Mutex::default(), has_warned: AtomicBool::new(false) }
     }
 
     /// Changes the limit, from the next opening on.
@@ -57,6 +68,11 @@ impl OpenFiles {
     fn opened(&self, file: &Arc<LogFile>) {
         self.list(file);
         let victims = self.victims(&mut self.listed.lock());
+        if victims.iter().any(|victim| victim.is_unsynced()) && !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(event = "segment_files_exceed_limit", dir = %file.folder.dir.path().display(),
+                max_open = self.max.load(Ordering::Relaxed), descriptor_limit = process::descriptor_limit(),
+                "too many segments are open, so appends wait for syncs of those that are closed; raise the limit of file descriptors");
+        }
         // Close them after releasing the list's lock: a file's own lock may be held while it is opened.
         victims.iter().filter(|victim| !victim.close()).for_each(|in_use| self.list(in_use));
     }
@@ -72,16 +88,17 @@ impl OpenFiles {
     fn victims(&self, listed: &mut VecDeque<Weak<LogFile>>) -> Vec<Arc<LogFile>> {
         let max = self.max.load(Ordering::Relaxed);
         let mut victims = Vec::new();
-        // After two rounds no file is marked as used any more. The third takes unsynced files too.
-        let round = listed.len();
-        let mut looks = round * 3;
+        // One round clears the marks of use, the next one searches a synced file, and the third takes any.
+        let mut search = listed.len().min(SEARCH_MAX);
+        let mut looks = listed.len() * 3;
         while listed.len() > max && looks > 0 {
-            let takes_unsynced = looks <= round;
             looks -= 1;
             let Some(oldest) = listed.pop_front() else { break };
             let Some(oldest) = oldest.upgrade() else { continue };
             let is_needed = oldest.used.swap(false, Ordering::Relaxed) || oldest.is_pinned.load(Ordering::Acquire);
-            if is_needed || (oldest.is_unsynced() && !takes_unsynced) {
+            let is_spared = !is_needed && search > 0 && oldest.is_unsynced();
+            search -= usize::from(is_spared);
+            if is_needed || is_spared {
                 listed.push_back(Arc::downgrade(&oldest));
             } else {
                 oldest.is_listed.store(false, Ordering::Release);
@@ -301,10 +318,28 @@ mod tests {
         let unsynced_files = [&unsynced, &next, &last].map(|file| (file.is_open(), file.is_unsynced()));
         assert_eq!(
             unsynced_files,
-            [(true, true), (false, false), (true, true)],
+            [(false, false), (true, true), (true, true)],
             "the first one is synced, then closed"
         );
     }
+
+    #[test]
+    fn the_search_for_a_synced_file_does_not_walk_a_long_list() {
+        let temp = tempfile::tempdir().expect("a directory");
+        let folder = folder(temp.path());
+        let files: Vec<_> = (0..1_000).map(|offset| LogFile::new(Arc::clone(&folder), offset)).collect();
+        files.iter().for_each(|file| file.is_unsynced.store(true, Ordering::Release));
+        let mut listed = files.iter().map(Arc::downgrade).collect();
+        let victims = OpenFiles::new(999).victims(&mut listed);
+        assert_eq!(victims.iter().map(|file| file.base_offset).collect::<Vec<_>>(), [SEARCH_MAX as i64]);
+    }
+
+    #[test]
+    fn log_directories_share_three_eighths_of_the_descriptors_with_the_metadata_log() {
+        assert_eq!([1, 2].map(|directories| share_of(20_000, directories)), [7_484, 3_742]);
+        assert_eq!([1, 1_024, u64::MAX].map(|descriptors| share_of(descriptors, 1)), [16, 368, 65_520]);
+    }
+
     #[test]
     fn a_file_stays_open_and_listed_while_a_write_is_in_progress() {
         let temp = tempfile::tempdir().expect("a directory");

@@ -149,8 +149,7 @@ fn open_dirs(options: &mut LogManagerOptions) -> Result<Vec<Arc<LogDir>>, OpenEr
         }
         dirs.push(dir);
     }
-    // One share of the descriptors is reserved for the metadata log, which may have a directory of its own.
-    dirs.iter().for_each(|dir| dir.set_open_files_max(affordable(dirs.len() + 1)));
+    dirs.iter().for_each(|dir| dir.set_open_files_max(affordable(dirs.len())));
     Ok(dirs)
 }
 
