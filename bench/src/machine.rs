@@ -1,6 +1,6 @@
 //! The machine: what it is, how busy it is, and its memory kept warm.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -138,6 +138,7 @@ pub fn today() -> Result<String> {
 }
 
 /// What is measured, as git describes it: "-dirty" if anything but the results of former rows is not committed.
+/// The directory of a binary in `OTTLA_BIN` follows in brackets: Cargo names it after the profile.
 pub fn commit(root: &Path) -> String {
     let git = |args: &[&str]| Command::new("git").args(args).current_dir(root).output();
     let Ok(described) = git(&["describe", "--always", "--abbrev=10"]) else { return "unknown".to_owned() };
@@ -145,5 +146,8 @@ pub fn commit(root: &Path) -> String {
     let args = ["diff", "--quiet", "HEAD", "--", "."].into_iter().chain(results.iter().map(String::as_str));
     let is_clean = git(&args.collect::<Vec<_>>()).is_ok_and(|output| output.status.success());
     let commit = String::from_utf8_lossy(&described.stdout).trim().to_owned();
-    if is_clean { commit } else { commit + "-dirty" }
+    let binary = std::env::var_os("OTTLA_BIN").map(PathBuf::from);
+    let directory = binary.as_deref().and_then(Path::parent).and_then(Path::file_name);
+    let build = directory.map(|directory| format!(" ({})", directory.display())).unwrap_or_default();
+    format!("{commit}{}{build}", if is_clean { "" } else { "-dirty" })
 }

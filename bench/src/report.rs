@@ -32,7 +32,7 @@ pub fn text(results: &Results, notes: &str) -> String {
     let named = machines(results).into_iter().enumerate().map(|(n, machine)| format!("{}: {machine}", letter(n)));
     let _ = write!(
         text,
-        "\nMachines: {}.\n\nOttla is built with link-time optimization, as for packages, unless \"(release)\" follows the commit.\nacks=all if nothing else is said; rdkafka_performance is that of librdkafka 2.12.1; our loader (`bench/src/loader.rs`) has a fixed rate or \
+        "\nMachines: {}.\n\nOttla is built with link-time optimization, as for packages, unless the directory of another binary follows the commit:\n\"(release)\" is the build without it.\nacks=all if nothing else is said; rdkafka_performance is that of librdkafka 2.12.1; our loader (`bench/src/loader.rs`) has a fixed rate or \
          one request in\nflight, if not more are named, and its latencies count from when a request was due. CPU is user and \
          system time by the process's clock. Rounds with more\nthan {MAX_STOLEN_PERCENT} % stolen time are repeated, but for those that measure memory; a spinning thread was kept waiting for \
          {gap} us at most in the seconds before the runs.\n{notes}",

@@ -1,7 +1,7 @@
 //! Repeats the rounds of a measurement, and makes a row of each workload.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Error, Result};
 
@@ -13,13 +13,6 @@ use crate::run::Run;
 
 /// The runs of a round by workload, and by broker or program.
 pub type Round = BTreeMap<String, BTreeMap<String, Run>>;
-
-/// Names the profile of the binary in `OTTLA_BIN` by its directory, such as " (release)"; empty without one.
-fn other_build() -> String {
-    let binary = std::env::var_os("OTTLA_BIN").map(PathBuf::from);
-    let profile = binary.as_deref().and_then(Path::parent).and_then(Path::file_name);
-    profile.map(|profile| format!(" ({})", profile.display())).unwrap_or_default()
-}
 
 /// Runs [`undisturbed`] with [`MAX_STOLEN_PERCENT`], and fails without enough rounds.
 pub fn rows(
@@ -61,7 +54,7 @@ pub fn undisturbed(
     if rounds.len() < wanted {
         return Ok(Err(format!("of {} rounds only {} were undisturbed", wanted * 2, rounds.len())));
     }
-    let (date, commit) = (machine::today()?, machine::commit(root) + &other_build());
+    let (date, commit) = (machine::today()?, machine::commit(root));
     let load = [before.load, Machine::look().load];
     let row = |workload: &String| Row {
         date: date.clone(),

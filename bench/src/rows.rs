@@ -48,7 +48,7 @@ const fn flushed(in_flight: usize, requests: u64) -> Shape {
 pub const SUMMARY: [&str; 6] = ["w1-100b", "w1-1kb", "w1-lz4", "w1-zstd", "w3-16", "w7-warm"];
 
 /// All rows, in the report's order.
-pub const WORKLOADS: [Workload; 56] = [
+pub const WORKLOADS: [Workload; 57] = [
     Workload {
         name: "w1-100b",
         title: "produce 100 B, batches up to 1 MB",
@@ -104,6 +104,12 @@ pub const WORKLOADS: [Workload; 56] = [
         title: "49 MB/s of 1 KB, batches of 16 KB at random to 16 partitions",
         shape: steady(OpenLoop { partitions: 16, ..STEADY }),
         bounds: NONE,
+    },
+    Workload {
+        name: "w2-5k",
+        title: "the same to 5,000 partitions",
+        shape: steady(OpenLoop { partitions: 5_000, ..STEADY }),
+        bounds: against("w2-16", 1.3),
     },
     Workload {
         name: "w2-10k",
@@ -255,10 +261,10 @@ pub const WORKLOADS: [Workload; 56] = [
     },
     Workload {
         name: "w16-conn",
-        title: "idle, 10,000 connections",
-        shape: Shape::IdleConnections { connections: 10_000 },
-        // 200 MB.
-        bounds: figure(190.7),
+        title: "idle, 5,000 connections",
+        shape: Shape::IdleConnections { connections: 5_000 },
+        // 20 KB for each.
+        bounds: figure(95.4),
     },
     Workload {
         name: "w16-after",
