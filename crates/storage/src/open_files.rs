@@ -27,8 +27,8 @@ use crate::log_folder::LogFolder;
 pub(crate) const OPEN_MIN: usize = 16;
 /// Maximum number of open files; more gain nothing.
 const OPEN_MAX: usize = 1 << 16;
-/// Most unsynced files that the hand skips in search of a synced one. If all have unsynced bytes, each opening would otherwise
-/// walk the whole list.
+/// Most unsynced files that the hand skips in search of a synced one. If all have unsynced bytes, each opening would
+/// otherwise walk the whole list.
 const SEARCH_MAX: usize = 256;
 
 /// Maximum number of open segment files per log directory. All directories together get 3/8 of the process's
