@@ -103,7 +103,11 @@ pub fn forget_files(directory: &Path) -> Result<()> {
         if entry.file_type()?.is_dir() {
             forget_files(&entry.path())?;
         } else {
-            let file = std::fs::File::open(entry.path())?;
+            let file = match std::fs::File::open(entry.path()) {
+                // A running broker has renamed its temporary file.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                file => file?,
+            };
             file.sync_all()?;
             posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
         }
