@@ -459,11 +459,4 @@ mod tests {
         let does_not = ["5.7.19", "4.18.0-513.el8.x86_64", "3.10.0-1160.el7.x86_64", "4.4.0-19041-Microsoft", "5", ""];
         assert!(!does_not.into_iter().any(syncfs_reports_errors));
     }
-
-    #[test]
-    fn errors_of_old_kernels_and_filters_mean_no_support() {
-        use rustix::io::Errno;
-        assert!([Errno::OPNOTSUPP, Errno::NOSYS, Errno::INVAL, Errno::PERM].into_iter().all(lacks_no_wait));
-        assert!(![Errno::IO, Errno::AGAIN, Errno::BADF].into_iter().any(lacks_no_wait));
-    }
 }

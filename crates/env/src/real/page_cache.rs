@@ -103,3 +103,15 @@ fn lacks_no_wait(error: rustix::io::Errno) -> bool {
 /// evicts the oldest pages of a log first, so gaps between two cached pages are unlikely. More probes are expensive:
 /// nine of them took a tenth of the time of a 1 MiB fetch.
 const PROBE_STEP: usize = 1 << 20;
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_old_kernels_and_filters_mean_no_support() {
+        use rustix::io::Errno;
+        assert!([Errno::OPNOTSUPP, Errno::NOSYS, Errno::INVAL, Errno::PERM].into_iter().all(lacks_no_wait));
+        assert!(![Errno::IO, Errno::AGAIN, Errno::BADF].into_iter().any(lacks_no_wait));
+    }
+}
