@@ -1,5 +1,7 @@
 //! The writer of canonical texts: attributes in a fixed order, and each named type in full where it comes first.
 
+use std::collections::HashSet;
+
 use super::Schema;
 use super::text::{MAX_NESTING, write, write_string};
 use super::types::{Definition, Field, Kind, Name, NamedId, NamedType, Order, Properties, Type};
@@ -107,7 +109,9 @@ impl<'a> Writer<'a> {
             }
         }
         self.properties(&named.properties);
-        self.aliases(&named.aliases, |alias: &Name| alias.relative_to(own));
+        // A reader takes an alias without a namespace as one of the type's namespace.
+        let alias = |alias: &Name| Name::new(&alias.to_string(), own).relative_to(own).into_owned();
+        self.aliases(named.aliases.iter().map(alias));
         self.out.push('}');
     }
 
@@ -125,15 +129,22 @@ impl<'a> Writer<'a> {
         if field.order != Order::Ascending {
             self.string("order", field.order.name());
         }
-        self.aliases(&field.aliases, |alias| alias.into());
+        self.aliases(field.aliases.iter().cloned());
         self.close(&field.properties);
     }
 
-    fn aliases<T>(&mut self, aliases: &'a [T], text: impl Fn(&T) -> std::borrow::Cow<'_, str>) {
-        if !aliases.is_empty() {
-            self.key("aliases");
-            self.list(aliases, |writer, alias| write_string(&text(alias), &mut writer.out));
+    /// Writes each alias once: `Old` and `n.Old` are one alias of a type in the namespace `n`.
+    fn aliases(&mut self, mut aliases: impl Iterator<Item = String>) {
+        let Some(first) = aliases.next() else { return };
+        self.key("aliases");
+        self.out.push('[');
+        write_string(&first, &mut self.out);
+        let mut written = HashSet::from([first]);
+        for alias in aliases.filter(|alias| written.insert(alias.clone())) {
+            self.out.push(',');
+            write_string(&alias, &mut self.out);
         }
+        self.out.push(']');
     }
 
     fn list<T>(&mut self, elements: &'a [T], mut write: impl FnMut(&mut Self, &'a T)) {

@@ -32,6 +32,10 @@ const REWRITTEN: &[(&str, &str)] = &[
         r#"{"type":"enum","name":"E","doc":"d","symbols":["A","B"],"default":"A","p":1,"aliases":["X","n.Y"]}"#,
     ),
     (
+        r#"{"type":"fixed","name":"m.F","size":4,"aliases":["G","m.G",".G","n.G",".int","int"]}"#,
+        r#"{"type":"fixed","name":"F","namespace":"m","size":4,"aliases":["G","n.G","m.int"]}"#,
+    ),
+    (
         r#"{"size":4,"x":1,"aliases":["m.G"],"name":"F","namespace":"m","type":"fixed"}"#,
         r#"{"type":"fixed","name":"F","namespace":"m","size":4,"x":1,"aliases":["G"]}"#,
     ),
