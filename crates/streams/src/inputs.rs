@@ -61,6 +61,15 @@ impl Inputs {
         self.last
     }
 
+    /// Bytes of the records that wait, in some topics.
+    pub(crate) fn bytes(&self, is_wanted: impl Fn(&str) -> bool) -> usize {
+        let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
+        let size = |record: &InputRecord| {
+            size_of_val(record) + size_of_val(&*record.headers) + length(&record.key) + length(&record.value)
+        };
+        self.all.iter().filter(|input| is_wanted(&input.topic)).flat_map(|input| &input.records).map(size).sum()
+    }
+
     /// A partition that has had records.
     pub(crate) fn find(&self, topic: &str, partition: i32) -> Option<&Input> {
         self.all.iter().find(|input| input.partition == partition && *input.topic == *topic)

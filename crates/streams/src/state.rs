@@ -10,7 +10,7 @@ use crate::error::ProcessingError;
 use crate::global::GlobalStores;
 use crate::processor::{AnyProcessor, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
-use crate::store::{RecordCache, StateFull, StateStore, StoreAccess};
+use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, Unsent};
 use crate::{BoxError, Header, InputRecord, OutputRecord, RecordMetadata, TaskId};
 
 /// What the processors of a task act on.
@@ -22,6 +22,7 @@ pub(crate) struct TaskState {
     pub(crate) globals: Arc<GlobalStores>,
     /// What the runtime has to carry out.
     pub(crate) outbox: Vec<OutputRecord>,
+    pub(crate) unsent: Unsent,
     pub(crate) stream_time_ms: i64,
     pub(crate) wall_clock_ms: i64,
     /// The record that is processed; its timestamp changes as processors forward it with another.
@@ -128,7 +129,9 @@ impl TaskState {
             kept.min_by_key(|(_, cache)| cache.node).map(|(index, cache)| (index, cache.node))
         };
         while let Some((index, node)) = first(self) {
-            let kept = self.stores.get_mut(index).and_then(|store| store.cache.as_mut()).map(RecordCache::take);
+            let cache = self.stores.get_mut(index).and_then(|store| store.cache.as_mut());
+            self.unsent.flushes(cache.as_deref().map_or(0, RecordCache::bytes));
+            let kept = cache.map(RecordCache::take);
             for update in kept.into_iter().flatten() {
                 self.current = CurrentRecord {
                     metadata: update.metadata.clone(),
@@ -196,6 +199,12 @@ impl TaskState {
         Err(Box::new(ProcessingError { node, task: self.id, topic, partition, offset, cause }))
     }
 
+    /// Puts a record into the outbox, if the budget has memory for it.
+    #[inline]
+    pub(crate) fn send(&mut self, record: OutputRecord) -> Result<(), BoxError> {
+        Ok(self.unsent.push(&mut self.outbox, record)?)
+    }
+
     /// Takes note of a timestamp, and returns the highest one that a node has seen, also before its task has moved
     /// here.
     pub(crate) fn observe(&mut self, node: usize, timestamp_ms: i64) -> i64 {
@@ -241,7 +250,8 @@ impl TaskState {
         let store = self.stores.get_mut(index).ok_or("the task has no such store")?;
         let (partition, timestamp_ms) = (self.id.partition, self.current.timestamp_ms);
         let (metadata, headers) = (self.current.metadata.as_ref(), &*self.current.headers);
-        Ok(StoreAccess { store, outbox: &mut self.outbox, partition, timestamp_ms, metadata, headers })
+        let (outbox, unsent) = (&mut self.outbox, &mut self.unsent);
+        Ok(StoreAccess { store, outbox, unsent, partition, timestamp_ms, metadata, headers })
     }
 
     /// The index of a store.

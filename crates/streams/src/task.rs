@@ -10,7 +10,7 @@ use crate::global::GlobalStores;
 use crate::inputs::Inputs;
 use crate::processor::{Punctuation, PunctuationType};
 use crate::state::{CurrentRecord, TaskNode, TaskState};
-use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec};
+use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec, Unsent};
 use crate::topology::{AnySource, Node, NodeKind, ReadError, Topics, changelog_name};
 use crate::{BoxError, InputRecord, OutputRecord, TaskId, Topology};
 
@@ -115,6 +115,7 @@ impl Task {
             stores,
             globals,
             outbox: Vec::new(),
+            unsent: Unsent::default(),
             stream_time_ms: -1,
             wall_clock_ms: 0,
             current: CurrentRecord::default(),
@@ -409,6 +410,11 @@ impl Task {
         self.state.stores.iter().map(StateStore::memory_bytes).sum()
     }
 
+    /// Bytes of the records that wait, in some topics.
+    pub(crate) fn queued_bytes(&self, is_wanted: impl Fn(&str) -> bool) -> usize {
+        self.inputs.bytes(is_wanted)
+    }
+
     /// Hands on what tables hold back. [`commit`](Self::commit) does it as well.
     ///
     /// # Errors
@@ -452,11 +458,13 @@ impl Task {
 
     /// What the task has written for topics since the last call, in its order.
     pub fn take_outbox(&mut self) -> Vec<OutputRecord> {
+        self.state.unsent.clear();
         std::mem::take(&mut self.state.outbox)
     }
 
     /// Moves what the task has written to the end of a list.
     pub(crate) fn write_outbox(&mut self, output: &mut Vec<OutputRecord>) {
+        self.state.unsent.clear();
         // Most slices of work begin with an empty list.
         if output.is_empty() {
             std::mem::swap(output, &mut self.state.outbox);
@@ -467,7 +475,13 @@ impl Task {
 
     /// Exchanges the list of what the task has written.
     pub(crate) fn swap_outbox(&mut self, output: &mut Vec<OutputRecord>) {
+        self.state.unsent.clear();
         std::mem::swap(output, &mut self.state.outbox);
+    }
+
+    /// The bytes that the task has written since the last call of [`write_outbox`](Self::write_outbox).
+    pub(crate) fn unsent(&mut self) -> &mut Unsent {
+        &mut self.state.unsent
     }
 
     /// Number of records that the task has written since the last call of [`write_outbox`](Self::write_outbox).

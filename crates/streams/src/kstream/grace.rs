@@ -89,7 +89,7 @@ impl<K: 'static, V: 'static, J: AnyProcessor> WithGrace<K, V, J> {
 impl StoreAccess<'_> {
     fn put_waiting(&mut self, key: Bytes, value: Option<Bytes>) -> Result<(), BoxError> {
         self.store.bytes.put(key.clone(), value.clone())?;
-        self.log(key, value, None, Vec::new());
+        self.log(key, value, None, Vec::new())?;
         Ok(())
     }
 }

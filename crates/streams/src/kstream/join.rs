@@ -238,7 +238,7 @@ impl StoreAccess<'_> {
     fn put_list(&mut self, key: Bytes, list: Option<Vec<Bytes>>) -> Result<(), BoxError> {
         let list = list.map_or(Ok(None), |list| ListSerde::new(BytesSerde).serialize("", &mut Vec::new(), &list))?;
         self.store.bytes.put(key.clone(), list.clone())?;
-        self.log(key, list, Some(self.timestamp_ms), Vec::new());
+        self.log(key, list, Some(self.timestamp_ms), Vec::new())?;
         Ok(())
     }
 }

@@ -135,11 +135,12 @@ impl LocalStreams {
         Ok(work.processed > 0)
     }
 
-    /// Bytes of the state, and of updates that tables hold back.
+    /// Bytes of the state, of updates that tables hold back, and of repartitioned records that wait.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         let (cached, in_memory) = self.tasks.bytes();
-        usize::try_from(cached.saturating_add(in_memory)).unwrap_or(usize::MAX)
+        let relayed = self.tasks.live.values().map(|live| live.task.queued_bytes(|topic| self.relay.has(topic)));
+        usize::try_from(cached.saturating_add(in_memory)).unwrap_or(usize::MAX).saturating_add(relayed.sum())
     }
 }
 

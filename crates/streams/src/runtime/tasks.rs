@@ -14,7 +14,7 @@ use super::error::RuntimeError;
 use super::metadata::OffsetTimes;
 use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
-use crate::store::{StateBudget, Taken};
+use crate::store::{StateBudget, Taken, Unsent};
 use crate::{InputRecord, OutputRecord, PunctuationType, StateStore, StreamsError, Task, TaskId};
 
 /// Records that tasks may write before the thread hands them to the producer.
@@ -83,6 +83,7 @@ pub(crate) struct Tasks {
     cached: Taken,
     /// State that has no other place than memory.
     in_memory: Taken,
+    budget: StateBudget,
     /// Counts the tasks that have had their turn.
     turn: usize,
     /// Whether a task has done anything since the last commit.
@@ -94,6 +95,8 @@ pub(crate) struct Tasks {
 pub(crate) struct Work<'w> {
     pub(crate) output: Vec<OutputRecord>,
     pub(crate) processed: u64,
+    /// A task has written enough bytes for a slice.
+    pub(crate) is_heavy: bool,
     /// Tells that the slice is over before its time.
     pub(crate) is_full: Option<&'w (dyn Fn() -> bool + Sync)>,
 }
@@ -101,14 +104,25 @@ pub(crate) struct Work<'w> {
 impl Work<'_> {
     /// Whether the thread has to look after everything else.
     fn is_over(&self, elapsed: Duration) -> bool {
-        elapsed >= SLICE || self.output.len() >= MAX_OUTPUT || self.is_full.is_some_and(|is_full| is_full())
+        elapsed >= SLICE
+            || self.output.len() >= MAX_OUTPUT
+            || self.is_heavy
+            || self.is_full.is_some_and(|is_full| is_full())
     }
 }
 
 impl Tasks {
     pub(crate) fn new(max_cached: usize, budget: &StateBudget) -> Self {
         let (cached, in_memory) = (budget.in_memory(), budget.in_memory());
-        Self { live: BTreeMap::new(), max_cached: max_cached as u64, cached, in_memory, turn: 0, is_dirty: false }
+        Self {
+            live: BTreeMap::new(),
+            max_cached: max_cached as u64,
+            cached,
+            in_memory,
+            budget: budget.clone(),
+            turn: 0,
+            is_dirty: false,
+        }
     }
 
     pub(crate) fn in_phase(&self, phase: TaskPhase) -> impl Iterator<Item = (TaskId, &LiveTask)> {
@@ -252,6 +266,7 @@ impl Tasks {
     pub(crate) fn start(&mut self, id: TaskId) -> Result<(), RuntimeError> {
         let Some(live) = self.live.get_mut(&id) else { return Ok(()) };
         let now_ms = time::wall_clock_ms();
+        *live.task.unsent() = Unsent::within(self.budget.in_memory());
         guarded(|| {
             live.task.start(now_ms)?;
             live.task.punctuate(PunctuationType::StreamTime, now_ms)
@@ -321,6 +336,7 @@ fn process_some(
     let mut is_ready = false;
     loop {
         let SliceTime { elapsed, wall_clock_ms: now_ms } = clock.tick();
+        work.is_heavy |= live.task.unsent().ends_turn();
         if work.is_over(elapsed) || work.output.len() + live.task.outbox_len() >= MAX_OUTPUT {
             return Ok(());
         }

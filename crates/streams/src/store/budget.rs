@@ -3,6 +3,7 @@
 //! ```text
 //!   disk     files of stores                 an application that needs more stops, and deletes its files: the changelogs have the rows
 //!   memory   stores and buffers without file an application that needs more stops
+//!            what one record writes          an application that needs more stops
 //!            caches                          they have a half, and hand on what does not fit
 //!   files    stores that are open            further ones are in memory
 //! ```

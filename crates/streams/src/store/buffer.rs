@@ -114,7 +114,7 @@ impl StoreAccess<'_> {
                 self.store.bytes.put(key.clone(), value.clone())?;
             }
             let version = value.as_ref().map(|_| (Bytes::from_static(b"v"), Some(Bytes::from_static(&[3]))));
-            self.log(key, value, None, version.into_iter().collect());
+            self.log(key, value, None, version.into_iter().collect())?;
         }
         Ok(())
     }

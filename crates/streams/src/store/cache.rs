@@ -82,6 +82,7 @@ impl StoreAccess<'_> {
             metadata: self.metadata.cloned(),
             headers: self.headers.to_vec(),
         };
+        let before = cache.bytes;
         cache.next += 1;
         update.old = match cache.updates.remove(key) {
             Some((_, before)) => {
@@ -92,6 +93,7 @@ impl StoreAccess<'_> {
         };
         cache.bytes += update.size();
         cache.updates.insert(key.clone(), (cache.next, update));
+        self.unsent.add(cache.bytes.saturating_sub(before) + size_of_val(self.headers))?;
         Ok(true)
     }
 
@@ -105,7 +107,7 @@ impl StoreAccess<'_> {
             }
             row => (update.timestamp_ms, row.clone()),
         };
-        self.log(update.key.clone(), value, Some(timestamp_ms), Vec::new());
+        self.log(update.key.clone(), value, Some(timestamp_ms), Vec::new())?;
         Ok(())
     }
 }

@@ -168,7 +168,7 @@ impl StoreAccess<'_> {
             return Ok(());
         }
         let logged_ms = if timestamped && value.is_some() { timestamp_ms } else { self.timestamp_ms };
-        self.log(key, value, Some(logged_ms), Vec::new());
+        self.log(key, value, Some(logged_ms), Vec::new())?;
         Ok(())
     }
 }

@@ -23,6 +23,7 @@ mod memory;
 mod process_id;
 mod segments;
 mod session;
+mod unsent;
 mod versioned;
 mod window;
 
@@ -46,6 +47,7 @@ pub(crate) use cache::{RecordCache, Update};
 use join_times::JoinTimes;
 use memory::ENTRY;
 pub(crate) use segments::Segments;
+pub(crate) use unsent::Unsent;
 
 use crate::serde::SharedSerde;
 use crate::{BoxError, Header, OutputRecord, RecordMetadata, TargetPartition, TaskId};
@@ -307,6 +309,7 @@ impl<K, V> StoreSerdes<K, V> {
 pub(crate) struct StoreAccess<'a> {
     pub(crate) store: &'a mut StateStore,
     pub(crate) outbox: &'a mut Vec<OutputRecord>,
+    pub(crate) unsent: &'a mut Unsent,
     pub(crate) partition: i32,
     /// The timestamp of the record that is processed.
     pub(crate) timestamp_ms: i64,
@@ -338,17 +341,16 @@ impl<'a> StoreAccess<'a> {
     }
 
     /// Puts a change into the outbox, for the store's changelog.
-    pub(crate) fn log(&mut self, key: Bytes, value: Option<Bytes>, timestamp_ms: Option<i64>, headers: Vec<Header>) {
-        if let Some(topic) = &self.store.changelog {
-            self.outbox.push(OutputRecord {
-                topic: topic.clone(),
-                partition: TargetPartition::Number(self.partition),
-                key: Some(key),
-                value,
-                timestamp_ms,
-                headers,
-            });
-        }
+    pub(crate) fn log(
+        &mut self,
+        key: Bytes,
+        value: Option<Bytes>,
+        timestamp_ms: Option<i64>,
+        headers: Vec<Header>,
+    ) -> Result<(), StateFull> {
+        let Some(topic) = self.store.changelog.clone() else { return Ok(()) };
+        let partition = TargetPartition::Number(self.partition);
+        self.unsent.push(self.outbox, OutputRecord { topic, partition, key: Some(key), value, timestamp_ms, headers })
     }
 }
 

@@ -171,7 +171,7 @@ impl<K: 'static, V: 'static> SessionStore<'_, K, V> {
         let is_deferred = self.access.defer(&key, &row_key, value.clone())?;
         self.access.store.put_segmented(window.end_ms, &key, value.clone())?;
         if !is_deferred {
-            self.access.log(key, value, Some(self.access.timestamp_ms), Vec::new());
+            self.access.log(key, value, Some(self.access.timestamp_ms), Vec::new())?;
         }
         Ok(())
     }

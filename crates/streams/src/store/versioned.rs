@@ -99,7 +99,7 @@ impl<K, V> VersionedStore<'_, K, V> {
         let key = self.serdes.key_bytes(topic, key)?;
         let value = self.serdes.value_bytes(topic, value)?;
         let outcome = self.access.store.put_version(&key, value.clone(), timestamp_ms)?;
-        self.access.log(key, value, Some(timestamp_ms), Vec::new());
+        self.access.log(key, value, Some(timestamp_ms), Vec::new())?;
         Ok(outcome)
     }
 }

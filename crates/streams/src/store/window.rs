@@ -314,7 +314,7 @@ impl StoreAccess<'_> {
         }
         let logged_ms = if timestamped && value.is_some() { timestamp_ms } else { self.timestamp_ms };
         let headers = if timestamped { Vec::new() } else { self.headers.to_vec() };
-        self.log(key, value, Some(logged_ms), headers);
+        self.log(key, value, Some(logged_ms), headers)?;
         Ok(())
     }
 }

@@ -94,18 +94,18 @@ impl<K: 'static, V: 'static> TypedSink<K, V> {
         let timestamp_ms = Some(record.timestamp_ms);
         let Some(partitions) = partitions else {
             let partition = key_partition(&self.key, &topic, record.key)?;
-            state.outbox.push(OutputRecord { topic, partition, key, value, timestamp_ms, headers });
-            return Ok(());
+            return state.send(OutputRecord { topic, partition, key, value, timestamp_ms, headers });
         };
-        state.outbox.extend(partitions.into_iter().map(|partition| OutputRecord {
-            topic: topic.clone(),
-            partition: TargetPartition::Number(partition),
-            key: key.clone(),
-            value: value.clone(),
-            timestamp_ms,
-            headers: headers.clone(),
-        }));
-        Ok(())
+        partitions.into_iter().try_for_each(|partition| {
+            state.send(OutputRecord {
+                topic: topic.clone(),
+                partition: TargetPartition::Number(partition),
+                key: key.clone(),
+                value: value.clone(),
+                timestamp_ms,
+                headers: headers.clone(),
+            })
+        })
     }
 }
 
@@ -140,15 +140,7 @@ impl<K: 'static, V: 'static> ChangeSink<K, V> {
         let (new, old) = (bytes(record.value()?)?, bytes(record.old()?)?);
         let value = join_change(new.as_deref(), old.as_deref()).ok_or("a change has neither a new nor an old value")?;
         let timestamp_ms = Some(record.timestamp_ms);
-        state.outbox.push(OutputRecord {
-            topic: topic.clone(),
-            partition,
-            key,
-            value: Some(value),
-            timestamp_ms,
-            headers,
-        });
-        Ok(())
+        state.send(OutputRecord { topic: topic.clone(), partition, key, value: Some(value), timestamp_ms, headers })
     }
 }
 

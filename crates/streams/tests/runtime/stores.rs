@@ -172,6 +172,41 @@ fn an_application_without_a_place_for_its_state_stops_alone() {
 }
 
 #[test]
+fn what_one_record_writes_counts_in_the_memory_of_the_state() {
+    with_node(|cluster| async move {
+        for topic in ["orders", "copies"] {
+            cluster.create(topic, 1).await;
+        }
+        let limit = |bytes, property: &str| StateLimit { bytes, property: property.to_owned() };
+        let mut config = cluster.config("copy", &[]);
+        config.state_budget = StateBudget::new(limit(0, "disk.max.bytes"), limit(1 << 20, "memory.max.bytes"), 0);
+        let budget = config.state_budget.clone();
+        // A record names how many copies of 100 KB it makes.
+        let builder = StreamsBuilder::new();
+        let orders = builder.stream::<String, String>("orders");
+        let counted = orders.flat_map_values(|_, count| vec![(); count.map_or(0, |count| count.parse().unwrap())]);
+        counted.map_values(|_, _| Some("x".repeat(100_000))).to("copies");
+        // Together these exceed the memory. The thread takes their output in between.
+        cluster.produce("orders", [("a", "20"); 12]).await;
+        let streams = run(builder.build().unwrap(), config, Handlers::default()).await;
+        let (admin, end) = (cluster.admin().await, [(TopicPartition::new("copies", 0), OffsetSpec::Latest)].into());
+        eventually("all copies are written", async || {
+            admin.list_offsets(&end).await.unwrap().into_values().all(|end| end.unwrap().offset == 240)
+        })
+        .await;
+
+        cluster.produce("orders", [("a", "1000000")]).await;
+        assert_eq!(time::timeout(PATIENCE, streams.wait_for(State::Error)).await.unwrap(), State::Error);
+        let error = streams.error().unwrap();
+        assert!(
+            matches!(error, RuntimeError::StateFull(_)) && error.to_string().contains("memory.max.bytes"),
+            "{error}"
+        );
+        assert_eq!(budget.memory().0, 0);
+    });
+}
+
+#[test]
 fn brokers_keep_what_no_task_has_read() {
     with_node(|cluster| async move {
         cluster.create("lines", 1).await;
