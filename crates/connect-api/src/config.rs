@@ -78,7 +78,8 @@ impl Config {
             ConfigValue::List(texts) if is_given && key.valid == Valid::Regex => texts,
             _ => &[],
         };
-        match expressions.iter().all(|text| regex::Regex::new(text).is_ok()) {
+        let mut budget = ottla_pattern::Budget::of_property();
+        match expressions.iter().all(|text| budget.matcher(text, ottla_pattern::Classes::Unicode).is_ok()) {
             true => Ok(value),
             false => Err(self.invalid(key, "the value is no regular expression")),
         }

@@ -33,13 +33,11 @@ pub mod transaction;
 #[cfg(test)]
 #[path = "../../../fuzz/src/edited.rs"]
 mod edited;
-mod patterns;
 mod timeline;
 mod timer;
 mod write_queue;
 
 pub use group::shard::GroupShard;
-pub use patterns::client_pattern;
 pub use record::{CoordinatorRecord, RecordError};
 pub use runtime::{Coordinator, Now, WriteId};
 pub use shard::CoordinatorShard;

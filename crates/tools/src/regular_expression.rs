@@ -1,11 +1,6 @@
 //! `kafka-consumer-groups --validate-regex`: whether a subscription may have a regular expression (KIP-848).
 
-use regex::RegexBuilder;
-
 use crate::text::print;
-
-/// Limit of a compiled expression, as brokers have it.
-const REGEX_MAX_BYTES: usize = 1 << 20;
 
 /// Ends of our messages, each with what Apache Kafka's tool says of such an expression.
 const CAUSES: [(&str, &str); 15] = [
@@ -28,14 +23,14 @@ const CAUSES: [(&str, &str); 15] = [
 
 /// Prints whether the expression is valid.
 pub(crate) fn validate(pattern: &str) -> anyhow::Result<()> {
-    let outcome = match RegexBuilder::new(pattern).size_limit(REGEX_MAX_BYTES).build() {
+    let outcome = match ottla_pattern::whole(pattern) {
         Ok(_) => "valid".to_owned(),
         Err(error) => format!("invalid: {}", cause(&error)),
     };
     print(&format!("The regular expression `{pattern}` is {outcome}.\n"))
 }
 
-fn cause(error: &regex::Error) -> String {
+fn cause(error: &ottla_pattern::Error) -> String {
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
     let known = CAUSES.iter().find(|(ours, _)| last.contains(ours)).map(|(_, kafkas)| *kafkas);
@@ -44,8 +39,6 @@ fn cause(error: &regex::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use regex::Regex;
-
     use super::*;
 
     /// Answers of Apache Kafka 4.3.1.
@@ -66,7 +59,7 @@ mod tests {
             ("(?z)", "invalid or unsupported Perl syntax"),
             ("(?=a)", "invalid or unsupported Perl syntax"),
         ] {
-            let error = Regex::new(pattern).expect_err(pattern);
+            let error = ottla_pattern::whole(pattern).expect_err(pattern);
             assert_eq!(cause(&error), expected, "{pattern}: {error}");
         }
     }

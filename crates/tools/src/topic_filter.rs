@@ -2,7 +2,7 @@
 //! match.
 
 use anyhow::Context as _;
-use regex::Regex;
+use ottla_pattern::Regex;
 
 /// A filter of topic names.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ impl TopicFilter {
         let quotes = ['"', '\''];
         let pattern = text.trim().replace(',', "|").replace(' ', "");
         let pattern = pattern.trim_start_matches(quotes).trim_end_matches(quotes);
-        let whole = Regex::new(&format!("^(?:{pattern})$"));
+        let whole = ottla_pattern::matcher(&format!("^(?:{pattern})$"));
         Ok(Self(whole.with_context(|| format!("{pattern} is an invalid regex."))?))
     }
 

@@ -69,7 +69,7 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
 }
 
 async fn list(admin: &Admin, duration_ms: Option<i64>, pattern: Option<&str>) -> anyhow::Result<()> {
-    let pattern = pattern.map(regex::Regex::new).transpose()?;
+    let pattern = pattern.map(ottla_pattern::matcher).transpose()?;
     let mut rows = Vec::new();
     for found in admin.list_transactions().await? {
         if pattern.as_ref().is_some_and(|pattern| !pattern.is_match(&found.transactional_id)) {

@@ -4,12 +4,13 @@ use super::source::Tree;
 
 /// Each crate with those of ours that it may depend on, beside those that have a rule of their own (below).
 /// The order is that of the layers; an entry here without a crate in the tree, and the reverse, is a complaint.
-const ARROWS: [(&str, &[&str]); 33] = [
+const ARROWS: [(&str, &[&str]); 34] = [
     ("protocol", &[]),
     ("protocol-gen", &[]),
     ("env", &[]),
     ("metrics", &[]),
     ("config", &[]),
+    ("pattern", &[]),
     ("gssapi", &[]),
     ("security", &["gssapi"]),
     ("storage", &[]),
@@ -123,8 +124,8 @@ pub(super) fn check(tree: &Tree) -> Vec<String> {
 fn allowed(name: &str) -> Option<Vec<&'static str>> {
     let own = ARROWS.iter().find(|(crate_name, _)| *crate_name == name)?.1;
     let mut allowed = own.to_vec();
-    if !["protocol", "protocol-gen", "env", "metrics", "config"].contains(&name) {
-        allowed.extend(["protocol", "metrics", "config"]);
+    if !["protocol", "protocol-gen", "env", "metrics", "config", "pattern"].contains(&name) {
+        allowed.extend(["protocol", "metrics", "config", "pattern"]);
         if name != "coordinator" {
             allowed.push("env");
         }

@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_coordinator::client_pattern;
 use ottla_metadata::config::Layers;
 use ottla_metadata::config::broker_change::{check_in_effect, check_rows};
 use ottla_metadata::config::client_metrics::patterns;
@@ -107,7 +106,7 @@ pub(super) fn check_patterns<'r>(
     }
     let Some((_, Some(text))) = configs.find(|(name, _)| *name == "match") else { return Ok(()) };
     for (_, pattern) in patterns(text).map_err(|cause| invalid(cause.to_string()))? {
-        client_pattern(pattern).map_err(|cause| invalid(format!("Illegal client matching pattern: {cause}")))?;
+        ottla_pattern::whole(pattern).map_err(|cause| invalid(format!("Illegal client matching pattern: {cause}")))?;
     }
     Ok(())
 }

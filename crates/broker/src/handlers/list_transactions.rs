@@ -4,7 +4,6 @@
 //!   states are returned in `unknown_state_filters`.
 //! * Describe on the transactional id: others are left out.
 
-use ottla_coordinator::client_pattern;
 use ottla_coordinator::transaction::{Transaction, TransactionState};
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
@@ -47,7 +46,7 @@ pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
 
 fn list(cx: &BrokerRequest, request: &ListTransactionsRequest<'_>, states: &[&str]) -> Result<Vec<Listed>, ErrorCode> {
     let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let pattern = pattern.map(client_pattern).transpose();
+    let pattern = pattern.map(ottla_pattern::whole).transpose();
     let pattern = pattern.map_err(|_| ErrorCode::InvalidRegularExpression)?;
     let now_ms = time::wall_clock_ms();
     let is_wanted = |id: &str, transaction: &Transaction| {
@@ -55,8 +54,9 @@ fn list(cx: &BrokerRequest, request: &ListTransactionsRequest<'_>, states: &[&st
             && (request.producer_id_filters.is_empty()
                 || request.producer_id_filters.contains(&transaction.producer_id))
             && (request.duration_filter < 0 || now_ms - transaction.start_ms > request.duration_filter)
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
             && cx.permits(Operation::Describe, Resource::TransactionalId(id))
+            // A search costs time, so a client gets none for ids that it may not see.
+            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
     };
     let mut listed = Vec::new();
     for slot in cx.broker.transactions.slots() {

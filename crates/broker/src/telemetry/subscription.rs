@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ottla_coordinator::client_pattern;
 use ottla_metadata::config::client_metrics::patterns;
 use ottla_metadata::image::{ConfigResourceType, ConfigsImage};
 use ottla_protocol::Uuid;
@@ -74,6 +73,6 @@ fn matches(labels: &Labels<'_>, values: &BTreeMap<String, String>) -> bool {
             "client_source_port" => labels.port.to_string(),
             _ => return false,
         };
-        client_pattern(text).is_ok_and(|pattern| pattern.is_match(&value))
+        ottla_pattern::whole(text).is_ok_and(|pattern| pattern.is_match(&value))
     })
 }

@@ -1,6 +1,6 @@
 //! [`Patterns`]: regular expressions between commas, for the names that a property includes or excludes.
 
-use regex::{Regex, RegexBuilder};
+use ottla_pattern::{Budget, Classes, Error, Regex};
 
 /// Regular expressions between commas, for the names that a property includes or excludes. An expression matches a
 /// whole name in any case of letters. A comma with a backslash before it
@@ -26,10 +26,13 @@ impl Patterns {
     }
 
     fn compile(expressions: &[String], ignores_case: bool) -> Result<Self, String> {
+        let (mut budget, flags) = (Budget::of_property(), if ignores_case { "i" } else { "" });
         let compile = |expression: &String| {
-            let whole = RegexBuilder::new(&format!(r"\A(?:{expression})\z")).case_insensitive(ignores_case).build();
-            whole
-                .map_err(|_| format!("{expression} is no regular expression of this program, which has no look-around"))
+            let whole = budget.matcher(&format!(r"\A(?{flags}:{expression})\z"), Classes::Unicode);
+            whole.map_err(|error| match error {
+                Error::CompiledTooBig(most) => format!("with {expression} the regular expressions exceed {most} bytes"),
+                _ => format!("{expression} is no regular expression of this program, which has no look-around"),
+            })
         };
         expressions.iter().map(compile).collect::<Result<_, _>>().map(Self)
     }

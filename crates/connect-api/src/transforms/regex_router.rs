@@ -44,13 +44,14 @@ enum Piece {
 /// Reads a regular expression that a whole text must match.
 pub(super) fn whole(config: &Config, key: &ConfigKey) -> Result<Regex, InvalidConfig> {
     let text = config.string(key)?;
-    Regex::new(&format!(r"\A(?:{text})\z")).map_err(|_| config.invalid(key, "the value is no regular expression"))
+    ottla_pattern::compile(&format!(r"\A(?:{text})\z"))
+        .map_err(|_| config.invalid(key, "the value is no regular expression"))
 }
 
 impl RegexRouter {
     /// Reads the properties.
     pub(super) fn new(config: &Config) -> Result<Self, InvalidConfig> {
-        let part = Regex::new(&config.string(&REGEX)?)
+        let part = ottla_pattern::compile(&config.string(&REGEX)?)
             .map_err(|_| config.invalid(&REGEX, "the value is no regular expression"))?;
         let replacement = pieces(&config.string(&REPLACEMENT)?, &part)
             .ok_or_else(|| config.invalid(&REPLACEMENT, "a $ is not followed by a group of the regular expression"))?;

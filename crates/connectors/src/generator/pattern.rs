@@ -119,7 +119,7 @@ mod tests {
         let mut random = Random(1);
         for expression in ["User_[1-9]", "[A-F]{3}[0-9]{1,3}x?", r"\d+\.\d{2}", "Item_[1-9][0-9]*", "", "[abc-]"] {
             let (pattern, regex) =
-                (Pattern::parse(expression).unwrap(), regex::Regex::new(&format!("^{expression}$")).unwrap());
+                (Pattern::parse(expression).unwrap(), ottla_pattern::compile(&format!("^{expression}$")).unwrap());
             for _ in 0..50 {
                 let text = pattern.text(&mut random);
                 assert!(regex.is_match(&text), "{expression}: {text}");

@@ -2,7 +2,7 @@
 
 use ottla_connect_api::config::{Config, InvalidConfig};
 use ottla_connect_api::data::{Data, Schema, Type, Value, java_text};
-use regex::Regex;
+use ottla_pattern::{Budget, Classes, Regex};
 
 use super::catalog::TableName;
 use super::properties as keys;
@@ -70,12 +70,13 @@ impl Routes {
                 None => Ok(Self::All(tables)),
             },
             (false, Some(field)) => {
+                let mut budget = Budget::of_property();
                 let matching = |table: TableName| {
                     let name = format!("{OF_TABLE}{table}.route-regex");
                     let text = expression(&table).ok_or_else(|| {
                         invalid(&name, "with iceberg.tables.route-field, a table without it gets no records")
                     })?;
-                    let regex = Regex::new(&format!("^(?:{text})$")).map_err(|_| {
+                    let regex = budget.matcher(&format!("^(?:{text})$"), Classes::Unicode).map_err(|_| {
                         invalid(&name, "it is no regular expression of this program, which has no look-around")
                     })?;
                     Ok::<_, InvalidConfig>((table, regex))

@@ -2,7 +2,7 @@
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
-use regex::Regex;
+use ottla_pattern::Regex;
 
 /// The names that a list of regular expressions selects, without those of another list. Expressions match whole names.
 #[derive(Debug, Clone)]
@@ -19,7 +19,7 @@ impl Filter {
 
     /// The filter that selects all but the names of a property.
     pub(super) fn all_but(config: &Config, excluded: &ConfigKey) -> Result<Self, DataError> {
-        let all = Regex::new("").map_err(|e| DataError::new(e.to_string()))?;
+        let all = ottla_pattern::matcher("").map_err(|e| DataError::new(e.to_string()))?;
         Ok(Self { included: Some(all), excluded: any_of(config, excluded)? })
     }
 
@@ -32,7 +32,7 @@ impl Filter {
 /// An expression for the whole names in a list; `None` if the list is empty.
 fn any_of(config: &Config, key: &ConfigKey) -> Result<Option<Regex>, DataError> {
     let list = config.list(key)?;
-    let regex = Regex::new(&format!("^(?:{})$", list.join("|")));
+    let regex = ottla_pattern::matcher(&format!("^(?:{})$", list.join("|")));
     let regex = regex.map_err(|_| config.invalid(key, "the value is no regular expression"))?;
     Ok((!list.is_empty()).then_some(regex))
 }

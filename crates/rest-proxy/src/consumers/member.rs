@@ -5,16 +5,11 @@ use std::sync::Arc;
 
 use ottla_client::{Admin, Cluster, Consumer, ConsumerConfig, Error, OffsetAndMetadata, TopicPartition};
 use ottla_http::Memory;
-use regex::{Regex, RegexBuilder};
+use ottla_pattern::Regex;
 
 use super::commits::{AutoCommit, Taken};
 use crate::fault::Fault;
 use crate::schemas::Schemas;
-
-/// Most bytes of a compiled pattern.
-const MAX_PATTERN: usize = 1 << 20;
-/// Most levels of a pattern. The default of the library, 250, can fill the stack of a thread.
-const MAX_NESTING: u32 = 100;
 
 /// What an instance reads.
 #[derive(Debug, Clone)]
@@ -54,8 +49,7 @@ pub(crate) struct Member {
 impl Subscription {
     /// Topics whose whole name matches a regular expression.
     pub(crate) fn pattern(pattern: &str) -> Result<Self, Fault> {
-        let whole =
-            RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(MAX_PATTERN).nest_limit(MAX_NESTING).build();
+        let whole = ottla_pattern::whole(pattern);
         whole.map(Self::Pattern).map_err(|error| Fault::new(422, format!("topic_pattern: {error}")))
     }
 

@@ -12,6 +12,7 @@ mod keywords;
 mod loader;
 mod modern;
 mod node;
+mod patterns;
 mod text;
 mod uri;
 mod validator;

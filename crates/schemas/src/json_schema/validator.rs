@@ -1,15 +1,15 @@
 //! [`Validator`]: whether data fits a schema.
 //!
 //! `format`, `unevaluatedProperties` and `unevaluatedItems` are not checked, nor is a `pattern` with look-around or
-//! back references.
+//! back references, or one that would take more than 8 MiB.
 
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
 
-use regex::{Regex, RegexBuilder};
 use serde_json::Number;
 
 use super::node::{ArrayRule, Criterion, NodeId, NumberRule, ObjectRule, Rest, Rule, StringRule};
+use super::patterns::Patterns;
 use super::{Node, Schema};
 use crate::json::Json;
 
@@ -19,12 +19,6 @@ const MAX_DEPTH: usize = 200;
 const MAX_STEPS: usize = 1_000_000;
 /// Comparisons of names, or of values of `enum`, that count as a step.
 const COMPARISONS: usize = 16;
-/// Sizes of a compiled `pattern`. One that exceeds the last is not checked.
-const PATTERN_SIZES: [usize; 4] = [16 << 10, 64 << 10, 256 << 10, 1 << 20];
-/// Most levels of a pattern. The default of the library, 250, can fill the stack of a thread.
-pub(super) const MAX_NESTING: u32 = 100;
-/// Most bytes of all compiled patterns of a schema. No data fits a schema with more.
-const MAX_PATTERNS: usize = 16 << 20;
 
 /// Data that does not fit its schema.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,10 +46,8 @@ pub enum Fault {
 pub struct Validator {
     /// The properties of its objects are sorted by name.
     schema: Schema,
-    /// The compiled patterns of the schema.
-    patterns: HashMap<String, Regex>,
-    /// Whether the patterns fit in [`MAX_PATTERNS`].
-    has_all_patterns: bool,
+    /// No data fits a schema whose patterns are too large together.
+    patterns: Patterns,
 }
 
 type Outcome = Result<(), InvalidData>;
@@ -77,21 +69,9 @@ impl Validator {
                 rule.properties.sort_by(|(a, _), (b, _)| a.cmp(b));
             }
         }
-        let (mut compiled, mut left) = (HashMap::new(), MAX_PATTERNS);
-        let mut has_all_patterns = true;
-        for pattern in schema.nodes.iter().flat_map(patterns) {
-            if compiled.contains_key(pattern) {
-                continue;
-            }
-            let Some((regex, size)) = compile(pattern) else { continue };
-            let Some(rest) = left.checked_sub(size) else {
-                has_all_patterns = false;
-                break;
-            };
-            left = rest;
-            compiled.insert(pattern.clone(), regex);
-        }
-        Self { schema, patterns: compiled, has_all_patterns }
+        let mut compiled = Patterns::new();
+        schema.nodes.iter().flat_map(patterns).for_each(|pattern| compiled.add(pattern));
+        Self { schema, patterns: compiled }
     }
 
     /// Checks a value.
@@ -99,18 +79,11 @@ impl Validator {
     /// # Errors
     /// When the value does not fit the schema.
     pub fn check(&self, value: &Json) -> Result<(), InvalidData> {
-        if !self.has_all_patterns {
+        if self.patterns.are_too_large() {
             return Err(InvalidData { fault: Fault::TooComplex, path: String::new() });
         }
         Check { validator: self, steps_left: MAX_STEPS, depth: 0 }.node(self.schema.root(), value)
     }
-}
-
-/// Compiles a pattern. Returns it with the size that it may have.
-fn compile(pattern: &str) -> Option<(Regex, usize)> {
-    let within =
-        |size: usize| Some((RegexBuilder::new(pattern).size_limit(size).nest_limit(MAX_NESTING).build().ok()?, size));
-    PATTERN_SIZES.into_iter().find_map(within)
 }
 
 fn patterns(node: &Node) -> Vec<&String> {
@@ -210,17 +183,13 @@ impl<'v> Check<'v> {
         }
     }
 
-    fn matches(&self, pattern: &str, text: &str) -> Option<bool> {
-        self.validator.patterns.get(pattern).map(|regex| regex.is_match(text))
-    }
-
     fn string(&self, rule: &StringRule, text: &str) -> Outcome {
         let length = i64::try_from(text.chars().count()).unwrap_or(i64::MAX);
         if rule.min_length.is_some_and(|least| length < least) || rule.max_length.is_some_and(|most| length > most) {
             return refused(format!("the string has {length} characters"));
         }
         match &rule.pattern {
-            Some(pattern) if self.matches(pattern, text) == Some(false) => {
+            Some(pattern) if self.validator.patterns.matches(pattern, text) == Some(false) => {
                 refused(format!("the string does not match {pattern}"))
             }
             _ => Ok(()),
@@ -290,7 +259,7 @@ impl<'v> Check<'v> {
             self.node(*id, value)?;
         }
         for (pattern, id) in &rule.patterns {
-            match self.matches(pattern, name) {
+            match self.validator.patterns.matches(pattern, name) {
                 Some(true) => self.node(*id, value)?,
                 Some(false) => continue,
                 None => {}
@@ -433,6 +402,34 @@ mod tests {
         assert!(check(&schema, r#"{"m7": 1, "n": 1}"#).unwrap_err().contains("not allowed"));
         let schema = format!(r#"{{"patternProperties": {}}}"#, members(1_000, "true"));
         assert!(check(&schema, &members(20_000, "1")).unwrap_err().starts_with("the schema is too complex"));
+    }
+
+    #[test]
+    fn classes_of_a_pattern_are_ascii_and_may_repeat() {
+        let schema = r#"{"pattern": "^\\w{1,64}$"}"#;
+        assert_eq!(check(schema, r#""order_1""#), Ok(()));
+        for value in [r#""!""#, r#""größe""#] {
+            assert!(check(schema, value).unwrap_err().starts_with("the string does not match"), "{value}");
+        }
+    }
+
+    #[test]
+    fn large_patterns_are_checked_while_they_fit_and_refuse_no_other_data() {
+        let property = |n: usize| format!(r#""p{n}": {{"pattern": "^.{{1,{}}}$"}}"#, 4_000 + n);
+        let schema = format!(r#"{{"properties": {{{}}}}}"#, (0..8).map(property).collect::<Vec<_>>().join(","));
+        let validator = Validator::new(Schema::parse(&schema, &[]).unwrap());
+        let fits =
+            |n: usize, text: &str| validator.check(&Json::parse(&format!(r#"{{"p{n}": "{text}"}}"#)).unwrap()).is_ok();
+        assert!((0..8).all(|n| fits(n, "a")));
+        assert_eq!((0..8).filter(|n| !fits(*n, "")).count(), 5);
+    }
+
+    /// Each of these patterns took four attempts of the library, and no limit counted them.
+    #[test]
+    fn patterns_that_are_too_large_are_not_compiled() {
+        let pattern = |n: usize| format!(r#"{{"pattern": "\\pL{{999}}{n}"}}"#);
+        let schema = format!(r#"{{"allOf": [{}]}}"#, (0..20_000).map(pattern).collect::<Vec<_>>().join(","));
+        assert_eq!(check(&schema, r#""a""#), Ok(()));
     }
 
     #[test]

@@ -84,3 +84,13 @@ fn a_union_of_many_objects_is_compared() {
     assert!(is_compatible(&events(150), &events(151)));
     assert!(!is_compatible(&events(151), &events(150)));
 }
+
+/// The library needs 6 KB for each `\pL` before it looks at its limit: 2 GB for this pattern.
+#[test]
+fn a_pattern_that_is_too_large_fits_no_name() {
+    let with =
+        |pattern: &str| format!(r#"{{"type":"object","patternProperties":{{"{pattern}":{{"type":"string"}}}}}}"#);
+    let named = r#"{"type":"object","properties":{"a":{"type":"string"}},"additionalProperties":false}"#;
+    assert!(is_compatible(named, &with(r"\\pL?")));
+    assert!(!is_compatible(named, &with(&r"\\pL?".repeat(300_000))));
+}

@@ -5,7 +5,7 @@
 //!   DEFAULT                          the distinguished name itself
 //! ```
 
-use regex::Regex;
+use ottla_pattern::Regex;
 
 use crate::certificate::{Certificate, distinguished_name};
 
@@ -112,7 +112,8 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), InvalidRule> {
         _ => (Case::Kept, rest),
     };
     // As with Java's `matches`, the pattern must fit the whole name.
-    let pattern = Regex::new(&format!("^(?:{pattern})$")).map_err(|error| invalid(text, format!(": {error}")))?;
+    let pattern =
+        ottla_pattern::compile(&format!("^(?:{pattern})$")).map_err(|error| invalid(text, format!(": {error}")))?;
     Ok((Rule::Pattern { pattern, replacement: braced(replacement), case }, rest))
 }
 

@@ -131,7 +131,7 @@ fn topics(config: &Config) -> Vec<(String, String)> {
         _ => {
             let is_read = !dead_letters.is_empty()
                 && (names.split(',').any(|name| name.trim() == dead_letters)
-                    || regex::Regex::new(&format!("^(?:{regex})$"))
+                    || ottla_pattern::matcher(&format!("^(?:{regex})$"))
                         .is_ok_and(|r| !regex.is_empty() && r.is_match(dead_letters)));
             let error = || format!("The connector would read its dead letter queue {dead_letters} again");
             is_read.then(|| (DEAD_LETTERS.name.to_owned(), error())).into_iter().collect()

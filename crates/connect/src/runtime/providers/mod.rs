@@ -10,7 +10,7 @@ use ottla_config::java_properties;
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_env::{fs, task};
-use regex::Regex;
+use ottla_pattern::Regex;
 
 /// Where a provider looks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,8 @@ impl Providers {
             };
             let paths = own.0.get("param.allowed.paths").map(String::as_str).unwrap_or_default().split(',');
             let allowed = paths.map(|path| path.trim().to_owned()).filter(|path| !path.is_empty()).collect();
-            let pattern = own.0.get("param.allowlist.pattern").map(|pattern| Regex::new(&format!("^(?:{pattern})$")));
+            let pattern =
+                own.0.get("param.allowlist.pattern").map(|pattern| ottla_pattern::matcher(&format!("^(?:{pattern})$")));
             let variables = pattern.transpose().map_err(|error| DataError::new(error.to_string()))?;
             Ok((name.to_owned(), Provider { kind, allowed, variables }))
         };

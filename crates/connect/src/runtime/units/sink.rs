@@ -12,7 +12,6 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Guard, Plugin, SinkTask};
 use ottla_env::time::{self, Instant};
 use parking_lot::Mutex;
-use regex::Regex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Wish;
@@ -126,7 +125,7 @@ fn subscribe(consumer: &mut Consumer, connector: &Config) -> Result<(), DataErro
     if !topics.is_empty() {
         return consumer.subscribe(topics.iter().map(String::as_str)).map_err(failed);
     }
-    let regex = Regex::new(&format!("^(?:{})$", connector.string(&TOPICS_REGEX)?)).map_err(failed)?;
+    let regex = ottla_pattern::matcher(&format!("^(?:{})$", connector.string(&TOPICS_REGEX)?)).map_err(failed)?;
     consumer.subscribe_matching(move |topic| regex.is_match(topic)).map_err(failed)
 }
 

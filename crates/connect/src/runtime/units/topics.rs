@@ -8,7 +8,7 @@ use ottla_client::{Admin, ClientConfig};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_env::time;
-use regex::Regex;
+use ottla_pattern::{Budget, Classes, Regex};
 
 use crate::runtime::context::Context;
 use crate::runtime::definitions::CREATION_GROUPS;
@@ -43,12 +43,13 @@ fn invalid(name: &str, value: &str) -> DataError {
 }
 
 impl Group {
-    fn new(connector: &Config, name: &str) -> Result<Self, DataError> {
+    fn new(connector: &Config, name: &str, budget: &mut Budget) -> Result<Self, DataError> {
         let mut properties = connector.below(&format!("{PREFIX}{name}.")).0;
         let mut patterns = |property: &str| {
             let text = properties.remove(property).unwrap_or_default();
             let patterns = text.split(',').map(str::trim).filter(|pattern| !pattern.is_empty());
-            let patterns: Result<Vec<_>, _> = patterns.map(|pattern| Regex::new(&format!("^(?:{pattern})$"))).collect();
+            let patterns: Result<Vec<_>, _> =
+                patterns.map(|pattern| budget.matcher(&format!("^(?:{pattern})$"), Classes::Unicode)).collect();
             patterns.map_err(|_| invalid(property, &text))
         };
         let (include, exclude) = (patterns("include")?, patterns("exclude")?);
@@ -73,11 +74,12 @@ impl Topics {
         let is_on = context.config.creates_topics && !connector.below(&format!("{PREFIX}{DEFAULT}.")).0.is_empty();
         let mut groups = Vec::new();
         if is_on {
+            let mut budget = Budget::of_property();
             for name in connector.list(&CREATION_GROUPS)? {
-                groups.push(Group::new(connector, &name)?);
+                groups.push(Group::new(connector, &name, &mut budget)?);
             }
-            let everything = Regex::new("").map_err(|error| DataError::new(error.to_string()))?;
-            groups.push(Group { include: vec![everything], ..Group::new(connector, DEFAULT)? });
+            let everything = ottla_pattern::matcher("").map_err(|error| DataError::new(error.to_string()))?;
+            groups.push(Group { include: vec![everything], ..Group::new(connector, DEFAULT, &mut budget)? });
         }
         let client = context.config.admin(connector).map_err(|error| DataError::new(error.to_string()))?;
         Ok(Self { known: BTreeSet::new(), groups, client })
@@ -128,7 +130,7 @@ mod tests {
             ("topic.creation.logs.cleanup.policy", "compact"),
         ];
         let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        let group = Group::new(&config, "logs").unwrap();
+        let group = Group::new(&config, "logs", &mut Budget::of_property()).unwrap();
         for (topic, is_in) in [("log.a", true), ("trace", true), ("traces", false), ("log.x", false)] {
             assert_eq!(group.has(topic), is_in, "{topic}");
         }

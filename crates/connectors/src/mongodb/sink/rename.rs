@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_connect_api::DataError;
-use regex::Regex;
+use ottla_pattern::Regex;
 
 use super::document::SinkDocument;
 use crate::mongodb::bson::{Bson, Document};
@@ -27,7 +27,8 @@ impl Renames {
 
     /// Reads `field.renamer.regexp`.
     pub(super) fn by_regex(text: &str) -> Result<Self, String> {
-        let regex = |text: &str| Regex::new(text).map_err(|_| format!("{text} is no regular expression"));
+        let mut budget = ottla_pattern::Budget::of_property();
+        let mut regex = |text: &str| budget.compile(text).map_err(|_| format!("{text} is no regular expression"));
         let rename = |entry: &Document| {
             let texts = (text_of(entry, "regexp"), text_of(entry, "pattern"), text_of(entry, "replace"));
             let (Some(path), Some(pattern), Some(replacement)) = texts else {

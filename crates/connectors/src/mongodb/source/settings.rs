@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::connector::SourceKey;
+use ottla_pattern::Regex;
 use ottla_schemas::json::Json;
-use regex::Regex;
 
 use super::avro::adopt;
 use super::format::Format;
@@ -114,8 +114,9 @@ fn start(config: &Config) -> Result<Start, InvalidConfig> {
     let copies = mode == "copy_existing" || mode.is_empty() && config.boolean(&keys::OLD_COPY)?;
     if copies {
         let names = config.string(newest(config, &keys::COPY_NAMES, &keys::OLD_COPY_NAMES))?;
-        let regex =
-            |text: String| Regex::new(&text).map_err(|error| config.invalid(&keys::COPY_NAMES, error.to_string()));
+        let regex = |text: String| {
+            ottla_pattern::matcher(&text).map_err(|error| config.invalid(&keys::COPY_NAMES, error.to_string()))
+        };
         return Ok(Start::Copy(Existing {
             stages: stages(config, newest(config, &keys::COPY_PIPELINE, &keys::OLD_COPY_PIPELINE))?,
             names: optional(names).map(regex).transpose()?,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use regex::Regex;
+use ottla_pattern::Regex;
 
 use crate::mongodb::bson::{Bson, Document};
 
@@ -37,11 +37,12 @@ impl Topics {
             by_regex: Vec::new(),
             other: None,
         };
+        let mut budget = ottla_pattern::Budget::of_property();
         for (pattern, topic) in map.map_err(|error| error.to_string())?.0 {
             let Bson::String(topic) = topic else { return Err(format!("the topic of {pattern} is no text")) };
             if let Some(regex) = pattern.strip_prefix('/') {
                 check(&topic)?;
-                let regex = Regex::new(&format!(r"\A(?:{regex})\z"));
+                let regex = budget.compile(&format!(r"\A(?:{regex})\z"));
                 topics.by_regex.push((regex.map_err(|_| format!("{pattern} is no regular expression"))?, topic));
             } else if pattern.contains('/') {
                 return Err(format!("{pattern} has a slash, and only regular expressions begin with one"));

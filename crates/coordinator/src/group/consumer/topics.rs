@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use ottla_metadata::image::{MetadataImage, TopicImage};
-use regex::Regex;
+use ottla_pattern::Regex;
 use twox_hash::XxHash3_64;
 
-use crate::client_pattern;
 use crate::group::config::MAX_STRING_BYTES;
 
 /// Version of the hashed fields (Kafka's `TOPIC_HASH_MAGIC_BYTE`).
@@ -60,7 +59,7 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {
     if pattern.len() > MAX_STRING_BYTES {
         return Err(format!("longer than {MAX_STRING_BYTES} bytes"));
     }
-    client_pattern(pattern)
+    ottla_pattern::whole(pattern)
         .map_err(|cause| cause.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned())
 }
 
@@ -119,6 +118,7 @@ mod tests {
         let image = image(&[("orders", 1, 1), ("orders-eu", 2, 1), ("old-orders", 3, 1)]);
         assert_eq!(matching_topics("orders", &image), BTreeSet::from(["orders".to_owned()]));
         assert_eq!(matching_topics("orders.*|x", &image).len(), 2);
+        assert_eq!(matching_topics(r"\w{1,200}-\w{2}", &image), BTreeSet::from(["orders-eu".to_owned()]));
         for bad in ["(", ")(", "a{1000}{1000}{1000}", "[", "(?=a)", "\\1"] {
             assert!(compile(bad).is_err(), "{bad}");
         }

@@ -5,20 +5,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use regex::{Regex, RegexBuilder};
-
 use super::change::Change;
-use crate::json_schema::validator::MAX_NESTING;
+use crate::json_schema::patterns::Patterns;
 use crate::json_schema::{Node, NodeId, Schema};
 
 /// Pairs of nodes that one comparison keeps.
 const MAX_PAIRS: usize = 300_000;
 /// Steps of one comparison: a pair, a property or an edge each.
 const MAX_STEPS: usize = 5_000_000;
-/// Bytes of a compiled pattern.
-const MAX_PATTERN_BYTES: usize = 1 << 19;
-/// What it costs to compile a pattern, in steps. It bounds the number of patterns to 250.
-const PATTERN_STEPS: usize = MAX_STEPS / 250;
 
 /// A node of one of the two schemas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -53,7 +47,7 @@ pub(super) struct Comparison<'a> {
     /// Pairs to look at. The latest comes first, since earlier ones rely on it.
     waiting: BTreeSet<usize>,
     steps: usize,
-    patterns: HashMap<&'a str, Option<Regex>>,
+    patterns: Patterns,
 }
 
 /// The number of the pair of both schemas.
@@ -68,7 +62,7 @@ impl<'a> Comparison<'a> {
             known: HashMap::new(),
             waiting: BTreeSet::new(),
             steps: 0,
-            patterns: HashMap::new(),
+            patterns: Patterns::new(),
         };
         let from = Place { in_reader: false, node: writer.root() };
         comparison.pair(from, Place { in_reader: true, node: reader.root() });
@@ -91,7 +85,7 @@ impl<'a> Comparison<'a> {
     }
 
     pub(super) fn is_exhausted(&self) -> bool {
-        self.steps > MAX_STEPS || self.pairs.len() > MAX_PAIRS
+        self.steps > MAX_STEPS || self.pairs.len() > MAX_PAIRS || self.patterns.are_too_large()
     }
 
     pub(super) fn is_compatible(&self, pair: usize) -> bool {
@@ -214,18 +208,12 @@ impl<'a> Look<'_, 'a> {
 
     /// Whether a name has a part that fits the pattern. Patterns with features that cannot run in linear time fit
     /// nothing.
-    pub(super) fn fits(&mut self, pattern: &'a str, name: &str) -> bool {
+    pub(super) fn fits(&mut self, pattern: &str, name: &str) -> bool {
         self.steps(1);
         if self.is_exhausted() {
             return false;
         }
-        if !self.all.patterns.contains_key(pattern) {
-            self.steps(PATTERN_STEPS);
-            let mut builder = RegexBuilder::new(pattern);
-            builder.nest_limit(MAX_NESTING);
-            let regex = builder.size_limit(MAX_PATTERN_BYTES).dfa_size_limit(MAX_PATTERN_BYTES).build().ok();
-            self.all.patterns.insert(pattern, regex);
-        }
-        self.all.patterns.get(pattern).and_then(Option::as_ref).is_some_and(|regex| regex.is_match(name))
+        self.all.patterns.add(pattern);
+        self.all.patterns.matches(pattern, name) == Some(true)
     }
 }

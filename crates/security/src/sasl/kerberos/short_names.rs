@@ -163,7 +163,7 @@ impl Substitution {
 }
 
 fn regex(pattern: &str) -> Result<Regex, String> {
-    Regex::new(pattern).map_err(|error| error.to_string())
+    ottla_pattern::compile(pattern).map_err(|error| error.to_string())
 }
 
 /// A pattern of Java without `\Q…\E`, which quotes a text.
