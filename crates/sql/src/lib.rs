@@ -26,6 +26,7 @@ pub mod expression;
 pub mod formats;
 pub mod functions;
 pub mod parser;
+mod pattern;
 pub mod planner;
 pub mod print;
 pub mod registry;

@@ -41,6 +41,9 @@ const LIFTED: [&str; 7] = [
     "crates/protocol/src/compression/decompressor.rs",
 ];
 
+/// Where a regular expression is compiled, after a budget has paid for it.
+const BUDGETED: [&str; 2] = ["crates/pattern/", "crates/sql/src/pattern.rs"];
+
 pub(super) fn check(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for (below, words, why) in WALLS {
@@ -53,6 +56,7 @@ pub(super) fn check(tree: &Tree) -> Vec<String> {
         }
     }
     complaints.extend(lifted_bans(tree));
+    complaints.extend(unbounded_patterns(tree));
     complaints.extend(oracle(tree));
     complaints
 }
@@ -65,6 +69,19 @@ fn lifted_bans(tree: &Tree) -> Vec<String> {
     for (path, text) in tree.rust("").filter(|(path, _)| product(path)) {
         for (number, line) in code(without_tests(text)).filter(|(_, line)| line.contains("clippy::disallowed_")) {
             complaints.push(format!("{path}:{number}: a ban of clippy.toml is lifted: {}", line.trim()));
+        }
+    }
+    complaints
+}
+
+/// Regular expressions that are compiled without a budget of `ottla-pattern`.
+fn unbounded_patterns(tree: &Tree) -> Vec<String> {
+    let is_compiling = |line: &str| line.contains("Regex::new") || line.contains("RegexBuilder");
+    let product = |path: &str| !BUDGETED.iter().any(|place| path.starts_with(place)) && !is_test(path);
+    let mut complaints = Vec::new();
+    for (path, text) in tree.rust("crates/").filter(|(path, _)| product(path)) {
+        for (number, _) in code(without_tests(text)).filter(|(_, line)| is_compiling(line)) {
+            complaints.push(format!("{path}:{number}: ottla-pattern compiles regular expressions, within a budget"));
         }
     }
     complaints
@@ -108,14 +125,17 @@ mod tests {
             ),
             ("crates/coordinator/src/tests.rs", "use tokio::sync;\n"),
             ("crates/broker/src/b.rs", "#[allow(clippy::disallowed_methods)]\n"),
+            ("crates/broker/src/d.rs", "let regex = Regex::new(text);\n"),
+            ("crates/pattern/src/e.rs", "let regex = Regex::new(text);\n"),
             ("crates/env/src/c.rs", "#[allow(clippy::disallowed_methods)]\n"),
             ("crates/broker/Cargo.toml", "[dev-dependencies]\nkafka-protocol.workspace = true\n"),
             ("crates/protocol/Cargo.toml", "[dev-dependencies]\nkafka-protocol.workspace = true\n"),
         ]);
         let complaints = check(&tree);
-        assert_eq!(complaints.len(), 3, "{complaints:?}");
+        assert_eq!(complaints.len(), 4, "{complaints:?}");
         assert!(complaints[0].starts_with("crates/coordinator/src/a.rs:2: tokio"));
         assert!(complaints[1].starts_with("crates/broker/src/b.rs:1"));
-        assert!(complaints[2].starts_with("crates/broker/Cargo.toml"));
+        assert!(complaints[2].starts_with("crates/broker/src/d.rs:1: ottla-pattern"));
+        assert!(complaints[3].starts_with("crates/broker/Cargo.toml"));
     }
 }

@@ -159,6 +159,26 @@ fn state_in_memory() {
 }
 
 #[test]
+fn rows_for_a_client_count_in_the_memory_of_the_listener() {
+    with_node(&[FREE_PORT, ("ottla.sql.listener.memory.max.bytes", "16777216")], |node| async move {
+        let http = ready(&node, 1).await;
+        let create = "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);";
+        assert_eq!(ksql(http, &format!("{create} {}", "INSERT INTO s VALUES (1);".repeat(30))).await.status, 200);
+        let select = async |columns: &str| {
+            post(http, "/query-stream", &json!({ "sql": format!("SELECT {columns} FROM s;") })).await.body
+        };
+        let large = |bytes: usize| format!("REPLACE(RPAD('y', 1000, 'y'), 'y', RPAD('x', {}, 'x'))", bytes / 1_000);
+        // One row, the text of one row, and the rows of one record.
+        let many = format!("EXPLODE(GENERATE_SERIES(1, 1000000)), {}", large(1_000_000));
+        for columns in [large(20_000_000), large(7_000_000), many] {
+            assert!(select(&columns).await.contains("memory for its rows"), "{columns}");
+        }
+        // Rows that are larger than the memory together pass one by one.
+        assert_eq!(select(&large(1_000_000)).await.matches("x\"]").count(), 30);
+    });
+}
+
+#[test]
 fn queries_that_end_their_node_wait_for_a_resume() {
     let properties = [&QUICK_GROUPS[..], &[("ottla.http.listener", "127.0.0.1:0")]].concat();
     with_node(&properties, |mut node| async move {

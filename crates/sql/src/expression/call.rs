@@ -195,6 +195,6 @@ impl Lambda for Bound<'_> {
     fn call(&self, arguments: &[Value]) -> Result<Value, FunctionError> {
         limit::step()?;
         let frame = Frame { values: arguments, outer: self.context.frame };
-        (self.node)(&Context { row: self.context.row, frame: Some(&frame), report: self.context.report })
+        limit::if_decimal((self.node)(&Context { frame: Some(&frame), ..*self.context })?)
     }
 }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive};
 
 use super::{decimal, to_text};
-use crate::functions::FunctionError;
+use crate::functions::{FunctionError, limit};
 use crate::time::{parse_date, parse_time, parse_timestamp};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
@@ -30,7 +30,7 @@ pub fn conversion(from: &SqlType, to: &SqlType) -> Option<Conversion> {
         (SqlType::Bytes, _) => return None,
         (_, SqlType::String) => {
             let from = from.clone();
-            Box::new(move |value| Ok(Value::string(to_text(value, &from))))
+            Box::new(move |value| limit::writable(value, &from).map(|()| Value::string(to_text(value, &from))))
         }
         (SqlType::Timestamp, SqlType::Time) => Box::new(|value| match value {
             Value::Timestamp(ms) => Ok(i32::try_from(ms.rem_euclid(DAY_MS)).map_or(Value::Null, Value::Time)),
@@ -54,7 +54,7 @@ pub fn conversion(from: &SqlType, to: &SqlType) -> Option<Conversion> {
         (SqlType::Struct(from), SqlType::Struct(to)) => structure(from, to)?,
         _ => return None,
     };
-    Some(Box::new(move |value| if value.is_null() { Ok(Value::Null) } else { convert(value) }))
+    Some(Box::new(move |value| if value.is_null() { Ok(Value::Null) } else { limit::made(convert(value)?) }))
 }
 
 fn unfit(value: &Value) -> FunctionError {

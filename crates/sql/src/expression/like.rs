@@ -1,6 +1,6 @@
 //! [`Pattern`]: what `LIKE` compares with.
 
-use crate::functions::FunctionError;
+use crate::functions::{FunctionError, limit};
 
 /// A pattern of `LIKE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +19,7 @@ enum Part {
 impl Pattern {
     /// Reads a pattern. After the escape character every character stands for itself.
     pub(super) fn parse(text: &str, escape: Option<char>) -> Result<Self, FunctionError> {
+        limit::parsable(text)?;
         let (mut parts, mut characters) = (Vec::new(), text.chars());
         while let Some(character) = characters.next() {
             parts.push(match character {

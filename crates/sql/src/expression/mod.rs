@@ -49,6 +49,8 @@ pub trait Scope {
 /// An expression that is ready for rows.
 pub struct Compiled {
     sql_type: Option<SqlType>,
+    /// The type of the value. That of a table function is an array of its rows.
+    written: Option<SqlType>,
     node: Node,
     /// The place of the column, if the expression is only its name.
     column: Option<usize>,
@@ -68,7 +70,8 @@ pub fn compile(expression: &Expression, scope: &dyn Scope, registry: &Registry) 
         Expression::Column { source, name } => scope.column(source.as_deref(), name).map(|(place, _)| place),
         _ => None,
     };
-    Ok(Compiled { sql_type: typed.sql_type().cloned(), node: typed.node, column })
+    let sql_type = typed.sql_type().cloned();
+    Ok(Compiled { written: sql_type.clone(), sql_type, node: typed.node, column })
 }
 
 /// Settles a call of a table function. Its type is that of a row, its value an array of them.
@@ -78,7 +81,7 @@ pub fn compile_table_function(
     registry: &Registry,
 ) -> Result<Compiled, TypeError> {
     let (sql_type, node) = Compiler::new(scope, registry).table_function(expression)?;
-    Ok(Compiled { sql_type: Some(sql_type), node, column: None })
+    Ok(Compiled { written: Some(SqlType::array(sql_type.clone())), sql_type: Some(sql_type), node, column: None })
 }
 
 impl Compiled {
@@ -93,6 +96,11 @@ impl Compiled {
         self.column
     }
 
+    /// Makes the name of a column an expression like others, whose value counts in the budget of the row.
+    pub(crate) fn count_as_copy(&mut self) {
+        self.column = None;
+    }
+
     /// Computes the value for a row.
     pub fn evaluate(&self, row: &[Value]) -> Result<Value, FunctionError> {
         self.evaluate_reporting(row, &|_| {})
@@ -100,6 +108,9 @@ impl Compiled {
 
     /// The same. `report` gets the errors that make only a part of the value null.
     pub fn evaluate_reporting(&self, row: &[Value], report: &dyn Fn(&FunctionError)) -> Result<Value, FunctionError> {
-        limit::of_row(|| (self.node)(&Context { row, frame: None, report }))
+        limit::of_row(|| {
+            let value = (self.node)(&Context { row, frame: None, report })?;
+            self.written.as_ref().map_or(Ok(()), |sql_type| limit::column(&value, sql_type)).map(|()| value)
+        })
     }
 }

@@ -9,8 +9,11 @@ use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::json_path;
-use super::{Call, Function, FunctionError, Overload};
+use super::{Call, Function, FunctionError, Overload, limit};
 use crate::value::Value;
+
+/// Most commas of a text whose elements or fields a function lists. A list takes up to 200 bytes for each.
+const MAX_COMMAS: usize = 2_000_000;
 
 const fn function(name: &'static str, description: &'static str, overloads: &'static [Overload]) -> Function {
     Function { name, category: "JSON", description, overloads }
@@ -52,25 +55,24 @@ pub(crate) const SCALARS: &[Function] = &[
         "The elements of a JSON array as strings of JSON.",
         &[Overload::new("STRING -> ARRAY<STRING>", |call| {
             let items = elements(call)?.ok_or_else(|| FunctionError::new("The JSON is no array"))?;
-            Ok(Value::Array(items.into_iter().map(|item| Value::string(compact(item))).collect()))
+            limit::parts(items.into_iter().map(|item| limit::part(compact(item))))
         })],
     ),
     function(
         "JSON_KEYS",
         "The names of a JSON object's fields, or null if the string is none.",
         &[Overload::new("STRING -> ARRAY<STRING>", |call| {
-            let fields = fields(call)?;
-            let names = fields.map(|fields| fields.iter().map(|(name, _)| Value::string(name)).collect());
-            Ok(names.map_or(Value::Null, Value::Array))
+            let Some(fields) = fields(call)? else { return Ok(Value::Null) };
+            limit::parts(fields.iter().map(|(name, _)| limit::part(name)))
         })],
     ),
     function(
         "JSON_RECORDS",
         "The fields of a JSON object as a map, or null if the string is none.",
         &[Overload::new("STRING -> MAP<STRING, STRING>", |call| {
-            let fields = fields(call)?;
-            let entry = |(name, value): (String, &str)| (Value::string(name), Value::string(plain(value)));
-            Ok(fields.map_or(Value::Null, |fields| Value::map(fields.into_iter().map(entry))))
+            let Some(fields) = fields(call)? else { return Ok(Value::Null) };
+            let entry = |(name, value): (String, &str)| Ok((limit::part(name)?, limit::part(plain(value))?));
+            Ok(Value::map(limit::collected(fields.into_iter().map(entry))?))
         })],
     ),
     function(
@@ -97,10 +99,25 @@ fn read(text: &str) -> Result<Option<&str>, FunctionError> {
     }
 }
 
+/// As [`read`], for a function that lists elements or fields. It refuses a text with too many of them.
+fn read_parts(text: &str) -> Result<Option<&str>, FunctionError> {
+    has_few_parts(&[text])?;
+    read(text)
+}
+
+fn has_few_parts(texts: &[&str]) -> Result<(), FunctionError> {
+    let commas = |text: &&str| text.bytes().filter(|byte| *byte == b',').count();
+    let is_short = texts.iter().map(|text| text.len()).sum::<usize>() <= MAX_COMMAS;
+    if is_short || texts.iter().map(commas).sum::<usize>() <= MAX_COMMAS {
+        return Ok(());
+    }
+    Err(FunctionError(format!("The JSON has more than {MAX_COMMAS} commas")))
+}
+
 /// The only argument.
 fn argument<'a>(call: &Call<'a>) -> Result<Option<&'a str>, FunctionError> {
     match call.arguments {
-        [Value::String(text)] => read(text),
+        [Value::String(text)] => read_parts(text),
         _ => Err(call.mismatch()),
     }
 }
@@ -205,7 +222,7 @@ fn plain(json: &str) -> String {
 fn extract(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(path)] = call.arguments else { return Err(call.mismatch()) };
     let path = json_path::steps(path)?;
-    let mut found = read(text)?;
+    let mut found = read_parts(text)?;
     for step in &path {
         let Some(json) = found else { break };
         found = match elements_of(json) {
@@ -219,6 +236,7 @@ fn extract(call: &Call<'_>) -> Result<Value, FunctionError> {
 /// Whether a JSON array has a value. Numbers with a point are other values than those without.
 fn contains(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), value] = call.arguments else { return Ok(Value::Boolean(false)) };
+    has_few_parts(&[text])?;
     let elements = read(text).ok().flatten().and_then(elements_of).unwrap_or_default();
     let is_whole = |json: &str| !json.contains(['.', 'e', 'E']);
     let is_equal = |json: &&str| match value {
@@ -235,12 +253,15 @@ fn contains(call: &Call<'_>) -> Result<Value, FunctionError> {
 }
 
 fn concat(call: &Call<'_>) -> Result<Value, FunctionError> {
-    let mut values = Vec::new();
+    let (mut values, mut length) = (Vec::new(), 0);
     for argument in call.arguments {
         let Value::String(text) = argument else { return Err(call.mismatch()) };
         let Some(json) = read(text)? else { return Ok(Value::Null) };
+        length += json.len();
+        limit::bytes(length)?;
         values.push(json);
     }
+    has_few_parts(&values)?;
     let objects: Option<Vec<_>> = values.iter().map(|json| fields_of(json)).collect();
     if let Some(objects) = objects {
         let mut joined = Joined::default();

@@ -1,9 +1,10 @@
 //! The paths of `EXTRACTJSONFIELD`, such as `$.logs[0].cloud` and `$["a field"]`.
 
-use super::FunctionError;
+use super::{FunctionError, limit};
 
 /// The names and indexes of a path.
 pub(super) fn steps(path: &str) -> Result<Vec<String>, FunctionError> {
+    limit::parsable(path)?;
     read(path).ok_or_else(|| FunctionError(format!("Invalid JSON path: '{path}'")))
 }
 

@@ -3,14 +3,14 @@
 use base64::Engine;
 use ottla_connect_api::data::java;
 
-use super::{Call, FunctionError};
+use super::{Call, FunctionError, limit};
 use crate::time::{format_date, format_time, format_timestamp};
 use crate::types::SqlType;
 use crate::value::Value;
 
 pub(super) fn to_json_string(call: &Call<'_>) -> Result<Value, FunctionError> {
     match (call.arguments, call.types) {
-        ([value], [sql_type]) => Ok(Value::string(json_text(value, sql_type))),
+        ([value], [sql_type]) => limit::writable(value, sql_type).map(|()| Value::string(json_text(value, sql_type))),
         _ => Err(call.mismatch()),
     }
 }

@@ -3,10 +3,13 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use fancy_regex::Regex;
+use ottla_pattern::Budget;
 
 use super::{Call, Function, FunctionError, Overload, limit};
+use crate::pattern::{self, Pattern};
 use crate::value::Value;
 
 /// A match with its groups.
@@ -14,8 +17,12 @@ type Captures<'t> = fancy_regex::Captures<'t, str>;
 
 /// Expressions that a thread keeps: they are usually constants of a query, but may also come from a column.
 const MAX_CACHED: usize = 100;
-/// Bytes of an expression.
-const MAX_LENGTH: usize = 10_000;
+/// Bytes of the expressions that all threads keep.
+const MAX_CACHED_BYTES: usize = 256 << 20;
+/// Bytes that a thread may keep whatever the others have.
+const OWN_BYTES: usize = 8 << 20;
+/// Bytes of a compiled expression that take as long as a call of a function.
+const STEP_BYTES: usize = 256;
 
 const fn function(name: &'static str, description: &'static str, overloads: &'static [Overload]) -> Function {
     Function { name, category: "REGULAR EXPRESSION", description, overloads }
@@ -50,27 +57,64 @@ pub(crate) const SCALARS: &[Function] = &[
     ),
 ];
 
+/// Bytes of the expressions in all caches.
+static CACHED_BYTES: AtomicUsize = AtomicUsize::new(0);
+
 thread_local! {
-    static CACHE: RefCell<BTreeMap<String, Arc<Regex>>> = const { RefCell::new(BTreeMap::new()) };
+    static CACHE: RefCell<Cache> = const { RefCell::new(Cache { patterns: BTreeMap::new(), bytes: 0 }) };
+}
+
+/// The expressions that a thread has compiled.
+#[derive(Default)]
+struct Cache {
+    patterns: BTreeMap<String, Arc<Pattern>>,
+    bytes: usize,
+}
+
+impl Cache {
+    /// Keeps an expression if there is memory for it, if necessary in place of all others.
+    fn keep(&mut self, text: &str, pattern: &Arc<Pattern>) {
+        let bytes = pattern.bytes();
+        let fits =
+            |own: usize| own + bytes <= OWN_BYTES || CACHED_BYTES.load(Ordering::Relaxed) + bytes <= MAX_CACHED_BYTES;
+        if self.patterns.len() >= MAX_CACHED || !fits(self.bytes) {
+            *self = Self::default();
+        }
+        if fits(self.bytes) {
+            CACHED_BYTES.fetch_add(bytes, Ordering::Relaxed);
+            self.bytes += bytes;
+            self.patterns.insert(text.to_owned(), Arc::clone(pattern));
+        }
+    }
+}
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        CACHED_BYTES.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 /// The expression of a text. A thread compiles it once.
-fn compiled(text: &str) -> Result<Arc<Regex>, FunctionError> {
-    if let Some(known) = CACHE.with_borrow(|cache| cache.get(text).cloned()) {
+fn compiled(text: &str) -> Result<Arc<Pattern>, FunctionError> {
+    if let Some(known) = CACHE.with_borrow(|cache| cache.patterns.get(text).cloned()) {
         return Ok(known);
     }
-    if text.len() > MAX_LENGTH {
-        return Err(FunctionError(format!("A regular expression may have {MAX_LENGTH} bytes")));
-    }
-    let invalid = |error| FunctionError(format!("Invalid regular expression pattern: {text}: {error}"));
-    let regex = Arc::new(Regex::new(text).map_err(invalid)?);
-    CACHE.with_borrow_mut(|cache| {
-        if cache.len() >= MAX_CACHED {
-            cache.clear();
-        }
-        cache.insert(text.to_owned(), regex.clone());
-    });
-    Ok(regex)
+    let mut budget = Budget::new(pattern::MAX_BYTES, pattern::MAX_BYTES);
+    let pattern = Pattern::new(text, &mut budget);
+    // An expression that the library refuses has taken its time, too.
+    limit::steps(text.len() + budget.spent() / STEP_BYTES)?;
+    let pattern = Arc::new(pattern.map_err(FunctionError)?);
+    CACHE.with_borrow_mut(|cache| cache.keep(text, &pattern));
+    Ok(pattern)
+}
+
+/// Calls a function with the expression for a search in a text.
+fn with_regex<T>(
+    pattern: &str,
+    text: &str,
+    search: impl FnOnce(&Regex) -> Result<T, FunctionError>,
+) -> Result<T, FunctionError> {
+    search(compiled(pattern)?.for_text(text).map_err(FunctionError)?)
 }
 
 /// A search gives up after many steps back.
@@ -78,58 +122,56 @@ fn failed(error: fancy_regex::Error) -> FunctionError {
     FunctionError(format!("The regular expression does not come to an end: {error}"))
 }
 
-/// What a call searches, and where.
-struct Search<'a> {
-    regex: Arc<Regex>,
-    text: &'a str,
-    group: usize,
-}
-
-/// The search of a call. There is none if the expression does not have the group.
-fn search<'a>(call: &Call<'a>) -> Result<Option<Search<'a>>, FunctionError> {
+/// Searches a group in the text of a call. The result is null if the expression does not have the group.
+fn search(
+    call: &Call<'_>,
+    find: fn(&Regex, &str, usize) -> Result<Value, FunctionError>,
+) -> Result<Value, FunctionError> {
     let (pattern, text, group) = match call.arguments {
         [Value::String(pattern), Value::String(text)] => (pattern, text, 0),
         [Value::String(pattern), Value::String(text), Value::Integer(group)] => (pattern, text, *group),
         _ => return Err(call.mismatch()),
     };
-    let regex = compiled(pattern)?;
-    let group = usize::try_from(group).ok().filter(|group| *group < regex.captures_len());
-    Ok(group.map(|group| Search { regex, text, group }))
+    with_regex(pattern, text, |regex| {
+        let group = usize::try_from(group).ok().filter(|group| *group < regex.captures_len());
+        group.map_or(Ok(Value::Null), |group| find(regex, text, group))
+    })
 }
 
 /// A group that took no part in the match is null.
-fn group(captures: &Captures<'_>, group: usize) -> Value {
-    captures.get(group).map_or(Value::Null, |found| Value::string(found.as_str()))
-}
-
 fn extract(call: &Call<'_>) -> Result<Value, FunctionError> {
-    let Some(Search { regex, text, group: wanted }) = search(call)? else { return Ok(Value::Null) };
-    let found = regex.captures(text).map_err(failed)?;
-    Ok(found.map_or(Value::Null, |captures| group(&captures, wanted)))
+    search(call, |regex, text, group| {
+        let found = regex.captures(text).map_err(failed)?.and_then(|captures| captures.get(group));
+        Ok(found.map_or(Value::Null, |found| Value::string(found.as_str())))
+    })
 }
 
 fn extract_all(call: &Call<'_>) -> Result<Value, FunctionError> {
-    let Some(Search { regex, text, group: wanted }) = search(call)? else { return Ok(Value::Null) };
-    let found =
-        regex.captures_iter(text).map(|captures| captures.map(|captures| group(&captures, wanted)).map_err(failed));
-    Ok(Value::Array(found.collect::<Result<_, _>>()?))
+    search(call, |regex, text, group| {
+        limit::parts(regex.captures_iter(text).map(|captures| match captures.map_err(failed)?.get(group) {
+            Some(found) => limit::part(found.as_str()),
+            None => Ok(Value::Null),
+        }))
+    })
 }
 
 fn replace(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(pattern), Value::String(new)] = call.arguments else {
         return Err(call.mismatch());
     };
-    let (regex, mut replaced, mut end) = (compiled(pattern)?, String::with_capacity(text.len()), 0);
-    for captures in regex.captures_iter(&**text) {
-        let captures = captures.map_err(failed)?;
-        let Some(whole) = captures.get(0) else { continue };
-        replaced.push_str(text.get(end..whole.start()).unwrap_or_default());
-        expand(&captures, new, &mut replaced)?;
-        limit::bytes(replaced.len())?;
-        end = whole.end();
-    }
-    replaced.push_str(text.get(end..).unwrap_or_default());
-    Ok(Value::string(replaced))
+    with_regex(pattern, text, |regex| {
+        let (mut replaced, mut end) = (String::with_capacity(text.len()), 0);
+        for captures in regex.captures_iter(&**text) {
+            let captures = captures.map_err(failed)?;
+            let Some(whole) = captures.get(0) else { continue };
+            replaced.push_str(text.get(end..whole.start()).unwrap_or_default());
+            expand(&captures, new, &mut replaced)?;
+            limit::bytes(replaced.len())?;
+            end = whole.end();
+        }
+        replaced.push_str(text.get(end..).unwrap_or_default());
+        Ok(Value::string(replaced))
+    })
 }
 
 /// Appends a replacement: `$1` and `${name}` are groups, and a character after a backslash stands for itself.
@@ -137,6 +179,7 @@ fn expand(captures: &Captures<'_>, replacement: &str, out: &mut String) -> Resul
     let illegal = || FunctionError(format!("Illegal group reference in \"{replacement}\""));
     let mut rest = replacement;
     while let Some(place) = rest.find(['\\', '$']) {
+        limit::bytes(out.len())?;
         let (before, special) = rest.split_at(place);
         out.push_str(before);
         let (is_group, after) = (special.starts_with('$'), special.get(1..).unwrap_or_default());
@@ -170,20 +213,22 @@ fn number(text: &str, groups: usize) -> Option<(usize, usize)> {
 /// the front is no match.
 fn split(call: &Call<'_>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(pattern)] = call.arguments else { return Err(call.mismatch()) };
-    let regex = compiled(pattern)?;
-    let matches_nothing = regex.find("").map_err(failed)?.is_some();
-    let (mut parts, mut start) = (Vec::new(), 0);
-    for found in regex.find_iter(&**text) {
-        let found = found.map_err(failed)?;
-        if matches_nothing && found.end() == 0 || found.start() == found.end() && found.start() == text.len() {
-            continue;
+    with_regex(pattern, text, |regex| {
+        let matches_nothing = regex.find("").map_err(failed)?.is_some();
+        let (mut parts, mut start) = (Vec::new(), 0);
+        for found in regex.find_iter(&**text) {
+            let found = found.map_err(failed)?;
+            if matches_nothing && found.end() == 0 || found.start() == found.end() && found.start() == text.len() {
+                continue;
+            }
+            limit::places(parts.len())?;
+            parts.push(text.get(start..found.start()).unwrap_or_default());
+            start = found.end();
         }
-        parts.push(text.get(start..found.start()).unwrap_or_default());
-        start = found.end();
-    }
-    parts.push(text.get(start..).unwrap_or_default());
-    while matches_nothing && parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
-        parts.pop();
-    }
-    Ok(Value::Array(parts.into_iter().map(Value::string).collect()))
+        parts.push(text.get(start..).unwrap_or_default());
+        while matches_nothing && parts.len() > 1 && parts.last().is_some_and(|part| part.is_empty()) {
+            parts.pop();
+        }
+        limit::parts(parts.into_iter().map(limit::part))
+    })
 }

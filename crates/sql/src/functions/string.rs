@@ -299,34 +299,33 @@ fn replace(call: &Call<'_>) -> Result<Value, FunctionError> {
 fn split(call: &Call<'_>) -> Result<Value, FunctionError> {
     match call.arguments {
         [Value::String(text), Value::String(delimiter)] if delimiter.is_empty() && !text.is_empty() => {
-            Ok(Value::Array(text.chars().map(|character| Value::string(character.to_string())).collect()))
+            limit::parts(text.split_inclusive(|_| true).map(limit::part))
         }
         [Value::String(text), Value::String(delimiter)] if delimiter.is_empty() => {
             Ok(Value::Array([Value::String(text.clone())].into()))
         }
-        [Value::String(text), Value::String(delimiter)] => {
-            Ok(Value::Array(text.split(&**delimiter).map(Value::string).collect()))
-        }
-        [Value::Bytes(bytes), Value::Bytes(delimiter)] => Ok(Value::Array(split_bytes(bytes, delimiter))),
+        [Value::String(text), Value::String(delimiter)] => limit::parts(text.split(&**delimiter).map(limit::part)),
+        [Value::Bytes(bytes), Value::Bytes(delimiter)] => split_bytes(bytes, delimiter),
         _ => Err(call.mismatch()),
     }
 }
 
 /// The parts share the memory of the whole.
-fn split_bytes(bytes: &Bytes, delimiter: &Bytes) -> std::sync::Arc<[Value]> {
+fn split_bytes(bytes: &Bytes, delimiter: &Bytes) -> Result<Value, FunctionError> {
     let part = |range: std::ops::Range<usize>| Value::Bytes(bytes.slice(range));
     if delimiter.is_empty() && !bytes.is_empty() {
-        return (0..bytes.len()).map(|index| part(index..index + 1)).collect();
+        return limit::parts((0..bytes.len()).map(|index| Ok(part(index..index + 1))));
     }
     let (mut parts, mut start) = (Vec::new(), 0);
     if !delimiter.is_empty() {
         while let Some(found) = bytes.get(start..).and_then(|rest| place(rest, delimiter)) {
+            limit::places(parts.len())?;
             parts.push(part(start..start + found));
             start += found + delimiter.len();
         }
     }
     parts.push(part(start..bytes.len()));
-    parts.into()
+    Ok(Value::Array(parts.into()))
 }
 
 fn place(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
@@ -340,11 +339,11 @@ fn split_to_map(call: &Call<'_>) -> Result<Value, FunctionError> {
     if between_entries.is_empty() || after_key.is_empty() || between_entries == after_key {
         return Ok(Value::Null);
     }
-    let entry = |entry: &str| {
+    let entries = text.split(&**between_entries).filter_map(|entry| {
         let mut parts = entry.split(&**after_key);
-        Some((Value::string(parts.next()?), Value::string(parts.next()?)))
-    };
-    Ok(Value::map(text.split(&**between_entries).filter_map(entry)))
+        Some((parts.next()?, parts.next()?))
+    });
+    Ok(Value::map(limit::collected(entries.map(|(key, value)| Ok((limit::part(key)?, limit::part(value)?))))?))
 }
 
 fn substring(call: &Call<'_>) -> Result<Value, FunctionError> {

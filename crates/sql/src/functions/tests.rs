@@ -1,7 +1,7 @@
 //! Functions in expressions, with the results that ksqlDB has for them. The columns are those of the tests of
 //! expressions.
 
-use crate::expression::tests::check;
+use crate::expression::tests::{check, evaluate};
 
 #[test]
 fn strings() {
@@ -224,6 +224,76 @@ fn a_row_has_one_budget_for_all_its_values_and_calls() {
             "error: The expressions of the row call functions more than 3000000 times",
         ),
         ("LEN(RPAD('x', 100000, 'x'))", "INTEGER 100000"),
+    ]);
+}
+
+/// Each of these ended a broker: the function made its whole result before the budget saw it.
+#[test]
+fn a_function_ends_when_its_result_exceeds_the_budget() {
+    let row = "error: The values of the row have more than 67108864 bytes";
+    // The condition takes most of the budget, so that the functions end soon.
+    let late = |call: &str| {
+        format!("CASE WHEN LEN(REPLACE(RPAD('x', 1000, 'x'), 'x', RPAD('y', 65900, 'y'))) > 0 THEN {call} END")
+    };
+    for call in [
+        "SPLIT(RPAD('x', 100000, 'x'), '')",
+        "SPLIT(RPAD('x', 100000, 'x'), 'x')",
+        "SPLIT(TO_BYTES(RPAD('x', 100000, 'x'), 'utf8'), TO_BYTES('x', 'utf8'))",
+        "REGEXP_EXTRACT_ALL('(?=(.*))', RPAD('x', 2000, 'x'), 1)",
+        "TRANSFORM(ARRAY[RPAD('x', 100000, 'x')], T => TRANSFORM(GENERATE_SERIES(1, 20), X => SPLIT(T, ',')))",
+        "TRANSFORM(ARRAY[RPAD('k:', 100000, 'x')], T => TRANSFORM(GENERATE_SERIES(1, 20), X => SPLIT_TO_MAP(T, ',', ':')))",
+        "TRANSFORM(ARRAY[RPAD('[\"', 100000, 'x') + '\"]'], T => TRANSFORM(GENERATE_SERIES(1, 20), X => JSON_ITEMS(T)))",
+        "TRANSFORM(ARRAY[CAST(1 AS DECIMAL(1000, 999))], N => TRANSFORM(GENERATE_SERIES(1, 5000), X => N))",
+        "EXTRACTJSONFIELD('{}', RPAD('$', 100001, '.a'))",
+        "S LIKE RPAD('%', 100000, '_')",
+    ] {
+        let outcome = evaluate(&late(call));
+        assert!(outcome == row || outcome.ends_with("[null]"), "{call}: {:.200}", outcome);
+    }
+    check(&[("REGEXP_REPLACE(RPAD('x', 100000, 'x'), 'x+', RPAD('$0', 20000, '$0'))", row)]);
+}
+
+/// An array holds one value many times in little memory. Its text, its conversion and its record do not.
+#[test]
+fn a_value_counts_as_often_as_it_occurs() {
+    let row = "error: The values of the row have more than 67108864 bytes";
+    let texts = "TRANSFORM(ARRAY[RPAD('x', 100000, 'x')], T => TRANSFORM(GENERATE_SERIES(1, 100000), X => T))";
+    let numbers = "TRANSFORM(ARRAY[GENERATE_SERIES(1, 100000)], N => TRANSFORM(GENERATE_SERIES(1, 100000), X => N))";
+    let names = format!("TRANSFORM(GENERATE_SERIES(1, 10000), X => STRUCT({} := X))", "N".repeat(10_000));
+    check(&[
+        (texts, row),
+        (numbers, row),
+        (&names, row),
+        (&format!("TO_JSON_STRING({texts})"), row),
+        (&format!("CAST({texts} AS STRING)"), "STRING null"),
+        (&format!("CAST({numbers} AS ARRAY<ARRAY<ARRAY<BIGINT>>>)"), "ARRAY<ARRAY<ARRAY<BIGINT>>> null"),
+        (&format!("ARRAY_LENGTH({texts}[1])"), "INTEGER 100000"),
+    ]);
+}
+
+#[test]
+fn a_costly_regular_expression_is_refused() {
+    let address = r"\b(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3}):(\d+)\b";
+    let groups = format!("(?:(a){}(?=a))*b", "()".repeat(200));
+    for (pattern, text, cause) in [
+        (format!("(?i){}", r"[\s\S]".repeat(1_600)), "S", "exceeds size limit"),
+        (r"(?=\w{150}a|b)".repeat(300), "S", "exceeds size limit"),
+        (format!("{}a{{9000}}", "(a?)".repeat(2_400)), "S", "exceeds size limit"),
+        (r"(a\g<1>?\g<1>?\g<1>?)".to_owned(), "S", "Java has no calls of groups"),
+        (groups.clone(), "RPAD('a', 900000, 'a')", "too many groups for a text of 900000 bytes"),
+    ] {
+        let outcome = evaluate(&format!("REGEXP_EXTRACT('{pattern}', {text})"));
+        assert!(outcome.starts_with("error") && outcome.contains(cause), "{pattern:.40}: {outcome:.80}");
+    }
+    check(&[
+        (&format!("REGEXP_EXTRACT('{groups}', 'ab')"), "STRING b"),
+        (&format!("REGEXP_EXTRACT('{address}', RPAD('at 10.0.0.1:80', 1000000, ' '), 5)"), "STRING 80"),
+        (&format!("REGEXP_EXTRACT('(?<=at ){address}', RPAD('at 10.0.0.1:80', 500000, ' '), 5)"), "STRING 80"),
+        (
+            "TRANSFORM(GENERATE_SERIES(1, 1000000), X => LEN(REGEXP_EXTRACT('\\p{None}{1000}', S)))",
+            "error: The expressions of the row call functions more than 3000000 times",
+        ),
+        (r"REGEXP_EXTRACT('\b(\w{1,64})@(\w+)\.(\w+)\b', RPAD('ann@example.org', 100000, ' '), 2)", "STRING example"),
     ]);
 }
 

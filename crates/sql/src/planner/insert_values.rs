@@ -14,6 +14,7 @@ use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME, quoted};
 use crate::catalog::{Coding, Schema, Source, StatementError, kind_name};
 use crate::expression::compile;
 use crate::formats::{Layout, Part};
+use crate::functions::limit;
 use crate::time::{parse_date, parse_time, parse_timestamp};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
@@ -76,7 +77,7 @@ impl Planner<'_> {
         if !headers.is_empty() {
             return refuse(format!("Cannot insert values into columns for headers: {}", headers.join(", ")));
         }
-        self.row(insert, source)
+        limit::of_row(|| self.row(insert, source))
             .map_err(|error| StatementError::new(format!("Failed to insert values into '{name}'. {error}")))
     }
 
@@ -206,11 +207,12 @@ fn structure(values: &[Value], own: &[Field], fields: &[Field]) -> Option<Value>
         Some((own, value)) => coerce(value, Some(&own.sql_type), &field.sql_type),
         None => Some(Value::Null),
     };
+    limit::absent(fields.len().saturating_sub(own.len())).ok()?;
     Some(Value::Struct(fields.iter().map(value).collect::<Option<_>>()?))
 }
 
 fn decimal(number: &BigDecimal, precision: u32, scale: u32) -> Option<Value> {
     let scaled = number.with_scale(scale.into());
     let is_fit = scaled == *number && scaled.digits() <= u64::from(precision.max(1));
-    is_fit.then_some(Value::Decimal(scaled))
+    limit::made(is_fit.then_some(Value::Decimal(scaled))?).ok()
 }

@@ -36,6 +36,7 @@ mod starts;
 mod state;
 mod status;
 mod terminate;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -12,6 +12,7 @@ use ottla_client::{ClientConfig, TopicPartition};
 use ottla_env::task;
 use ottla_http::{Counted, Memory};
 use ottla_streams::runtime::{LocalStreams, RuntimeError};
+use ottla_streams::store::{StateBudget, StateLimit};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
@@ -20,6 +21,7 @@ use super::engine::{Engine, Session};
 use super::fault::Fault;
 use super::queries::{handlers, streams_config};
 use super::rest::{End, Item, Rows};
+use super::waiting::{self, Peak};
 use crate::ast::{Expression, Parsed};
 use crate::catalog::schema::{WINDOWEND, WINDOWSTART};
 use crate::catalog::{Column, Place};
@@ -34,10 +36,12 @@ const MAX_WAITING: usize = 1_000;
 const POLL: Duration = Duration::from_millis(100);
 
 /// The push queries that run, with what ends them.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct PushQueries {
     running: Mutex<BTreeMap<String, RunningPush>>,
     next: AtomicU64,
+    /// Bounds what one record makes of windows and repartitioned rows, before [`Push::tables`] sees it.
+    budget: StateBudget,
 }
 
 #[derive(Debug)]
@@ -55,6 +59,12 @@ impl RunningPush {
 }
 
 impl PushQueries {
+    /// No queries yet. Their tables may have as many bytes as the memory of the server.
+    pub(crate) fn new(memory: &Memory) -> Self {
+        let limit = StateLimit { bytes: memory.most() as u64, property: "memory.max.bytes".to_owned() };
+        Self { running: Mutex::default(), next: AtomicU64::new(0), budget: StateBudget::new(limit.clone(), limit, 0) }
+    }
+
     /// The ids and statements of the push queries that a user may end.
     pub(crate) fn texts(&self, actor: &Actor) -> Vec<(String, String)> {
         let running = self.running.lock();
@@ -99,11 +109,12 @@ impl Engine {
         let plan = plan.query.ok_or_else(|| Fault::server("a SELECT has no query"))?;
         let column = |field: &Field| Column { field: field.clone(), place: Place::Value };
         let columns: Vec<Column> = plan.steps.schema.value().map(column).collect();
-        let ((keys, shown), waiting) = (without_aliases(&plan.steps), Arc::new(Mutex::new(Vec::new())));
-        let output = Arc::clone(&waiting);
-        let output = Arc::new(move |row| output.lock().push(item(row, &shown, &keys)));
+        let ((keys, shown), batch) = (without_aliases(&plan.steps), Arc::new(Mutex::new(Batch::default())));
+        let (output, memory) = (Arc::clone(&batch), self.budget.memory().clone());
+        let output = Arc::new(move |row| output.lock().add(item(row, &shown, &keys), &memory));
         let topology = build_push(&plan, &self.environment(&settings), output)?;
-        let config = streams_config(&ClientConfig::default(), &settings, &settings.application_id(&plan.id));
+        let mut config = streams_config(&ClientConfig::default(), &settings, &settings.application_id(&plan.id));
+        config.state_budget = self.pushes.budget.clone();
         let place = self.readers.enter()?;
         // The client sees all rows that come after the header of the response.
         let streams = LocalStreams::open(&topology, &config, &handlers(), self.admin.cluster()).await;
@@ -117,9 +128,9 @@ impl Engine {
         self.pushes.running.lock().insert(plan.id.clone(), running);
         let (sender, items) = mpsc::channel(MAX_WAITING);
         let (actor, topics) = (actor.clone(), plan.topics());
-        let tables = Tables { memory: self.budget.memory().clone(), counted: Counted::default(), bytes: 0 };
+        let tables = Peak::new(self.budget.memory());
         let left = plan.limit;
-        let mut push = Push { streams, waiting, sender, stopped, left, ends, actor, topics, tables };
+        let mut push = Push { streams, batch, sender, stopped, left, ends, actor, topics, tables };
         let (engine, id) = (Arc::clone(self), plan.id.clone());
         task::spawn("push query", async move {
             let _place = place;
@@ -186,7 +197,7 @@ async fn finish(sender: &mpsc::Sender<Item>, stopped: &mut watch::Receiver<bool>
 
 struct Push {
     streams: LocalStreams,
-    waiting: Arc<Mutex<Vec<Item>>>,
+    batch: Arc<Mutex<Batch>>,
     sender: mpsc::Sender<Item>,
     stopped: watch::Receiver<bool>,
     /// Rows until the limit.
@@ -196,29 +207,37 @@ struct Push {
     actor: Actor,
     /// What the query reads, for as long as its user may.
     topics: BTreeSet<String>,
-    tables: Tables,
+    /// Bytes that windows have left stay counted until the query ends.
+    tables: Peak,
 }
 
-/// What the tables of a query take of the server's memory.
-struct Tables {
-    memory: Memory,
-    counted: Counted,
+/// The rows that a query has made, before it sends them.
+#[derive(Default)]
+struct Batch {
+    /// Each with its bytes.
+    items: Vec<(Item, usize)>,
     bytes: usize,
+    /// The bytes beyond [`waiting::FREE`].
+    counted: Counted,
+    /// Why a row had no place. The batch takes none after it.
+    refusal: Option<String>,
 }
 
-impl Tables {
-    /// Counts further bytes. Those that windows have left stay counted until the query ends.
-    fn grow(&mut self, bytes: usize) -> Result<(), String> {
-        let more = bytes.saturating_sub(self.bytes);
-        if more > 0 && !self.memory.add(&mut self.counted, more) {
-            let most = self.memory.most();
-            return Err(format!(
-                "The query needs more memory for its tables than is left of the {most} bytes for all clients of the server. \
-                 Close other queries, or raise memory.max.bytes of its listener"
-            ));
+impl Batch {
+    fn add(&mut self, item: Item, memory: &Memory) {
+        let bytes = item.weight();
+        let beyond = (self.bytes + bytes).saturating_sub(waiting::FREE).min(bytes);
+        if self.refusal.is_none() {
+            self.refusal = waiting::count(memory, &mut self.counted, beyond, "rows").err();
         }
-        self.bytes += more;
-        Ok(())
+        if self.refusal.is_none() {
+            self.bytes += bytes;
+            self.items.push((item, bytes));
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.items.len() >= MAX_WAITING || self.bytes >= waiting::FREE / 2 || self.refusal.is_some()
     }
 }
 
@@ -237,7 +256,7 @@ impl Push {
     async fn serve(&mut self) -> Result<Option<End>, String> {
         while self.left != Some(0) {
             let is_busy = self.process()?;
-            if !self.send().await {
+            if !self.send().await? {
                 return Ok(None);
             }
             // It reads no further while records wait.
@@ -261,31 +280,41 @@ impl Push {
 
     /// Processes records until there are enough rows for the client, or it has gone. Returns whether there were any.
     fn process(&mut self) -> Result<bool, String> {
-        let (waiting, sender, stopped) = (&self.waiting, &self.sender, &self.stopped);
-        let is_full = || waiting.lock().len() >= MAX_WAITING || sender.is_closed() || *stopped.borrow();
-        let is_busy = self.streams.process(&is_full).map_err(|error| error.to_string())?;
-        self.tables.grow(self.streams.memory_bytes())?;
+        let (batch, sender, stopped) = (&self.batch, &self.sender, &self.stopped);
+        let is_full = || batch.lock().is_full() || sender.is_closed() || *stopped.borrow();
+        let is_busy = self.streams.process(&is_full).map_err(|error| match error {
+            RuntimeError::StateFull(_) => waiting::refusal(&self.tables.memory, "tables"),
+            error => error.to_string(),
+        })?;
+        self.tables.reach(self.streams.memory_bytes(), "tables")?;
         Ok(is_busy)
     }
 
     /// Sends the rows that are ready. Returns false if the client has gone, or somebody has ended the query.
-    async fn send(&mut self) -> bool {
-        let items = std::mem::take(&mut *self.waiting.lock());
-        for item in items {
-            if self.left == Some(0) {
-                break;
+    async fn send(&mut self) -> Result<bool, String> {
+        let Batch { items, bytes, counted, refusal } = std::mem::take(&mut *self.batch.lock());
+        let (sender, left) = (&self.sender, &mut self.left);
+        let sent = async {
+            for (item, bytes) in items {
+                if *left == Some(0) || !waiting::send(sender, item, bytes).await {
+                    break;
+                }
+                *left = left.map(|left| left - 1);
             }
-            let sent = tokio::select! {
-                sent = self.sender.send(item) => sent,
-                // The client may read no further.
-                _ = self.stopped.changed() => return false,
-            };
-            if sent.is_err() {
-                return false;
+            if bytes > waiting::FREE {
+                waiting::drained(sender).await;
             }
-            self.left = self.left.map(|left| left - 1);
+            drop(counted);
+        };
+        tokio::select! {
+            () = sent => {}
+            // The client may read no further.
+            _ = self.stopped.changed() => return Ok(false),
         }
-        !self.sender.is_closed() && !*self.stopped.borrow()
+        match refusal.filter(|_| self.left != Some(0)) {
+            Some(refusal) => Err(refusal),
+            None => Ok(!self.sender.is_closed() && !*self.stopped.borrow()),
+        }
     }
 }
 

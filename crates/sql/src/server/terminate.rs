@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fancy_regex::Regex;
 use ottla_client::rights::Actor;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
+use ottla_pattern::Budget;
 
 use super::clean_up::clean_up;
 use super::engine::{Engine, Session};
@@ -15,10 +15,13 @@ use super::fault::Fault;
 use super::metastore::Metastore;
 use super::schemas;
 use crate::parser::{Types, Variables, parse};
+use crate::pattern::{self, Pattern};
 
 /// Time for all servers to end their queries.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(100);
+/// Most bytes of all expressions of a request: enough for about 3,000 names.
+const MAX_PATTERNS: usize = 64 << 20;
 /// The state of a group without members.
 const EMPTY: &str = "Empty";
 
@@ -26,10 +29,8 @@ impl Engine {
     /// Terminates all queries, and deletes the command topic and those topics of `CREATE … AS SELECT` whose names match
     /// one of the expressions. Returns the offset of the last command. The servers go on without streams and tables.
     pub(crate) async fn terminate_cluster(self: &Arc<Self>, topics: &[String]) -> Result<i64, Fault> {
-        let expression = |topic: &String| {
-            let whole = Regex::new(&format!("^(?:{topic})$"));
-            whole.map_err(|error| Fault::request(format!("Invalid pattern {topic}: {error}")))
-        };
+        let mut budget = Budget::new(pattern::MAX_BYTES, MAX_PATTERNS);
+        let expression = |topic: &String| Pattern::new(&format!("^(?:{topic})$"), &mut budget).map_err(Fault::request);
         let expressions = topics.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
         let engine = Arc::clone(self);
         // As for a statement: the server goes on when the client leaves.
@@ -37,7 +38,7 @@ impl Engine {
         ended.await.map_err(Fault::server)?
     }
 
-    async fn end_service(self: &Arc<Self>, expressions: &[Regex]) -> Result<i64, Fault> {
+    async fn end_service(self: &Arc<Self>, expressions: &[Pattern]) -> Result<i64, Fault> {
         self.journal.refresh().await?;
         let state = self.journal.state();
         let statement = parse("TERMINATE ALL;", &Types::new(), &Variables::new());
@@ -80,8 +81,11 @@ impl Engine {
 }
 
 /// The topics of `CREATE … AS SELECT` with a name that matches.
-fn results(state: &Metastore, expressions: &[Regex]) -> BTreeSet<String> {
+fn results(state: &Metastore, expressions: &[Pattern]) -> BTreeSet<String> {
     let names = state.catalog.sources().filter(|source| source.is_query_result).map(|source| &source.topic.name);
-    let matches = |name: &&String| expressions.iter().any(|expression| expression.is_match(name).unwrap_or(false));
+    let matches = |name: &&String| {
+        let mut regexes = expressions.iter().filter_map(|expression| expression.for_text(name).ok());
+        regexes.any(|regex| regex.is_match(name).unwrap_or(false))
+    };
     names.filter(matches).cloned().collect()
 }

@@ -128,8 +128,7 @@ impl ValueTransformer<Windowed<Key>, Row, Row> for Bounds {
 
 /// The key of the group of a row. A row without one is in no group.
 pub(super) fn group_key(by: &[Evaluator], row: &Row) -> Option<Key> {
-    let mut key = Vec::with_capacity(by.len());
-    for (index, expression) in by.iter().enumerate() {
+    let column = |(index, expression): (usize, &Evaluator)| {
         let value = expression.try_evaluate(row)?;
         if value.is_null() {
             let message = format!(
@@ -138,9 +137,9 @@ pub(super) fn group_key(by: &[Evaluator], row: &Row) -> Option<Key> {
             expression.logger.record(row, message, None);
             return None;
         }
-        key.push(value);
-    }
-    Some(key)
+        Some(value)
+    };
+    crate::functions::limit::of_row(|| by.iter().enumerate().map(column).collect())
 }
 
 pub(super) fn group_stream<K: QueryKey>(

@@ -1,12 +1,13 @@
 //! Goes from the sink of a query to its sources, and turns each [`Step`] into operations on streams and tables.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_streams::{KGroupedStream, KGroupedTable, KStream, KTable, Produced, SharedSerde, Windowed};
 
 use super::Build;
 use super::aggregate::{self, Aggregator, Function, State};
-use super::evaluate::Evaluator;
+use super::evaluate::{Evaluator, evaluate_all};
 use super::join::{self, Rows, Serdes};
 use super::log::Logger;
 use super::row::{Key, QueryKey, Row};
@@ -18,7 +19,6 @@ use crate::ast::{Expression, SourceKind, WindowKind};
 use crate::catalog::{Coding, Schema, Source, StatementError, TimestampColumn, Topic};
 use crate::expression::{compile, compile_table_function};
 use crate::formats::{Format, Layout, Part, Wrapping};
-use crate::functions::limit;
 use crate::planner::{Operation, RowScope, Step, accumulator};
 use crate::types::Field;
 use crate::value::Value;
@@ -170,9 +170,14 @@ impl Build<'_> {
         input: &Step,
         columns: &[(String, Expression)],
     ) -> Result<Arc<[Evaluator]>, StatementError> {
+        let mut named = BTreeSet::new();
         let column = |(index, (name, expression)): (usize, &(String, Expression))| {
             let message = format!("Error computing expression {expression} for column {name} with index {index}");
-            self.evaluator(step, expression, &input.schema, message)
+            let mut evaluator = self.evaluator(step, expression, &input.schema, message)?;
+            if evaluator.compiled.column().is_some_and(|place| !named.insert(place)) {
+                evaluator.compiled.count_as_copy();
+            }
+            Ok(evaluator)
         };
         columns.iter().enumerate().map(column).collect()
     }
@@ -236,19 +241,8 @@ impl Build<'_> {
             let message = format!("Table function {function} threw an exception");
             Ok::<_, StatementError>(Evaluator { compiled, logger: self.logger(step), message })
         };
-        let functions = functions.iter().map(function).collect::<Result<Vec<_>, _>>()?;
-        let explode = move |row: &Row| {
-            let lists: Vec<Value> = limit::of_row(|| functions.iter().map(|function| function.evaluate(row)).collect());
-            let elements = |list: &Value| if let Value::Array(elements) = list { elements.len() } else { 0 };
-            let element = |list: &Value, index: usize| match list {
-                Value::Array(elements) => elements.get(index).cloned().unwrap_or(Value::Null),
-                _ => Value::Null,
-            };
-            let length = lists.iter().map(elements).max().unwrap_or_default();
-            let exploded = |index| row.iter().cloned().chain(lists.iter().map(|list| element(list, index))).collect();
-            (0..length).map(exploded).collect()
-        };
-        Ok(stateless::flat_map(rows, &step.operation_name(), Arc::new(explode)))
+        let functions = functions.iter().map(function).collect::<Result<_, _>>()?;
+        Ok(stateless::flat_map(rows, &step.operation_name(), functions))
     }
 
     fn sink<K: QueryKey>(
@@ -301,9 +295,7 @@ impl Build<'_> {
                 let selected = match (view, &own) {
                     (Some(view), _) => {
                         let columns = Arc::clone(&columns);
-                        Some(
-                            view.then(move |row, _| Some(columns.iter().map(|column| column.evaluate(&row)).collect())),
-                        )
+                        Some(view.then(move |row, _| Some(evaluate_all(&columns, &row))))
                     }
                     (None, own) => own.as_ref().map(|store| View::new(store.as_str(), K::FORM)),
                 };

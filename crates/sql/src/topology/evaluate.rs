@@ -2,7 +2,7 @@
 
 use super::log::Logger;
 use crate::expression::Compiled;
-use crate::functions::FunctionError;
+use crate::functions::{FunctionError, limit};
 use crate::value::Value;
 
 /// An expression of a step, whose errors go to the processing log.
@@ -12,6 +12,12 @@ pub(super) struct Evaluator {
     pub(super) logger: Logger,
     /// What the log says if the expression fails.
     pub(super) message: String,
+}
+
+/// The values of expressions, which have one budget together.
+#[inline]
+pub(super) fn evaluate_all(expressions: &[Evaluator], row: &[Value]) -> Vec<Value> {
+    limit::of_row(|| expressions.iter().map(|expression| expression.evaluate(row)).collect())
 }
 
 impl Evaluator {

@@ -1,6 +1,6 @@
 //! [`Selection`]: the clauses of a pull query, applied to rows that a table has already.
 
-use super::evaluate::Evaluator;
+use super::evaluate::{Evaluator, evaluate_all};
 use super::row::Row;
 use super::source::Additions;
 use super::view::ViewRow;
@@ -61,7 +61,7 @@ impl Selection {
     pub fn apply(&self, found: &ViewRow) -> Option<Row> {
         self.clauses.iter().try_fold(self.additions.of_view(found), |row, clause| match clause {
             Clause::Filter(condition) => condition.is_true(&row).then_some(row),
-            Clause::Select(columns) => Some(columns.iter().map(|column| column.evaluate(&row)).collect()),
+            Clause::Select(columns) => Some(evaluate_all(columns, &row)),
         })
     }
 }

@@ -9,16 +9,13 @@ use ottla_streams::{
     ValueTransformer,
 };
 
-use super::evaluate::Evaluator;
+use super::evaluate::{Evaluator, evaluate_all};
 use super::row::{Key, QueryKey, Row};
 use crate::functions::limit;
 use crate::value::Value;
 
-/// Makes any number of rows of one.
-pub(super) type RowFunction = Arc<dyn Fn(&Row) -> Vec<Row> + Send + Sync>;
-
-/// Hands on what a function makes of a row. Deleted rows end here.
-struct FlatMap(RowFunction);
+/// Hands on a row for each result of the table function with the most results. Deleted rows end here.
+struct FlatMap(Arc<[Evaluator]>);
 
 impl<K: QueryKey> FixedKeyProcessor<K, Row, Row> for FlatMap {
     fn process(
@@ -26,8 +23,16 @@ impl<K: QueryKey> FixedKeyProcessor<K, Row, Row> for FlatMap {
         context: &mut FixedKeyContext<'_, K, Row>,
         record: FixedKeyRecord<'_, K, Row>,
     ) -> Result<(), BoxError> {
-        let rows = record.value().map(|row| (self.0)(row)).unwrap_or_default();
-        rows.iter().try_for_each(|row| context.forward(record.with_value(Some(row))))
+        let Some(row) = record.value() else { return Ok(()) };
+        let results = evaluate_all(&self.0, row);
+        let lists: Vec<&[Value]> =
+            results.iter().map(|list| if let Value::Array(elements) = list { &**elements } else { &[] }).collect();
+        // One row exists at a time: there may be a million, each with all columns.
+        (0..lists.iter().map(|list| list.len()).max().unwrap_or_default()).try_for_each(|index| {
+            let elements = lists.iter().map(|list| list.get(index).cloned().unwrap_or(Value::Null));
+            let exploded: Row = row.iter().cloned().chain(elements).collect();
+            context.forward(record.with_value(Some(&exploded)))
+        })
     }
 }
 
@@ -50,7 +55,7 @@ struct Map(Arc<[Evaluator]>);
 
 impl Map {
     fn row(&self, row: &Row) -> Row {
-        limit::of_row(|| self.0.iter().map(|column| column.evaluate(row)).collect())
+        evaluate_all(&self.0, row)
     }
 
     /// Whether the columns are those of the row, as when a join only gives them other names.
@@ -85,8 +90,12 @@ fn take_number<K: QueryKey>(stream: &KStream<K, Row>) {
     let _ = stream.peek(|_, _| {});
 }
 
-pub(super) fn flat_map<K: QueryKey>(stream: &KStream<K, Row>, name: &str, function: RowFunction) -> KStream<K, Row> {
-    stream.named(name).process_values(move || FlatMap(Arc::clone(&function)), &[])
+pub(super) fn flat_map<K: QueryKey>(
+    stream: &KStream<K, Row>,
+    name: &str,
+    functions: Arc<[Evaluator]>,
+) -> KStream<K, Row> {
+    stream.named(name).process_values(move || FlatMap(Arc::clone(&functions)), &[])
 }
 
 pub(super) fn filter_stream<K: QueryKey>(
@@ -181,7 +190,7 @@ impl Rekey {
             Some(row) => column.evaluate(row),
             None => Value::Null,
         };
-        let key: Key = self.key.iter().zip(&self.sees_key).map(evaluate).collect();
+        let key: Key = limit::of_row(|| self.key.iter().zip(&self.sees_key).map(evaluate).collect());
         let row = row.map(|row| {
             let new = key.iter().zip(&self.is_new).filter(|(_, is_new)| **is_new).map(|(value, _)| value.clone());
             row.iter().cloned().chain(new).collect()

@@ -6,6 +6,7 @@ mod case;
 mod cases;
 mod cluster;
 mod compare;
+mod limits;
 mod queries;
 mod requests;
 mod run;

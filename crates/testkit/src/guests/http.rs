@@ -142,3 +142,25 @@ pub(super) async fn rest_consumers(guest: Guest, count: usize) -> Result<(), Str
     }
     pending().await
 }
+
+/// A pattern whose classes take 2 GB, for a consumer instance and in a JSON schema.
+pub(super) async fn patterns_of_schemas_and_consumers(guest: Guest, _: usize) -> Result<(), String> {
+    let (name, pattern) = (format!("guest-{}", number()), r"\w".repeat(300_000));
+    let instance = format!("POST /consumers/patterns/instances/{name}/subscription");
+    for (first, body, status) in [
+        ("POST /consumers/patterns", json!({ "name": name, "format": "binary" }), 200),
+        (&instance, json!({ "topic_pattern": pattern }), 422),
+    ] {
+        let answer = ask(guest.rest, first, &[REST, LOGIN], &body.to_string()).await;
+        let answer = answer.map_err(|error| format!("{first}: {error}"))?;
+        if answer.status != status {
+            return Err(format!("{first}: status {}: {}", answer.status, answer.body));
+        }
+    }
+    for (keyword, key) in [("properties", "a"), ("patternProperties", &pattern)] {
+        let schema = json!({ "type": "object", keyword: { key: { "type": "string" } } });
+        let body = json!({ "schemaType": "JSON", "schema": schema.to_string() });
+        post(guest.registry, &format!("/subjects/{name}/versions"), &body).await?;
+    }
+    Ok(())
+}

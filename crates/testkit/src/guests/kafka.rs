@@ -14,6 +14,7 @@ use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, Fetc
 use ottla_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use ottla_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use ottla_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use ottla_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use serde_json::json;
 
 use super::TOPIC;
@@ -98,6 +99,13 @@ async fn send_all(guest: &Guest, frames: Vec<Vec<u8>>) -> Result<(), String> {
 pub(super) async fn client_ids(guest: Guest, count: usize) -> Result<(), String> {
     let one = |_| frame(0, &format!("guest-{}", number()), &ApiVersionsRequest::default());
     send_all(&guest, (0..count).map(one).collect()).await
+}
+
+/// Patterns that need no right, and for which `regex` takes 25 s before it looks at its limit.
+pub(super) async fn costly_patterns(guest: Guest, count: usize) -> Result<(), String> {
+    let pattern = format!("(?i){}", r"[\s\S]".repeat(5_000));
+    let request = ListTransactionsRequest { transactional_id_pattern: Some(&pattern), ..Default::default() };
+    send_all(&guest, vec![frame(2, CLIENT_ID, &request); count]).await
 }
 
 /// Asks for a coordinator once, which creates its topic, and then sends a request for each new name.

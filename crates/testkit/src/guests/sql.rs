@@ -83,6 +83,27 @@ pub(super) async fn unread_results(guest: Guest, count: usize) -> Result<(), Str
     pending().await
 }
 
+/// Queries with rows of 20 MB, whose responses nobody reads.
+pub(super) async fn unread_large_rows(guest: Guest, count: usize) -> Result<(), String> {
+    let large = "SELECT REPLACE(RPAD('x', 1000, 'x'), 'x', RPAD('y', 20000, 'y')) FROM rows EMIT CHANGES;";
+    let _held = crowd(guest.sql, count, query(&guest, large).as_bytes()).await;
+    pending().await
+}
+
+/// Short expressions with results of gigabytes: by parts, by shared values and by regular expressions.
+pub(super) async fn growing_values(guest: Guest, _: usize) -> Result<(), String> {
+    let shared = "TRANSFORM(ARRAY[RPAD('x', 1000000, 'x')], s => TRANSFORM(GENERATE_SERIES(1, 5000), x => s))";
+    for value in [
+        &format!("TO_JSON_STRING({shared})"),
+        r"REGEXP_EXTRACT('(a\g<1>?\g<1>?\g<1>?)', 'a')",
+        "REGEXP_REPLACE(RPAD('x', 1000000, 'x'), 'x+', RPAD('$0', 20000, '$0'))",
+        "SPLIT(REPLACE(RPAD('x', 1000, 'x'), 'x', RPAD('y', 60000, 'y')), '')[1]",
+    ] {
+        refused(value, &guest.sql(&format!("INSERT INTO rows VALUES ({value}, 'v');")).await?)?;
+    }
+    Ok(())
+}
+
 /// WebSockets with large records, which nobody reads. The server stays healthy meanwhile.
 pub(super) async fn unread_websockets(guest: Guest, count: usize) -> Result<(), String> {
     let statement = format!("%7B%22ksql%22%3A%22PRINT%20{LARGE}%20FROM%20BEGINNING%3B%22%7D");

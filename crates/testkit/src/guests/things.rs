@@ -45,6 +45,7 @@ pub const THINGS: &[Thing] = things! {
     kafka transactional_ids 1_000, 1_000 ms;
     kafka topics 50, 1_500 ms;
     kafka expanding_batch 1, 1_500 ms;
+    kafka costly_patterns 2, 500 ms;
     // Of the HTTP servers.
     http idle_connections 600, 1_000 ms;
     http standing_bodies 96, 1_000 ms;
@@ -53,6 +54,7 @@ pub const THINGS: &[Thing] = things! {
     http wrong_passwords 32, 500 ms;
     http connectors 4, 300 ms;
     http modes_of_the_registry 2, 500 ms;
+    http patterns_of_schemas_and_consumers 1, 1_500 ms;
     http large_schemas 60, 1_500 ms;
     http rest_consumers 512, 1_500 ms;
     // Of the SQL server.
@@ -65,6 +67,8 @@ pub const THINGS: &[Thing] = things! {
     sql unread_websockets 64, 3_000 ms;
     sql abandoned_work 4, 1_000 ms;
     sql wide_decimal 2, 500 ms;
+    sql growing_values 1, 4_000 ms;
+    sql unread_large_rows 16, 2_000 ms;
 };
 
 #[cfg(test)]

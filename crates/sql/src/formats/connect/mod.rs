@@ -19,6 +19,7 @@ use ottla_schemas::Schema as AnySchema;
 pub(super) use schema::TypeReader;
 
 use super::{FormatError, FormatName, Layout, Part};
+use crate::functions::limit;
 use crate::types::Field;
 use crate::value::Value;
 
@@ -89,7 +90,7 @@ impl Connect {
             Codec::Plain(codec) => codec.decode(bytes),
             Codec::Converter(converter) => task::wait(converter.to_data(topic, Some(bytes))),
         };
-        data.map_err(|DataError(cause)| cause).and_then(|data| self.row(&data)).map_err(|cause| {
+        data.map_err(|DataError(cause)| cause).and_then(|data| limit::of_row(|| self.row(&data))).map_err(|cause| {
             FormatError::Deserialize(format!("Error deserializing message from topic: {topic}. {cause}"))
         })
     }

@@ -8,6 +8,7 @@ use ottla_connect_api::data::{Field as ConnectField, Logical, Schema, Type, Valu
 
 use super::is_field_of;
 use crate::formats::decimal;
+use crate::functions::limit;
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -18,6 +19,7 @@ pub(super) fn record(
     values: &[ConnectValue],
     path: &dyn Fn() -> String,
 ) -> Result<Vec<Value>, String> {
+    limit::absent(columns.len().saturating_sub(fields.len())).map_err(|error| error.0)?;
     let mut row = vec![Value::Null; columns.len()];
     for (next, (field, item)) in fields.iter().zip(values).enumerate() {
         let Some(place) = column_of(columns, &field.name, next) else { continue };
@@ -58,7 +60,8 @@ pub(super) fn value(
             };
             let number = BigDecimal::new(BigInt::from_signed_bytes_be(bytes), own.into());
             let number = decimal::fit(&number, *precision, *scale);
-            Value::Decimal(number.map_err(|cause| format!("{cause}, path: {}", path()))?)
+            let number = number.map_err(|cause| format!("{cause}, path: {}", path()))?;
+            limit::made(Value::Decimal(number)).map_err(|error| error.0)?
         }
         (SqlType::Double, _, ConnectValue::Float32(number)) => Value::Double((*number).into()),
         (SqlType::Double, _, ConnectValue::Float64(number)) => Value::Double(*number),

@@ -13,6 +13,7 @@ use super::compact::compact;
 use super::plain;
 use super::shape::{Fields, Found, Kind, Shape};
 use crate::formats::text;
+use crate::functions::limit;
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -51,7 +52,7 @@ fn malformed(error: &serde_json::Error) -> Fault {
 /// the zero byte at the end of a string.
 pub(super) fn document(shape: &Shape, text: &str) -> Result<Value, Fault> {
     let raw: &RawValue = parts(text.trim_end_matches('\0'))?;
-    value(shape, raw.get()).map_err(|fault| fault.within('$'))
+    limit::of_row(|| value(shape, raw.get())).map_err(|fault| fault.within('$'))
 }
 
 /// Reads a text that is an object with a value for each column; `None` for `null`.
@@ -63,7 +64,7 @@ pub(super) fn row(shape: &Shape, text: &str) -> Result<Option<Vec<Value>>, Fault
             return Ok(Some(row));
         }
         let members = parts(text.trim_end_matches('\0'))?;
-        return object(fields, &members).map(Some).map_err(|fault| fault.within('$'));
+        return limit::of_row(|| object(fields, &members)).map(Some).map_err(|fault| fault.within('$'));
     }
     Ok(match document(shape, text)? {
         Value::Struct(values) => Some(values.to_vec()),
@@ -77,7 +78,10 @@ fn value(shape: &Shape, json: &str) -> Result<Value, Fault> {
         return Ok(Value::Null);
     }
     match (&shape.kind, json.as_bytes().first()) {
-        (Kind::Scalar, _) => scalar(&shape.sql_type, json).map_err(Fault::new),
+        (Kind::Scalar, _) => {
+            let value = scalar(&shape.sql_type, json).map_err(Fault::new)?;
+            limit::if_decimal(value).map_err(|error| Fault::new(error.0))
+        }
         (Kind::Array(element), Some(b'[')) => {
             let elements = parts::<Elements<'_>>(json)?.0;
             let read = |(place, json): (usize, &&RawValue)| {
@@ -105,6 +109,7 @@ fn value(shape: &Shape, json: &str) -> Result<Value, Fault> {
 
 /// The values of a struct's fields.
 fn object<T: FromIterator<Value>>(fields: &Fields, Members(members): &Members<'_>) -> Result<T, Fault> {
+    limit::absent(fields.names.len().saturating_sub(members.len())).map_err(|error| Fault::new(error.0))?;
     let mut found: Vec<Option<(&RawValue, Found)>> = vec![None; fields.names.len()];
     let mut next = 0;
     for (name, json) in members {

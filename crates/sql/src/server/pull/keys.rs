@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::ast::{Expression, Operator};
 use crate::catalog::Schema;
 use crate::expression::{Scope, compile};
+use crate::functions::limit;
 use crate::server::engine::Engine;
 use crate::topology::Key;
 use crate::types::{Field, SqlType};
@@ -39,6 +40,11 @@ pub(super) fn has_range(filter: &Expression, schema: &Schema) -> bool {
 
 /// The keys that a condition allows, if it names them: `K = 1 AND …`, `K IN (1, 2)`.
 pub(super) fn keys(filter: &Expression, schema: &Schema, engine: &Engine) -> Option<Vec<Key>> {
+    // All keys together have the budget of one row.
+    limit::of_row(|| named_keys(filter, schema, engine))
+}
+
+fn named_keys(filter: &Expression, schema: &Schema, engine: &Engine) -> Option<Vec<Key>> {
     let columns: Vec<&Field> = schema.key().collect();
     let value = |expression: &Expression, column: &Field| {
         let cast = Expression::Cast(Box::new(expression.clone()), column.sql_type.clone());

@@ -29,6 +29,7 @@ use crate::ast::{Parsed, Query, SelectItem, SourceKind};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, is_window_bound, quoted};
 use crate::catalog::{Column, Place, QueryKind, Source};
 use crate::planner::{QueryPlan, Settings, columns};
+use crate::server::waiting;
 use crate::topology::{Selection, View};
 use crate::types::Field;
 use keys::{has_range, keys};
@@ -102,6 +103,7 @@ impl Engine {
                     break;
                 }
             }
+            waiting::drained(&sender).await;
             drop(found);
         });
         Ok(Rows { id: None, columns, items })

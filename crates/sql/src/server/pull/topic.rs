@@ -26,6 +26,7 @@ use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::metastore::Metastore;
 use crate::server::rest::{Item, Rows};
+use crate::server::waiting;
 use crate::topology::{Key, Selection, ViewRow};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -111,6 +112,7 @@ impl Engine {
                     break;
                 }
             }
+            waiting::drained(&sender).await;
             drop(counted);
         });
         Ok(Rows { id: None, columns, items })

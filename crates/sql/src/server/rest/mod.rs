@@ -153,7 +153,7 @@ impl Rest {
         let body: Body = read(&read_body(request.into_body(), MAX_BODY).await?)?;
         let form = Form::of(accept, default);
         match body.select(&self.engine, &actor, login.as_deref(), form).await? {
-            Selected::Rows(rows) => query::reply(rows, form),
+            Selected::Rows(rows) => query::reply(rows, form, self.engine.budget.memory()),
             Selected::Print(_) if matches!(form, Form::Array | Form::Protobuf) => {
                 Err(Fault::new(40600, format!("PRINT has the content type {}", Form::Delimited.media())))
             }

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use ottla_env::task;
-use ottla_http::{Reply, stream};
+use ottla_http::{Memory, Reply, stream};
 use tokio::sync::mpsc;
 
 use super::form::{Form, Writer};
 use crate::catalog::Column;
 use crate::server::fault::Fault;
+use crate::server::waiting::{self, Peak};
 use crate::value::Value;
 
 /// Pieces of a response that wait for their client.
@@ -39,6 +40,17 @@ pub(crate) enum Item {
     Error(String),
 }
 
+impl Item {
+    /// Bytes that it takes in memory, about.
+    pub(crate) fn weight(&self) -> usize {
+        match self {
+            Self::Row(values) | Self::Tombstone(values) => values.iter().map(Value::weight).sum(),
+            Self::Text(text) | Self::Error(text) => text.len(),
+            Self::End(_) => 0,
+        }
+    }
+}
+
 /// The result of a query, whose rows come one after the other.
 #[derive(Debug)]
 pub(crate) struct Rows {
@@ -51,38 +63,49 @@ pub(crate) struct Rows {
 }
 
 /// Sends the rows of a query as they come.
-pub(super) fn reply(rows: Rows, form: Form) -> Result<Reply, Fault> {
-    Ok(stream(form.media(), pieces(rows, form)?))
+pub(super) fn reply(rows: Rows, form: Form, memory: &Memory) -> Result<Reply, Fault> {
+    Ok(stream(form.media(), pieces(rows, form, Peak::new(memory))?))
 }
 
 /// The pieces of a response's body.
-fn pieces(mut rows: Rows, form: Form) -> Result<mpsc::Receiver<Bytes>, Fault> {
+fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<Bytes>, Fault> {
     let writer = Writer::new(form, &rows.columns)?;
     let (sender, pieces) = mpsc::channel(MAX_WAITING);
     task::spawn("query response", async move {
-        let mut text = writer.header(rows.id.as_deref());
+        let (mut text, mut is_refused) = (writer.header(rows.id.as_deref()), false);
         loop {
-            if sender.send(Bytes::from(std::mem::take(&mut text))).await.is_err() {
+            let bytes = text.len();
+            if !waiting::send(&sender, Bytes::from(std::mem::take(&mut text)), bytes).await {
                 return;
             }
             let next = tokio::select! {
-                next = rows.items.recv() => next,
-                () = sender.closed() => return,
+                next = rows.items.recv(), if !is_refused => next,
+                () = sender.closed(), if !is_refused => return,
+                else => None,
             };
-            let Some(mut item) = next else { break };
-            loop {
-                writer.item(&item, &mut text);
-                // Clients of push queries read each piece as one row.
-                if rows.id.is_some() || text.len() >= PIECE {
-                    break;
-                }
-                let Ok(more) = rows.items.try_recv() else { break };
-                item = more;
+            let Some(first) = next else { break };
+            write_piece(&writer, first, &mut rows, &mut text);
+            if let Err(refusal) = peak.reach_text(&text) {
+                (text, is_refused) = (String::new(), true);
+                writer.item(&Item::Error(refusal), &mut text);
             }
         }
+        drop(rows);
         let _ = sender.send(writer.end().into()).await;
+        // The connection takes the last piece when it has written the others.
+        waiting::drained(&sender).await;
     });
     Ok(pieces)
+}
+
+/// Writes a row, and further ones that are ready.
+fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut String) {
+    writer.item(&first, text);
+    // Clients of push queries read each piece as one row.
+    while rows.id.is_none() && text.len() < PIECE {
+        let Ok(more) = rows.items.try_recv() else { break };
+        writer.item(&more, text);
+    }
 }
 
 #[cfg(test)]
@@ -99,7 +122,7 @@ mod tests {
         }
         drop(sender);
         let rows = Rows { id: id.map(str::to_owned), columns: Vec::new(), items };
-        let mut waiting = pieces(rows, Form::Delimited).unwrap();
+        let mut waiting = pieces(rows, Form::Delimited, Peak::new(&Memory::new(0))).unwrap();
         let mut pieces = Vec::new();
         while let Some(piece) = waiting.recv().await {
             pieces.push(piece);

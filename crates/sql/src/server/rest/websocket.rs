@@ -16,6 +16,7 @@ use super::{Body, Form, describe, login};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::print::Line;
+use crate::server::waiting::{self, Peak};
 
 /// Messages that wait for their client.
 const MAX_WAITING: usize = 1_000;
@@ -25,12 +26,23 @@ const REFUSED: u16 = 1003;
 const FAILED: u16 = 1011;
 
 /// The client of a request.
-struct Client(Sender<Message>);
+struct Client {
+    sender: Sender<Message>,
+    /// The largest messages, which count until the connection ends.
+    peak: Peak,
+}
 
 impl Client {
     /// Sends a message. Returns false if the client has gone.
     async fn send(&self, message: Json) -> bool {
-        self.0.send(Message::Text(message.to_string())).await.is_ok()
+        self.sender.send(Message::Text(message.to_string())).await.is_ok()
+    }
+
+    /// Sends a row or a record. Returns false if the client has gone, and an error if the server has no memory for it.
+    async fn send_row(&mut self, text: String) -> Result<bool, Fault> {
+        self.peak.reach_text(&text).map_err(Fault::server)?;
+        let bytes = text.len();
+        Ok(waiting::send(&self.sender, Message::Text(text), bytes).await)
     }
 }
 
@@ -41,14 +53,15 @@ pub(super) fn answer(engine: Arc<Engine>, actor: Actor, request: Request<Incomin
     let (sender, messages) = mpsc::channel(MAX_WAITING);
     let reply = websocket(request, messages)?;
     task::spawn("websocket query", async move {
-        let client = Client(sender);
-        let (status, reason) = match serve(&engine, &actor, statement.as_deref(), login.as_deref(), &client).await {
+        let mut client = Client { sender, peak: Peak::new(engine.budget.memory()) };
+        let (status, reason) = match serve(&engine, &actor, statement.as_deref(), login.as_deref(), &mut client).await {
             Ok(()) => (DONE, "done".to_owned()),
             Err(fault) => (if fault.status().is_client_error() { REFUSED } else { FAILED }, fault.message),
         };
         if client.send(json!({ "error": reason })).await {
             // The client may have gone.
-            let _ = client.0.send(Message::Close(status, reason)).await;
+            let _ = client.sender.send(Message::Close(status, reason)).await;
+            waiting::drained(&client.sender).await;
         }
     });
     Ok(reply)
@@ -59,7 +72,7 @@ async fn serve(
     actor: &Actor,
     statement: Option<&str>,
     login: Option<&str>,
-    client: &Client,
+    client: &mut Client,
 ) -> Result<(), Fault> {
     let statement = statement.ok_or_else(|| Fault::request("The address has no parameter `request`"))?;
     let body: Body = super::read(statement.as_bytes())?;
@@ -70,12 +83,16 @@ async fn serve(
             while is_there {
                 let next = tokio::select! {
                     next = rows.items.recv() => next,
-                    () = client.0.closed() => return Ok(()),
+                    () = client.sender.closed() => return Ok(()),
                 };
                 is_there = match next {
                     None | Some(Item::End(_)) => return Ok(()),
                     Some(Item::Error(message)) => return Err(Fault::server(message)),
-                    Some(item) => client.0.send(Message::Text(writer.object(&item))).await.is_ok(),
+                    Some(item) => {
+                        let text = writer.object(&item);
+                        drop(item);
+                        client.send_row(text).await?
+                    }
                 };
             }
         }
@@ -84,12 +101,12 @@ async fn serve(
             loop {
                 let next = tokio::select! {
                     next = printed.recv() => next,
-                    () = client.0.closed() => None,
+                    () = client.sender.closed() => None,
                 };
                 let Some(lines) = next else { break };
                 for line in lines {
                     let is_there = match line {
-                        Line::Record(text) => client.send(text.into()).await,
+                        Line::Record(text) => client.send_row(Json::from(text).to_string()).await?,
                         Line::Formats(_) => true,
                         Line::Error(message) => return Err(Fault::server(message)),
                     };
