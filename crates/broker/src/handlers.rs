@@ -60,6 +60,7 @@ pub(crate) mod offset_fetch;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
 pub(crate) mod push_telemetry;
+mod repeats;
 pub(crate) mod sasl;
 pub(crate) mod share_acknowledge;
 pub(crate) mod share_fetch;

@@ -92,7 +92,8 @@ fn elect(
     election: Election,
 ) -> Result<PartitionChangeRecord, Refusal> {
     let unknown = |message: String| Refusal::new(ErrorCode::UnknownTopicOrPartition, message);
-    let topic = topic.ok_or_else(|| unknown(format!("No such topic as {name}")))?;
+    // Each partition of the request repeats the message, and no topic has a longer name.
+    let topic = topic.ok_or_else(|| unknown(format!("No such topic as {name:.249}")))?;
     let partition = topic.partitions.get(&id).ok_or_else(|| unknown(format!("No such partition as {name}-{id}")))?;
     let is_needed = match election {
         Election::Preferred => partition.replicas.first() != Some(&partition.leader),

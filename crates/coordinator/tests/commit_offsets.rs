@@ -134,3 +134,14 @@ fn a_note_that_no_record_can_hold_is_refused_whatever_the_limit() {
         assert_eq!(driver.commit_code(token), code);
     }
 }
+
+/// Each record repeats the name of its topic: 3 GB for this request of 1.4 MB.
+#[test]
+fn a_commit_whose_keys_no_batch_can_hold_is_refused_before_they_exist() {
+    let mut driver = Driver::new(prompt_config());
+    let name = "t".repeat(32_000);
+    let mut request = driver.commit_request("", -1, &name, 1);
+    request.topics[0].partitions = vec![request.topics[0].partitions[0].clone(); 100_000];
+    let token = driver.send(GroupRequest::OffsetCommit(request));
+    assert_eq!((driver.commit_code(token), driver.offset(&name)), (ErrorCode::UnknownServerError, -1));
+}

@@ -51,6 +51,7 @@ mod lost_nodes;
 mod many_partitions;
 mod mcp;
 mod moves;
+mod multiplied;
 mod operator;
 mod overdue_markers;
 mod permissions;

@@ -27,6 +27,9 @@ pub enum CloseReason {
     /// Invalid request body.
     #[error("the request cannot be decoded: {0}")]
     Malformed(DecodeError),
+    /// A request whose response would repeat one description too often.
+    #[error("the request names a partition, a group or a transactional id more than {0} times")]
+    Repetitive(u8),
     /// The first bytes belong to another protocol.
     #[error("the client sent {0} to a Kafka listener")]
     OtherProtocol(&'static str),

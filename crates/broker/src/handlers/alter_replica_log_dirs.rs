@@ -26,24 +26,28 @@ use crate::replica::manager::{MoveRefused, ReplicaManager};
 use crate::security::authorizer::{Operation, Resource};
 
 /// Topic and partition index.
-type Partition = (String, i32);
+type Partition = (Arc<str>, i32);
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: AlterReplicaLogDirsRequest<'_> = cx.decode()?;
     // For a duplicate partition the last directory applies, as in Kafka.
-    let mut wanted: BTreeMap<Partition, String> = BTreeMap::new();
+    let mut paths: BTreeMap<Arc<str>, BTreeMap<i32, Arc<str>>> = BTreeMap::new();
     for dir in &request.dirs {
+        let path: Arc<str> = dir.path.into();
         for topic in &dir.topics {
-            for index in &topic.partitions {
-                wanted.insert((topic.name.to_owned(), *index), dir.path.to_owned());
-            }
+            let partitions = topic.partitions.iter().map(|index| (*index, Arc::clone(&path)));
+            paths.entry(topic.name.into()).or_default().extend(partitions);
         }
     }
+    let wanted = paths.into_iter().flat_map(|(topic, partitions)| {
+        partitions.into_iter().map(move |(index, path)| ((Arc::clone(&topic), index), path))
+    });
+    let wanted: Vec<(Partition, Arc<str>)> = wanted.collect();
     let codes: Vec<(Partition, ErrorCode)> = if cx.authorized(Operation::Alter, Resource::Cluster) {
         let replicas = Arc::clone(&cx.broker.replicas);
         task::blocking("alter replica log dirs", move || alter_all(&replicas, wanted)).await
     } else {
-        wanted.into_keys().map(|partition| (partition, ErrorCode::ClusterAuthorizationFailed)).collect()
+        wanted.into_iter().map(|(partition, _)| (partition, ErrorCode::ClusterAuthorizationFailed)).collect()
     };
     let mut results: BTreeMap<&str, Vec<AlterReplicaLogDirPartitionResult<'_>>> = BTreeMap::new();
     for ((topic, partition_index), code) in &codes {
@@ -67,14 +71,14 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
 static REFUSED: LogLimit = LogLimit::new();
 
 /// Moves the replicas.
-fn alter_all(replicas: &ReplicaManager, wanted: BTreeMap<Partition, String>) -> Vec<(Partition, ErrorCode)> {
-    let alter = |((topic, index), path): (Partition, String)| {
-        let code = match replicas.alter_log_dir(&topic, index, Path::new(&path)) {
+fn alter_all(replicas: &ReplicaManager, wanted: Vec<(Partition, Arc<str>)>) -> Vec<(Partition, ErrorCode)> {
+    let alter = |((topic, index), path): (Partition, Arc<str>)| {
+        let code = match replicas.alter_log_dir(&topic, index, Path::new(&*path)) {
             Ok(()) => ErrorCode::None,
             Err(refused) => {
                 let code = error_code(&refused);
                 if let Some(suppressed) = REFUSED.allow(code.name()) {
-                    tracing::warn!(topic, partition = index, path, %refused, suppressed,
+                    tracing::warn!(topic = &*topic, partition = index, path = &*path, %refused, suppressed,
                         "AlterReplicaLogDirs refused for a replica");
                 }
                 code

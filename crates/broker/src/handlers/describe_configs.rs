@@ -6,6 +6,7 @@
 //!   other name is INVALID_REQUEST: clients send the request to the broker that they describe.
 //! * Groups: any name except the empty one, even without such a group.
 //! * Subscriptions of client metrics: any name except the empty one, even without such a subscription.
+//! * Groups and subscriptions beyond the first 10,000 of a request: INVALID_REQUEST.
 //! * Loggers: the id of this node returns its log levels; any other name is INVALID_REQUEST.
 //! * DescribeConfigs on the topic, on the cluster for brokers, loggers and client metrics, on the group for groups:
 //!   else TOPIC_, CLUSTER_ or GROUP_AUTHORIZATION_FAILED.
@@ -43,6 +44,8 @@ type Outcome = Result<Found, (ErrorCode, String)>;
 
 /// Approximate memory of a property in the response, before and after encoding.
 const PROPERTY_BYTES: usize = 512;
+/// Most groups and subscriptions of a request. Any name has properties, so the cluster does not bound their number.
+const MAX_FREE_NAMES: usize = 10_000;
 /// Number of resources after which other tasks get their turn.
 const RESOURCES_PER_TURN: usize = 16;
 
@@ -53,8 +56,16 @@ pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseRe
     // A duplicate resource is returned once.
     let mut seen = BTreeSet::new();
     let is_first = |r: &&DescribeConfigsResource<'_>| seen.insert((r.resource_type, r.resource_name.to_owned()));
+    let mut free_names = 0;
     for resource in request.resources.iter().filter(is_first) {
-        let outcome = describe(cx, &image, resource);
+        let kind = ConfigResourceType::from_code(resource.resource_type);
+        let is_free = matches!(kind, Some(ConfigResourceType::Group | ConfigResourceType::ClientMetrics));
+        free_names += usize::from(is_free);
+        let outcome = if is_free && free_names > MAX_FREE_NAMES {
+            Err((ErrorCode::InvalidRequest, format!("a request describes {MAX_FREE_NAMES} groups and subscriptions")))
+        } else {
+            describe(cx, &image, resource)
+        };
         let bytes = outcome.as_ref().map_or(0, |found| found.len() * PROPERTY_BYTES);
         cx.server.memory.reserve(&cx.permit, bytes).await;
         outcomes.push((resource, outcome));

@@ -10,12 +10,14 @@ use ottla_protocol::messages::describe_producers_response::{
 };
 use ottla_storage::ActiveProducer;
 
+use super::repeats;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::replica::partition_errors;
 use crate::security::authorizer::{Operation, Resource};
 
 pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: DescribeProducersRequest<'_> = cx.decode()?;
+    repeats::check(request.topics.iter().map(|topic| (topic.name, &*topic.partition_indexes)))?;
     let topics = request.topics.iter().map(|topic| describe_topic(&cx, topic)).collect();
     cx.answer(&DescribeProducersResponse { topics, ..DescribeProducersResponse::default() })
 }

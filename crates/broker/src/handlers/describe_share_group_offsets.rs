@@ -18,6 +18,7 @@ use ottla_protocol::messages::describe_share_group_offsets_response::{
 };
 use ottla_protocol::{ErrorCode, Uuid};
 
+use super::repeats;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::security::authorizer::{Operation, Resource};
 use crate::share::persister::StoredState;
@@ -35,6 +36,11 @@ type Topics = BTreeMap<String, (Uuid, Vec<Described>)>;
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: DescribeShareGroupOffsetsRequest<'_> = cx.decode()?;
+    repeats::check(request.groups.iter().flat_map(|group| {
+        let topics = group.topics.iter().flatten().map(|topic| (Some(topic.topic_name), &*topic.partitions));
+        let all = group.topics.is_none().then_some((None, repeats::WHOLE));
+        topics.chain(all).map(|(topic, partitions)| ((group.group_id, topic), partitions))
+    }))?;
     let mut described = Vec::with_capacity(request.groups.len());
     for group in &request.groups {
         described.push(describe(cx, group).await);

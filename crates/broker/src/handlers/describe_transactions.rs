@@ -14,12 +14,14 @@ use ottla_protocol::messages::describe_transactions_response::{
     DescribeTransactionsResponse, TopicData, TransactionState,
 };
 
+use super::repeats;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::security::authorizer::{Operation, Resource};
 
 pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: DescribeTransactionsRequest<'_> = cx.decode()?;
     let ids = &request.transactional_ids;
+    repeats::check(ids.iter().map(|id| (id, repeats::WHOLE)))?;
     let found: Vec<Result<Transaction, ErrorCode>> = ids.iter().map(|id| find(&cx, id)).collect();
     let transaction_states = ids.iter().zip(&found).map(|(id, found)| match found {
         Ok(transaction) => describe(&cx, id, transaction),

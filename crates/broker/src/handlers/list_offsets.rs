@@ -59,6 +59,9 @@ const SINCE: [(i64, i16); 6] = [
     (EARLIEST_PENDING_UPLOAD, 11),
 ];
 
+/// Searches of a topic that run at the same time. Each takes 3 KB.
+const SEARCHES_TOGETHER: usize = 1_024;
+
 /// Lines about failed searches.
 static FAILED: LogLimit = LogLimit::new();
 
@@ -81,23 +84,28 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
         let is_authorized = cx.authorized(Operation::Describe, Resource::Topic(topic.name));
-        let mut searches = Vec::with_capacity(topic.partitions.len());
-        for asked in &topic.partitions {
+        let search = |asked| {
+            let asked: &ListOffsetsPartition<'_> = asked;
             let reader = match reader {
                 _ if !is_authorized => Err(ErrorCode::TopicAuthorizationFailed),
                 Ok(_) if repeated.contains(&(topic.name, asked.partition_index)) => Err(ErrorCode::InvalidRequest),
                 reader => reader,
             };
-            searches.push(async move {
+            async move {
                 let (outcome, found) = match answer(cx, topic.name, asked, reader, searching).await {
                     Ok((end, found)) => (Ok(end), found),
                     Err(code) => (Err(code), None),
                 };
                 (partition_response(cx, asked.partition_index, outcome), found)
-            });
-        }
+            }
+        };
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
         // Searches in remote storage may take long, so they run together.
-        topics.push((topic.name, join_all(searches).await));
+        for together in topic.partitions.chunks(SEARCHES_TOGETHER) {
+            let searches: Vec<_> = together.iter().map(search).collect();
+            partitions.extend(join_all(searches).await);
+        }
+        topics.push((topic.name, partitions));
     }
     let topics = topics.iter().map(|(name, partitions)| {
         let partitions = partitions.iter().map(with_keys).collect();

@@ -21,6 +21,7 @@ use ottla_protocol::messages::offset_fetch_response::{
 };
 use ottla_protocol::{ErrorCode, Uuid};
 
+use super::repeats;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::security::authorizer::{Operation, Resource};
 
@@ -46,6 +47,11 @@ struct OfGroup {
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: OffsetFetchRequest<'_> = cx.decode()?;
+    repeats::check(request.topics.iter().flatten().map(|topic| (topic.name, &*topic.partition_indexes)))?;
+    repeats::check(request.groups.iter().flat_map(|group| {
+        let topics = group.topics.iter().flatten();
+        topics.map(|topic| ((group.group_id, topic.name, topic.topic_id), &*topic.partition_indexes))
+    }))?;
     let only = (cx.version < 8).then_some(request.group_id);
     let groups = || only.into_iter().chain(request.groups.iter().map(|group| group.group_id));
     let replica = |group| cx.broker.groups.slot_of(group).ok().map(|slot| Arc::clone(slot.partition()));

@@ -14,7 +14,12 @@ use crate::group::context::{Context, OnCommit};
 use crate::group::records::Record;
 use crate::group::shard::GroupShard;
 use crate::runtime::{Now, Token};
+use crate::shard::write_error;
 use crate::transaction::Producer;
+
+/// Most bytes of the record keys for one request. Each key repeats the group's id and the topic's name, so a small
+/// request could make gigabytes.
+const MAX_KEYS_BYTES: usize = 32 << 20;
 
 impl GroupShard {
     /// Handles OffsetCommit, and TxnOffsetCommit with its producer. A commit of a non-member to an unknown group
@@ -27,6 +32,10 @@ impl GroupShard {
         cx: &mut Context<'_>,
     ) {
         if let Err(error) = self.validate_commit(request, producer.is_some(), cx) {
+            return cx.reply(token, GroupResponse::OffsetCommit(request.all_partitions(error)));
+        }
+        let partitions = request.topics.iter().map(|topic| (topic.name.as_str(), topic.partitions.len()));
+        if let Err(error) = check_size(&request.group_id, partitions) {
             return cx.reply(token, GroupResponse::OffsetCommit(request.all_partitions(error)));
         }
         let mut records = Vec::new();
@@ -78,6 +87,10 @@ impl GroupShard {
 
     /// Handles OffsetDelete. Offsets of subscribed topics stay.
     pub(crate) fn delete_offsets(&mut self, request: &OffsetDeleteRequest, token: Token, cx: &mut Context<'_>) {
+        let partitions = request.topics.iter().map(|(name, partitions)| (name.as_str(), partitions.len()));
+        if let Err(error) = check_size(&request.group_id, partitions) {
+            return cx.reply(token, GroupResponse::OffsetDelete(OffsetDeleteResponse { error, topics: Vec::new() }));
+        }
         let mut records = Vec::new();
         let mut delete = |topic| self.delete_topic_offsets(&request.group_id, topic, &mut records);
         let response = match self.groups.get(request.group_id.as_str()).and_then(allows_deletion) {
@@ -118,6 +131,12 @@ impl GroupShard {
         let partitions = partitions.iter().map(delete).collect();
         TopicResult { name: name.clone(), topic_id: ottla_protocol::Uuid::ZERO, partitions }
     }
+}
+
+/// Refuses topics with so many partitions as the log refuses a batch, before their records exist.
+fn check_size<'t>(group_id: &str, topics: impl Iterator<Item = (&'t str, usize)>) -> Result<(), ErrorCode> {
+    let keys: usize = topics.map(|(name, partitions)| (group_id.len() + name.len()) * partitions).sum();
+    if keys > MAX_KEYS_BYTES { Err(write_error(ErrorCode::MessageTooLarge)) } else { Ok(()) }
 }
 
 /// Whether the metadata of an offset is within `offset.metadata.max.bytes` and fits a record's string.
