@@ -1,6 +1,7 @@
 //! Reads of the [`State`]: a version by its number, a schema by its id, the settings in scope.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use ottla_schemas::{Import, Schema, SchemaType};
 
@@ -215,16 +216,17 @@ struct Imports<'s> {
 impl Imports<'_> {
     /// Goes through the references without recursion: a chain of them may be long.
     fn add(&mut self, subject: &Subject, references: &[Reference]) -> Result<(), Fault> {
-        let mut open: Vec<(Subject, Reference, bool)> =
-            references.iter().rev().map(|reference| (subject.clone(), reference.clone(), false)).collect();
+        let (state, subject) = (self.state, Rc::new(subject.clone()));
+        let mut open: Vec<(Rc<Subject>, &Reference, bool)> =
+            references.iter().rev().map(|reference| (Rc::clone(&subject), reference, false)).collect();
         while let Some((from, reference, has_its_own)) = open.pop() {
             let target = referred(&from, &reference.subject);
-            let Some(version) = self.state.versions(&target).get(&reference.version) else {
+            let Some(version) = state.versions(&target).get(&reference.version) else {
                 let Reference { name, subject, version } = reference;
                 return Err(Fault::invalid_schema(format!("version {version} of subject {subject} is gone ({name})")));
             };
             if has_its_own {
-                self.found.push(Import { name: reference.name, text: version.content.schema.clone() });
+                self.found.push(Import { name: reference.name.clone(), text: version.content.schema.clone() });
                 continue;
             }
             if !self.seen.insert((target.clone(), reference.version)) {
@@ -235,8 +237,8 @@ impl Imports<'_> {
                 return Err(Fault::invalid_schema("it refers to too many schemas"));
             }
             open.push((from, reference, true));
-            let own = version.content.references.iter().rev();
-            open.extend(own.map(|reference| (target.clone(), reference.clone(), false)));
+            let (own, target) = (version.content.references.iter().rev(), Rc::new(target));
+            open.extend(own.map(|reference| (Rc::clone(&target), reference, false)));
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! [`find`] finds a [`ConverterClass`] by its name, which checks a configuration and makes the converter.
 
 mod class;
+mod filling;
 mod header;
 mod json;
 mod numbers;

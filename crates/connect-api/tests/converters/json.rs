@@ -262,3 +262,19 @@ fn a_configured_schema_replaces_the_envelope_when_reading() {
     let number = data(Schema::new(Type::Int32), Value::Int32(5));
     assert_eq!(written(&*json, &number).unwrap(), r#"{"schema":{"type":"int32","optional":false},"payload":5}"#);
 }
+
+#[test]
+fn empty_objects_do_not_fill_a_wide_struct_without_end() {
+    let fields: Vec<String> = (0..100)
+        .map(|field| {
+            format!(r#"{{"field":"f{field}","type":"string","optional":true,"default":"{}"}}"#, "x".repeat(1_000))
+        })
+        .collect();
+    let schema = format!(r#"{{"type":"array","items":{{"type":"struct","fields":[{}]}}}}"#, fields.join(","));
+    let objects = |count: usize| {
+        let text = format!(r#"{{"schema":{schema},"payload":[{}]}}"#, vec!["{}"; count].join(","));
+        read(&*converter("org.apache.kafka.connect.json.JsonConverter", &[]), &text).map(drop)
+    };
+    assert_eq!(objects(10), Ok(()));
+    assert!(objects(300_000).unwrap_err().0.contains("the fields that the data lacks"));
+}

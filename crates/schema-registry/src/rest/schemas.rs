@@ -17,6 +17,8 @@ use crate::subject::{DEFAULT_CONTEXT, Subject};
 
 /// Most schemas in a list.
 const MAX_LISTED: usize = 1_000;
+/// Most bytes of a list. Many subjects can have one large schema.
+const MAX_LISTED_BYTES: usize = 64 << 20;
 
 /// Answers below `/schemas`.
 pub(super) async fn answer(registry: &Registry, call: &Call<'_>) -> Result<Answer, Fault> {
@@ -51,11 +53,20 @@ fn list(state: &State, call: &Call<'_>) -> Result<Answer, Fault> {
             .map(move |(number, version)| (subject, *number, version))
     });
     let page = params.page(versions, Some(MAX_LISTED))?;
-    let shown: Result<Vec<_>, _> = page
-        .into_iter()
-        .map(|(subject, number, version)| Shown::version(state, subject, number, version, params))
-        .collect();
-    Answer::json(&shown?)
+    let (mut all, mut bytes) = (Vec::with_capacity(page.len()), 0);
+    for (subject, number, version) in page {
+        let shown = Shown::version(state, subject, number, version, params)?;
+        bytes += serde_json::to_vec(&shown).map_or(0, |text| text.len());
+        if bytes > MAX_LISTED_BYTES {
+            let fitting = all.len();
+            return Err(Fault::new(
+                42209,
+                format!("The list is too large: ask with limit={fitting}, and go on with offset"),
+            ));
+        }
+        all.push(shown);
+    }
+    Answer::json(&all)
 }
 
 /// A schema by its id, with the subject that the search was narrowed to.

@@ -6,15 +6,11 @@ use super::Schema;
 use super::data::{Fault, InvalidData, MAX_DEPTH};
 use super::text::last_of_each_key;
 use super::types::{Definition, Kind, NamedId, Primitive, Type};
+use crate::allowance::Allowance;
 use crate::json::Json;
 
-/// Values can take no bytes, and names are repeated in JSON. So the cost of the result is bounded by the number of
-/// bytes: this much for each byte,
+/// Values and names that a byte of a record may make.
 const COST_PER_BYTE: usize = 8;
-/// and this much for any data.
-const FREE_COST: usize = 100_000;
-/// How many bytes of a name cost as much as a value.
-const NAME_BYTES_PER_COST: usize = 64;
 
 /// Reads a value, and leaves what follows it in `data`.
 ///
@@ -24,8 +20,8 @@ const NAME_BYTES_PER_COST: usize = 64;
 /// # Errors
 /// When the data does not fit the schema, or has too many or too deeply nested values.
 pub fn decode(schema: &Schema, data: &mut &[u8]) -> Result<Json, InvalidData> {
-    let cost_left = data.len().saturating_mul(COST_PER_BYTE).saturating_add(FREE_COST);
-    let mut decoder = Decoder { schema, data, cost_left, depth: 0 };
+    let allowance = Allowance::of(data, COST_PER_BYTE);
+    let mut decoder = Decoder { schema, data, allowance, depth: 0 };
     let value = decoder.value(&schema.root)?;
     *data = decoder.data;
     Ok(value)
@@ -34,7 +30,7 @@ pub fn decode(schema: &Schema, data: &mut &[u8]) -> Result<Json, InvalidData> {
 struct Decoder<'s, 'd> {
     schema: &'s Schema,
     data: &'d [u8],
-    cost_left: usize,
+    allowance: Allowance,
     depth: usize,
 }
 
@@ -166,9 +162,7 @@ impl<'d> Decoder<'_, 'd> {
 
     /// Counts a value or a name.
     fn spend(&mut self, name: &str) -> Result<(), Fault> {
-        let cost = 1 + name.len() / NAME_BYTES_PER_COST;
-        self.cost_left = self.cost_left.checked_sub(cost).ok_or(Fault::TooManyValues)?;
-        Ok(())
+        self.allowance.spend(name).ok_or(Fault::TooManyValues)
     }
 }
 

@@ -13,6 +13,8 @@ const OF_SCHEMAS: [&str; 10] =
     ["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values"];
 /// Attributes of a field that are no properties.
 const OF_FIELDS: [&str; 6] = ["name", "type", "doc", "default", "order", "aliases"];
+/// Most bytes of the namespaces that all aliases copy from their types.
+const MAX_INHERITED: usize = 16 << 20;
 /// How much of a schema an error quotes.
 const QUOTED_CHARS: usize = 80;
 
@@ -47,6 +49,8 @@ impl From<Fault> for InvalidSchema {
 pub(super) struct Parser {
     names: Names,
     named: Vec<Option<NamedType>>,
+    /// Bytes of the namespaces that aliases have copied.
+    inherited: usize,
 }
 
 impl Parser {
@@ -150,7 +154,12 @@ impl Parser {
         if type_name == "enum" {
             properties.retain(|(key, _)| key != "default");
         }
-        let aliases = aliases(schema)?.iter().map(|alias| Name::new(alias, &name.namespace)).collect();
+        let aliases = aliases(schema)?;
+        self.inherited += aliases.len() * name.namespace.len();
+        if self.inherited > MAX_INHERITED {
+            return error(format!("{name} has too many aliases"));
+        }
+        let aliases = aliases.iter().map(|alias| Name::new(alias, &name.namespace)).collect();
         let doc = text(schema, "doc");
         self.keep(id, NamedType { name, doc, aliases, definition, properties })
     }

@@ -10,6 +10,9 @@ use crate::json::Json;
 /// Keywords whose values are data, where `$id` names nothing.
 const DATA: [&str; 4] = ["const", "default", "enum", "examples"];
 
+/// Most bytes of all URIs. Each anchor and each target of a reference has a copy of its base.
+const MAX_URIS_BYTES: usize = 32 << 20;
+
 /// Where a schema stands: what its references are relative to.
 #[derive(Debug, Clone)]
 pub(super) struct Scope<'a> {
@@ -52,6 +55,8 @@ pub(super) struct Documents<'a> {
     named: HashMap<String, Place<'a>>,
     /// Members of the objects that pointers have led through, by the object's address.
     members: HashMap<*const Json, HashMap<&'a str, &'a Json>>,
+    /// Bytes of the URIs so far. Beyond [`MAX_URIS_BYTES`] nothing is named or found.
+    uris_bytes: usize,
 }
 
 impl<'a> Documents<'a> {
@@ -59,11 +64,15 @@ impl<'a> Documents<'a> {
     pub(super) fn new(root: &'a Json, imports: &'a [(String, Json)]) -> (Self, Place<'a>) {
         let draft = draft_of(root).unwrap_or_default();
         let root = Place { schema: root, scope: Scope { root, base: "".into(), draft } };
-        let mut documents = Self { named: HashMap::new(), members: HashMap::new() };
+        let mut documents = Self { named: HashMap::new(), members: HashMap::new(), uris_bytes: 0 };
         let base = root.scope.inside(root.schema).base;
         let mut places = vec![root.clone()];
         for (name, schema) in imports {
             let absolute = uri::resolve(&base, name);
+            documents.uris_bytes += absolute.len();
+            if documents.is_too_large() {
+                break;
+            }
             let draft = draft_of(schema).unwrap_or(draft);
             let scope = Scope { root: schema, base: uri::split(&absolute).0.into(), draft };
             let place = Place { schema, scope };
@@ -80,6 +89,7 @@ impl<'a> Documents<'a> {
     /// Takes the names of a schema and of those inside. [`Json::parse`] has bounded the nesting.
     fn collect(&mut self, schema: &'a Json, scope: &Scope<'a>) {
         match schema {
+            _ if self.is_too_large() => {}
             Json::Object(members) => {
                 let inside = scope.inside(schema);
                 for (keyword, value) in members {
@@ -102,7 +112,13 @@ impl<'a> Documents<'a> {
             _ if name.starts_with('#') => format!("{}{name}", inside.base),
             _ => inside.base.to_string(),
         };
+        self.uris_bytes += uri.len();
         self.named.entry(uri).or_insert_with(place);
+    }
+
+    /// Whether the URIs are too long for their number.
+    pub(super) fn is_too_large(&self) -> bool {
+        self.uris_bytes > MAX_URIS_BYTES
     }
 
     /// What a reference leads to.
@@ -117,7 +133,9 @@ impl<'a> Documents<'a> {
             let addresses = [absolute.as_str(), address, address.trim_start_matches("./")];
             addresses.into_iter().filter_map(|address| self.named.get(address).cloned()).collect()
         };
-        places.into_iter().find_map(|place| self.part(place, &fragment))
+        let found = places.into_iter().find_map(|place| self.part(place, &fragment))?;
+        self.uris_bytes += found.scope.base.len();
+        (!self.is_too_large()).then_some(found)
     }
 
     /// A part of a schema: all of it, a JSON pointer, or an anchor.

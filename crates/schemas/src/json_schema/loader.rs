@@ -48,6 +48,9 @@ impl<'a> Loader<'a> {
     /// Loads a schema, then one target after the other: references do not nest.
     pub(super) fn load(root: &'a Json, imports: &'a [(String, Json)]) -> Result<(Nodes, Draft)> {
         let (documents, place) = Documents::new(root, imports);
+        if documents.is_too_large() {
+            return Err(InvalidSchema::new("the values of $id are too long for so many anchors"));
+        }
         let mut loader = Self {
             documents,
             nodes: Vec::new(),

@@ -6,9 +6,15 @@ use super::model::{Enum, Extend, Field, FieldType, File, Message};
 use super::names::{Names, Scope};
 use crate::InvalidSchema;
 
+/// Most bytes of all full names. Comparing, normalizing and decoding write them out.
+const MAX_NAMES_BYTES: usize = 128 << 20;
+
 /// Refuses a file whose names or numbers are used twice, or stand for nothing. Reserved numbers may be used, and
 /// constants may share a number.
 pub(super) fn check(file: &File, names: &Names<'_>) -> Result<(), InvalidSchema> {
+    if names.written_out() > MAX_NAMES_BYTES {
+        return Err(InvalidSchema::new("the full names are too long for so many types and fields"));
+    }
     let package = names.own_package();
     let check = Check { names };
     let services = file.services.iter().map(|service| service.name.as_str());

@@ -209,6 +209,19 @@ impl<'a> Names<'a> {
         parts.join(".")
     }
 
+    /// An upper bound for the bytes of the full names of all types and fields, and of the types that fields name.
+    pub(super) fn written_out(&self) -> usize {
+        // A scope stands before what it contains.
+        let (mut lengths, mut count) = (Vec::with_capacity(self.nodes.len()), 0_usize);
+        for node in &self.nodes {
+            lengths.push(lengths.get(node.parent.0).map_or(0, |parent| parent + 1) + node.name.len());
+            count +=
+                1 + if let Definition::Message(message) = node.definition { message.all_fields().count() } else { 0 };
+        }
+        let methods = self.files.values().flat_map(|file| &file.services).map(|service| service.methods.len());
+        (count + 2 * methods.sum::<usize>()).saturating_mul(lengths.into_iter().max().unwrap_or(0))
+    }
+
     /// The name without its package.
     pub(super) fn local_name(&self, scope: Scope) -> String {
         let mut parts = Vec::new();

@@ -90,3 +90,17 @@ fn many_pairs_of_large_records_are_too_large_to_compare() {
     let writer = root(&|i| format!(r#"{{"type":"record","name":"S{i}","fields":[]}}"#));
     assert!(incompatibilities(&reader, &writer)[0].description.contains("too large"));
 }
+
+#[test]
+fn aliases_do_not_copy_a_long_namespace_without_end() {
+    let fixed = |count: usize| {
+        let aliases: Vec<String> = (0..count).map(|alias| format!(r#""a{alias}""#)).collect();
+        format!(
+            r#"{{"type":"fixed","name":"F","namespace":"{}","size":1,"aliases":[{}]}}"#,
+            "n".repeat(500),
+            aliases.join(",")
+        )
+    };
+    assert!(exercise(&fixed(1_000)).is_ok());
+    assert!(exercise(&fixed(40_000)).unwrap_err().contains("too many aliases"));
+}

@@ -94,3 +94,24 @@ fn a_pattern_that_is_too_large_fits_no_name() {
     assert!(is_compatible(named, &with(r"\\pL?")));
     assert!(!is_compatible(named, &with(&r"\\pL?".repeat(300_000))));
 }
+
+#[test]
+fn a_long_base_is_not_copied_for_each_anchor() {
+    let anchored = |count: usize| {
+        let anchors: Vec<String> = (0..count).map(|index| format!(r##""d{index}":{{"$id":"#a{index}"}}"##)).collect();
+        let text = format!(r#"{{"$id":"http://x/{}/","definitions":{{{}}}}}"#, "a".repeat(300_000), anchors.join(","));
+        ottla_schemas::json_schema::Schema::parse(&text, &[]).map(drop).map_err(|error| error.to_string())
+    };
+    assert_eq!(anchored(10), Ok(()));
+    assert!(anchored(15_000).unwrap_err().contains("too long for so many anchors"));
+}
+
+#[test]
+fn differences_below_a_long_name_are_cut_off() {
+    let with = |kind: &str| {
+        let properties: Vec<String> = (0..1_000).map(|index| format!(r#""p{index}":{{"type":"{kind}"}}"#)).collect();
+        let inner = format!(r#"{{"type":"object","properties":{{{}}}}}"#, properties.join(","));
+        schema(&format!(r#"{{"type":"object","properties":{{"{}":{inner}}}}}"#, "a".repeat(700_000)))
+    };
+    assert_eq!(incompatibilities(&with("string"), &with("null")).len(), 6);
+}

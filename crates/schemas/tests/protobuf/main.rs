@@ -11,6 +11,7 @@ mod descriptors;
 mod edited;
 mod indexes;
 mod invalid;
+mod limits;
 mod round_trip;
 #[path = "../../../../fuzz/src/schemas.rs"]
 #[allow(dead_code, unreachable_pub, reason = "there it is a crate, and each test uses a part of it")]

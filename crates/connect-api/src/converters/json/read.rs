@@ -10,6 +10,7 @@ use super::branch::branch;
 use super::dialect::Dialect;
 use super::node::{Node, by_name};
 use crate::DataError;
+use crate::converters::filling::Filling;
 use crate::data::{Decimal, Field, Logical, Schema, Type, Value};
 
 /// Reads values. JSON of another type than the schema's is an error, as is a number that does not fit.
@@ -27,14 +28,33 @@ impl ValueReader {
         schema: Option<&Schema>,
         node: Option<&Node<'_>>,
     ) -> Result<Value, DataError> {
+        Reading { dialect: self.dialect, null_is_default: self.null_is_default, filling: &Filling::default() }
+            .value(schema, node)
+    }
+}
+
+/// A [`ValueReader`] within one value.
+#[derive(Clone, Copy)]
+struct Reading<'a> {
+    dialect: Dialect,
+    null_is_default: bool,
+    filling: &'a Filling,
+}
+
+impl Reading<'_> {
+    fn filled(self, value: &Value) -> Result<Value, DataError> {
+        self.filling.copy(value).ok_or_else(|| self.filling.refusal())
+    }
+
+    fn value(self, schema: Option<&Schema>, node: Option<&Node<'_>>) -> Result<Value, DataError> {
         let Some(schema) = schema else { return node.map_or(Ok(Value::Null), schemaless) };
         let is_missing = node.is_none();
         let Some(node) = node.filter(|node| **node != Node::Null) else {
             return match &schema.default {
-                Some(default) if self.null_is_default => Ok(default.clone()),
+                Some(default) if self.null_is_default => self.filled(default),
                 // JSON Schema allows an object to lack members.
-                _ if is_missing && self.dialect == Dialect::Registry => Ok(Value::Null),
-                _ if schema.is_optional => Ok(Value::Null),
+                _ if is_missing && self.dialect == Dialect::Registry => self.filled(&Value::Null),
+                _ if schema.is_optional => self.filled(&Value::Null),
                 _ => Err(DataError::new(format!("a required {} is null", schema.kind.name()))),
             };
         };
@@ -49,7 +69,11 @@ impl ValueReader {
                 let branch =
                     branch(fields, node).ok_or_else(|| DataError::new("no branch of a union fits the data"))?;
                 let value = |(place, field): (usize, &Field)| {
-                    if place == branch { self.value(Some(&field.schema), Some(node)) } else { Ok(Value::Null) }
+                    if place == branch {
+                        self.value(Some(&field.schema), Some(node))
+                    } else {
+                        self.filled(&Value::Null)
+                    }
                 };
                 fields.iter().enumerate().map(value).collect::<Result<_, _>>().map(Value::Struct)
             }

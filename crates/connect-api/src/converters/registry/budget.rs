@@ -1,17 +1,26 @@
 //! [`Budget`]: the bounds of a schema that Connect takes from a registry.
 
 use crate::DataError;
+use crate::converters::filling::{Filling, weight};
+use crate::data::Schema;
 
 /// How deeply schemas contain each other at most.
 const MAX_DEPTH: usize = 250;
 /// How many types a schema has at most. One that is named in several places counts in each.
 const MAX_TYPES: usize = 100_000;
+/// How many bytes the names, documentation, parameters and defaults of a schema have at most, counted as its types are.
+const MAX_BYTES: usize = 128 << 20;
+/// Bytes of a field or a parameter, beside its texts.
+const ENTRY_BYTES: usize = 100;
 
 /// The bounds of a schema that Connect takes from a registry.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     depth: usize,
     types: usize,
+    bytes: usize,
+    /// What defaults take from the defaults of their fields.
+    pub(super) filling: Filling,
 }
 
 impl Budget {
@@ -20,6 +29,18 @@ impl Budget {
         self.types += 1;
         self.depth += 1;
         if self.depth > MAX_DEPTH || self.types > MAX_TYPES {
+            return Err(DataError::new("the schema is too large"));
+        }
+        Ok(())
+    }
+
+    /// Counts the texts of a type that has been read, without those of the types in it.
+    pub(super) fn count(&mut self, schema: &Schema) -> Result<(), DataError> {
+        let texts = [&schema.name, &schema.doc].into_iter().flatten().map(String::len);
+        let parameters = schema.parameters.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len());
+        let fields = schema.fields().iter().map(|field| ENTRY_BYTES + field.name.len());
+        self.bytes += texts.chain(parameters).chain(fields).chain(schema.default.iter().map(weight)).sum::<usize>();
+        if self.bytes > MAX_BYTES || self.filling.is_exceeded() {
             return Err(DataError::new("the schema is too large"));
         }
         Ok(())

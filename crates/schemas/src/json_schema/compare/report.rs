@@ -7,6 +7,8 @@ use super::{Change, Difference};
 
 /// Differences of one list.
 const MAX_DIFFERENCES: usize = 1_000;
+/// Bytes of the paths of a list, and as many of the pairs inside each other.
+const MAX_PATHS_BYTES: usize = 4 << 20;
 /// Pairs inside each other, down to a difference.
 const MAX_DEPTH: usize = 1_000;
 /// Pairs that one list takes findings from.
@@ -38,20 +40,21 @@ impl Comparison<'_> {
     fn list(&mut self, all: bool) -> Vec<Difference> {
         let mut found = Vec::new();
         let mut inside = HashSet::from([ROOT]);
-        let mut looks = 0;
+        let (mut looks, mut bytes) = (0, 0);
         let mut open = vec![self.open(ROOT, String::new())];
         while let Some(last) = open.last_mut() {
             match last.findings.next() {
-                Some(_) if found.len() >= MAX_DIFFERENCES => break,
+                Some(_) if found.len() >= MAX_DIFFERENCES || bytes > MAX_PATHS_BYTES => break,
                 Some(Finding::Change(path, change)) => {
                     if all || !change.is_compatible() {
+                        bytes += last.path.len() + path.len();
                         found.push(Difference { change, path: format!("#/{}", join(&last.path, &path)) });
                     }
                 }
                 Some(Finding::Pair(path, pair)) => {
                     let path = join(&last.path, &path);
                     let wanted = (all || !self.is_compatible(pair)) && looks < MAX_LOOKS && open.len() < MAX_DEPTH;
-                    if wanted && inside.insert(pair) {
+                    if wanted && path.len() * open.len() <= MAX_PATHS_BYTES && inside.insert(pair) {
                         looks += 1;
                         open.push(self.open(pair, path));
                     }

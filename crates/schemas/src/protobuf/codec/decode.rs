@@ -7,26 +7,23 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::types::{Count, EnumType, FieldPlan, Types, ValueType};
 use super::{Fault, InvalidData, MAX_DEPTH};
+use crate::allowance::Allowance;
 use crate::json::Json;
 use crate::protobuf::model::Scalar;
 use crate::protobuf::wire::{Fields, Value};
 
-/// Fields that the data lacks appear in JSON. So the cost of the result is bounded by the number of bytes: this much
-/// for each byte,
+/// Values and names that a byte of a record may make. Fields that the data lacks appear in JSON.
 const COST_PER_BYTE: usize = 16;
-/// and this much for any data.
-const FREE_COST: usize = 100_000;
-/// How many bytes of a name cost as much as a value.
-const NAME_BYTES_PER_COST: usize = 64;
+/// Bytes of a constant's name that cost nothing beside its value.
+const SHORT_NAME: usize = 64;
 
 pub(super) fn decode(types: &Types, message: usize, data: &[u8]) -> Result<Json, InvalidData> {
-    let cost_left = data.len().saturating_mul(COST_PER_BYTE).saturating_add(FREE_COST);
-    Decoder { types, cost_left }.message(message, data, 0)
+    Decoder { types, allowance: Allowance::of(data, COST_PER_BYTE) }.message(message, data, 0)
 }
 
 pub(super) struct Decoder<'t> {
     pub(super) types: &'t Types,
-    cost_left: usize,
+    allowance: Allowance,
 }
 
 /// What a field has so far.
@@ -41,9 +38,21 @@ enum Slot<'d> {
 impl<'t> Decoder<'t> {
     /// Counts a value or a name.
     fn spend(&mut self, name: &str) -> Result<(), Fault> {
-        let cost = 1 + name.len() / NAME_BYTES_PER_COST;
-        self.cost_left = self.cost_left.checked_sub(cost).ok_or(Fault::TooManyValues)?;
-        Ok(())
+        self.allowance.spend(name).ok_or(Fault::TooManyValues)
+    }
+
+    /// The JSON of a constant, which copies its name.
+    fn constant(&mut self, declared: usize, number: Option<i32>) -> Result<Option<Json>, Fault> {
+        let types = self.types;
+        let Some(declared) = types.enums.get(declared) else { return Ok(None) };
+        let json = constant(declared, number.unwrap_or(declared.default));
+        // The value has paid for a name of ordinary length.
+        if let Json::String(name) = &json
+            && name.len() > SHORT_NAME
+        {
+            self.spend(name)?;
+        }
+        Ok(Some(json))
     }
 
     pub(super) fn message(&mut self, message: usize, data: &[u8], depth: usize) -> Result<Json, InvalidData> {
@@ -69,7 +78,7 @@ impl<'t> Decoder<'t> {
         }
         for place in message.always.iter().filter(|_| message.known.is_none()) {
             if let (Some(plan), false) = (message.fields.get(*place), slots.contains_key(place)) {
-                slots.insert(*place, self.missing(plan));
+                slots.insert(*place, self.missing(plan)?);
             }
         }
         let mut members = Vec::with_capacity(slots.len());
@@ -132,12 +141,12 @@ impl<'t> Decoder<'t> {
         Ok(true)
     }
 
-    fn missing(&self, plan: &FieldPlan) -> Slot<'static> {
-        match plan.count {
+    fn missing(&mut self, plan: &FieldPlan) -> Result<Slot<'static>, Fault> {
+        Ok(match plan.count {
             Count::Map(_) => Slot::Map(Vec::new(), HashMap::new()),
             Count::Repeated { .. } => Slot::Many(Vec::new()),
-            Count::Implicit | Count::Optional => Slot::One(self.default(plan.value)),
-        }
+            Count::Implicit | Count::Optional => Slot::One(self.default(plan.value)?),
+        })
     }
 
     fn finished(&mut self, plan: &FieldPlan, slot: Slot<'_>, depth: usize) -> Result<Json, InvalidData> {
@@ -180,7 +189,7 @@ impl<'t> Decoder<'t> {
         let value = match (found, value_type) {
             (Some(value), _) => value,
             (None, ValueType::Message(message)) => self.message(message, &[], depth + 1)?,
-            (None, value_type) => self.default(value_type),
+            (None, value_type) => self.default(value_type)?,
         };
         Ok((key, value))
     }
@@ -210,8 +219,7 @@ impl<'t> Decoder<'t> {
             (ValueType::Scalar(scalar), value) => self::scalar(scalar, value),
             (ValueType::Enum(declared), Value::Varint(number)) => {
                 // Numbers of 32 bits may come with more.
-                let number = number as i32;
-                self.types.enums.get(declared).map(|declared| constant(declared, number))
+                self.constant(declared, Some(number as i32))?
             }
             (ValueType::Message(message), Value::Bytes(data)) | (ValueType::Group(message), Value::Group(data)) => {
                 Some(self.message(message, data, depth + 1)?)
@@ -220,14 +228,12 @@ impl<'t> Decoder<'t> {
         })
     }
 
-    fn default(&self, value_type: ValueType) -> Json {
-        match value_type {
+    fn default(&mut self, value_type: ValueType) -> Result<Json, Fault> {
+        Ok(match value_type {
             ValueType::Scalar(scalar) => default_scalar(scalar),
-            ValueType::Enum(declared) => {
-                self.types.enums.get(declared).map_or(Json::Null, |declared| constant(declared, declared.default))
-            }
+            ValueType::Enum(declared) => self.constant(declared, None)?.unwrap_or(Json::Null),
             ValueType::Message(_) | ValueType::Group(_) => Json::Null,
-        }
+        })
     }
 }
 

@@ -43,7 +43,7 @@ impl<'a> Adopter<'a> {
             }
         };
         self.budget.leave();
-        schema
+        schema.and_then(|schema| self.budget.count(&schema).map(|()| schema))
     }
 
     fn unnamed(&mut self, avro: &AvroType) -> Result<Schema, DataError> {
@@ -181,7 +181,9 @@ impl<'a> Adopter<'a> {
             schema.parameters.insert(FIELD_DEFAULT.to_owned(), "true".to_owned());
         }
         // A default that does not fit is left out.
-        schema.default = default.or(connect_default).and_then(|default| default_value(self.options, &schema, default));
+        schema.default = default
+            .or(connect_default)
+            .and_then(|default| default_value(self.options, &schema, default, &self.budget.filling));
         schema.name = text("connect.name").or(schema.name);
         Ok(schema)
     }

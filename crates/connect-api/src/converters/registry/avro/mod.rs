@@ -9,6 +9,7 @@ mod write;
 
 use std::sync::Arc;
 
+use crate::converters::filling::Filling;
 use adopt::Adopter;
 pub use codec::AvroCodec;
 use define::Definer;
@@ -100,9 +101,9 @@ impl Reader {
         let value = match &self.schema {
             None => read::anything(&json)?,
             Some(schema) => {
-                let values = ValueReader { options, avro: &self.avro };
-                let value = values.value(self.avro.root(), schema, &json);
-                value.ok_or_else(|| DataError::new("the data does not fit its schema"))?
+                let filling = Filling::default();
+                let values = ValueReader { options, avro: &self.avro, filling: &filling };
+                values.value(self.avro.root(), schema, &json).ok_or_else(|| filling.refusal())?
             }
         };
         Ok(Data { schema: self.schema.clone().filter(|_| value != Value::Null), value })

@@ -7,6 +7,7 @@ use ottla_schemas::json::Json;
 use super::adopt::map_entry;
 use super::options::{Options, UNION};
 use crate::DataError;
+use crate::converters::filling::Filling;
 use crate::data::{Decimal, Field, Logical, Schema, Type, Value};
 
 /// Reads values with the schema of Avro and the one that Connect has for it.
@@ -14,6 +15,7 @@ use crate::data::{Decimal, Field, Logical, Schema, Type, Value};
 pub(super) struct ValueReader<'a> {
     pub(super) options: Options,
     pub(super) avro: &'a AvroSchema,
+    pub(super) filling: &'a Filling,
 }
 
 impl ValueReader<'_> {
@@ -30,7 +32,7 @@ impl ValueReader<'_> {
                             if field.name == own_name {
                                 self.value(branch, &field.schema, json)
                             } else {
-                                Some(Value::Null)
+                                self.filling.null()
                             }
                         };
                         Value::Struct(fields.iter().map(value).collect::<Option<_>>()?)
@@ -103,21 +105,22 @@ fn scalar(schema: &Schema, json: &Json) -> Option<Value> {
 }
 
 /// The value of a default, whose unions have no names for their branches.
-pub(super) fn default_value(options: Options, schema: &Schema, json: &Json) -> Option<Value> {
+pub(super) fn default_value(options: Options, schema: &Schema, json: &Json, filling: &Filling) -> Option<Value> {
     Some(match (&schema.kind, json) {
         (_, Json::Null) => return None,
         (Type::Array(items), Json::Array(elements)) => {
-            Value::Array(elements.iter().map(|element| part(options, items, element)).collect::<Option<_>>()?)
+            Value::Array(elements.iter().map(|element| part(options, items, element, filling)).collect::<Option<_>>()?)
         }
         (Type::Map(keys, values), Json::Object(members)) if keys.kind == Type::String => {
-            let entry =
-                |(key, value): &(String, Json)| Some((Value::String(key.clone()), part(options, values, value)?));
+            let entry = |(key, value): &(String, Json)| {
+                Some((Value::String(key.clone()), part(options, values, value, filling)?))
+            };
             Value::Map(members.iter().map(entry).collect::<Option<_>>()?)
         }
         (Type::Struct(fields), Json::Object(_)) if schema.name.as_deref() != Some(UNION) => {
             let field = |field: &Field| match json.get(&options.name(&field.name)) {
-                Some(json) => part(options, &field.schema, json),
-                None => field.schema.default.clone(),
+                Some(json) => part(options, &field.schema, json, filling),
+                None => filling.copy(field.schema.default.as_ref()?),
             };
             Value::Struct(fields.iter().map(field).collect::<Option<_>>()?)
         }
@@ -125,10 +128,10 @@ pub(super) fn default_value(options: Options, schema: &Schema, json: &Json) -> O
     })
 }
 
-fn part(options: Options, schema: &Schema, json: &Json) -> Option<Value> {
+fn part(options: Options, schema: &Schema, json: &Json, filling: &Filling) -> Option<Value> {
     match json {
         Json::Null => Some(Value::Null).filter(|_| schema.is_optional),
-        json => default_value(options, schema, json),
+        json => default_value(options, schema, json, filling),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Connect's schema of a JSON Schema.
 
+use std::collections::HashSet;
+
 use std::sync::Arc;
 
 use ottla_schemas::json::Json;
@@ -41,7 +43,7 @@ impl<'a> Adopter<'a> {
         };
         self.open.pop();
         self.budget.leave();
-        schema
+        schema.and_then(|schema| self.budget.count(&schema).map(|()| schema))
     }
 
     fn plain(&mut self, node: &'a Node) -> Result<Schema, DataError> {
@@ -124,8 +126,7 @@ impl<'a> Adopter<'a> {
 
     /// A struct with the members of all parts. Without members, the part that says the most counts.
     fn all(&mut self, parts: &'a [NodeId]) -> Result<Schema, DataError> {
-        let mut found = Vec::new();
-        self.collect(parts, &mut found, &mut Vec::new());
+        let found = self.collect(parts);
         if !found.is_empty() {
             return Ok(Schema::new(Type::Struct(self.fields(found)?)));
         }
@@ -148,15 +149,14 @@ impl<'a> Adopter<'a> {
     }
 
     /// The members of objects, also of those in references and in an `allOf`. A later one replaces an earlier one.
-    fn collect(&self, parts: &'a [NodeId], found: &mut Vec<Property<'a>>, seen: &mut Vec<NodeId>) {
-        for part in parts {
-            let id = self.json.follow(*part);
-            if seen.contains(&id) {
-                continue;
-            }
-            seen.push(id);
+    /// A chain of references may be long, so this is no recursion.
+    fn collect(&self, parts: &[NodeId]) -> Vec<Property<'a>> {
+        let (mut found, mut seen) = (Vec::<Property<'a>>::new(), HashSet::new());
+        let mut open: Vec<NodeId> = parts.iter().rev().copied().collect();
+        while let Some(id) = open.pop().map(|part| self.json.follow(part)) {
             match &self.json.node(id).rule {
-                Rule::Combined(Criterion::All, parts) => self.collect(parts, found, seen),
+                _ if !seen.insert(id) => {}
+                Rule::Combined(Criterion::All, parts) => open.extend(parts.iter().rev()),
                 Rule::Object(rule) => {
                     for property in properties(rule) {
                         found.retain(|(name, ..)| *name != property.0);
@@ -166,6 +166,7 @@ impl<'a> Adopter<'a> {
                 _ => {}
             }
         }
+        found
     }
 
     fn described(&self, mut schema: Schema, node: &Node) -> Result<Schema, DataError> {

@@ -37,6 +37,15 @@ impl<'a> Adopter<'a> {
         }
     }
 
+    /// Counts the type of a field, and the types of its elements.
+    fn count(&mut self, field: &Field) -> Result<(), DataError> {
+        match &field.schema.kind {
+            Type::Array(element) | Type::Map(_, element) => self.budget.count(element)?,
+            _ => {}
+        }
+        self.budget.count(&field.schema)
+    }
+
     fn message(&mut self, full_name: &str, message: &'a Message) -> Result<(Schema, Shape), DataError> {
         if self.open.iter().any(|open| open == full_name) {
             return Err(DataError::new(format!("{full_name} contains itself, which schemas of Connect cannot do")));
@@ -48,6 +57,7 @@ impl<'a> Adopter<'a> {
             let (mut own_fields, mut members) = (Vec::new(), Vec::new());
             for field in &oneof.fields {
                 let (field, member) = self.field(full_name, field, true)?;
+                self.count(&field)?;
                 own_fields.push(field);
                 members.push(member);
             }
@@ -61,11 +71,13 @@ impl<'a> Adopter<'a> {
                 Schema::new(Type::Struct(own_fields)).named(format!("{UNION}{scope}{}", oneof.name)).optional();
             let name =
                 if self.options.has_union_index { format!("{}_{index}", oneof.name) } else { oneof.name.clone() };
+            self.budget.count(&schema)?;
             fields.push(Field { name, schema: schema.into() });
             slots.push(Slot::Oneof(members));
         }
         for field in &message.fields {
             let (field, member) = self.field(full_name, field, false)?;
+            self.count(&field)?;
             fields.push(field);
             slots.push(Slot::Field(member));
         }

@@ -24,6 +24,7 @@ use write::ValueWriter;
 use super::properties::{CACHE_SIZE, IGNORE_DEFAULT, with_registry_properties};
 use super::{Cache, Registry, fixed, framed, invalid, unframed};
 use crate::converters::ConverterClass;
+use crate::converters::filling::Filling;
 use crate::data::{Data, Schema, Value};
 use crate::{Converter, DataError, Work};
 
@@ -111,8 +112,8 @@ impl Message {
 
     fn decode(&self, data: &[u8]) -> Result<Value, DataError> {
         let json = self.codec.decode(&self.full_name, data).map_err(invalid)?;
-        let value = read::value(&self.shape, &self.schema, Some(&json));
-        value.ok_or_else(|| DataError::new("the data does not fit its schema"))
+        let filling = Filling::default();
+        read::value(&self.shape, &self.schema, Some(&json), &filling).ok_or_else(|| filling.refusal())
     }
 }
 

@@ -6,11 +6,13 @@ use ottla_schemas::json::Json;
 
 use super::options::ENUM;
 use super::shape::{Member, Shape, Slot};
+use crate::converters::filling::Filling;
 use crate::data::{DAY_MS, Decimal, Field, Logical, Moment, Schema, Type, Value};
 
 /// The value of JSON. A missing one is a null. `None` if the JSON does not fit.
-pub(super) fn value(shape: &Shape, schema: &Schema, json: Option<&Json>) -> Option<Value> {
-    let Some(json) = json.filter(|json| **json != Json::Null) else { return Some(Value::Null) };
+pub(super) fn value(shape: &Shape, schema: &Schema, json: Option<&Json>, filling: &Filling) -> Option<Value> {
+    let Some(json) = json.filter(|json| **json != Json::Null) else { return filling.null() };
+    let value = |shape: &Shape, schema: &Schema, json: Option<&Json>| value(shape, schema, json, filling);
     Some(match (shape, &schema.kind, json) {
         (Shape::Array(element), Type::Array(items), Json::Array(elements)) => {
             Value::Array(elements.iter().map(|json| value(element, items, Some(json))).collect::<Option<_>>()?)
@@ -26,7 +28,7 @@ pub(super) fn value(shape: &Shape, schema: &Schema, json: Option<&Json>) -> Opti
         }
         (Shape::Message(slots), Type::Struct(fields), Json::Object(members)) => {
             let members = members.iter().map(|(name, json)| (name.as_str(), json)).collect();
-            let field = |(slot, field): (&Slot, &Field)| slot_value(slot, field, &members);
+            let field = |(slot, field): (&Slot, &Field)| slot_value(slot, field, &members, filling);
             Value::Struct(slots.iter().zip(fields).map(field).collect::<Option<_>>()?)
         }
         _ => scalar(shape, schema, json)?,
@@ -35,9 +37,9 @@ pub(super) fn value(shape: &Shape, schema: &Schema, json: Option<&Json>) -> Opti
 
 type Members<'j> = std::collections::HashMap<&'j str, &'j Json>;
 
-fn slot_value(slot: &Slot, field: &Field, members: &Members<'_>) -> Option<Value> {
+fn slot_value(slot: &Slot, field: &Field, members: &Members<'_>, filling: &Filling) -> Option<Value> {
     let of = |member: &Member, schema: &Schema| {
-        value(&member.shape, schema, members.get(member.json_name.as_str()).copied())
+        value(&member.shape, schema, members.get(member.json_name.as_str()).copied(), filling)
     };
     match slot {
         Slot::Field(member) => of(member, &field.schema),
