@@ -31,6 +31,7 @@ pub mod planner;
 pub mod print;
 pub mod registry;
 pub mod server;
+mod size;
 pub mod time;
 pub mod topology;
 pub mod types;

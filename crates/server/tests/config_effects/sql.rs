@@ -169,7 +169,7 @@ fn rows_for_a_client_count_in_the_memory_of_the_listener() {
         };
         let large = |bytes: usize| format!("REPLACE(RPAD('y', 1000, 'y'), 'y', RPAD('x', {}, 'x'))", bytes / 1_000);
         // One row, the text of one row, and the rows of one record.
-        let many = format!("EXPLODE(GENERATE_SERIES(1, 1000000)), {}", large(1_000_000));
+        let many = format!("EXPLODE(GENERATE_SERIES(1, 500000)), {}", large(1_000_000));
         for columns in [large(20_000_000), large(7_000_000), many] {
             assert!(select(&columns).await.contains("memory for its rows"), "{columns}");
         }

@@ -131,6 +131,7 @@ impl Compiler<'_> {
             None => result_type(&found.signature.result, &variables, &arguments.types)
                 .ok_or_else(|| TypeError::UnknownResult(name.to_owned()))?,
         };
+        let returns = super::compiler::bounded(returns)?;
         let node = arguments.call(found.overload.body, found.overload.takes_null, returns.clone());
         Ok((returns, node))
     }

@@ -68,6 +68,14 @@ impl<'e> Typed<'e> {
     }
 }
 
+/// Refuses the type of a constructor or a call, if it is too large or too deep. Lambdas can double one at each level.
+pub(super) fn bounded(sql_type: SqlType) -> Result<SqlType, TypeError> {
+    match crate::size::of_type(&sql_type) {
+        Some(_) => Ok(sql_type),
+        None => Err(TypeError::Result("The type of the expression is too large or too deep.".to_owned())),
+    }
+}
+
 impl<'a> Compiler<'a> {
     pub(super) fn new(scope: &'a dyn Scope, registry: &'a Registry) -> Self {
         Self { scope, registry, lambdas: Vec::new() }

@@ -1,7 +1,7 @@
 //! `ARRAY[…]`, `MAP(…)` and `STRUCT(…)`. An element that fails is null.
 
 use super::coercion::{Shape, common_type};
-use super::compiler::{Compiler, Typed};
+use super::compiler::{Compiler, Typed, bounded};
 use super::error::TypeError;
 use super::node::{Node, forgiving};
 use crate::ast::Expression;
@@ -43,7 +43,7 @@ impl Compiler<'_> {
         let node: Node = Box::new(move |context| {
             limit::made(Value::Array(nodes.iter().map(|element| element(context)).collect::<Result<_, _>>()?))
         });
-        let shape = Shape { expression, sql_type: Some(SqlType::array(element)), parts: elements.shapes };
+        let shape = Shape { expression, sql_type: Some(bounded(SqlType::array(element))?), parts: elements.shapes };
         Ok(Typed { shape, node })
     }
 
@@ -66,7 +66,7 @@ impl Compiler<'_> {
             limit::made(Value::map(entries?))
         });
         let parts = keys.shapes.into_iter().chain(values.shapes).collect();
-        Ok(Typed { shape: Shape { expression, sql_type: Some(SqlType::map(key, value)), parts }, node })
+        Ok(Typed { shape: Shape { expression, sql_type: Some(bounded(SqlType::map(key, value))?), parts }, node })
     }
 
     pub(super) fn structure<'e>(
@@ -87,6 +87,6 @@ impl Compiler<'_> {
         let node: Node = Box::new(move |context| {
             limit::made(Value::Struct(nodes.iter().map(|field| field(context)).collect::<Result<_, _>>()?))
         });
-        Ok(Typed { shape: Shape { expression, sql_type: Some(SqlType::structure(types)), parts }, node })
+        Ok(Typed { shape: Shape { expression, sql_type: Some(bounded(SqlType::structure(types))?), parts }, node })
     }
 }

@@ -9,13 +9,15 @@ use super::delimited::Delimited;
 use super::json::Json;
 use super::kafka::KafkaValue;
 use super::{FormatError, FormatName, Layout, Part};
+use crate::functions::limit;
+use crate::types::SqlType;
 use crate::value::Value;
 
 /// The serializer and deserializer of rows. [`Layout::serde`] makes one, which serves all rows.
 #[derive(Debug)]
 pub struct RowSerde {
     codec: Codec,
-    columns: usize,
+    types: Vec<SqlType>,
 }
 
 #[derive(Debug)]
@@ -57,7 +59,7 @@ impl RowSerde {
                 Codec::Connect(Connect::new(layout, language, registry)?)
             }
         };
-        Ok(Self { codec, columns: layout.columns.len() })
+        Ok(Self { codec, types: layout.columns.iter().map(|column| column.sql_type.clone()).collect() })
     }
 
     /// The bytes of a row with a value for each column. `None` is a null, which a single null can be.
@@ -66,6 +68,7 @@ impl RowSerde {
     /// When a value does not fit its column, or the schema registry refuses the schema.
     pub fn serialize(&self, topic: &str, row: &[Value]) -> Result<Option<Vec<u8>>, FormatError> {
         self.check_count("serialization", topic, row.len()).map_err(FormatError::Serialize)?;
+        limit::writable_row(row, &self.types).map_err(FormatError::Serialize)?;
         match &self.codec {
             Codec::Void => Ok(None),
             Codec::Kafka(value) => value.serialize(row),
@@ -93,9 +96,9 @@ impl RowSerde {
     }
 
     fn check_count(&self, direction: &str, topic: &str, got: usize) -> Result<(), String> {
-        if got == self.columns {
+        if got == self.types.len() {
             return Ok(());
         }
-        Err(format!("Column count mismatch on {direction}. topic: {topic}, expected: {}, got: {got}", self.columns))
+        Err(format!("Column count mismatch on {direction}. topic: {topic}, expected: {}, got: {got}", self.types.len()))
     }
 }

@@ -14,6 +14,8 @@ use crate::value::Value;
 
 /// Bytes of all values that the expressions of a row make.
 const MAX_BYTES: usize = 64 * 1024 * 1024;
+/// Bytes of a whole row as it is written.
+const MAX_WRITTEN: usize = 256 * 1024 * 1024;
 /// Elements of an array.
 const MAX_ELEMENTS: usize = 1_000_000;
 /// Calls of functions and lambdas for a row.
@@ -132,6 +134,18 @@ pub(super) fn parts(elements: impl Iterator<Item = Result<Value, FunctionError>>
 /// Refuses a value that is too large to be written as a text.
 pub(crate) fn writable(value: &Value, sql_type: &SqlType) -> Result<(), FunctionError> {
     rest_after(value, sql_type, MAX_BYTES).map(drop).ok_or_else(too_many_bytes)
+}
+
+/// Refuses a row that is too large for a record or a response. Columns that only pass through have no other limit.
+#[inline]
+pub(crate) fn writable_row<'t>(row: &[Value], types: impl IntoIterator<Item = &'t SqlType>) -> Result<(), String> {
+    let mut columns = row.iter().zip(types);
+    let left = columns.try_fold(MAX_WRITTEN, |left, (value, sql_type)| match value {
+        Value::String(text) => left.checked_sub(text.len()),
+        Value::Bytes(_) | Value::Array(_) | Value::Map(_) | Value::Struct(_) => rest_after(value, sql_type, left),
+        _ => Some(left),
+    });
+    left.map(drop).ok_or_else(|| format!("The row would have more than {MAX_WRITTEN} bytes"))
 }
 
 /// Counts a column of the row as it is written.

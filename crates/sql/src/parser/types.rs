@@ -20,6 +20,7 @@ const PRIMITIVE: [(&str, SqlType); 11] = [
 ];
 
 /// Maximum number of types that those of `CREATE TYPE` bring into a text. They can double with every use.
+/// A long name of a field counts as several.
 const EXPANDED_MAX: usize = 100_000;
 /// Maximum number of digits of a decimal. A computation with more takes seconds.
 const MAX_PRECISION: u32 = 1_000;
@@ -140,7 +141,10 @@ impl Parser<'_> {
         self.nested(|parser| match sql_type {
             SqlType::Array(element) => parser.expand(element),
             SqlType::Map(key, value) => parser.expand(key).and_then(|()| parser.expand(value)),
-            SqlType::Struct(fields) => fields.iter().try_for_each(|field| parser.expand(&field.sql_type)),
+            SqlType::Struct(fields) => fields.iter().try_for_each(|field| {
+                parser.expanded += field.name.len() / crate::size::NODE;
+                parser.expand(&field.sql_type)
+            }),
             _ => Ok(()),
         })
     }

@@ -66,6 +66,9 @@ pub(super) fn select(
     for (name, expression) in &columns {
         value.push(Field { name: name.clone(), sql_type: tools.selected_type(expression, &input.schema)? });
     }
+    if crate::size::of_columns(&value).is_none() {
+        return Err(StatementError::new("The types of the columns are too large together."));
+    }
     let schema = Schema::of(key_columns, value);
     let step = after(input, name, |input| Operation::Select { input, columns, values });
     Ok(Step { schema, ..step })

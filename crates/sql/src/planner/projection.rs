@@ -13,6 +13,7 @@ use crate::ast::Expression;
 use crate::catalog::schema::{is_pseudo_column, is_system_column, is_window_bound, quoted};
 use crate::catalog::{Schema, StatementError};
 use crate::formats::Format;
+use crate::size;
 use crate::types::{Field, SqlType};
 
 /// A column of the result.
@@ -96,20 +97,31 @@ fn struct_fields<'a>(expression: &Expression, schema: &'a Schema) -> Result<&'a 
 
 /// The columns of a `SELECT` list, over the rows of the step before it.
 pub(super) fn expand(items: &[Item], stars: &Stars<'_>, schema: &Schema) -> Result<Vec<Column>, StatementError> {
-    let mut columns = Vec::with_capacity(items.len());
+    let (mut columns, mut bytes) = (Vec::with_capacity(items.len()), 0);
+    let mut count = |more: usize| {
+        bytes += more;
+        if bytes > size::MAX_COLUMNS {
+            Err(StatementError::new("The stars of the query stand for too many columns."))
+        } else {
+            Ok(())
+        }
+    };
     for item in items {
         match item {
             Item::Single(single) => columns.push(single.clone()),
             Item::All(source) => {
-                let all = stars.all(source.as_deref()).into_iter();
-                columns.extend(all.map(|name| Column { expression: column(&name), name }));
+                let all = stars.all(source.as_deref());
+                count(all.iter().map(|name| size::NODE + name.len()).sum())?;
+                columns.extend(all.into_iter().map(|name| Column { expression: column(&name), name }));
             }
             Item::AllFields(base) => {
                 let field = |field: &Field| Column {
                     name: field.name.clone(),
                     expression: Expression::Field(Box::new(base.clone()), field.name.clone()),
                 };
-                columns.extend(struct_fields(base, schema)?.iter().map(field));
+                let (fields, copied) = (struct_fields(base, schema)?, size::NODE + base.to_string().len());
+                count(fields.iter().map(|field| copied + field.name.len()).sum())?;
+                columns.extend(fields.iter().map(field));
             }
         }
     }

@@ -10,6 +10,8 @@ use super::walk::{columns, rewrite, visit};
 use crate::ast::{Expression, Query, Relation};
 use crate::catalog::schema::{is_pseudo_column, is_window_bound};
 use crate::catalog::{Catalog, Schema, Source, StatementError};
+use crate::size;
+use crate::types::Field;
 
 /// A source with its alias.
 #[derive(Debug, Clone)]
@@ -75,7 +77,25 @@ impl Relations {
             }
             relations.push(Aliased { alias: alias.clone(), source: Arc::clone(source) });
         }
-        Ok(Self(relations))
+        let relations = Self(relations);
+        if relations.plan_bytes(query) > size::MAX_PLAN {
+            return Err(StatementError::new("The query has too many columns for so many joins and such long aliases."));
+        }
+        Ok(relations)
+    }
+
+    /// An upper bound for what the plan copies: each join has the columns of those before it, and each name of a column
+    /// in the query gets an alias.
+    fn plan_bytes(&self, query: &Query) -> usize {
+        let columns = |relation: &Aliased| {
+            let schema = &relation.source.schema;
+            let copied = |field: &Field| size::NODE + relation.alias.len() + field.name.len();
+            schema.key().chain(schema.value()).map(copied).sum::<usize>()
+        };
+        let longest = self.0.iter().map(|relation| relation.alias.len()).max().unwrap_or(0);
+        // No statement has enough names to exceed the limit with a short alias.
+        let names = if longest > size::NODE { query.to_string().len() / 2 } else { 0 };
+        self.0.iter().map(columns).sum::<usize>() * query.joins.len() + longest * names
     }
 
     pub(super) fn all(&self) -> &[Aliased] {

@@ -11,6 +11,7 @@ use ottla_client::rights::{Actor, Operation};
 use ottla_client::{ClientConfig, TopicPartition};
 use ottla_env::task;
 use ottla_http::{Counted, Memory};
+use ottla_streams::BoxError;
 use ottla_streams::runtime::{LocalStreams, RuntimeError};
 use ottla_streams::store::{StateBudget, StateLimit};
 use parking_lot::Mutex;
@@ -26,7 +27,7 @@ use crate::ast::{Expression, Parsed};
 use crate::catalog::schema::{WINDOWEND, WINDOWSTART};
 use crate::catalog::{Column, Place};
 use crate::planner::{self, Step};
-use crate::topology::{OutputRow, build_push};
+use crate::topology::{OutputRow, build_push_for};
 use crate::types::Field;
 use crate::value::Value;
 
@@ -112,7 +113,7 @@ impl Engine {
         let ((keys, shown), batch) = (without_aliases(&plan.steps), Arc::new(Mutex::new(Batch::default())));
         let (output, memory) = (Arc::clone(&batch), self.budget.memory().clone());
         let output = Arc::new(move |row| output.lock().add(item(row, &shown, &keys), &memory));
-        let topology = build_push(&plan, &self.environment(&settings), output)?;
+        let topology = build_push_for(&plan, &self.environment(&settings), output)?;
         let mut config = streams_config(&ClientConfig::default(), &settings, &settings.application_id(&plan.id));
         config.state_budget = self.pushes.budget.clone();
         let place = self.readers.enter()?;
@@ -219,25 +220,24 @@ struct Batch {
     bytes: usize,
     /// The bytes beyond [`waiting::FREE`].
     counted: Counted,
-    /// Why a row had no place. The batch takes none after it.
+    /// Why a row had no place. The query ends after the rows before it.
     refusal: Option<String>,
 }
 
 impl Batch {
-    fn add(&mut self, item: Item, memory: &Memory) {
+    fn add(&mut self, item: Item, memory: &Memory) -> Result<(), BoxError> {
         let bytes = item.weight();
         let beyond = (self.bytes + bytes).saturating_sub(waiting::FREE).min(bytes);
-        if self.refusal.is_none() {
-            self.refusal = waiting::count(memory, &mut self.counted, beyond, "rows").err();
+        if let Err(refusal) = waiting::count(memory, &mut self.counted, beyond, "rows") {
+            return Err(self.refusal.insert(refusal).as_str().into());
         }
-        if self.refusal.is_none() {
-            self.bytes += bytes;
-            self.items.push((item, bytes));
-        }
+        self.bytes += bytes;
+        self.items.push((item, bytes));
+        Ok(())
     }
 
     fn is_full(&self) -> bool {
-        self.items.len() >= MAX_WAITING || self.bytes >= waiting::FREE / 2 || self.refusal.is_some()
+        self.items.len() >= MAX_WAITING || self.bytes >= waiting::FREE / 2
     }
 }
 
@@ -282,10 +282,12 @@ impl Push {
     fn process(&mut self) -> Result<bool, String> {
         let (batch, sender, stopped) = (&self.batch, &self.sender, &self.stopped);
         let is_full = || batch.lock().is_full() || sender.is_closed() || *stopped.borrow();
-        let is_busy = self.streams.process(&is_full).map_err(|error| match error {
-            RuntimeError::StateFull(_) => waiting::refusal(&self.tables.memory, "tables"),
-            error => error.to_string(),
-        })?;
+        let is_busy = match self.streams.process(&is_full) {
+            Ok(is_busy) => is_busy,
+            Err(_) if batch.lock().refusal.is_some() => true,
+            Err(RuntimeError::StateFull(_)) => return Err(waiting::refusal(&self.tables.memory, "tables")),
+            Err(error) => return Err(error.to_string()),
+        };
         self.tables.reach(self.streams.memory_bytes(), "tables")?;
         Ok(is_busy)
     }

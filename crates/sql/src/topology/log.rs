@@ -1,12 +1,15 @@
 //! The processing log: why rows were skipped, or columns are null.
 
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use crate::value::Value;
+
+/// Most bytes of a row in an error.
+const MAX_SHOWN: usize = 1 << 20;
 
 /// An error while a query processes a record. It goes on with the next one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +72,7 @@ impl Logger {
 
     /// An expression failed, or has no result where it needs one.
     pub(super) fn record(&self, row: &[Value], message: impl Into<String>, cause: Option<String>) {
-        self.error(ProcessingErrorKind::Record { record: format!("{row:?}") }, message, cause);
+        self.error(ProcessingErrorKind::Record { record: shown(row) }, message, cause);
     }
 
     /// Bytes of a topic are no row.
@@ -81,10 +84,33 @@ impl Logger {
 
     /// A row cannot be written.
     pub(super) fn serialization(&self, topic: &str, row: &[Value], cause: &str) {
-        self.error(
-            ProcessingErrorKind::Serialization { topic: topic.to_owned(), record: format!("{row:?}") },
-            cause,
-            None,
-        );
+        self.error(ProcessingErrorKind::Serialization { topic: topic.to_owned(), record: shown(row) }, cause, None);
+    }
+}
+
+/// The beginning of a row as a text. Its columns may share one large value thousands of times.
+fn shown(row: &[Value]) -> String {
+    struct Beginning(String);
+    impl fmt::Write for Beginning {
+        fn write_str(&mut self, more: &str) -> fmt::Result {
+            let fitting = more.floor_char_boundary(MAX_SHOWN - self.0.len());
+            self.0.push_str(more.get(..fitting).unwrap_or_default());
+            if fitting == more.len() { Ok(()) } else { Err(fmt::Error) }
+        }
+    }
+    let mut text = Beginning(String::new());
+    // An error only says that the rest is left out.
+    let _ = fmt::write(&mut text, format_args!("{row:?}"));
+    text.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_has_the_beginning_of_a_large_row() {
+        assert_eq!(shown(&[Value::Integer(1)]), "[Integer(1)]");
+        assert_eq!(shown(&vec![Value::string("x".repeat(100_000)); 100_000]).len(), MAX_SHOWN);
     }
 }

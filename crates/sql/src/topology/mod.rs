@@ -22,6 +22,7 @@ use ottla_connect_api::SchemaStore;
 use ottla_streams::{AutoOffsetReset, StreamsBuilder, Topology};
 
 pub use log::{ProcessingError, ProcessingErrorKind, ProcessingLog};
+pub(crate) use output::build_push_for;
 pub use output::{Output, OutputRow, build_push};
 pub use row::{Key, Row};
 pub use select::Selection;

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use ottla_streams::{KStream, StreamsBuilder, Topology, Window};
+use ottla_streams::{
+    BoxError, FixedKeyContext, FixedKeyProcessor, FixedKeyRecord, KStream, StreamsBuilder, Topology, Window,
+};
 
 use super::build::Node;
 use super::row::{Key, QueryKey, Row};
@@ -24,6 +26,9 @@ pub struct OutputRow {
 /// Takes the rows of a push query. It must not wait.
 pub type Output = Arc<dyn Fn(OutputRow) + Send + Sync>;
 
+/// As [`Output`], but an error ends the query at once. One record may make a million rows.
+pub(crate) type Taker = Arc<dyn Fn(OutputRow) -> Result<(), BoxError> + Send + Sync>;
+
 /// Builds the topology of a push query, whose rows go to `output`.
 ///
 /// # Errors
@@ -32,6 +37,19 @@ pub fn build_push(
     query: &QueryPlan,
     environment: &Environment<'_>,
     output: Output,
+) -> Result<Topology, StatementError> {
+    let taker = move |row| {
+        output(row);
+        Ok(())
+    };
+    build_push_for(query, environment, Arc::new(taker))
+}
+
+/// As [`build_push`], for an output that can refuse a row.
+pub(crate) fn build_push_for(
+    query: &QueryPlan,
+    environment: &Environment<'_>,
+    output: Taker,
 ) -> Result<Topology, StatementError> {
     let streams = StreamsBuilder::new();
     let query_id = query.id.as_str().into();
@@ -53,12 +71,26 @@ pub fn build_push(
     Ok(topology.emit_all_closed())
 }
 
-fn send<K: QueryKey>(rows: &KStream<K, Row>, output: Output, has_lost_rows: bool) {
-    rows.for_each(move |key, row| {
-        if !has_lost_rows && row.is_none() {
-            return;
+fn send<K: QueryKey>(rows: &KStream<K, Row>, output: Taker, has_lost_rows: bool) {
+    let _: KStream<K, Row> = rows.process_values(move || Sender { output: Arc::clone(&output), has_lost_rows }, &[]);
+}
+
+struct Sender {
+    output: Taker,
+    has_lost_rows: bool,
+}
+
+impl<K: QueryKey> FixedKeyProcessor<K, Row, Row> for Sender {
+    fn process(
+        &mut self,
+        _: &mut FixedKeyContext<'_, K, Row>,
+        record: FixedKeyRecord<'_, K, Row>,
+    ) -> Result<(), BoxError> {
+        if !self.has_lost_rows && record.value().is_none() {
+            return Ok(());
         }
-        let (values, window) = key.map_or_else(|| (Key::new(), None), |key| (key.values().to_vec(), key.window()));
-        output(OutputRow { key: values, window, row: row.cloned() });
-    });
+        let (key, window) =
+            record.key().map_or_else(|| (Key::new(), None), |key| (key.values().to_vec(), key.window()));
+        (self.output)(OutputRow { key, window, row: record.value().cloned() })
+    }
 }

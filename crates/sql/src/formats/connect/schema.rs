@@ -1,5 +1,6 @@
 //! Schemas of Kafka Connect for types of SQL, and back.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use ottla_connect_api::data::{Field as ConnectField, Logical, Schema, Type};
@@ -115,7 +116,7 @@ fn decimal(schema: &Schema, scale: i32) -> Result<SqlType, String> {
 /// When a field has a name that Avro does not allow.
 pub(super) fn named_for_avro(schema: &Schema, full_name: &str) -> Result<Schema, String> {
     full_name.split('.').try_for_each(check_avro_name)?;
-    let mut named = with_avro_names(schema, full_name)?;
+    let mut named = with_avro_names(schema, full_name, &Cell::new(0))?;
     named.is_optional = false;
     if schema.is_optional && !matches!(schema.kind, Type::Array(_) | Type::Map(..) | Type::Struct(_)) {
         named.version = None;
@@ -123,7 +124,14 @@ pub(super) fn named_for_avro(schema: &Schema, full_name: &str) -> Result<Schema,
     Ok(named)
 }
 
-fn with_avro_names(schema: &Schema, context: &str) -> Result<Schema, String> {
+/// `bytes` counts the names, each of which has those of the fields around it.
+fn with_avro_names(schema: &Schema, context: &str, bytes: &Cell<usize>) -> Result<Schema, String> {
+    if matches!(schema.kind, Type::Struct(_) | Type::Map(..)) {
+        bytes.set(bytes.get() + context.len());
+    }
+    if bytes.get() > crate::size::MAX_COLUMNS {
+        return Err("The names of the columns are too long for so many structs.".to_owned());
+    }
     let mut named = schema.clone();
     named.kind = match &schema.kind {
         Type::Struct(fields) => {
@@ -131,15 +139,15 @@ fn with_avro_names(schema: &Schema, context: &str) -> Result<Schema, String> {
             let field = |field: &ConnectField| {
                 let name = field.name.replace('.', "_");
                 check_avro_name(&name)?;
-                let schema = with_avro_names(&field.schema, &format!("{context}_{}", field.name))?;
+                let schema = with_avro_names(&field.schema, &format!("{context}_{}", field.name), bytes)?;
                 Ok::<_, String>(ConnectField { name, schema: schema.into() })
             };
             Type::Struct(fields.iter().map(field).collect::<Result<_, _>>()?)
         }
-        Type::Array(items) => Type::Array(with_avro_names(items, context)?.into()),
+        Type::Array(items) => Type::Array(with_avro_names(items, context, bytes)?.into()),
         Type::Map(keys, values) => {
             named.name = Some(context.to_owned());
-            let part = |schema: &Arc<Schema>, name: &str| with_avro_names(schema, &format!("{context}_{name}"));
+            let part = |schema: &Arc<Schema>, name: &str| with_avro_names(schema, &format!("{context}_{name}"), bytes);
             Type::Map(part(keys, "MapKey")?.into(), part(values, "MapValue")?.into())
         }
         scalar => scalar.clone(),

@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use super::form::{Form, Writer};
 use crate::catalog::Column;
+use crate::functions::limit;
 use crate::server::fault::Fault;
 use crate::server::waiting::{self, Peak};
 use crate::value::Value;
@@ -41,6 +42,13 @@ pub(crate) enum Item {
 }
 
 impl Item {
+    /// The item, or an error in place of a row that is too large to be written.
+    pub(super) fn checked(self, columns: &[Column]) -> Self {
+        let (Self::Row(values) | Self::Tombstone(values)) = &self else { return self };
+        limit::writable_row(values, columns.iter().map(|column| &column.field.sql_type))
+            .map_or_else(Self::Error, |()| self)
+    }
+
     /// Bytes that it takes in memory, about.
     pub(crate) fn weight(&self) -> usize {
         match self {
@@ -100,11 +108,11 @@ fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<B
 
 /// Writes a row, and further ones that are ready.
 fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut String) {
-    writer.item(&first, text);
+    writer.item(&first.checked(&rows.columns), text);
     // Clients of push queries read each piece as one row.
     while rows.id.is_none() && text.len() < PIECE {
         let Ok(more) = rows.items.try_recv() else { break };
-        writer.item(&more, text);
+        writer.item(&more.checked(&rows.columns), text);
     }
 }
 

@@ -18,6 +18,10 @@ use crate::server::session;
 
 /// Statements in a request.
 const MAX_STATEMENTS: usize = 10_000;
+/// Bytes of the answers after which a request runs no further statement.
+const MAX_ANSWERS: usize = 8 << 20;
+/// Bytes of the variables of a request.
+const MAX_VARIABLES: usize = 4 << 20;
 
 /// What holds for the statements of a request.
 #[derive(Debug)]
@@ -36,10 +40,16 @@ pub(super) async fn run(engine: &Arc<Engine>, text: &str, mut request: Request) 
     if statements.len() > MAX_STATEMENTS {
         return Err(Fault::request(format!("A request may have {MAX_STATEMENTS} statements")));
     }
-    let mut entities = Vec::new();
+    let (mut entities, mut bytes) = (Vec::new(), 0);
     for statement in statements {
         let text = statement.to_owned();
         let refused = |fault: Fault, entities: &[Json]| fault.of_statement(&text, entities);
+        if bytes > MAX_ANSWERS {
+            let cause = format!(
+                "The answers of the statements before have {MAX_ANSWERS} bytes. Send this one in another request"
+            );
+            return Err(refused(Fault::statement(cause), &entities));
+        }
         // A type that a statement creates is known to the next one.
         let types = engine.journal.state().catalog.types().clone();
         let parsed = parse(&text, &types, &request.variables).map_err(|error| Fault::statement(error.to_string()));
@@ -52,7 +62,9 @@ pub(super) async fn run(engine: &Arc<Engine>, text: &str, mut request: Request) 
             {
                 entity = one(engine, &parsed, &mut request).await;
             }
-            entities.extend(entity.map_err(|fault| refused(fault, &entities))?);
+            let entity = entity.map_err(|fault| refused(fault, &entities))?;
+            bytes += entity.as_ref().map_or(0, |entity| entity.to_string().len());
+            entities.extend(entity);
         }
     }
     Ok(entities.into())
@@ -82,6 +94,9 @@ async fn one(engine: &Arc<Engine>, parsed: &Parsed, request: &mut Request) -> Re
         }
         Statement::Define { name, value } => {
             request.variables.insert(name.clone(), value.clone());
+            if request.variables.values().map(String::len).sum::<usize>() > MAX_VARIABLES {
+                return Err(Fault::statement(format!("The variables of a request may have {MAX_VARIABLES} bytes")));
+            }
             None
         }
         Statement::Undefine(name) => {

@@ -85,7 +85,7 @@ async fn serve(
                     next = rows.items.recv() => next,
                     () = client.sender.closed() => return Ok(()),
                 };
-                is_there = match next {
+                is_there = match next.map(|item| item.checked(&rows.columns)) {
                     None | Some(Item::End(_)) => return Ok(()),
                     Some(Item::Error(message)) => return Err(Fault::server(message)),
                     Some(item) => {
