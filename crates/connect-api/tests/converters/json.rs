@@ -278,3 +278,17 @@ fn empty_objects_do_not_fill_a_wide_struct_without_end() {
     assert_eq!(objects(10), Ok(()));
     assert!(objects(300_000).unwrap_err().0.contains("the fields that the data lacks"));
 }
+
+#[test]
+fn the_defaults_of_a_schema_have_one_limit() {
+    let items =
+        format!(r#"{{"type":"struct","fields":[{{"field":"s","type":"string","default":"{}"}}]}}"#, "x".repeat(20_000));
+    let array = format!(r#""type":"array","items":{items},"default":[{}]"#, vec!["{}"; 2_000].join(","));
+    let nested = |levels: usize| {
+        let wrap = |inner: String, _| format!(r#""type":"struct","default":{{}},"fields":[{{"field":"f",{inner}}}]"#);
+        let text = format!(r#"{{"schema":{{{}}},"payload":null}}"#, (0..levels).fold(array.clone(), wrap));
+        now(converter("org.apache.kafka.connect.json.JsonConverter", &[]).to_data("t", Some(text.as_bytes()))).map(drop)
+    };
+    assert_eq!(nested(1), Ok(()));
+    assert!(nested(10).unwrap_err().0.contains("the fields that the data lacks"));
+}

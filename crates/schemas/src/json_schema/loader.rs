@@ -158,6 +158,9 @@ impl<'a> Loader<'a> {
             return match Draft::of_meta_schema(&reference) {
                 // Meta-schemas are not among the documents. Any value stands for a schema.
                 Some(_) => Ok(Rule::Any),
+                None if self.documents.is_too_large() => {
+                    Err(self.invalid("has too long a base for so many references"))
+                }
                 None => Err(self.invalid(&format!("leads nowhere: {reference}"))),
             };
         };

@@ -28,14 +28,18 @@ impl ValueReader {
         schema: Option<&Schema>,
         node: Option<&Node<'_>>,
     ) -> Result<Value, DataError> {
-        Reading { dialect: self.dialect, null_is_default: self.null_is_default, filling: &Filling::default() }
-            .value(schema, node)
+        self.within(&Filling::default()).value(schema, node)
+    }
+
+    /// The reader for values that have one limit for their nulls and defaults.
+    pub(super) fn within(self, filling: &Filling) -> Reading<'_> {
+        Reading { dialect: self.dialect, null_is_default: self.null_is_default, filling }
     }
 }
 
-/// A [`ValueReader`] within one value.
+/// A [`ValueReader`] within one value, or within the defaults of one schema.
 #[derive(Clone, Copy)]
-struct Reading<'a> {
+pub(super) struct Reading<'a> {
     dialect: Dialect,
     null_is_default: bool,
     filling: &'a Filling,
@@ -46,7 +50,7 @@ impl Reading<'_> {
         self.filling.copy(value).ok_or_else(|| self.filling.refusal())
     }
 
-    fn value(self, schema: Option<&Schema>, node: Option<&Node<'_>>) -> Result<Value, DataError> {
+    pub(super) fn value(self, schema: Option<&Schema>, node: Option<&Node<'_>>) -> Result<Value, DataError> {
         let Some(schema) = schema else { return node.map_or(Ok(Value::Null), schemaless) };
         let is_missing = node.is_none();
         let Some(node) = node.filter(|node| **node != Node::Null) else {

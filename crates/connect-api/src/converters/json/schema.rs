@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::node::{MAX_DEPTH, Node, by_name};
-use super::read::ValueReader;
+use super::read::{Reading, ValueReader};
 use super::write::{ValueWriter, string};
 use crate::DataError;
+use crate::converters::filling::Filling;
 use crate::data::{Field, Schema, Type};
 
 /// Appends a schema. The one of a field also has the field's name.
@@ -86,11 +87,12 @@ fn type_name(kind: &Type) -> &'static str {
 
 /// Reads the schema of an envelope. The JSON value `null` stands for no schema.
 pub(super) fn read(reader: ValueReader, node: &Node<'_>) -> Result<Option<Arc<Schema>>, DataError> {
-    if *node == Node::Null { Ok(None) } else { required(reader, Some(node), "the schema").map(Some) }
+    let filling = Filling::default();
+    if *node == Node::Null { Ok(None) } else { required(reader.within(&filling), Some(node), "the schema").map(Some) }
 }
 
 /// Reads a schema that must be there. `place` says where, for the error.
-fn required(reader: ValueReader, node: Option<&Node<'_>>, place: &str) -> Result<Arc<Schema>, DataError> {
+fn required(reader: Reading<'_>, node: Option<&Node<'_>>, place: &str) -> Result<Arc<Schema>, DataError> {
     let Some(Node::Object(members)) = node else {
         return Err(DataError::new(format!("{place} is no object in JSON")));
     };
@@ -134,7 +136,7 @@ fn required(reader: ValueReader, node: Option<&Node<'_>>, place: &str) -> Result
     Ok(Arc::new(schema))
 }
 
-fn fields(reader: ValueReader, node: Option<&Node<'_>>) -> Result<Vec<Field>, DataError> {
+fn fields(reader: Reading<'_>, node: Option<&Node<'_>>) -> Result<Vec<Field>, DataError> {
     let Some(Node::Array(nodes)) = node else { return Err(DataError::new("the fields of a struct are no array")) };
     let mut names = HashSet::new();
     let mut fields = Vec::with_capacity(nodes.len());

@@ -11,7 +11,7 @@ const MAX_TYPES: usize = 100_000;
 /// How many bytes the names, documentation, parameters and defaults of a schema have at most, counted as its types are.
 const MAX_BYTES: usize = 128 << 20;
 /// Bytes of a field or a parameter, beside its texts.
-const ENTRY_BYTES: usize = 100;
+pub(super) const ENTRY_BYTES: usize = 100;
 
 /// The bounds of a schema that Connect takes from a registry.
 #[derive(Debug, Default)]
@@ -39,7 +39,12 @@ impl Budget {
         let texts = [&schema.name, &schema.doc].into_iter().flatten().map(String::len);
         let parameters = schema.parameters.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len());
         let fields = schema.fields().iter().map(|field| ENTRY_BYTES + field.name.len());
-        self.bytes += texts.chain(parameters).chain(fields).chain(schema.default.iter().map(weight)).sum::<usize>();
+        self.count_bytes(texts.chain(parameters).chain(fields).chain(schema.default.iter().map(weight)).sum())
+    }
+
+    /// Counts further texts that a type has copied.
+    pub(super) fn count_bytes(&mut self, bytes: usize) -> Result<(), DataError> {
+        self.bytes += bytes;
         if self.bytes > MAX_BYTES || self.filling.is_exceeded() {
             return Err(DataError::new("the schema is too large"));
         }

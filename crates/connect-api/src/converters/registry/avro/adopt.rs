@@ -14,7 +14,7 @@ use super::options::{
 };
 use super::read::default_value;
 use crate::DataError;
-use crate::converters::registry::Budget;
+use crate::converters::registry::budget::{Budget, ENTRY_BYTES};
 use crate::data::{Field, Logical, Schema, Type};
 
 /// Reads one schema.
@@ -135,6 +135,7 @@ impl<'a> Adopter<'a> {
                 .schema(&field.field_type, field.default.as_ref())
                 .map_err(|DataError(cause)| DataError(format!("{}: {cause}", field.name)))?;
             let own = if self.options.has_meta_data { parameters(&field.properties)? } else { Vec::new() };
+            self.budget.count_bytes(own.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len()).sum())?;
             let mut schema = schema;
             schema.parameters.extend(own);
             fields.push(Field { name: field.name.clone(), schema: schema.into() });

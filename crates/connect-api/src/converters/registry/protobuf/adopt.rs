@@ -40,7 +40,8 @@ impl<'a> Adopter<'a> {
     /// Counts the type of a field, and the types of its elements.
     fn count(&mut self, field: &Field) -> Result<(), DataError> {
         match &field.schema.kind {
-            Type::Array(element) | Type::Map(_, element) => self.budget.count(element)?,
+            Type::Array(element) => self.budget.count(element)?,
+            Type::Map(key, value) => self.budget.count(key).and_then(|()| self.budget.count(value))?,
             _ => {}
         }
         self.budget.count(&field.schema)
@@ -106,6 +107,7 @@ impl<'a> Adopter<'a> {
             Some(OptionValue::Text(name)) => String::from_utf8_lossy(name).into_owned(),
             _ => json_name(&field.name),
         };
+        self.budget.count_bytes(field.name.len() + json_name.len())?;
         let member = Member { name: field.name.clone(), json_name, shape };
         Ok((Field { name: field.name.clone(), schema: schema.into() }, member))
     }
