@@ -62,7 +62,10 @@ pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseRe
         let is_free = matches!(kind, Some(ConfigResourceType::Group | ConfigResourceType::ClientMetrics));
         free_names += usize::from(is_free);
         let outcome = if is_free && free_names > MAX_FREE_NAMES {
-            Err((ErrorCode::InvalidRequest, format!("a request describes {MAX_FREE_NAMES} groups and subscriptions")))
+            Err((
+                ErrorCode::InvalidRequest,
+                format!("a request describes at most {MAX_FREE_NAMES} groups and subscriptions"),
+            ))
         } else {
             describe(cx, &image, resource)
         };

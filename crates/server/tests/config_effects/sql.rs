@@ -163,7 +163,8 @@ fn rows_for_a_client_count_in_the_memory_of_the_listener() {
     with_node(&[FREE_PORT, ("ottla.sql.listener.memory.max.bytes", "16777216")], |node| async move {
         let http = ready(&node, 1).await;
         let create = "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);";
-        assert_eq!(ksql(http, &format!("{create} {}", "INSERT INTO s VALUES (1);".repeat(30))).await.status, 200);
+        let inserts: String = (0..30).map(|n| format!("INSERT INTO s VALUES ({n});")).collect();
+        assert_eq!(ksql(http, &format!("{create} {inserts}")).await.status, 200);
         let select = async |columns: &str| {
             post(http, "/query-stream", &json!({ "sql": format!("SELECT {columns} FROM s;") })).await.body
         };
@@ -173,6 +174,12 @@ fn rows_for_a_client_count_in_the_memory_of_the_listener() {
         for columns in [large(20_000_000), large(7_000_000), many] {
             assert!(select(&columns).await.contains("memory for its rows"), "{columns}");
         }
+        // A query that skips the failures of its processors does not skip a row without memory.
+        let skipping = json!({ "processing.exception.handler": "org.apache.kafka.streams.errors.LogAndContinueProcessingExceptionHandler" });
+        let second = format!("CASE WHEN n = 1 THEN {} ELSE 'small' END", large(20_000_000));
+        let query = json!({ "sql": format!("SELECT {second} FROM s LIMIT 5;"), "properties": skipping });
+        let body = post(http, "/query-stream", &query).await.body;
+        assert!(body.matches("small").count() == 1 && body.contains("memory for its rows"), "{body}");
         // Rows that are larger than the memory together pass one by one.
         assert_eq!(select(&large(1_000_000)).await.matches("x\"]").count(), 30);
     });

@@ -13,7 +13,7 @@ use ottla_env::task;
 use ottla_http::{Counted, Memory};
 use ottla_streams::BoxError;
 use ottla_streams::runtime::{LocalStreams, RuntimeError};
-use ottla_streams::store::{StateBudget, StateLimit};
+use ottla_streams::store::{StateBudget, StateFull, StateLimit};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
@@ -33,6 +33,8 @@ use crate::value::Value;
 
 /// Rows that wait for their client. The query reads no further while they do.
 const MAX_WAITING: usize = 1_000;
+/// The property with the memory of the server.
+const MEMORY_MAX: &str = "memory.max.bytes";
 /// One wait for records.
 const POLL: Duration = Duration::from_millis(100);
 
@@ -62,7 +64,7 @@ impl RunningPush {
 impl PushQueries {
     /// No queries yet. Their tables may have as many bytes as the memory of the server.
     pub(crate) fn new(memory: &Memory) -> Self {
-        let limit = StateLimit { bytes: memory.most() as u64, property: "memory.max.bytes".to_owned() };
+        let limit = StateLimit { bytes: memory.most() as u64, property: MEMORY_MAX.to_owned() };
         Self { running: Mutex::default(), next: AtomicU64::new(0), budget: StateBudget::new(limit.clone(), limit, 0) }
     }
 
@@ -229,7 +231,10 @@ impl Batch {
         let bytes = item.weight();
         let beyond = (self.bytes + bytes).saturating_sub(waiting::FREE).min(bytes);
         if let Err(refusal) = waiting::count(memory, &mut self.counted, beyond, "rows") {
-            return Err(self.refusal.insert(refusal).as_str().into());
+            self.refusal = Some(refusal);
+            // No `processing.exception.handler` skips this error, so no later row follows the refused one.
+            let (bytes, property) = (memory.most() as u64, MEMORY_MAX.to_owned());
+            return Err(StateFull::Budget { bytes, place: "in memory", property }.into());
         }
         self.bytes += bytes;
         self.items.push((item, bytes));

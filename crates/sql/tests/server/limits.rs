@@ -126,7 +126,9 @@ fn a_row_whose_field_names_make_gigabytes_is_an_error() {
         let sql = cluster.sql(&[]).await;
         sql.execute(&create("s", &format!("(a ARRAY<STRUCT<{} INT>>)", "a".repeat(300_000)), "JSON")).await;
         cluster.produce("s", &[("k", json!({ "a": vec![json!({}); 20_000] }).to_string())]).await;
+        cluster.produce("s", &[("k", json!({ "a": [] }).to_string())]).await;
         let rows = sql.rows("SELECT * FROM s;").await;
+        assert_eq!(rows.len(), 1, "no row follows the error");
         assert!(rows[0]["message"].as_str().unwrap().contains("The row would have more than"), "{}", rows[0]);
         sql.server.stop().await;
     });
@@ -147,6 +149,7 @@ fn schemas_of_the_registry_that_grow_when_they_are_read_are_refused() {
         let long = "a".repeat(300_000);
         let record = |name: &str, fields: &str| format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#);
         let wide = record("W", &format!(r#"{{"name":"s","type":"string","default":"{long}"}}"#));
+        let noted = record("W", &format!(r#"{{"name":"s","type":"string","connect.parameters":{{"k":"{long}"}}}}"#));
         let uses = list(1_000, |field| format!(r#"{{"name":"f{field}","type":"W"}}"#));
         let defaults = list(1_000, |_| "{}".to_owned());
         let filled = format!(r#"{{"name":"a","type":{{"type":"array","items":{wide}}},"default":[{defaults}]}}"#);
@@ -155,6 +158,15 @@ fn schemas_of_the_registry_that_grow_when_they_are_read_are_refused() {
         let definition = format!(r#"{{"w":{{"type":"object","properties":{{"{long}":{{"type":"string"}}}}}}}}"#);
         for (topic, language, format, schema) in [
             ("used", "AVRO", "AVRO", record("R", &format!(r#"{{"name":"w","type":{wide}}},{uses}"#))),
+            ("noted", "AVRO", "AVRO", record("R", &format!(r#"{{"name":"w","type":{noted}}},{uses}"#))),
+            (
+                "renamed",
+                "PROTOBUF",
+                "PROTOBUF",
+                format!(
+                    r#"syntax = "proto3"; message M {{ {messages} message W {{ int32 a = 1 [json_name = "{long}"]; }} }}"#
+                ),
+            ),
             ("filled", "AVRO", "AVRO", record("R", &filled)),
             (
                 "proto",

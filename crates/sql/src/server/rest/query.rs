@@ -92,7 +92,7 @@ fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<B
                 else => None,
             };
             let Some(first) = next else { break };
-            write_piece(&writer, first, &mut rows, &mut text);
+            is_refused = !write_piece(&writer, first, &mut rows, &mut text);
             if let Err(refusal) = peak.reach_text(&text) {
                 (text, is_refused) = (String::new(), true);
                 writer.item(&Item::Error(refusal), &mut text);
@@ -106,14 +106,18 @@ fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<B
     Ok(pieces)
 }
 
-/// Writes a row, and further ones that are ready.
-fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut String) {
-    writer.item(&first.checked(&rows.columns), text);
-    // Clients of push queries read each piece as one row.
-    while rows.id.is_none() && text.len() < PIECE {
-        let Ok(more) = rows.items.try_recv() else { break };
-        writer.item(&more.checked(&rows.columns), text);
+/// Writes a row, and further ones that are ready. Returns false after an error, which ends the response.
+fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut String) -> bool {
+    let mut next = Some(first);
+    while let Some(item) = next.map(|item| item.checked(&rows.columns)) {
+        writer.item(&item, text);
+        if matches!(item, Item::Error(_)) {
+            return false;
+        }
+        // Clients of push queries read each piece as one row.
+        next = if rows.id.is_none() && text.len() < PIECE { rows.items.try_recv().ok() } else { None };
     }
+    true
 }
 
 #[cfg(test)]
