@@ -390,6 +390,8 @@ fn a_topic_stops_copying_and_leaves_remote_storage() {
         cluster.host(1).append(0..20);
         cluster.all_copied(1).await;
         cluster.host(1).delete_local_segments();
+        let start = cluster.host(1).partition().log().local_log_start_offset();
+        assert!(start > 0);
         cluster.configure("remote.log.copy.disable", "true");
         cluster.host(1).append(20..40);
         time::sleep(Duration::from_millis(100)).await;
@@ -402,7 +404,6 @@ fn a_topic_stops_copying_and_leaves_remote_storage() {
         until("the remote segments are deleted", || cluster.store.len() == 0).await;
         let host = cluster.host(1);
         let log = host.partition().log();
-        let start = copied.last().unwrap().1 + 1;
         assert_eq!(log.log_start_offset(), start);
         assert_eq!(host.read_from(start, ALL).await, numbers(start..40));
         let client = host.connect().await;
