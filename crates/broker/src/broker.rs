@@ -17,6 +17,7 @@ use crate::lifecycle::OwnRegistration;
 use crate::log_dirs::LogDirWatch;
 use crate::lost_leaders::LostLeaders;
 use crate::metrics::lag::LagWatch;
+use crate::pattern_lane::PatternLane;
 use crate::producer_ids::ProducerIds;
 use crate::remote_log::RemoteLogManager;
 use crate::remote_log::fetch::RemoteLogReader;
@@ -68,6 +69,8 @@ pub struct Broker {
     pub(crate) retried_batches: RetriedBatches,
     /// Whether this broker can rely on its leaderships.
     pub(crate) leader_lease: LeaderLease,
+    /// Runs the searches of clients' regular expressions.
+    pub(crate) patterns: PatternLane,
     /// Leaders that have ended.
     pub(crate) lost_leaders: Arc<LostLeaders>,
     /// Other brokers that fell silent.
@@ -112,6 +115,7 @@ impl Broker {
             fetch_sessions: FetchSessions::new(config.max_incremental_fetch_session_cache_slots),
             config: Arc::clone(config),
             leader_lease: LeaderLease::default(),
+            patterns: PatternLane::new(),
             lost_leaders: LostLeaders::new(&context, &silences),
             silences,
             hand_over: HandOver::new(&context),

@@ -203,7 +203,7 @@ apis! {
     BrokerHeartbeat               0..=2     controller  forward    forwarded                         [ClusterAction Cluster];
     UnregisterBroker              0..=0     both        forward    forwarded                         [Alter Cluster];
     DescribeTransactions          0..=0     broker      inline     describe_transactions             [Describe TransactionalId];
-    ListTransactions              0..=2     broker      inline     list_transactions                 [];
+    ListTransactions              0..=2     broker      waits      list_transactions                 [];
     AllocateProducerIds           0..=0     controller  forward    forwarded                         [ClusterAction Cluster];
     ConsumerGroupHeartbeat        0..=1     broker      waits      consumer_group_heartbeat          [Read Group, Describe Topic];
     ConsumerGroupDescribe         0..=1     broker      waits      consumer_group_describe           [Describe Group, Describe Topic];

@@ -53,6 +53,7 @@ mod lost_leaders;
 pub mod metrics;
 pub mod network;
 pub mod own_fencing;
+mod pattern_lane;
 mod peers;
 pub mod producer_ids;
 pub mod purgatory;

@@ -14,7 +14,6 @@
 //! | `write_queue` | uncommitted writes, and the responses that wait for them |
 //! | `timeline` | a value with its committed and its latest version |
 //! | `timer` | deadlines by key |
-//! | `patterns` | [`client_pattern`]: regular expressions that clients send |
 //! | [`group`] | consumer groups; [`GroupShard`] has all groups of one partition of `__consumer_offsets` |
 //! | [`share`] | share partitions; `ShareShard` has all of one partition of `__share_group_state` |
 //! | [`transaction`] | transactional ids; `TransactionShard` has all of one partition of `__transaction_state` |

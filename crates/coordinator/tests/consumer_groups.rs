@@ -3,6 +3,8 @@
 
 use crate::harness;
 
+use std::sync::mpsc::sync_channel;
+
 use harness::{Driver, GROUP, REBALANCE_MS, Topics, beat, joining, of};
 use ottla_coordinator::group::api::{
     ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, DescribedConsumerGroup, GroupRequest, LEAVE_EPOCH,
@@ -208,6 +210,29 @@ fn an_expression_matches_only_topics_that_the_member_may_see() {
     request.regex = Some("t|u".into());
     request.visible_topics = TopicFilter::new(|topic| topic != "u");
     assert_eq!(driver.consumer_heartbeat(request).assignment, Some(of(&[("t", 0..2)])));
+}
+
+#[test]
+fn a_search_that_may_take_long_runs_in_the_background() {
+    let names: Vec<String> = (0..30).map(|number| format!("{number:0>240}")).collect();
+    let mut topics = Topics::new(&[("t", 2), ("u", 1)]);
+    names.iter().for_each(|name| topics.create(name, 1));
+    let mut driver = driver(&topics);
+    let (sender, searches) = sync_channel(1);
+    let filter = TopicFilter::new(|topic| topic != "u").with_background(move |search| sender.try_send(search).is_ok());
+    let mut beat = |request, regex: Option<&str>| {
+        let (regex, visible_topics) = (regex.map(str::to_owned), filter.clone());
+        driver.consumer_heartbeat(ConsumerHeartbeatRequest { regex, visible_topics, ..request })
+    };
+    let a = beat(joining("a", &[]), Some("t|u|[ab]*a[ab]{900}|b{900}"));
+    assert_eq!((a.member_epoch, a.assignment), (2, Some(Partitions::new())));
+    assert_eq!(beat(harness::beat("a", 2), None).assignment, None);
+    searches.try_recv().expect("one search")();
+    let a = beat(harness::beat("a", 2), None);
+    assert_eq!((a.member_epoch, a.assignment), (3, Some(of(&[("t", 0..2)]))));
+
+    assert_eq!(beat(joining("b", &[]), Some("t.*")).member_epoch, 4);
+    assert!(searches.try_recv().is_err(), "the heartbeat itself searches for a usual expression");
 }
 
 #[test]

@@ -27,6 +27,14 @@ pub fn whole(text: &str) -> Result<Regex, Error> {
     budget.builder(&text)?.size_limit(REQUEST_AUTOMATON).build()
 }
 
+/// The most steps that [`whole`] and searches in so many bytes take. A step lasts about three nanoseconds.
+#[must_use]
+pub fn steps_of_whole(text: &str, bytes: usize) -> usize {
+    let plain = Budget::new(REQUEST, REQUEST).parsable(text).and_then(|text| plain(text, Classes::Ascii));
+    let cost = Cost::PROGRAM + plain.and_then(|plain| Cost::of(&plain, false)).unwrap_or_default();
+    cost.steps(bytes).saturating_add(text.len().saturating_mul(TEXT_BYTES))
+}
+
 /// Compiles the expression of a property as it stands.
 ///
 /// # Errors

@@ -88,6 +88,11 @@ impl Cost {
         self.states.saturating_mul(state).saturating_add(self.once)
     }
 
+    /// The most steps of building the automaton, and of searches in so many bytes. Each byte may visit each state.
+    pub(crate) fn steps(self, bytes: usize) -> usize {
+        self.bytes().saturating_mul(3).saturating_add(self.states.saturating_mul(bytes))
+    }
+
     /// Bytes in which a search may cache the states of its DFA. The default of `regex` is 2 MiB for any expression.
     #[must_use]
     pub fn cache_bytes(self) -> usize {

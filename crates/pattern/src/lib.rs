@@ -14,7 +14,7 @@ mod budget;
 mod cost;
 mod plain;
 
-pub use budget::{Budget, compile, matcher, whole};
+pub use budget::{Budget, compile, matcher, steps_of_whole, whole};
 pub use cost::Cost;
 pub use plain::Classes;
 pub use regex::{Error, Regex};

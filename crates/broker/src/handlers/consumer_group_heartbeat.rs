@@ -79,7 +79,7 @@ async fn heartbeat(cx: &BrokerRequest, request: &ConsumerGroupHeartbeatRequest<'
 
 fn beat(cx: &BrokerRequest, request: &ConsumerGroupHeartbeatRequest<'_>) -> Beat {
     let owned = |text: Option<&str>| text.map(str::to_owned);
-    let names = request.subscribed_topic_names.as_ref();
+    let (names, patterns) = (request.subscribed_topic_names.as_ref(), cx.broker.patterns.clone());
     Beat {
         group_id: request.group_id.to_owned(),
         member_id: if cx.version == 0 && request.member_id.is_empty() && request.member_epoch == JOIN_EPOCH {
@@ -95,7 +95,7 @@ fn beat(cx: &BrokerRequest, request: &ConsumerGroupHeartbeatRequest<'_>) -> Beat
         client_host: java_address(cx.connection.peer),
         topics: names.map(|names| names.iter().map(|name| (*name).to_owned()).collect()),
         regex: owned(request.subscribed_topic_regex),
-        visible_topics: visible_topics(cx),
+        visible_topics: visible_topics(cx).with_background(move |search| patterns.detach(search)),
         assignor: owned(request.server_assignor),
         owned: request.topic_partitions.as_ref().map(|topics| {
             let mut owned = Partitions::new();

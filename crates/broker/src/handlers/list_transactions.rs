@@ -3,6 +3,7 @@
 //! * Filters: states, producer ids, since version 1 the least duration, since version 2 a pattern of ids. Unknown
 //!   states are returned in `unknown_state_filters`.
 //! * Describe on the transactional id: others are left out.
+//! * A pattern may take seconds, so it runs on the blocking pool.
 
 use ottla_coordinator::transaction::{Transaction, TransactionState};
 use ottla_env::time;
@@ -18,13 +19,13 @@ use crate::security::authorizer::{Operation, Resource};
 /// A transactional id, its producer id and its state.
 type Listed = (String, i64, &'static str);
 
-pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
+pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: ListTransactionsRequest<'_> = cx.decode()?;
     let is_known = |name: &str| TransactionState::ALL.iter().any(|state| state.name() == name);
     let (known, unknown): (Vec<&str>, Vec<&str>) = request.state_filters.iter().partition(|name| is_known(name));
     // With unknown states only, Kafka lists nothing.
     let only_unknown = known.is_empty() && !unknown.is_empty();
-    let listed = if only_unknown { Ok(Vec::new()) } else { list(&cx, &request, &known) };
+    let listed = if only_unknown { Ok(Vec::new()) } else { list_matching(cx, &request, &known).await };
     let (code, listed) = match listed {
         Ok(listed) => (ErrorCode::None, listed),
         Err(code) => (code, Vec::new()),
@@ -44,10 +45,27 @@ pub(crate) fn handle(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
     })
 }
 
+/// Lists the transactions whose ids match the pattern of the request, if it has one.
+async fn list_matching(
+    cx: &BrokerRequest,
+    request: &ListTransactionsRequest<'_>,
+    states: &[&str],
+) -> Result<Vec<Listed>, ErrorCode> {
+    let Some(pattern) = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty()) else {
+        return list(cx, request, states);
+    };
+    // A request that waits for the lane has no list yet.
+    let search = || {
+        let (pattern, listed) = (pattern.to_owned(), list(cx, request, states));
+        move || {
+            let pattern = ottla_pattern::whole(&pattern).map_err(|_| ErrorCode::InvalidRegularExpression)?;
+            Ok(listed?.into_iter().filter(|(id, ..)| pattern.is_match(id)).collect())
+        }
+    };
+    cx.broker.patterns.run(search).await
+}
+
 fn list(cx: &BrokerRequest, request: &ListTransactionsRequest<'_>, states: &[&str]) -> Result<Vec<Listed>, ErrorCode> {
-    let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
-    let pattern = pattern.map(ottla_pattern::whole).transpose();
-    let pattern = pattern.map_err(|_| ErrorCode::InvalidRegularExpression)?;
     let now_ms = time::wall_clock_ms();
     let is_wanted = |id: &str, transaction: &Transaction| {
         (states.is_empty() || states.contains(&transaction.state.name()))
@@ -55,8 +73,6 @@ fn list(cx: &BrokerRequest, request: &ListTransactionsRequest<'_>, states: &[&st
                 || request.producer_id_filters.contains(&transaction.producer_id))
             && (request.duration_filter < 0 || now_ms - transaction.start_ms > request.duration_filter)
             && cx.permits(Operation::Describe, Resource::TransactionalId(id))
-            // A search costs time, so a client gets none for ids that it may not see.
-            && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
     };
     let mut listed = Vec::new();
     for slot in cx.broker.transactions.slots() {

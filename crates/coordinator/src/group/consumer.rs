@@ -15,6 +15,7 @@
 //! | `reconcile.rs` | the next assignment of a member |
 //! | `assignor.rs` | the assignors `uniform` and `range` |
 //! | `topics.rs` | hash of the subscribed topics, regular expressions |
+//! | `searches.rs` | the searches of regular expressions, within a heartbeat or in the background |
 //! | `classic_members.rs`, `embedded.rs` | members of the classic protocol: JoinGroup, SyncGroup, Heartbeat |
 //! | `upgrade.rs` | a classic group becomes a consumer group |
 //! | `describe.rs` | ConsumerGroupDescribe, ListGroups, checks of OffsetCommit and OffsetFetch |
@@ -30,6 +31,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod leave;
 pub(crate) mod reconcile;
 pub(crate) mod records;
+mod searches;
 pub(crate) mod state;
 pub(crate) mod topics;
 pub(crate) mod upgrade;
@@ -83,8 +85,9 @@ pub(crate) struct ConsumerGroup {
     /// Offset of the metadata image, and time, at which the regular expressions were last resolved.
     regexes_resolved_at: Option<(i64, i64)>,
     /// The topics that the member with the last heartbeat may see. As in Kafka, it resolves the expressions for the
-    /// group.
-    visible_topics: TopicFilter,
+    /// group. `None` until the first ConsumerGroupHeartbeat.
+    visible_topics: Option<TopicFilter>,
+    searches: searches::Searches,
     pub(crate) rebalances: Rebalances,
 }
 
@@ -100,7 +103,8 @@ impl ConsumerGroup {
             epoch_since_ms: None,
             topics_checked_at: None,
             regexes_resolved_at: None,
-            visible_topics: TopicFilter::default(),
+            visible_topics: None,
+            searches: searches::Searches::default(),
             rebalances: Rebalances::default(),
         }
     }

@@ -9,31 +9,48 @@ use super::Partitions;
 
 /// Whether a principal may see a topic.
 type IsVisible = dyn Fn(&str) -> bool + Send + Sync;
+/// Runs work on another thread. Returns false if it has no place for the work now.
+type Background = dyn Fn(Box<dyn FnOnce() + Send>) -> bool + Send + Sync;
 
 /// Selects the topics that a principal may see. The default selects all.
 #[derive(Clone, Default)]
-pub struct TopicFilter(Option<Arc<IsVisible>>);
+pub struct TopicFilter {
+    is_visible: Option<Arc<IsVisible>>,
+    background: Option<Arc<Background>>,
+}
 
 impl TopicFilter {
     /// Selects the topics for whose names `is_visible` returns true.
     pub fn new(is_visible: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(is_visible)))
+        Self { is_visible: Some(Arc::new(is_visible)), background: None }
+    }
+
+    /// Lets `run` do the searches for topics that may take long, on another thread. It returns false if it has no place
+    /// for one now. Without it, the heartbeat does all searches.
+    #[must_use]
+    pub fn with_background(self, run: impl Fn(Box<dyn FnOnce() + Send>) -> bool + Send + Sync + 'static) -> Self {
+        Self { background: Some(Arc::new(run)), ..self }
+    }
+
+    pub(crate) fn background(&self) -> Option<&Background> {
+        self.background.as_deref()
     }
 
     pub(crate) fn selects(&self, topic: &str) -> bool {
-        self.0.as_ref().is_none_or(|is_visible| is_visible(topic))
+        self.is_visible.as_ref().is_none_or(|is_visible| is_visible(topic))
     }
 }
 
 impl fmt::Debug for TopicFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "TopicFilter(some)" } else { "TopicFilter(all)" })
+        f.write_str(if self.is_visible.is_some() { "TopicFilter(some)" } else { "TopicFilter(all)" })
     }
 }
 
 impl PartialEq for TopicFilter {
     fn eq(&self, other: &Self) -> bool {
-        self.0.as_ref().map(|f| Arc::as_ptr(f).cast::<()>()) == other.0.as_ref().map(|f| Arc::as_ptr(f).cast::<()>())
+        let address = |filter: &Self| filter.is_visible.as_ref().map(|f| Arc::as_ptr(f).cast::<()>());
+        address(self) == address(other)
     }
 }
 

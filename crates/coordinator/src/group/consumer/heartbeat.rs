@@ -10,6 +10,7 @@ use ottla_protocol::{ErrorCode, Uuid};
 use super::assignor::{self, AssignorMember, Subscriptions};
 use super::reconcile::Reconciliation;
 use super::records::{Change, GroupMetadata, TargetMetadata};
+use super::searches::{Round, Searches};
 use super::state::{CurrentAssignment, Member, MemberMetadata, MemberState, Partitions, ResolvedRegex, State};
 use super::{ConsumerGroup, Refusal, topics};
 use crate::group::api::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, JOIN_EPOCH, LEAVE_STATIC_EPOCH};
@@ -37,7 +38,7 @@ impl ConsumerGroup {
     ) -> Result<ConsumerHeartbeatResponse, Refusal> {
         let replaced = self.check_member(request, cx.config.consumer.max_size)?;
         let id: Arc<str> = request.member_id.as_str().into();
-        self.visible_topics = request.visible_topics.clone();
+        self.visible_topics = Some(request.visible_topics.clone());
         if let Some(old_id) = replaced {
             self.replace_member(&old_id, &id, changes, cx);
         }
@@ -202,34 +203,29 @@ impl ConsumerGroup {
     fn resolve_regexes(&mut self, image: &MetadataImage, changes: &mut Vec<Change>, cx: &Context<'_>) -> bool {
         let members = self.latest.members.values();
         let regexes: BTreeSet<&str> = members.map(|m| m.metadata.regex.as_str()).filter(|r| !r.is_empty()).collect();
-        if regexes.is_empty() {
+        let Some(filter) = self.visible_topics.as_ref().filter(|_| !regexes.is_empty()) else {
+            self.searches = Searches::default();
             return false;
-        }
+        };
         let now_ms = cx.now.monotonic_ms;
-        let is_due = self.regexes_resolved_at.is_none_or(|(offset, at_ms)| {
+        let is_old = self.regexes_resolved_at.is_none_or(|(offset, at_ms)| {
             let age_ms = now_ms.saturating_sub(at_ms);
             offset != image.offset && age_ms >= REGEX_MIN_REFRESH_INTERVAL_MS
                 || age_ms >= cx.config.consumer.regex_refresh_interval_ms
         });
-        let mut resolved = Vec::new();
-        for regex in regexes {
-            let before = self.latest.regexes.get(regex);
-            if before.is_some() && !is_due {
-                continue;
-            }
-            let mut topics = topics::matching_topics(regex, image);
-            topics.retain(|topic| self.visible_topics.selects(topic));
-            if before.is_none_or(|before| before.topics != topics) {
-                let (version, timestamp_ms) = (image.offset, cx.now.wall_ms);
-                resolved.push((Arc::from(regex), Arc::new(ResolvedRegex { topics, version, timestamp_ms })));
-            }
-        }
-        if is_due {
+        // A search in the background may have seen an earlier image, so the next ones begin after it.
+        let is_due = is_old && self.searches.are_over();
+        let known = &self.latest.regexes;
+        let wanted = regexes.iter().copied().filter(|regex| is_due || !known.contains_key(*regex));
+        let mut found = self.searches.run(&regexes, wanted, &Round { image, metadata: &cx.config.metadata, filter });
+        found.retain(|(regex, topics)| known.get(regex).is_none_or(|before| before.topics != *topics));
+        if is_due && !self.searches.is_behind() {
             self.regexes_resolved_at = Some((image.offset, now_ms));
         }
-        let has_changed = !resolved.is_empty();
-        for (regex, resolved) in resolved {
-            self.change(Change::Regex(regex, Some(resolved)), changes);
+        let has_changed = !found.is_empty();
+        for (regex, topics) in found {
+            let resolved = ResolvedRegex { topics, version: image.offset, timestamp_ms: cx.now.wall_ms };
+            self.change(Change::Regex(regex, Some(Arc::new(resolved))), changes);
         }
         has_changed
     }
