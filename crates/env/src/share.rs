@@ -11,8 +11,11 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+mod kept;
 mod room;
+pub mod turn;
 
+pub use kept::Kept;
 pub use room::{Room, Taken};
 
 /// The most that a share allows at the same time.
@@ -49,6 +52,9 @@ struct Pools {
     connections: Arc<Semaphore>,
     threads: Arc<Semaphore>,
     room: Option<Room>,
+    turns: turn::Turns,
+    /// Bytes for caches.
+    kept: Arc<Semaphore>,
 }
 
 /// Counts as one place of a share until it is dropped. Threads without a share need none.
@@ -81,6 +87,8 @@ impl Share {
             connections: pool(limits.connections),
             threads: pool(limits.threads),
             room,
+            turns: turn::Turns::default(),
+            kept: pool(kept::MOST),
         }))
     }
 

@@ -25,6 +25,7 @@ pub mod catalog;
 pub mod expression;
 pub mod formats;
 pub mod functions;
+mod json;
 pub mod parser;
 mod pattern;
 pub mod planner;

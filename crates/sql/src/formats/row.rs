@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_connect_api::SchemaStore;
+use ottla_env::share::turn;
 
 use super::connect::{Connect, Language};
 use super::delimited::Delimited;
@@ -28,6 +29,19 @@ enum Codec {
     Delimited(Delimited),
     Json(Json),
     Connect(Connect),
+}
+
+impl Codec {
+    /// Bytes of memory for each byte of a record, about.
+    fn growth(&self) -> usize {
+        match self {
+            Self::Void | Self::Kafka(_) => 1,
+            // Two bytes of a text may become a value.
+            Self::Delimited(_) | Self::Json(_) => size_of::<Value>() / 2,
+            // One byte may become several values, and each exists in three forms.
+            Self::Connect(_) => size_of::<Value>() * 6,
+        }
+    }
 }
 
 impl RowSerde {
@@ -84,6 +98,14 @@ impl RowSerde {
     /// When the bytes are no row of the columns.
     pub fn deserialize(&self, topic: &str, bytes: Option<&[u8]>) -> Result<Option<Vec<Value>>, FormatError> {
         let Some(bytes) = bytes else { return Ok(None) };
+        turn::within(|| {
+            limit::needs(bytes.len().saturating_mul(self.codec.growth()));
+            self.read(topic, bytes)
+        })
+    }
+
+    #[inline]
+    fn read(&self, topic: &str, bytes: &[u8]) -> Result<Option<Vec<Value>>, FormatError> {
         let row = match &self.codec {
             Codec::Void => return Ok(None),
             Codec::Kafka(value) => vec![value.deserialize(topic, bytes)?],

@@ -1,96 +1,22 @@
 //! `TO_JSON_STRING`: a value as JSON.
 
-use base64::Engine;
-use ottla_connect_api::data::java;
-
 use super::{Call, FunctionError, limit};
-use crate::time::{format_date, format_time, format_timestamp};
+use crate::json::{self, Order};
 use crate::types::SqlType;
 use crate::value::Value;
 
 pub(super) fn to_json_string(call: &Call<'_>) -> Result<Value, FunctionError> {
-    match (call.arguments, call.types) {
-        ([value], [sql_type]) => limit::writable(value, sql_type).map(|()| Value::string(json_text(value, sql_type))),
-        _ => Err(call.mismatch()),
-    }
+    let ([value], [sql_type]) = (call.arguments, call.types) else { return Err(call.mismatch()) };
+    Ok(Value::string(String::from_utf8_lossy(&json_text(value, sql_type)?)))
 }
 
-/// A value of a type as JSON.
-pub(crate) fn json_text(value: &Value, sql_type: &SqlType) -> String {
-    let mut text = String::new();
-    write(value, sql_type, &mut text);
-    text
-}
-
-fn write(value: &Value, sql_type: &SqlType, text: &mut String) {
-    match value {
-        Value::Null => text.push_str("null"),
-        Value::Boolean(value) => text.push_str(if *value { "true" } else { "false" }),
-        Value::Integer(value) => text.push_str(&value.to_string()),
-        Value::Bigint(value) => text.push_str(&value.to_string()),
-        Value::Double(value) if value.is_finite() => text.push_str(&java::double(*value)),
-        Value::Double(value) => quote(&java::double(*value), text),
-        Value::Decimal(value) => text.push_str(&value.to_plain_string()),
-        Value::String(value) => quote(value, text),
-        Value::Bytes(value) => quote(&base64::engine::general_purpose::STANDARD.encode(value), text),
-        Value::Time(value) => quote(&format_time(*value), text),
-        Value::Date(value) => quote(&format_date(*value), text),
-        Value::Timestamp(value) => quote(&format_timestamp(*value), text),
-        Value::Array(values) => {
-            let element = if let SqlType::Array(element) = sql_type { element } else { sql_type };
-            join(values.iter(), ['[', ']'], text, |value, text| write(value, element, text));
-        }
-        Value::Map(entries) => {
-            let value_type = if let SqlType::Map(_, value) = sql_type { value } else { sql_type };
-            join(entries.iter(), ['{', '}'], text, |(key, value), text| {
-                write_name(key, sql_type, text);
-                write(value, value_type, text);
-            });
-        }
-        Value::Struct(values) => {
-            let types: &[_] = if let SqlType::Struct(fields) = sql_type { fields } else { &[] };
-            // As in ksqlDB, the fields stand in the order of their names.
-            let mut fields: Vec<_> = types.iter().zip(values.iter()).collect();
-            fields.sort_by_key(|(field, _)| &field.name);
-            join(fields.into_iter(), ['{', '}'], text, |(field, value), text| {
-                quote(&field.name, text);
-                text.push(':');
-                write(value, &field.sql_type, text);
-            });
-        }
-    }
-}
-
-/// The key of a map, which is a string in JSON whatever its type.
-fn write_name(key: &Value, sql_type: &SqlType, text: &mut String) {
-    let mut name = String::new();
-    write(key, sql_type, &mut name);
-    if name.starts_with('"') {
-        text.push_str(&name);
-    } else {
-        quote(&name, text);
-    }
-    text.push(':');
-}
-
-fn join<T>(
-    items: impl Iterator<Item = T>,
-    [open, close]: [char; 2],
-    text: &mut String,
-    mut write: impl FnMut(T, &mut String),
-) {
-    text.push(open);
-    for (index, item) in items.enumerate() {
-        if index > 0 {
-            text.push(',');
-        }
-        write(item, text);
-    }
-    text.push(close);
-}
-
-fn quote(value: &str, text: &mut String) {
-    text.push_str(&serde_json::Value::from(value).to_string());
+/// A value of a type as JSON, if the row has memory for it.
+pub(crate) fn json_text(value: &Value, sql_type: &SqlType) -> Result<Vec<u8>, FunctionError> {
+    limit::writable(value, sql_type)?;
+    let mut bytes = Vec::new();
+    // As in ksqlDB, the fields of a struct stand in the order of their names.
+    json::append(&mut bytes, limit::bytes, |text| json::write(value, sql_type, Order::Alphabetic, text))?;
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -123,5 +49,19 @@ mod tests {
         ] {
             assert_eq!(testing::call(json::SCALARS, "TO_JSON_STRING", &[value]), Ok(Value::string(expected)));
         }
+    }
+
+    #[test]
+    fn a_key_that_is_a_struct_has_its_fields() {
+        let keys = SqlType::structure([("A", SqlType::Integer)]);
+        let map = Value::map([(Value::Struct([Value::Integer(1)].into()), Value::Integer(2))]);
+        assert_eq!(json_text(&map, &SqlType::map(keys, SqlType::Integer)).unwrap(), br#"{"{\"A\":1}":2}"#);
+    }
+
+    #[test]
+    fn maps_as_keys_of_maps_do_not_double_their_escapes_without_end() {
+        let map = (0..60).fold(Value::Null, |key, _| Value::map([(key, Value::Null)]));
+        let refusal = json_text(&map, &SqlType::String).unwrap_err();
+        assert_eq!(refusal.0, "The result has more than 67108864 bytes");
     }
 }

@@ -5,8 +5,12 @@
 //!
 //! Values share their parts: an array may hold one string a million times. So the size as written has a limit of its
 //! own.
+//!
+//! Many queries together could still take all memory of a node. So a row that becomes large waits for its [`turn`].
 
 use std::cell::Cell;
+
+use ottla_env::share::turn;
 
 use super::FunctionError;
 use crate::types::SqlType;
@@ -16,6 +20,8 @@ use crate::value::Value;
 const MAX_BYTES: usize = 64 * 1024 * 1024;
 /// Bytes of a whole row as it is written.
 const MAX_WRITTEN: usize = 256 * 1024 * 1024;
+/// Bytes beyond which a row needs a turn.
+const LARGE: usize = 2 * 1024 * 1024;
 /// Elements of an array.
 const MAX_ELEMENTS: usize = 1_000_000;
 /// Calls of functions and lambdas for a row.
@@ -52,7 +58,15 @@ pub(crate) fn of_row<T>(evaluate: impl FnOnce() -> T) -> T {
         keep(Some(WHOLE));
         End
     });
-    evaluate()
+    turn::within(evaluate)
+}
+
+/// Waits for a turn, if the row is large with so many bytes.
+#[inline]
+pub(crate) fn needs(bytes: usize) {
+    if bytes > LARGE {
+        turn::take();
+    }
 }
 
 /// Stores what the row has left. The compiler does not inline `LocalKey::set`.
@@ -67,17 +81,21 @@ fn too_many_bytes() -> FunctionError {
 
 /// Refuses a string of so many bytes, if that is too much.
 pub(crate) fn bytes(length: usize) -> Result<(), FunctionError> {
-    match length {
-        _ if length > MAX_BYTES => Err(FunctionError(format!("The result has more than {MAX_BYTES} bytes"))),
-        _ if length > LEFT.get().unwrap_or(WHOLE).bytes => Err(too_many_bytes()),
-        _ => Ok(()),
+    if length > MAX_BYTES {
+        return Err(FunctionError(format!("The result has more than {MAX_BYTES} bytes")));
     }
+    let left = LEFT.get().unwrap_or(WHOLE).bytes.checked_sub(length);
+    left.map(|left| needs(MAX_BYTES - left)).ok_or_else(too_many_bytes)
 }
 
 /// Refuses an array of so many elements, if that is too much.
 pub(super) fn elements(length: usize) -> Result<(), FunctionError> {
     let refusal = || FunctionError(format!("The result has more than {MAX_ELEMENTS} elements"));
-    if length <= MAX_ELEMENTS { Ok(()) } else { Err(refusal()) }
+    if length > MAX_ELEMENTS {
+        return Err(refusal());
+    }
+    needs(length * PLACE);
+    Ok(())
 }
 
 /// Refuses so many elements, if the row has no memory for their places.
@@ -90,7 +108,7 @@ fn take(size: usize) -> Result<(), FunctionError> {
     let left = LEFT.get().unwrap_or(WHOLE);
     let bytes = left.bytes.checked_sub(size);
     keep(LEFT.get().map(|_| Left { bytes: bytes.unwrap_or(0), ..left }));
-    bytes.map(drop).ok_or_else(too_many_bytes)
+    bytes.map(|left| needs(MAX_BYTES - left)).ok_or_else(too_many_bytes)
 }
 
 /// Counts a value that was made for the row, without the elements, which were counted before.
@@ -133,7 +151,7 @@ pub(super) fn parts(elements: impl Iterator<Item = Result<Value, FunctionError>>
 
 /// Refuses a value that is too large to be written as a text.
 pub(crate) fn writable(value: &Value, sql_type: &SqlType) -> Result<(), FunctionError> {
-    rest_after(value, sql_type, MAX_BYTES).map(drop).ok_or_else(too_many_bytes)
+    rest_after(value, sql_type, MAX_BYTES).map(|left| needs(MAX_BYTES - left)).ok_or_else(too_many_bytes)
 }
 
 /// Refuses a row that is too large for a record or a response. Columns that only pass through have no other limit.
@@ -145,7 +163,8 @@ pub(crate) fn writable_row<'t>(row: &[Value], types: impl IntoIterator<Item = &'
         Value::Bytes(_) | Value::Array(_) | Value::Map(_) | Value::Struct(_) => rest_after(value, sql_type, left),
         _ => Some(left),
     });
-    left.map(drop).ok_or_else(|| format!("The row would have more than {MAX_WRITTEN} bytes"))
+    left.map(|left| needs(MAX_WRITTEN - left))
+        .ok_or_else(|| format!("The row would have more than {MAX_WRITTEN} bytes"))
 }
 
 /// Counts a column of the row as it is written.

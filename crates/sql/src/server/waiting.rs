@@ -4,8 +4,12 @@
 use ottla_http::{Counted, Memory};
 use tokio::sync::mpsc::Sender;
 
+use crate::json::{self, Text};
+
 /// Bytes that may wait without counting in the memory of the server.
 pub(super) const FREE: usize = 128 << 10;
+/// Most bytes of the JSON of a row, also in a server whose memory has no limit.
+const LONGEST: usize = 1 << 30;
 
 /// Sends an item of so many bytes. Returns false if the receiver has gone.
 ///
@@ -61,9 +65,15 @@ impl Peak {
         Ok(())
     }
 
-    /// Counts a text for a client: one waits for the queue, one is in it, and the connection writes a third.
-    pub(super) fn reach_text(&mut self, text: &str) -> Result<(), String> {
-        self.reach(3 * text.len().saturating_sub(FREE), "rows")
+    /// Appends JSON to a text for a client, if the server has memory for it. Fails as [`count`] does.
+    ///
+    /// The text counts three times: one waits for the queue, one is in it, and the connection writes a third.
+    pub(super) fn append(&mut self, text: &mut Vec<u8>, write: impl Fn(&mut Text<'_>)) -> Result<(), String> {
+        let allow = |bytes: usize| match bytes > LONGEST {
+            true => Err(format!("The row would have more than {LONGEST} bytes of JSON")),
+            false => self.reach(3 * bytes.saturating_sub(FREE), "rows"),
+        };
+        json::append(text, allow, write)
     }
 }
 

@@ -53,6 +53,20 @@ fn a_record_of_empty_objects_for_a_wide_struct_is_skipped() {
 }
 
 #[test]
+fn a_response_has_no_row_whose_keys_double_their_escapes_sixty_times() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        sql.execute("CREATE STREAM s (a INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);").await;
+        cluster.produce("s", &[("k", json!({ "a": 1 }).to_string())]).await;
+        let select = |levels| format!("SELECT {}a{} FROM s;", "MAP(".repeat(levels), " := a)".repeat(levels));
+        assert_eq!(sql.rows(&select(2)).await, [json!([{ r#"{"1":1}"#: 1 }])]);
+        let (_, answer) = sql.post("/query-stream", &json!({ "sql": select(60) }), "application/json").await;
+        assert!(answer.contains("The row would have more than 1073741824 bytes of JSON"), "{answer}");
+        sql.server.stop().await;
+    });
+}
+
+#[test]
 fn the_expressions_of_a_termination_have_one_budget() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;

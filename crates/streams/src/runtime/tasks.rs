@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_client::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
+use ottla_env::share::turn;
 use ottla_env::time::{self, Instant};
 
 use super::error::RuntimeError;
@@ -352,8 +353,10 @@ fn process_some(
 }
 
 /// Runs code of the application. A panic becomes an error, so that the thread can abort its transaction.
+///
+/// A turn that the code takes for a large record lasts until its results are counted.
 fn guarded<T>(run: impl FnOnce() -> Result<T, StreamsError>) -> Result<T, RuntimeError> {
-    match catch_unwind(AssertUnwindSafe(run)) {
+    match turn::within(|| catch_unwind(AssertUnwindSafe(run))) {
         Ok(outcome) => Ok(outcome?),
         Err(payload) => Err(RuntimeError::Panicked(panic_message(&*payload))),
     }

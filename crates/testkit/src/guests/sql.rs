@@ -90,11 +90,19 @@ pub(super) async fn unread_large_rows(guest: Guest, count: usize) -> Result<(), 
     pending().await
 }
 
-/// Short expressions with results of gigabytes: by parts, by shared values and by regular expressions.
+/// Queries that all make a value of 60 MB for each row, and keep none.
+pub(super) async fn large_rows_at_once(guest: Guest, count: usize) -> Result<(), String> {
+    let large = "SELECT LEN(REPLACE(RPAD('x', 1000, 'x'), 'x', RPAD('y', 60000, 'y'))) FROM rows EMIT CHANGES;";
+    let _held = crowd(guest.sql, count, query(&guest, large).as_bytes()).await;
+    pending().await
+}
+
+/// Short expressions with results of gigabytes: by parts, shared values, escapes and regular expressions.
 pub(super) async fn growing_values(guest: Guest, _: usize) -> Result<(), String> {
     let shared = "TRANSFORM(ARRAY[RPAD('x', 1000000, 'x')], s => TRANSFORM(GENERATE_SERIES(1, 5000), x => s))";
     for value in [
         &format!("TO_JSON_STRING({shared})"),
+        &format!("TO_JSON_STRING({}1{})", "MAP(".repeat(40), " := 1)".repeat(40)),
         r"REGEXP_EXTRACT('(a\g<1>?\g<1>?\g<1>?)', 'a')",
         "REGEXP_REPLACE(RPAD('x', 1000000, 'x'), 'x+', RPAD('$0', 20000, '$0'))",
         "SPLIT(REPLACE(RPAD('x', 1000, 'x'), 'x', RPAD('y', 60000, 'y')), '')[1]",

@@ -69,6 +69,7 @@ pub const THINGS: &[Thing] = things! {
     sql wide_decimal 2, 500 ms;
     sql growing_values 1, 4_000 ms;
     sql unread_large_rows 16, 2_000 ms;
+    sql large_rows_at_once 14, 2_000 ms;
 };
 
 #[cfg(test)]

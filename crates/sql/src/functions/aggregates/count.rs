@@ -166,7 +166,7 @@ impl Accumulator for CountDistinct {
             return Ok(state);
         }
         // The hash must be the same after an upgrade, so it is that of a text.
-        let hash = XxHash3_64::oneshot(json_text(value, &self.value).as_bytes());
+        let hash = XxHash3_64::oneshot(&json_text(value, &self.value)?);
         let index = usize::try_from(hash >> (u64::BITS - REGISTER_BITS)).unwrap_or(0);
         let rank = (hash << REGISTER_BITS | 1 << (REGISTER_BITS - 1)).leading_zeros() + 1;
         let mut registers = Registers::read(&state)?;

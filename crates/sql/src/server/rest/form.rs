@@ -1,15 +1,16 @@
 //! [`Form`]: how a client wants the rows of a query, by its header `Accept`. [`Writer`] writes them so.
 
-use std::fmt::Write as _;
-
+use ottla_env::share::turn;
 use ottla_http::ApiError as _;
 use serde_json::json;
 
 use super::protobuf::Messages;
 use super::query::{End, Item};
-use super::value::row;
+use super::value;
 use crate::catalog::Column;
+use crate::json::Text;
 use crate::server::fault::Fault;
+use crate::server::waiting::Peak;
 
 /// The form of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,51 +78,69 @@ impl Writer {
     }
 
     /// Adds an item to a response.
-    pub(super) fn item(&self, item: &Item, text: &mut String) {
+    ///
+    /// # Errors
+    /// A sentence for the client, if the server has no memory for the item.
+    pub(super) fn item(&self, item: &Item, response: &mut Vec<u8>, peak: &mut Peak) -> Result<(), String> {
         let (separator, end) = if self.form == Form::Delimited { ("", "\n") } else { (",\n", "") };
-        let _ = match item {
-            _ if matches!(self.form, Form::Objects | Form::Protobuf) => {
-                write!(text, "{separator}{}", self.object(item))
-            }
-            Item::Row(values) | Item::Tombstone(values) => {
-                write!(text, "{separator}{}{end}", row(values, &self.columns))
-            }
-            Item::Text(row) => write!(text, "{separator}{row}{end}"),
-            Item::End(_) => Ok(()),
-            Item::Error(message) => write!(text, "{separator}{}{end}", Fault::server(message).to_json()),
-        };
-    }
-
-    /// An item as an object.
-    pub(super) fn object(&self, item: &Item) -> String {
-        let (values, is_lost) = match item {
-            Item::Row(values) => (values, false),
-            Item::Tombstone(values) => (values, true),
-            Item::Text(row) => return self.row(row, false),
-            Item::End(End::Limit) => return json!({ "finalMessage": "Limit Reached" }).to_string(),
-            Item::End(End::Complete) => return json!({ "finalMessage": "Query Completed" }).to_string(),
-            Item::Error(message) => return error(message),
-        };
-        // A tombstone is JSON in each form.
-        match self.messages.as_ref().filter(|_| !is_lost) {
-            None => self.row(&row(values, &self.columns), is_lost),
-            Some(messages) => messages.row(values).map_or_else(|cause| error(&cause), |row| self.row(&row, false)),
+        if matches!(self.form, Form::Objects | Form::Protobuf) {
+            return self.object(item, separator, response, peak);
         }
+        if matches!(item, Item::End(_)) {
+            return Ok(());
+        }
+        peak.append(response, |text| {
+            text.push(separator);
+            self.plain(item, text);
+            text.push(end);
+        })
     }
 
-    /// The object of a row. `text` is a JSON value.
-    fn row(&self, text: &str, is_lost: bool) -> String {
+    /// Adds an item as an object, after a separator. Fails as [`Self::item`] does.
+    pub(super) fn object(&self, item: &Item, separator: &str, to: &mut Vec<u8>, peak: &mut Peak) -> Result<(), String> {
+        // A large message exists beside its text.
+        turn::within(|| {
+            // A tombstone is JSON in each form.
+            let message = match (item, &self.messages) {
+                (Item::Row(values), Some(messages)) => Some(messages.row(values)),
+                _ => None,
+            };
+            peak.append(to, |text| {
+                text.push(separator);
+                match (item, &message) {
+                    (Item::End(End::Limit), _) => text.push(r#"{"finalMessage":"Limit Reached"}"#),
+                    (Item::End(End::Complete), _) => text.push(r#"{"finalMessage":"Query Completed"}"#),
+                    (Item::Error(cause), _) | (_, Some(Err(cause))) => {
+                        text.show(json!({ "errorMessage": Fault::server(cause).to_json() }));
+                    }
+                    (_, Some(Ok(message))) => self.row(item, text, |text| text.base64(message)),
+                    (_, None) => self.row(item, text, |text| self.plain(item, text)),
+                }
+            })
+        })
+    }
+
+    /// Writes the object of a row. `content` writes its columns.
+    fn row(&self, item: &Item, text: &mut Text<'_>, content: impl FnOnce(&mut Text<'_>)) {
+        let is_lost = matches!(item, Item::Tombstone(_));
         let name = if self.messages.is_some() && !is_lost { "protobufBytes" } else { "columns" };
-        let tombstone = if is_lost { ",\"tombstone\":true" } else { "" };
-        format!("{{\"row\":{{\"{name}\":{text}{tombstone}}}}}")
+        text.show(format_args!("{{\"row\":{{\"{name}\":"));
+        content(text);
+        text.push(if is_lost { ",\"tombstone\":true}}" } else { "}}" });
+    }
+
+    /// Writes an item without an object around it.
+    fn plain(&self, item: &Item, text: &mut Text<'_>) {
+        match item {
+            Item::Row(values) | Item::Tombstone(values) => value::row(values, &self.columns, text),
+            Item::Text(row) => text.push(row),
+            Item::End(_) => {}
+            Item::Error(message) => text.show(Fault::server(message).to_json()),
+        }
     }
 
     /// The end of a response.
     pub(super) fn end(&self) -> &'static str {
         if self.form == Form::Delimited { "" } else { "]\n" }
     }
-}
-
-fn error(message: &str) -> String {
-    json!({ "errorMessage": Fault::server(message).to_json() }).to_string()
 }

@@ -1,7 +1,5 @@
 //! [`Messages`]: rows as messages of Protobuf, with their schema.
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use ottla_env::task;
 
 use crate::catalog::Column;
@@ -32,15 +30,18 @@ impl Messages {
         &self.schema
     }
 
-    /// A row as a JSON string in Base64.
-    pub(super) fn row(&self, values: &[Value]) -> Result<String, String> {
+    /// A row as a message.
+    pub(super) fn row(&self, values: &[Value]) -> Result<Vec<u8>, String> {
         let bytes = task::blocking_here(|| self.serde.serialize("", values)).map_err(|error| error.to_string())?;
-        Ok(format!("\"{}\"", BASE64_STANDARD.encode(bytes.unwrap_or_default())))
+        Ok(bytes.unwrap_or_default())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
+    use base64::prelude::BASE64_STANDARD;
+
     use super::*;
     use crate::catalog::Place;
     use crate::types::SqlType;
@@ -57,7 +58,7 @@ mod tests {
         let schema = "syntax = \"proto3\";\n\nmessage ConnectDefault1 {\n  int32 A = 1;\n  double B = 2;\n  repeated string C = 3;\n}\n";
         assert_eq!(messages.schema(), schema);
         let row = [Value::Integer(123), Value::Double(234.0), Value::Array([Value::string("hello")].into())];
-        assert_eq!(messages.row(&row).unwrap(), "\"CHsRAAAAAABAbUAaBWhlbGxv\"");
+        assert_eq!(BASE64_STANDARD.encode(messages.row(&row).unwrap()), "CHsRAAAAAABAbUAaBWhlbGxv");
         let nested = ("A", SqlType::array(SqlType::array(SqlType::String)));
         assert!(Messages::new(&[column(nested)]).is_err());
     }

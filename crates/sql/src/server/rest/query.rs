@@ -80,7 +80,7 @@ fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<B
     let writer = Writer::new(form, &rows.columns)?;
     let (sender, pieces) = mpsc::channel(MAX_WAITING);
     task::spawn("query response", async move {
-        let (mut text, mut is_refused) = (writer.header(rows.id.as_deref()), false);
+        let (mut text, mut is_refused) = (writer.header(rows.id.as_deref()).into_bytes(), false);
         loop {
             let bytes = text.len();
             if !waiting::send(&sender, Bytes::from(std::mem::take(&mut text)), bytes).await {
@@ -92,11 +92,7 @@ fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<B
                 else => None,
             };
             let Some(first) = next else { break };
-            is_refused = !write_piece(&writer, first, &mut rows, &mut text);
-            if let Err(refusal) = peak.reach_text(&text) {
-                (text, is_refused) = (String::new(), true);
-                writer.item(&Item::Error(refusal), &mut text);
-            }
+            is_refused = !write_piece(&writer, first, &mut rows, &mut text, &mut peak);
         }
         drop(rows);
         let _ = sender.send(writer.end().into()).await;
@@ -107,10 +103,14 @@ fn pieces(mut rows: Rows, form: Form, mut peak: Peak) -> Result<mpsc::Receiver<B
 }
 
 /// Writes a row, and further ones that are ready. Returns false after an error, which ends the response.
-fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut String) -> bool {
+fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut Vec<u8>, peak: &mut Peak) -> bool {
     let mut next = Some(first);
     while let Some(item) = next.map(|item| item.checked(&rows.columns)) {
-        writer.item(&item, text);
+        if let Err(refusal) = writer.item(&item, text, peak) {
+            // A sentence is too short to count.
+            let _ = writer.item(&Item::Error(refusal), text, peak);
+            return false;
+        }
         if matches!(item, Item::Error(_)) {
             return false;
         }

@@ -38,10 +38,10 @@ impl Client {
         self.sender.send(Message::Text(message.to_string())).await.is_ok()
     }
 
-    /// Sends a row or a record. Returns false if the client has gone, and an error if the server has no memory for it.
-    async fn send_row(&mut self, text: String) -> Result<bool, Fault> {
-        self.peak.reach_text(&text).map_err(Fault::server)?;
-        let bytes = text.len();
+    /// Sends a row or a record. Returns false if the client has gone.
+    async fn send_row(&self, json: Vec<u8>) -> Result<bool, Fault> {
+        let bytes = json.len();
+        let text = String::from_utf8(json).map_err(Fault::server)?;
         Ok(waiting::send(&self.sender, Message::Text(text), bytes).await)
     }
 }
@@ -89,9 +89,10 @@ async fn serve(
                     None | Some(Item::End(_)) => return Ok(()),
                     Some(Item::Error(message)) => return Err(Fault::server(message)),
                     Some(item) => {
-                        let text = writer.object(&item);
+                        let mut json = Vec::new();
+                        writer.object(&item, "", &mut json, &mut client.peak).map_err(Fault::server)?;
                         drop(item);
-                        client.send_row(text).await?
+                        client.send_row(json).await?
                     }
                 };
             }
@@ -106,7 +107,12 @@ async fn serve(
                 let Some(lines) = next else { break };
                 for line in lines {
                     let is_there = match line {
-                        Line::Record(text) => client.send_row(Json::from(text).to_string()).await?,
+                        Line::Record(record) => {
+                            let mut json = Vec::new();
+                            client.peak.append(&mut json, |text| text.string(&record)).map_err(Fault::server)?;
+                            drop(record);
+                            client.send_row(json).await?
+                        }
                         Line::Formats(_) => true,
                         Line::Error(message) => return Err(Fault::server(message)),
                     };
