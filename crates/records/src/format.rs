@@ -83,6 +83,15 @@ impl Format {
         Ok(Self(language, Wording::new(stored)))
     }
 
+    /// Bytes of memory that it takes, about.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        match &self.0 {
+            Language::Avro(schema) => schema.memory_bytes(),
+            Language::Json(schema, validator) => schema.memory_bytes() + validator.memory_bytes(),
+            Language::Protobuf(schema, _) => schema.memory_bytes(),
+        }
+    }
+
     /// Whether decoded data may have a text that its bytes do not have.
     pub(crate) fn may_add(&self, text: &Needle, data: &[u8]) -> bool {
         match &self.0 {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::{DataError, SchemaStore as _, StoredSchema};
+use ottla_connect_api::{DataError, SchemaStore as _};
 use ottla_env::time::{self, Instant};
 use ottla_registry_client::{Registry, Retry};
 use parking_lot::Mutex;
@@ -15,8 +15,8 @@ use crate::framing::{SchemaId, Side};
 
 /// Most schemas in the cache. A full cache is cleared.
 const MAX_KNOWN: usize = 500;
-/// Most bytes of their texts.
-const MAX_BYTES: usize = 8 << 20;
+/// Most bytes of their memory.
+const MAX_BYTES: usize = 128 << 20;
 /// Failures stay in the cache for this time, so that a page of records does not repeat the request.
 const FAILURE_AGE: Duration = Duration::from_secs(10);
 /// Timeout of a request to the registry. A user waits for the records.
@@ -62,7 +62,8 @@ impl Cache {
         known.map(|(_, known)| known.clone()).or_else(|| failure().map(|(_, cause)| Err(cause.clone())))
     }
 
-    fn put(&mut self, id: SchemaId, known: &Known, bytes: usize) {
+    fn put(&mut self, id: SchemaId, known: &Known) {
+        let bytes = known.as_ref().map_or_else(String::len, |format| format.memory_bytes());
         if self.formats.len() >= MAX_KNOWN || self.bytes + bytes > MAX_BYTES {
             (self.formats, self.bytes) = (BTreeMap::new(), 0);
         }
@@ -130,12 +131,11 @@ impl Schemas {
             }
         };
         let found = self.in_time(asked).await?;
-        let bytes = found.as_ref().map_or(0, size);
         let known = match found {
             Some(stored) => Format::new(&stored).map(Arc::new).map_err(|error| error.to_string()),
             None => Err(format!("the schema registry has no schema {id}")),
         };
-        self.cache.lock().put(id, &known, bytes);
+        self.cache.lock().put(id, &known);
         known
     }
 
@@ -157,7 +157,7 @@ impl Schemas {
             Some(Ok(format)) => format,
             _ => {
                 let known = Format::new(&found.schema).map(Arc::new).map_err(|error| error.to_string());
-                self.cache.lock().put(SchemaId::Id(found.id), &known, size(&found.schema));
+                self.cache.lock().put(SchemaId::Id(found.id), &known);
                 known?
             }
         };
@@ -177,9 +177,4 @@ impl Schemas {
             cause
         })
     }
-}
-
-/// The bytes of a schema's texts.
-fn size((_, text, imports): &StoredSchema) -> usize {
-    text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>()
 }

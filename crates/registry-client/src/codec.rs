@@ -42,6 +42,16 @@ impl Codec {
         }
     }
 
+    /// Bytes of memory that it takes, about.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        match &self.0 {
+            Language::Avro(schema) => schema.memory_bytes(),
+            Language::Json { validator, .. } => validator.memory_bytes(),
+            Language::Protobuf { schema, .. } => schema.memory_bytes(),
+        }
+    }
+
     /// The name of the record that the schema describes.
     #[must_use]
     pub fn record_name(&self) -> Option<String> {

@@ -4,6 +4,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod codec;
+mod known;
 mod retry;
 mod subjects;
 
@@ -16,15 +17,17 @@ use ottla_connect_api::{DataError, SchemaStore, StoredSchema, Work};
 use ottla_env::time;
 use ottla_http::{Call, HttpClient, Method, SslConfig, basic_authorization, path_segment};
 use ottla_schemas::{Import, SchemaType};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 pub use codec::{Codec, compact};
+pub use known::Known;
 pub use retry::Retry;
 
-/// Most schemas that it remembers of each kind. It then forgets all of them.
-const MAX_KNOWN: usize = 10_000;
+/// Most bytes of the texts that it remembers with their ids, and as many of the schemas that it has asked for.
+const MAX_KNOWN: usize = 32 << 20;
+/// Bytes of a remembered schema or import beside its texts.
+const ENTRY: usize = 256;
 /// Most schemas to which one refers, directly or through others.
 const MAX_IMPORTS: usize = 1_000;
 
@@ -37,8 +40,8 @@ pub struct Registry {
     /// Addresses of the same registry. The first that answers counts.
     servers: Vec<HttpClient>,
     retry: Retry,
-    ids: Mutex<BTreeMap<(String, String), i32>>,
-    schemas: Mutex<BTreeMap<i32, StoredSchema>>,
+    ids: Known<(String, String), i32>,
+    schemas: Known<i32, StoredSchema>,
     /// Whether the last request had no answer, or an error of the server.
     is_down: AtomicBool,
 }
@@ -78,14 +81,6 @@ pub struct Version {
     pub schema: StoredSchema,
 }
 
-fn remember<K: Ord, V>(known: &Mutex<BTreeMap<K, V>>, key: K, value: V) {
-    let mut known = known.lock();
-    if known.len() >= MAX_KNOWN {
-        known.clear();
-    }
-    known.insert(key, value);
-}
-
 impl Registry {
     /// A client with the properties of a converter: `schema.registry.url`, `basic.auth.user.info`, `bearer.auth.token`,
     /// and for an address with `https://` the stores of `schema.registry.ssl.*`.
@@ -105,7 +100,13 @@ impl Registry {
         let server = |url: &String| HttpClient::with_ssl(url, authorization.as_deref(), &ssl);
         let servers: Result<_, _> = urls.iter().map(server).collect();
         let servers = servers.map_err(|error| DataError::new(format!("{}: {error}", REGISTRY_URL.name)))?;
-        Ok(Self { servers, retry, ids: Mutex::default(), schemas: Mutex::default(), is_down: AtomicBool::new(false) })
+        Ok(Self {
+            servers,
+            retry,
+            ids: Known::new(MAX_KNOWN),
+            schemas: Known::new(MAX_KNOWN),
+            is_down: AtomicBool::new(false),
+        })
     }
 
     /// As [`Self::new`], with the properties by their names.
@@ -265,25 +266,27 @@ impl SchemaStore for Registry {
     ) -> Work<'a, Result<i32, DataError>> {
         Box::pin(async move {
             let key = (subject.to_owned(), text.to_owned());
-            if let Some(id) = self.ids.lock().get(&key) {
-                return Ok(*id);
+            if let Some(id) = self.ids.get(&key) {
+                return Ok(id);
             }
             let versions = if may_register { "/versions" } else { "" };
             let path = format!("/subjects/{}{versions}", path_segment(subject));
             let id = self.post(&path, &json!({ "schema": text, "schemaType": schema_type.name() })).await?;
-            remember(&self.ids, key, id);
+            self.ids.put(key, id, ENTRY + subject.len() + text.len());
             Ok(id)
         })
     }
 
     fn schema(&self, id: i32) -> Work<'_, Result<Option<StoredSchema>, DataError>> {
         Box::pin(async move {
-            if let Some(found) = self.schemas.lock().get(&id) {
-                return Ok(Some(found.clone()));
+            if let Some(found) = self.schemas.get(&id) {
+                return Ok(Some(found));
             }
             let Some(stored) = self.ask(&format!("/schemas/ids/{id}"), None).await? else { return Ok(None) };
             let found = self.complete(stored).await?;
-            remember(&self.schemas, id, found.clone());
+            let (_, text, imports) = &found;
+            let imported: usize = imports.iter().map(|import| ENTRY + import.name.len() + import.text.len()).sum();
+            self.schemas.put(id, found.clone(), ENTRY + text.len() + imported);
             Ok(Some(found))
         })
     }
@@ -307,7 +310,7 @@ impl SchemaStore for Registry {
             // The answer has the numbers of the deleted versions.
             let path = format!("/subjects/{}", path_segment(subject));
             self.request::<Vec<i32>>(Method::DELETE, &path, None).await?;
-            self.ids.lock().retain(|(known, _), _| known != subject);
+            self.ids.forget(|(known, _)| known == subject);
             Ok(())
         })
     }

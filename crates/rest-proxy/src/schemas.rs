@@ -1,16 +1,13 @@
 //! [`Schemas`]: the schemas that requests name and records have, from the schema registry.
 
-use std::collections::HashMap;
-use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::{DataError, SchemaStore as _, StoredSchema};
+use ottla_connect_api::{DataError, SchemaStore as _};
 use ottla_env::time::Instant;
-use ottla_registry_client::{Codec, Registry, Retry};
+use ottla_registry_client::{Codec, Known, Registry, Retry};
 use ottla_schemas::SchemaType;
-use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -20,11 +17,11 @@ use crate::format::Format;
 
 /// Requests are repeated for this time while the registry does not answer.
 const RETRY: Retry = Retry { timeout: Some(Duration::from_secs(10)), delay_max: Duration::from_secs(2) };
-/// Most bytes of schemas that are remembered. Then all of them are forgotten.
-const MAX_KNOWN: usize = 16 << 20;
+/// Most bytes of memory for schemas that are remembered. Then all of them are forgotten.
+const MAX_KNOWN: usize = 64 << 20;
 /// The same where each user has schemas of his own.
-const MAX_KNOWN_OF_USER: usize = 2 << 20;
-/// Bytes of a remembered schema besides its texts.
+const MAX_KNOWN_OF_USER: usize = 16 << 20;
+/// Bytes of a remembered schema besides its codec.
 const ENTRY: usize = 16 << 10;
 /// The latest version of a subject is asked for again after this time.
 const LATEST_AGE: Duration = Duration::from_secs(1);
@@ -92,12 +89,6 @@ pub(crate) struct Registered {
     pub(crate) id: i32,
     pub(crate) version: i32,
     codec: Codec,
-    /// Its size in memory, as far as its texts tell.
-    bytes: usize,
-}
-
-fn size((_, text, imports): &StoredSchema) -> usize {
-    ENTRY + text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>()
 }
 
 impl Registered {
@@ -113,37 +104,6 @@ impl Registered {
         bytes.extend(self.id.to_be_bytes());
         bytes.extend(data);
         Ok(bytes)
-    }
-}
-
-/// Schemas by what asks for them, with the sum of their sizes.
-#[derive(Debug)]
-struct Known<K, V> {
-    all: Mutex<(HashMap<K, V>, usize)>,
-    most: usize,
-}
-
-impl<K: Eq + Hash, V: Clone> Known<K, V> {
-    fn new(most: usize) -> Self {
-        Self { all: Mutex::new((HashMap::new(), 0)), most }
-    }
-
-    fn get(&self, key: &K) -> Option<V> {
-        self.all.lock().0.get(key).cloned()
-    }
-
-    fn put(&self, key: K, value: V, size: usize) {
-        let mut known = self.all.lock();
-        let (schemas, bytes) = &mut *known;
-        if *bytes + size > self.most {
-            schemas.clear();
-            *bytes = 0;
-        }
-        // A schema that takes the place of another counts again, until all are forgotten.
-        if size <= self.most {
-            schemas.insert(key, value);
-            *bytes += size;
-        }
     }
 }
 
@@ -187,7 +147,7 @@ impl Schemas {
         }
         let found = Arc::new(self.ask(&key.0, &key.1).await?);
         let text = if let Wanted::Text(_, text) = &key.1 { text.len() } else { 0 };
-        self.written.put(key, (Instant::now(), Arc::clone(&found)), found.bytes + text);
+        self.written.put(key, (Instant::now(), Arc::clone(&found)), ENTRY + found.codec.memory_bytes() + text);
         Ok(found)
     }
 
@@ -205,7 +165,7 @@ impl Schemas {
                 let version =
                     registry.version_with(&subject, *id).await.and_then(|version| version.ok_or_else(missing));
                 let version = version.map_err(|error| Fault::registry(what(), &error))?;
-                Ok(Registered { subject, id: *id, version, codec, bytes: size(&stored) })
+                Ok(Registered { subject, id: *id, version, codec })
             }
             Wanted::Text(schema_type, text) => {
                 let given = (*schema_type, text.clone(), Vec::new());
@@ -219,7 +179,7 @@ impl Schemas {
                 let id = found.map_err(|error| Fault::registry(what(), &error))?;
                 let version = registry.version_with(&subject, id).await.and_then(|version| version.ok_or_else(missing));
                 let version = version.map_err(|error| Fault::registry(what(), &error))?;
-                Ok(Registered { subject, id, version, codec, bytes: size(&given) })
+                Ok(Registered { subject, id, version, codec })
             }
             Wanted::Version(_) | Wanted::Latest => {
                 let number = if let Wanted::Version(number) = wanted { Some(*number) } else { None };
@@ -231,7 +191,7 @@ impl Schemas {
                 let found = registry.version(&subject, number).await.and_then(|found| found.ok_or_else(missing));
                 let found = found.map_err(|error| Fault::registry(what(), &error))?;
                 let codec = Codec::new(&found.schema).map_err(Fault::invalid_schema)?;
-                Ok(Registered { subject, id: found.id, version: found.number, codec, bytes: size(&found.schema) })
+                Ok(Registered { subject, id: found.id, version: found.number, codec })
             }
         }
     }
@@ -258,7 +218,7 @@ impl Schemas {
         let stored = self.registry()?.schema(id).await.map_err(|error| unreadable(id, &error))?;
         let stored = stored.ok_or_else(|| unreadable(id, &"the schema registry does not have it"))?;
         let codec = Arc::new(Codec::new(&stored).map_err(|error| unreadable(id, &error))?);
-        self.read.put(id, Arc::clone(&codec), size(&stored));
+        self.read.put(id, Arc::clone(&codec), ENTRY + codec.memory_bytes());
         Ok(codec)
     }
 
@@ -308,14 +268,5 @@ mod tests {
         assert_eq!(subject(SubjectName::TopicRecord, false).resolve(record).unwrap(), "orders-shop.Order");
         assert_eq!(subject(SubjectName::Record, false).resolve(|| None).unwrap_err().code, 400);
         assert_eq!(Subject::Named("s".to_owned()).resolve(|| None).unwrap(), "s");
-    }
-
-    #[test]
-    fn remembered_schemas_have_a_limit_in_bytes() {
-        let known = Known::new(MAX_KNOWN);
-        (0..10).for_each(|n| known.put(n, (), MAX_KNOWN / 4));
-        assert_eq!((0..10).filter(|n| known.get(n).is_some()).count(), 2);
-        known.put(10, (), MAX_KNOWN + 1);
-        assert_eq!(known.get(&10), None);
     }
 }

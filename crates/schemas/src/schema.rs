@@ -2,6 +2,15 @@
 
 use crate::{Import, Incompatibility, InvalidSchema, SchemaType, avro, json_schema, protobuf};
 
+/// Bytes of memory for a byte of a schema's text. Usual texts take less, and the densest take two or three times as
+/// much.
+const PARSED_BYTES: usize = 16;
+
+/// Bytes of memory that a schema takes for its texts, about.
+pub(crate) fn parsed_bytes(text: &str, imports: &[Import]) -> usize {
+    PARSED_BYTES * (text.len() + imports.iter().map(|import| import.text.len()).sum::<usize>())
+}
+
 /// A schema of one of the languages.
 #[derive(Debug, Clone)]
 pub enum Schema {

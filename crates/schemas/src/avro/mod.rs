@@ -29,6 +29,7 @@ pub use encode::encode;
 pub use logical::{LogicalType, Unit};
 use types::{Kind, NamedId, NamedType, Type};
 
+use crate::schema::parsed_bytes;
 use crate::{Import, InvalidSchema};
 
 /// A schema.
@@ -42,6 +43,7 @@ pub struct Schema {
     /// The types that are imports themselves. The canonical text only names them.
     imported: Vec<NamedId>,
     canonical: String,
+    memory_bytes: usize,
 }
 
 impl Schema {
@@ -63,10 +65,20 @@ impl Schema {
         }
         let first_own = parser.len();
         let root = parser.text(text)?;
-        let mut schema = Self { root, named: parser.finish()?, first_own, imported, canonical: String::new() };
+        let named = parser.finish()?;
+        // Names and aliases have copies of their namespace.
+        let names = named.iter().flat_map(|named| named.aliases.iter().chain([&named.name]));
+        let memory_bytes = parsed_bytes(text, imports) + names.map(|name| name.namespace.len()).sum::<usize>();
+        let mut schema = Self { root, named, first_own, imported, canonical: String::new(), memory_bytes };
         schema.canonical = canonical::text(&schema, &schema.imported)
             .ok_or_else(|| InvalidSchema::new("the definitions are nested too deeply"))?;
         Ok(schema)
+    }
+
+    /// Bytes of memory that it takes, about.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// Refuses what only a stored schema may have: names beyond the specification, defaults that are no values of their

@@ -24,6 +24,7 @@ pub use node::{ArrayRule, Criterion, Node, NodeId, NumberRule, ObjectRule, Rest,
 pub use validator::{Fault, InvalidData, Validator};
 
 use crate::json::Json;
+use crate::schema::parsed_bytes;
 use crate::{Import, InvalidSchema};
 
 /// A schema.
@@ -34,6 +35,7 @@ pub struct Schema {
     nodes: Vec<Node>,
     targets: Vec<NodeId>,
     root: NodeId,
+    memory_bytes: usize,
 }
 
 impl Schema {
@@ -43,6 +45,7 @@ impl Schema {
     /// When the text is not a schema, or refers to something that is not among the imports.
     pub fn parse(text: &str, imports: &[Import]) -> Result<Self, InvalidSchema> {
         let json = Json::parse(text).map_err(|error| InvalidSchema::new(format!("the schema is not JSON: {error}")))?;
+        let for_texts = parsed_bytes(text, imports);
         let imports: Vec<(String, Json)> = imports
             .iter()
             .map(|import| match Json::parse(&import.text) {
@@ -52,7 +55,14 @@ impl Schema {
             .collect::<Result<_, _>>()?;
         let (nodes, draft) = loader::Loader::load(&json, &imports)?;
         let text = text::compact(text, text::Order::Kept);
-        Ok(Self { text, draft, nodes: nodes.nodes, targets: nodes.targets, root: nodes.root })
+        let memory_bytes = for_texts + size_of_val(&*nodes.nodes);
+        Ok(Self { text, draft, nodes: nodes.nodes, targets: nodes.targets, root: nodes.root, memory_bytes })
+    }
+
+    /// Bytes of memory that it takes, about.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// The text that a registry stores and returns: as given, without white space.

@@ -46,6 +46,11 @@ impl Patterns {
         self.small.is_exceeded()
     }
 
+    /// Bytes of memory that the compiled patterns take, about.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.small.spent().min(MAX_ALL) + self.large.spent().min(MAX_ALL)
+    }
+
     /// Whether a part of a text matches. `None` if the pattern is not checked.
     pub(super) fn matches(&self, pattern: &str, text: &str) -> Option<bool> {
         Some(self.compiled.get(pattern)?.as_ref()?.is_match(text))

@@ -74,6 +74,12 @@ impl Validator {
         Self { schema, patterns: compiled }
     }
 
+    /// Bytes of memory that it takes with its schema, about.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.schema.memory_bytes() + self.patterns.memory_bytes()
+    }
+
     /// Checks a value.
     ///
     /// # Errors

@@ -34,6 +34,7 @@ pub use indexes::{read_message_indexes, write_message_indexes};
 use model::File;
 use names::Names;
 
+use crate::schema::parsed_bytes;
 use crate::{Import, Incompatibility, InvalidSchema};
 
 /// A schema.
@@ -41,6 +42,7 @@ use crate::{Import, Incompatibility, InvalidSchema};
 pub struct Schema {
     file: Arc<File>,
     imports: Vec<(String, Arc<File>)>,
+    memory_bytes: usize,
 }
 
 impl Schema {
@@ -55,9 +57,17 @@ impl Schema {
                 .map_err(|error| InvalidSchema::new(format!("import \"{}\": {error}", import.name)))?;
             known.push((import.name.clone(), Arc::new(file)));
         }
-        let schema = Self { file: Arc::new(read(text, &known)?), imports: known };
-        check::check(&schema.file, &schema.names())?;
+        let mut schema = Self { file: Arc::new(read(text, &known)?), imports: known, memory_bytes: 0 };
+        let names = schema.names();
+        check::check(&schema.file, &names)?;
+        schema.memory_bytes = parsed_bytes(text, imports) + names.written_out();
         Ok(schema)
+    }
+
+    /// Bytes of memory that it takes together with a [`Codec`], about.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// The parsed file.

@@ -209,17 +209,20 @@ impl<'a> Names<'a> {
         parts.join(".")
     }
 
-    /// An upper bound for the bytes of the full names of all types and fields, and of the types that fields name.
+    /// An upper bound for the bytes of the full names of all types and fields, and of the types and oneofs of fields.
     pub(super) fn written_out(&self) -> usize {
         // A scope stands before what it contains.
-        let (mut lengths, mut count) = (Vec::with_capacity(self.nodes.len()), 0_usize);
+        let (mut lengths, mut count, mut oneofs) = (Vec::with_capacity(self.nodes.len()), 0_usize, 0);
         for node in &self.nodes {
             lengths.push(lengths.get(node.parent.0).map_or(0, |parent| parent + 1) + node.name.len());
-            count +=
-                1 + if let Definition::Message(message) = node.definition { message.all_fields().count() } else { 0 };
+            count += 1;
+            if let Definition::Message(message) = node.definition {
+                count += message.all_fields().count();
+                oneofs += message.oneofs.iter().map(|oneof| oneof.name.len() * oneof.fields.len()).sum::<usize>();
+            }
         }
         let methods = self.files.values().flat_map(|file| &file.services).map(|service| service.methods.len());
-        (count + 2 * methods.sum::<usize>()).saturating_mul(lengths.into_iter().max().unwrap_or(0))
+        (count + 2 * methods.sum::<usize>()).saturating_mul(lengths.into_iter().max().unwrap_or(0)) + oneofs
     }
 
     /// The name without its package.

@@ -101,3 +101,22 @@ fn registries_share_their_topic() {
         second.stop().await;
     });
 }
+
+#[test]
+fn a_list_of_schemas_names_the_limit_that_fits() {
+    with_node(&[FREE_PORT], |node| async move {
+        eventually("the address is logged", async || address(&node).is_some()).await;
+        let http = address(&node).unwrap();
+        let base = json!({ "type": "record", "name": "B", "doc": "d".repeat(900_000), "fields": [] });
+        assert_eq!(post(http, "/subjects/a/versions", &json!({ "schema": base.to_string() })).await.status, 200);
+        let user = json!({ "type": "record", "name": "R", "fields": [{ "name": "b", "type": "B" }] }).to_string();
+        let user = json!({ "schema": user, "references": [{ "name": "B", "subject": "a", "version": 1 }] });
+        for number in 0..80 {
+            assert_eq!(post(http, &format!("/subjects/s{number}/versions"), &user).await.status, 200);
+        }
+        let refusal = get(http, "/schemas?format=resolved").await.json();
+        assert_eq!(refusal["error_code"], 42209);
+        assert!(refusal["message"].as_str().unwrap().contains("limit=74,"), "{refusal}");
+        assert_eq!(get(http, "/schemas?format=resolved&offset=74").await.json().as_array().unwrap().len(), 7);
+    });
+}

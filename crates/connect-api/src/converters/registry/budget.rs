@@ -2,7 +2,7 @@
 
 use crate::DataError;
 use crate::converters::filling::{Filling, weight};
-use crate::data::Schema;
+use crate::data::{Schema, Type};
 
 /// How deeply schemas contain each other at most.
 const MAX_DEPTH: usize = 250;
@@ -36,10 +36,7 @@ impl Budget {
 
     /// Counts the texts of a type that has been read, without those of the types in it.
     pub(super) fn count(&mut self, schema: &Schema) -> Result<(), DataError> {
-        let texts = [&schema.name, &schema.doc].into_iter().flatten().map(String::len);
-        let parameters = schema.parameters.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len());
-        let fields = schema.fields().iter().map(|field| ENTRY_BYTES + field.name.len());
-        self.count_bytes(texts.chain(parameters).chain(fields).chain(schema.default.iter().map(weight)).sum())
+        self.count_bytes(own_bytes(schema))
     }
 
     /// Counts further texts that a type has copied.
@@ -55,4 +52,22 @@ impl Budget {
     pub(super) fn leave(&mut self) {
         self.depth -= 1;
     }
+}
+
+/// Bytes of the texts of a type, without those of the types in it.
+fn own_bytes(schema: &Schema) -> usize {
+    let texts = [&schema.name, &schema.doc].into_iter().flatten().map(String::len);
+    let parameters = schema.parameters.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len());
+    let fields = schema.fields().iter().map(|field| ENTRY_BYTES + field.name.len());
+    texts.chain(parameters).chain(fields).chain(schema.default.iter().map(weight)).sum()
+}
+
+/// Bytes of memory that a schema takes, about. It must have passed a [`Budget`], which bounds the walk.
+pub(super) fn memory_bytes(schema: &Schema) -> usize {
+    let parts = match &schema.kind {
+        Type::Array(elements) => memory_bytes(elements),
+        Type::Map(keys, values) => memory_bytes(keys) + memory_bytes(values),
+        _ => schema.fields().iter().map(|field| memory_bytes(&field.schema)).sum(),
+    };
+    size_of::<Schema>() + own_bytes(schema) + parts
 }

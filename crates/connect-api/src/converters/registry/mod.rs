@@ -13,9 +13,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 pub use avro::AvroCodec;
-use budget::Budget;
+use budget::{Budget, memory_bytes};
 pub(super) use cache::Cache;
-use ottla_schemas::{Schema, SchemaType};
+use ottla_env::share::turn;
+use ottla_schemas::{Import, Schema, SchemaType};
 pub use properties::{BEARER_TOKEN, CREDENTIALS_SOURCE, REGISTRY_URL, USER_INFO};
 pub(super) use properties::{fixed, key};
 pub use protobuf::ProtobufCodec;
@@ -119,7 +120,8 @@ impl Registry {
             return Ok((id, schema));
         }
         let id = self.store.id_of(&key.0, schema.schema_type(), &key.1, self.may_register).await?;
-        self.ids.put(key, id);
+        let bytes = key.0.len() + key.1.len();
+        self.ids.put(key, id, bytes);
         Ok((id, schema))
     }
 
@@ -129,8 +131,14 @@ impl Registry {
         if schema_type != expected {
             return Err(DataError::new(format!("the schema {id} has the type {schema_type}, not {expected}")));
         }
-        Schema::parse(schema_type, &text, &imports).map_err(invalid)
+        parse(schema_type, &text, &imports)
     }
+}
+
+/// Reads a schema of the registry. It may become large, so a query in a node waits for its turn.
+fn parse(schema_type: SchemaType, text: &str, imports: &[Import]) -> Result<Schema, DataError> {
+    turn::take();
+    Schema::parse(schema_type, text, imports).map_err(invalid)
 }
 
 fn missing(name: &dyn Display) -> DataError {
@@ -140,7 +148,7 @@ fn missing(name: &dyn Display) -> DataError {
 /// A schema of the registry. It must be able to read data of `writer`. `name` is its id or its subject.
 fn registered(stored: StoredSchema, writer: Option<&Schema>, name: &dyn Display) -> Result<Schema, DataError> {
     let (schema_type, text, imports) = stored;
-    let schema = Schema::parse(schema_type, &text, &imports).map_err(invalid)?;
+    let schema = parse(schema_type, &text, &imports)?;
     match writer.is_some_and(|writer| !schema.incompatibilities(writer).is_empty()) {
         true => Err(DataError::new(format!("the registered schema {name} cannot read the data"))),
         false => Ok(schema),

@@ -22,7 +22,7 @@ use read::ValueReader;
 use write::ValueWriter;
 
 use super::properties::{CACHE_SIZE, IGNORE_DEFAULT, with_registry_properties};
-use super::{Cache, Registry, fixed, framed, invalid, unframed};
+use super::{Cache, Registry, fixed, framed, invalid, memory_bytes, unframed};
 use crate::converters::ConverterClass;
 use crate::data::{Data, Schema, Value};
 use crate::{Converter, DataError, Work};
@@ -140,7 +140,7 @@ impl AvroConverter {
             return Err(DataError::new("the latest schema of the subject is not in Avro"));
         };
         let writer = Arc::new(Writer { id, avro, _schema: schema.cloned() });
-        self.writers.put(key, writer.clone());
+        self.writers.put(key, writer.clone(), writer.avro.memory_bytes());
         Ok(writer)
     }
 
@@ -170,7 +170,8 @@ impl AvroConverter {
             return Err(DataError::new(format!("the schema {id} is not in Avro")));
         };
         let reader = Arc::new(Reader::new(self.options, avro)?);
-        self.readers.put(id, reader.clone());
+        let bytes = reader.avro.memory_bytes() + reader.schema.as_deref().map_or(0, memory_bytes);
+        self.readers.put(id, reader.clone(), bytes);
         Ok(reader)
     }
 

@@ -13,7 +13,7 @@ use ottla_schemas::json_schema::Schema as JsonSchema;
 use ottla_schemas::{Schema as AnySchema, SchemaType};
 
 use super::properties::{CACHE_SIZE, IGNORE_DEFAULT, with_registry_properties};
-use super::{Budget, Cache, Registry, fixed, framed, invalid, unframed};
+use super::{Budget, Cache, Registry, fixed, framed, invalid, memory_bytes, unframed};
 use crate::converters::ConverterClass;
 use crate::converters::json::{Dialect, Node, ValueReader, ValueWriter};
 use crate::data::{Data, Schema, Value};
@@ -82,7 +82,7 @@ impl JsonSchemaConverter {
         }
         let json = AnySchema::Json(define(self.options, schema)?);
         let (id, _) = self.registry.writer(topic, schema.name.as_deref(), json).await?;
-        self.ids.put(key, (schema.clone(), id));
+        self.ids.put(key, (schema.clone(), id), memory_bytes(schema));
         Ok(id)
     }
 
@@ -106,7 +106,7 @@ impl JsonSchemaConverter {
             return Err(DataError::new(format!("the schema {id} is no JSON Schema")));
         };
         let schema = Arc::new(adopt(self.options, &json)?);
-        self.schemas.put(id, schema.clone());
+        self.schemas.put(id, schema.clone(), memory_bytes(&schema));
         Ok(schema)
     }
 

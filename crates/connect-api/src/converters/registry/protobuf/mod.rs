@@ -22,7 +22,7 @@ use shape::Shape;
 use write::ValueWriter;
 
 use super::properties::{CACHE_SIZE, IGNORE_DEFAULT, with_registry_properties};
-use super::{Cache, Registry, fixed, framed, invalid, unframed};
+use super::{Cache, Registry, fixed, framed, invalid, memory_bytes, unframed};
 use crate::converters::ConverterClass;
 use crate::converters::filling::Filling;
 use crate::data::{Data, Schema, Value};
@@ -72,6 +72,7 @@ struct Message {
     codec: Codec,
     shape: Shape,
     schema: Arc<Schema>,
+    memory_bytes: usize,
 }
 
 /// A registered schema with the message that the converter writes.
@@ -99,7 +100,9 @@ impl Message {
     fn new(options: Options, protobuf: &ProtobufSchema, full_name: String) -> Result<Self, DataError> {
         let (schema, shape) =
             Adopter::new(options, Declarations::new(protobuf, options.has_wrappers)).adopt(&full_name)?;
-        Ok(Self { full_name, codec: Codec::of_fields(protobuf), shape, schema: schema.into() })
+        // The shape repeats the names of the schema.
+        let memory_bytes = protobuf.memory_bytes() + 2 * memory_bytes(&schema);
+        Ok(Self { full_name, codec: Codec::of_fields(protobuf), shape, schema: schema.into(), memory_bytes })
     }
 
     /// The bytes of a value with Connect's schema. `None` is a null.
@@ -133,7 +136,7 @@ impl ProtobufConverter {
         let message = Message::new(self.options, &protobuf, name)?;
         let writer = Writer { id, indexes: write_message_indexes(&indexes), message, _schema: schema.clone() };
         let writer = Arc::new(writer);
-        self.writers.put(key, writer.clone());
+        self.writers.put(key, writer.clone(), writer.message.memory_bytes);
         Ok(writer)
     }
 
@@ -159,7 +162,7 @@ impl ProtobufConverter {
         let name = protobuf.message_name(&key.1);
         let name = name.ok_or_else(|| DataError::new(format!("the schema {id} has no message at {:?}", key.1)))?;
         let message = Arc::new(Message::new(self.options, &protobuf, name)?);
-        self.readers.put(key, message.clone());
+        self.readers.put(key, message.clone(), message.memory_bytes);
         Ok(message)
     }
 
