@@ -34,7 +34,7 @@ pub(crate) struct Application {
     pub(crate) process_id: String,
     pub(crate) on_production_exception: Option<ProductionExceptionHandler>,
     pub(crate) on_restore: Option<RestoreListener>,
-    pub(crate) state: StateKeeper,
+    pub(crate) state: Arc<StateKeeper>,
     /// What the application was told to do.
     pub(crate) orders: watch::Sender<Orders>,
     /// What each thread does.

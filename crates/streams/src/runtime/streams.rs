@@ -99,7 +99,7 @@ impl KafkaStreams {
         }
         let task_config = Arc::new(task_config);
         let global = GlobalTask::new(&topology, Arc::clone(&task_config))?;
-        let state = StateKeeper::new(&config.application_id);
+        let state = Arc::new(StateKeeper::new(&config.application_id));
         if let Some(listener) = handlers.state {
             state.listen(listener);
         }

@@ -79,11 +79,14 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
         // Others need the place.
         task::blocking_here(|| disk.clear());
     }
+    // Whoever sees the end may drop the instance and open its state directory again at once.
+    let state = Arc::clone(&application.state);
+    drop((application, supervised));
     // One of the two is an arrow of the diagram.
-    let has_failed = application.state.become_state(State::Error);
+    let has_failed = state.become_state(State::Error);
     if !has_failed {
-        application.state.become_state(State::PendingShutdown);
-        application.state.become_state(State::NotRunning);
+        state.become_state(State::PendingShutdown);
+        state.become_state(State::NotRunning);
     }
 }
 
