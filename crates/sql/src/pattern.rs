@@ -1,9 +1,8 @@
 //! [`Pattern`]: a regular expression of Java's kind, with look-around and references to groups, within a budget.
 
 use fancy_regex::{Assertion, Expr, Regex, RegexBuilder};
+use ottla_env::share::turn;
 use ottla_pattern::{Budget, Cost};
-
-use crate::functions::limit;
 
 /// Most bytes of an expression's text.
 const MAX_LENGTH: usize = 10_000;
@@ -43,7 +42,7 @@ impl Pattern {
         let programs = if goes_back { 1 + sum(&tree, programs) } else { 1 };
         let cost = cost(&tree).map_err(|error| invalid(&error))? + std::iter::repeat_n(Cost::PROGRAM, programs).sum();
         budget.pay(cost).map_err(|error| invalid(&error))?;
-        limit::needs(cost.bytes());
+        turn::take_for(cost.bytes());
         let mut builder = RegexBuilder::new(text);
         let regex = builder.delegate_dfa_size_limit(cost.cache_bytes() / programs).build();
         let saves = if goes_back { sum(&tree, saves) } else { 0 };
@@ -62,7 +61,7 @@ impl Pattern {
         if saved > MAX_SAVED / SAVE_BYTES {
             return Err(format!("The regular expression has too many groups for a text of {} bytes", text.len()));
         }
-        limit::needs(self.bytes() + saved * SAVE_BYTES);
+        turn::take_for(self.bytes() + saved * SAVE_BYTES);
         Ok(&self.regex)
     }
 }

@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 
+use ottla_env::share::turn;
+
 use crate::DataError;
 use crate::data::Value;
 
@@ -22,6 +24,7 @@ impl Filling {
     pub(super) fn copy(&self, default: &Value) -> Option<Value> {
         if !self.is_exceeded() {
             self.0.set(self.0.get() + weight(default));
+            turn::take_for(self.0.get());
         }
         (!self.is_exceeded()).then(|| default.clone())
     }

@@ -12,6 +12,8 @@ use super::Share;
 use crate::task;
 use crate::time::Instant;
 
+/// Bytes beyond which work needs a turn.
+const LARGE: usize = 2 << 20;
 /// Threads of a share that have a turn at the same time.
 const AT_A_TIME: usize = 2;
 /// Time after which a turn no longer holds others up. Its thread may wait for a server that needs one of theirs.
@@ -94,6 +96,14 @@ pub fn within<T>(work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Takes a turn, if work with so many bytes needs one.
+#[inline]
+pub fn take_for(bytes: usize) {
+    if bytes > LARGE {
+        take();
+    }
+}
+
 /// Waits until the thread has a turn. Does nothing outside [`within`], and for code without a share.
 #[cold]
 pub fn take() {
@@ -146,7 +156,9 @@ mod tests {
             take();
             assert_eq!(held(), 0, "nothing would end it");
             within(|| {
-                within(take);
+                take_for(LARGE);
+                assert_eq!(held(), 0);
+                within(|| take_for(LARGE + 1));
                 take();
                 assert_eq!(held(), 1);
             });

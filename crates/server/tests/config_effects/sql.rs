@@ -233,3 +233,28 @@ fn metrics_address(node: &Node) -> SocketAddr {
     let (_, rest) = ready.split_once(" http://").unwrap();
     rest.split([',', ' ']).next().unwrap().parse().unwrap()
 }
+
+#[test]
+fn the_registered_schemas_of_queries_have_a_limit_together() {
+    with_node(&[FREE_PORT, ("ottla.schema.registry.listener", "127.0.0.1:0")], |node| async move {
+        let sql = ready(&node, 1).await;
+        // Each use of the type has a copy of its documentation: 54 MB. A query has the schema twice while it starts.
+        let fields = json!([{ "name": "x", "type": "int" }]);
+        let wide = json!({ "type": "record", "name": "W", "doc": "d".repeat(90_000), "fields": fields });
+        let field = |n| json!({ "name": format!("f{n}"), "type": if n == 0 { wide.clone() } else { json!("W") } });
+        let schema = json!({ "type": "record", "name": "R", "fields": (0..600).map(field).collect::<Vec<_>>() });
+        let registry = super::schema_registry::address(&node).unwrap();
+        let registered = post(registry, "/subjects/t-value/versions", &json!({ "schema": schema.to_string() })).await;
+        assert_eq!(registered.json(), json!({ "id": 1 }));
+        let create = "CREATE STREAM s WITH (KAFKA_TOPIC='t', PARTITIONS=1, VALUE_FORMAT='AVRO', VALUE_SCHEMA_ID=1);";
+        assert_eq!(ksql(sql, create).await.status, 200);
+        let has_logged = async |text: &str| eventually(text, async || node.server.log().contains(text)).await;
+        let select = |name| format!("CREATE STREAM {name} WITH (VALUE_FORMAT='JSON') AS SELECT 1 AS one FROM s;");
+        assert_eq!(ksql(sql, &select("a")).await.status, 200);
+        has_logged("started a query query=\"CSAS_A_").await;
+        assert_eq!(ksql(sql, &select("b")).await.status, 200);
+        has_logged("no more memory for the schema 1").await;
+        assert_eq!(ksql(sql, "DROP STREAM a;").await.status, 200);
+        has_logged("started a query query=\"CSAS_B_").await;
+    });
+}

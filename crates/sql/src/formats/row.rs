@@ -99,7 +99,7 @@ impl RowSerde {
     pub fn deserialize(&self, topic: &str, bytes: Option<&[u8]>) -> Result<Option<Vec<Value>>, FormatError> {
         let Some(bytes) = bytes else { return Ok(None) };
         turn::within(|| {
-            limit::needs(bytes.len().saturating_mul(self.codec.growth()));
+            turn::take_for(bytes.len().saturating_mul(self.codec.growth()));
             self.read(topic, bytes)
         })
     }

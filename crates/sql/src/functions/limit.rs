@@ -20,8 +20,6 @@ use crate::value::Value;
 const MAX_BYTES: usize = 64 * 1024 * 1024;
 /// Bytes of a whole row as it is written.
 const MAX_WRITTEN: usize = 256 * 1024 * 1024;
-/// Bytes beyond which a row needs a turn.
-const LARGE: usize = 2 * 1024 * 1024;
 /// Elements of an array.
 const MAX_ELEMENTS: usize = 1_000_000;
 /// Calls of functions and lambdas for a row.
@@ -61,14 +59,6 @@ pub(crate) fn of_row<T>(evaluate: impl FnOnce() -> T) -> T {
     turn::within(evaluate)
 }
 
-/// Waits for a turn, if the row is large with so many bytes.
-#[inline]
-pub(crate) fn needs(bytes: usize) {
-    if bytes > LARGE {
-        turn::take();
-    }
-}
-
 /// Stores what the row has left. The compiler does not inline `LocalKey::set`.
 #[inline]
 fn keep(left: Option<Left>) {
@@ -85,7 +75,7 @@ pub(crate) fn bytes(length: usize) -> Result<(), FunctionError> {
         return Err(FunctionError(format!("The result has more than {MAX_BYTES} bytes")));
     }
     let left = LEFT.get().unwrap_or(WHOLE).bytes.checked_sub(length);
-    left.map(|left| needs(MAX_BYTES - left)).ok_or_else(too_many_bytes)
+    left.map(|left| turn::take_for(MAX_BYTES - left)).ok_or_else(too_many_bytes)
 }
 
 /// Refuses an array of so many elements, if that is too much.
@@ -94,7 +84,7 @@ pub(super) fn elements(length: usize) -> Result<(), FunctionError> {
     if length > MAX_ELEMENTS {
         return Err(refusal());
     }
-    needs(length * PLACE);
+    turn::take_for(length * PLACE);
     Ok(())
 }
 
@@ -108,7 +98,7 @@ fn take(size: usize) -> Result<(), FunctionError> {
     let left = LEFT.get().unwrap_or(WHOLE);
     let bytes = left.bytes.checked_sub(size);
     keep(LEFT.get().map(|_| Left { bytes: bytes.unwrap_or(0), ..left }));
-    bytes.map(|left| needs(MAX_BYTES - left)).ok_or_else(too_many_bytes)
+    bytes.map(|left| turn::take_for(MAX_BYTES - left)).ok_or_else(too_many_bytes)
 }
 
 /// Counts a value that was made for the row, without the elements, which were counted before.
@@ -151,7 +141,7 @@ pub(super) fn parts(elements: impl Iterator<Item = Result<Value, FunctionError>>
 
 /// Refuses a value that is too large to be written as a text.
 pub(crate) fn writable(value: &Value, sql_type: &SqlType) -> Result<(), FunctionError> {
-    rest_after(value, sql_type, MAX_BYTES).map(|left| needs(MAX_BYTES - left)).ok_or_else(too_many_bytes)
+    rest_after(value, sql_type, MAX_BYTES).map(|left| turn::take_for(MAX_BYTES - left)).ok_or_else(too_many_bytes)
 }
 
 /// Refuses a row that is too large for a record or a response. Columns that only pass through have no other limit.
@@ -163,7 +153,7 @@ pub(crate) fn writable_row<'t>(row: &[Value], types: impl IntoIterator<Item = &'
         Value::Bytes(_) | Value::Array(_) | Value::Map(_) | Value::Struct(_) => rest_after(value, sql_type, left),
         _ => Some(left),
     });
-    left.map(|left| needs(MAX_WRITTEN - left))
+    left.map(|left| turn::take_for(MAX_WRITTEN - left))
         .ok_or_else(|| format!("The row would have more than {MAX_WRITTEN} bytes"))
 }
 

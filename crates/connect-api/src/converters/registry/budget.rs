@@ -62,8 +62,9 @@ fn own_bytes(schema: &Schema) -> usize {
     texts.chain(parameters).chain(fields).chain(schema.default.iter().map(weight)).sum()
 }
 
-/// Bytes of memory that a schema takes, about. It must have passed a [`Budget`], which bounds the walk.
-pub(super) fn memory_bytes(schema: &Schema) -> usize {
+/// Bytes of memory that a schema from a registry takes, about. A type that stands in several places counts in each.
+#[must_use]
+pub fn memory_bytes(schema: &Schema) -> usize {
     let parts = match &schema.kind {
         Type::Array(elements) => memory_bytes(elements),
         Type::Map(keys, values) => memory_bytes(keys) + memory_bytes(values),

@@ -13,7 +13,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 pub use avro::AvroCodec;
-use budget::{Budget, memory_bytes};
+use budget::Budget;
+pub use budget::memory_bytes;
 pub(super) use cache::Cache;
 use ottla_env::share::turn;
 use ottla_schemas::{Import, Schema, SchemaType};

@@ -11,9 +11,10 @@ mod write;
 use std::sync::Arc;
 
 pub(super) use language::Language;
-use ottla_connect_api::converters::{ProtobufCodec, Role, find};
+use ottla_connect_api::converters::{ProtobufCodec, Role, find, memory_bytes};
 use ottla_connect_api::data::{Data, Schema, Type, Value as ConnectValue};
 use ottla_connect_api::{Converter, DataError, SchemaStore};
+use ottla_env::share::{Kept, turn};
 use ottla_env::task;
 use ottla_schemas::Schema as AnySchema;
 pub(super) use schema::TypeReader;
@@ -23,6 +24,9 @@ use crate::functions::limit;
 use crate::types::Field;
 use crate::value::Value;
 
+/// Bytes of a registered schema that a query may have without counting them.
+const OWN_BYTES: usize = 1 << 20;
+
 /// A format of Kafka Connect's converters.
 #[derive(Debug)]
 pub(super) struct Connect {
@@ -31,6 +35,8 @@ pub(super) struct Connect {
     is_unwrapped: bool,
     /// The schema of the rows that are written.
     schema: Arc<Schema>,
+    /// Counts a schema of the registry.
+    _kept: Kept,
 }
 
 #[derive(Debug)]
@@ -48,6 +54,7 @@ impl Connect {
     ) -> Result<Self, FormatError> {
         let own = language.schema(layout)?;
         let refuse = |DataError(cause)| FormatError::Columns(cause);
+        let mut kept = Kept::default();
         let (codec, schema) = if layout.format.name() == FormatName::ProtobufNosr {
             let schema = Arc::new(own);
             (Codec::Plain(ProtobufCodec::new(&language.config(None), schema.clone()).map_err(refuse)?), schema)
@@ -55,7 +62,7 @@ impl Connect {
             // It refuses names and types that the language does not have.
             language.define(&own)?;
             let registry = registry.ok_or_else(|| not_configured(layout.format.name()))?;
-            let (id, schema) = match written_schema(language, &*registry)? {
+            let (id, schema) = match turn::within(|| written_schema(language, &*registry, &mut kept))? {
                 Some((id, schema)) => (id, schema),
                 None => (None, own),
             };
@@ -64,7 +71,7 @@ impl Connect {
             let role = if layout.part == Part::Key { Role::Key } else { Role::Value };
             (Codec::Converter(class.make(&language.config(id), role, Some(registry))?), Arc::new(schema))
         };
-        Ok(Self { codec, columns: layout.columns.clone(), is_unwrapped: layout.is_unwrapped(), schema })
+        Ok(Self { codec, columns: layout.columns.clone(), is_unwrapped: layout.is_unwrapped(), schema, _kept: kept })
     }
 
     pub(super) fn serialize(&self, topic: &str, row: &[Value]) -> Result<Option<Vec<u8>>, FormatError> {
@@ -118,6 +125,7 @@ impl Connect {
 fn written_schema(
     language: Language<'_>,
     registry: &dyn SchemaStore,
+    kept: &mut Kept,
 ) -> Result<Option<(Option<i32>, Schema)>, FormatError> {
     let missing = |name: String| {
         FormatError::Registry(format!("Failed to fetch schema for serialization from Schema Registry using {name}"))
@@ -136,12 +144,19 @@ fn written_schema(
     };
     let schema = parse(stored)?;
     let has_many = super::infer::definitions(&schema).len() > 1;
-    Ok(Some((explicit.or(has_many.then_some(id)), language.adopt(&schema)?)))
+    let adopted = language.adopt(&schema)?;
+    if !kept.grow_to(memory_bytes(&adopted).saturating_sub(OWN_BYTES)) {
+        return Err(FormatError::Registry(format!(
+            "The queries of this node have no more memory for the schema {id}. End other queries, or run `ottla sql-server`"
+        )));
+    }
+    Ok(Some((explicit.or(has_many.then_some(id)), adopted)))
 }
 
-/// Reads a schema of the registry.
+/// Reads a schema of the registry. It may become large, so a query in a node waits for its turn.
 pub(super) fn parse(stored: ottla_connect_api::StoredSchema) -> Result<AnySchema, FormatError> {
     let (schema_type, text, imports) = stored;
+    turn::take();
     AnySchema::parse(schema_type, &text, &imports).map_err(|error| FormatError::Registry(error.to_string()))
 }
 
