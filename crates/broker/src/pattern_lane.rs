@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_env::task;
 use tokio::sync::Semaphore;
 
-/// Searches that may wait without a request that waits for them.
+/// Most searches of consumer groups that wait for the pattern lane.
 const MAX_DETACHED: usize = 1_000;
 
 /// Runs one search at a time on the blocking pool, so that searches leave the pool and the workers to others.

@@ -54,7 +54,7 @@ async fn list_matching(
     let Some(pattern) = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty()) else {
         return list(cx, request, states);
     };
-    // A request that waits for the lane has no list yet.
+    // The handler lists the transactions only after it gets the pattern lane. So a waiting request holds no list.
     let search = || {
         let (pattern, listed) = (pattern.to_owned(), list(cx, request, states));
         move || {

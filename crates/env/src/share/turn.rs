@@ -16,7 +16,7 @@ use crate::time::Instant;
 const LARGE: usize = 2 << 20;
 /// Threads of a share that have a turn at the same time.
 const AT_A_TIME: usize = 2;
-/// Time after which a turn no longer holds others up. Its thread may wait for a server that needs one of theirs.
+/// Time after which a turn lapses. The lapse ends a deadlock if the holder needs a waiting thread for its I/O.
 const LAPSE: Duration = Duration::from_secs(10);
 
 /// The turns of a share. Threads get them in the order in which they ask.
@@ -62,7 +62,7 @@ impl Turns {
     }
 }
 
-/// Where a thread is.
+/// Whether a thread runs work that may take a turn, and whether it has one.
 #[derive(Clone, Copy)]
 enum Stage {
     Outside,

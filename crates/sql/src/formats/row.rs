@@ -38,7 +38,7 @@ impl Codec {
             Self::Void | Self::Kafka(_) => 1,
             // Two bytes of a text may become a value.
             Self::Delimited(_) | Self::Json(_) => size_of::<Value>() / 2,
-            // One byte may become several values, and each exists in three forms.
+            // One byte may become several values. The converter holds each as JSON, as Connect data and as a SQL value.
             Self::Connect(_) => size_of::<Value>() * 6,
         }
     }

@@ -79,7 +79,8 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
         // Others need the place.
         task::blocking_here(|| disk.clear());
     }
-    // Whoever sees the end may drop the instance and open its state directory again at once.
+    // The supervisor drops its hold on the lock of `state.dir` before it reports NOT_RUNNING or ERROR.
+    // The next KafkaStreams instance may open `state.dir` as soon as the closed one is dropped.
     let state = Arc::clone(&application.state);
     drop((application, supervised));
     // One of the two is an arrow of the diagram.

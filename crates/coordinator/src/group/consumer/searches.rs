@@ -66,7 +66,7 @@ impl Searches {
             }
             let bytes =
                 *names_bytes.get_or_insert_with(|| round.image.topics.iter().map(|topic| topic.name.len()).sum());
-            // The estimate takes time, too.
+            // The heartbeat skips the estimate once its steps are spent, because the estimate parses the expression.
             if steps > 0 {
                 steps = steps.saturating_sub(ottla_pattern::steps_of_whole(regex, bytes));
             }

@@ -98,7 +98,7 @@ impl Writer {
 
     /// Adds an item as an object, after a separator. Fails as [`Self::item`] does.
     pub(super) fn object(&self, item: &Item, separator: &str, to: &mut Vec<u8>, peak: &mut Peak) -> Result<(), String> {
-        // A large message exists beside its text.
+        // The writer keeps the turn of a large Protobuf message until it has written the message as JSON.
         turn::within(|| {
             // A tombstone is JSON in each form.
             let message = match (item, &self.messages) {

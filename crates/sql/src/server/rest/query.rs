@@ -107,7 +107,7 @@ fn write_piece(writer: &Writer, first: Item, rows: &mut Rows, text: &mut Vec<u8>
     let mut next = Some(first);
     while let Some(item) = next.map(|item| item.checked(&rows.columns)) {
         if let Err(refusal) = writer.item(&item, text, peak) {
-            // A sentence is too short to count.
+            // The error message needs no memory of the server, so this write cannot fail.
             let _ = writer.item(&Item::Error(refusal), text, peak);
             return false;
         }
