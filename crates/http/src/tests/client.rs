@@ -115,3 +115,25 @@ fn a_proxy_gets_the_name_of_the_host() {
         server.await.unwrap();
     });
 }
+
+#[test]
+fn an_empty_body_has_a_length_if_the_method_expects_a_body() {
+    Runtime::new(1).unwrap().block_on(async {
+        let cases = [("POST", true), ("PUT", true), ("PATCH", true), ("GET", false)];
+        let (listener, address) = listen().await;
+        let server = task::spawn("server", async move {
+            for (_, has_length) in cases {
+                let (stream, _) = listener.accept().await.unwrap();
+                let head = String::from_utf8(read_to(&stream, b"\r\n\r\n").await).unwrap();
+                assert_eq!(head.contains("Content-Length: 0\r\n"), has_length, "{head}");
+                stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+            }
+        });
+        for (method, _) in cases {
+            let client = HttpClient::new(&format!("http://{address}"), None).unwrap();
+            let request = Request::builder().method(method).uri("/").body(Bytes::new()).unwrap();
+            assert_eq!(client.request(request, PATIENCE).await.unwrap().0, 204);
+        }
+        server.await.unwrap();
+    });
+}

@@ -247,6 +247,12 @@ impl HttpClient {
 
     /// Sends a request, and waits for the head of its response.
     async fn exchange(&self, mut request: Request<Vec<Bytes>>) -> Result<(Connection, Response<Incoming>), NoResponse> {
+        // hyper writes no length for an empty body. ClickHouse and others answer such a POST or PUT with status 411.
+        if [Method::POST, Method::PUT, Method::PATCH].contains(request.method())
+            && request.body().iter().all(Bytes::is_empty)
+        {
+            request.headers_mut().insert(header::CONTENT_LENGTH, HeaderValue::from_static("0"));
+        }
         let headers = request.headers_mut();
         headers.insert(header::HOST, self.host_header.clone());
         if let Some(authorization) = &self.authorization
