@@ -114,12 +114,30 @@ pub(crate) fn aws_credential(text: &str, profile: &str) -> Option<AwsCredential>
     Some(AwsCredential { key_id: key_id?, secret_key: secret_key?, token })
 }
 
+/// The string values of all members with a name in a JSON text. Escape sequences are not decoded.
+fn json_strings<'t>(text: &'t str, quoted_name: &'t str) -> impl Iterator<Item = &'t str> {
+    text.split(quoted_name).skip(1).filter_map(|rest| {
+        let value = rest.trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
+        Some(value.split_once('"')?.0)
+    })
+}
+
 /// Reads the `access_token` of a JSON object.
 pub(crate) fn gcp_credential(text: &str) -> Option<GcpCredential> {
-    let (_, rest) = text.split_once("\"access_token\"")?;
-    let (_, rest) = rest.split_once(':')?;
-    let (token, _) = rest.trim_start().strip_prefix('"')?.split_once('"')?;
-    Some(GcpCredential { bearer: token.to_owned() })
+    json_strings(text, "\"access_token\"").next().map(|token| GcpCredential { bearer: token.to_owned() })
+}
+
+/// Rejects the types of Google credentials that need a token exchange, which the crate `object_store` lacks.
+pub(crate) fn check_gcp_type(text: &str) -> Result<(), String> {
+    const UNSUPPORTED: [&str; 3] =
+        ["external_account", "external_account_authorized_user", "impersonated_service_account"];
+    match json_strings(text, "\"type\"").find(|kind| UNSUPPORTED.contains(kind)) {
+        Some(kind) => Err(format!(
+            "Google credentials of type {kind} are not supported; use a service account key, the service account of \
+             the instance, or a file with an access_token that another program renews"
+        )),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -138,5 +156,6 @@ mod tests {
         assert_eq!((found.key_id.as_str(), found.token.as_deref()), ("A", Some("C")));
         assert_eq!(gcp_credential(r#"{ "access_token" : "ya29" }"#).unwrap().bearer, "ya29");
         assert!(gcp_credential("{}").is_none());
+        assert!(gcp_credential(r#"{"field": "access_token", "other": "x"}"#).is_none());
     }
 }

@@ -41,3 +41,14 @@ pub async fn object_size(store: &dyn ObjectStore, object: &path::Path) -> Result
         found => Ok(found?.size),
     }
 }
+
+/// Whether the store itself reported that the object is missing. A missing bucket or container, or a proxy without a
+/// route to the store, results in the same HTTP status.
+#[doc(hidden)]
+#[must_use]
+pub fn proves_absence(cause: &(dyn std::error::Error + 'static)) -> bool {
+    // Responses to Azure's batch requests are reported with the reason phrase instead of the code.
+    const ANSWERS: [&str; 3] = ["NoSuchKey", "BlobNotFound", "blob does not exist"];
+    let response = cause.to_string();
+    cause.is::<std::io::Error>() || ANSWERS.iter().any(|answer| response.contains(answer))
+}

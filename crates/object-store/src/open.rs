@@ -11,7 +11,7 @@ use object_store::{ObjectStore, RetryConfig, StaticCredentialProvider};
 use ottla_env::fs;
 
 use crate::connector::Connector;
-use crate::credentials::{FromFile, aws_credential, gcp_credential};
+use crate::credentials::{FromFile, aws_credential, check_gcp_type, gcp_credential};
 use crate::directory::Directory;
 use crate::{AzureConfig, GcsConfig, GcsCredentials, HttpOptions, InvalidObjectStore, ObjectStoreConfig, S3Config};
 
@@ -127,12 +127,16 @@ fn gcs(config: &GcsConfig) -> Opened {
     }
     let builder = match &config.credentials {
         GcsCredentials::Default => GoogleCloudStorageBuilder::from_env(),
-        GcsCredentials::Json(json) => match gcp_credential(json) {
-            Some(token) => with_token(token),
-            None => GoogleCloudStorageBuilder::new().with_service_account_key(json),
-        },
+        GcsCredentials::Json(json) => {
+            check_gcp_type(json).map_err(invalid)?;
+            match gcp_credential(json) {
+                Some(token) => with_token(token),
+                None => GoogleCloudStorageBuilder::new().with_service_account_key(json),
+            }
+        }
         GcsCredentials::File(path) => {
             let text = ottla_config::text::read(path, fs::read).map_err(unreadable)?;
+            check_gcp_type(&text).map_err(invalid)?;
             let path = path.clone();
             if gcp_credential(&text).is_some() {
                 let credentials = FromFile::new(path, gcp_credential).map_err(unreadable)?;

@@ -9,7 +9,9 @@ use ottla_env::task::Runtime;
 use tempfile::TempDir;
 
 use crate::path::Path;
-use crate::{Error, ObjectStoreConfig, ObjectStoreExt, ObjectWriter, PutPayload, object_size, open};
+use crate::{
+    Error, GcsConfig, GcsCredentials, ObjectStoreConfig, ObjectStoreExt, ObjectWriter, PutPayload, object_size, open,
+};
 
 fn run(test: impl AsyncFnOnce()) {
     Runtime::new(1).unwrap().block_on(test());
@@ -120,4 +122,18 @@ fn the_size_of_a_missing_object_fails_with_the_error_code() {
         store.put(&object, PutPayload::from_static(b"abc")).await.unwrap();
         assert_eq!(object_size(&*store, &object).await.unwrap(), 3);
     });
+}
+
+#[test]
+fn federated_google_credentials_are_refused_by_name() {
+    let json = r#"{"credential_source": {"format": {"subject_token_field_name": "access_token", "type": "json"}},
+        "type": "external_account"}"#;
+    let dir = TempDir::new().unwrap();
+    let file = dir.path().join("credentials.json");
+    fs::write_atomically(&file, json).unwrap();
+    for credentials in [GcsCredentials::Json(json.to_owned()), GcsCredentials::File(file)] {
+        let config = GcsConfig { bucket: "lake".to_owned(), credentials, ..GcsConfig::default() };
+        let error = open(&ObjectStoreConfig::Gcs(config)).unwrap_err().to_string();
+        assert!(error.contains("type external_account are not supported"), "{error}");
+    }
 }

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use ottla_object_store::{Error, ObjectStoreConfig};
+use ottla_object_store::{Error, ObjectStoreConfig, proves_absence};
 
 use crate::{CustomMetadata, RemoteLogSegmentMetadata};
 
@@ -74,15 +74,6 @@ pub enum RemoteStorageError {
     /// What lies in the store cannot be used: a damaged manifest, an unknown key.
     #[error("remote storage: {0}")]
     Invalid(String),
-}
-
-/// Whether the store itself reported that the object is missing. A missing bucket or container, or a proxy without a
-/// route to the store, results in the same HTTP status.
-fn proves_absence(cause: &(dyn std::error::Error + 'static)) -> bool {
-    // Responses to Azure's batch requests are reported with the reason phrase instead of the code.
-    const ANSWERS: [&str; 3] = ["NoSuchKey", "BlobNotFound", "blob does not exist"];
-    let response = cause.to_string();
-    cause.is::<std::io::Error>() || ANSWERS.iter().any(|answer| response.contains(answer))
 }
 
 impl From<Error> for RemoteStorageError {
