@@ -108,6 +108,13 @@ pub trait Plugin: Debug + Send + Sync {
         let _ = config;
         None
     }
+    /// Checks the connector's stored offsets, as pairs of source partition and offset, before a source task with this
+    /// configuration starts. An error fails the task without an automatic restart. It reports an offset that the task
+    /// would miss or misread because its source has been renamed.
+    fn check_offsets(&self, task: &Config, stored: &[(SourceKey, SourceKey)]) -> Result<(), DataError> {
+        let _ = (task, stored);
+        Ok(())
+    }
     /// Whether the tasks of a source connector say where transactions end, in [`SourceTask::boundary`].
     fn defines_transactions(&self, config: &Config) -> bool {
         let _ = config;
@@ -312,6 +319,19 @@ pub trait SinkTask: Debug + Send {
     /// The offsets to commit, if the task keeps records beyond [`Self::flush`]. `None` commits those of all records.
     fn offsets(&self) -> Option<Offsets> {
         None
+    }
+    /// Whether a task with its own [`Self::offsets`] needs [`Self::group_offsets`] for a partition before it gets the
+    /// next records.
+    #[doc(hidden)]
+    fn needs_group_offset(&self, topic: &str, partition: i32) -> bool {
+        let _ = (topic, partition);
+        false
+    }
+    /// Reports committed offsets of the connector's group: on request, and after a commit of [`Self::offsets`].
+    #[doc(hidden)]
+    fn group_offsets(&mut self, offsets: Offsets) -> Work<'_, Result<(), DataError>> {
+        let _ = offsets;
+        Box::pin(async { Ok(()) })
     }
     /// Whether the task wants a commit now, and then a call of [`Self::committed`].
     fn wants_commit(&self) -> bool {

@@ -21,10 +21,23 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// does not know whether an insert has succeeded.
 const PASSING: [u32; 15] = [3, 159, 164, 202, 203, 209, 210, 225, 241, 242, 252, 285, 319, 425, 999];
 /// Codes of errors that a value causes.
-const OF_ROWS: [u32; 21] =
-    [6, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 131, 190, 321, 349, 441, 469, 675, 676, 691];
+const OF_ROWS: [u32; 22] =
+    [6, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 131, 190, 321, 349, 407, 441, 469, 675, 676, 691];
 /// The code for a table that does not exist.
 const NO_TABLE: u32 = 60;
+/// Codes for an unknown user, and for a wrong or missing password.
+const OF_LOGIN: [u32; 4] = [192, 193, 194, 516];
+/// The setting that identifies an insert. Servers before version 22.2 lack it.
+const TOKEN: &str = "insert_deduplication_token";
+/// Settings of each insert, unless the configuration overrides them or the server lacks them: unknown fields are no
+/// error, dates may have a zone, and the response follows the insert. Without parallel parsing, the number of a bad row
+/// counts from the first row.
+const DEFAULTS: [(&str, &str); 4] = [
+    ("input_format_skip_unknown_fields", "1"),
+    ("date_time_input_format", "best_effort"),
+    ("async_insert", "0"),
+    ("input_format_parallel_parsing", "0"),
+];
 
 /// Why a request was not successful.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +46,8 @@ pub(super) enum Failure {
     OfRow(String),
     /// There is no such table.
     NoTable(String),
+    /// The server rejects the user or the password.
+    Login(String),
     /// Everything else. The server may recover.
     General(DatabaseError),
 }
@@ -40,7 +55,7 @@ pub(super) enum Failure {
 impl From<Failure> for DataError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::OfRow(cause) | Failure::NoTable(cause) => Self(cause),
+            Failure::OfRow(cause) | Failure::NoTable(cause) | Failure::Login(cause) => Self(cause),
             Failure::General(error) => error.into(),
         }
     }
@@ -48,19 +63,23 @@ impl From<Failure> for DataError {
 
 /// Reads the error that a server has answered with, such as `Code: 27. DB::Exception: …`.
 pub(super) fn failure(status: u16, answer: &[u8]) -> Failure {
+    // Some versions write the error in the output format of the query.
+    let json: Json = serde_json::from_slice(answer).unwrap_or_default();
+    let answer = json.get("exception").and_then(Json::as_str).map_or(answer, str::as_bytes);
     let text: String = String::from_utf8_lossy(answer).trim().chars().take(SHOWN).collect();
-    let code = text.strip_prefix("Code: ").and_then(|rest| rest.split('.').next()).and_then(|code| code.parse().ok());
+    let code = text.strip_prefix("Code: ").and_then(|rest| rest.split(['.', ',']).next()?.parse().ok());
     match code {
         Some(code) if OF_ROWS.contains(&code) => Failure::OfRow(text),
+        Some(code) if OF_LOGIN.contains(&code) => Failure::Login(text),
         Some(NO_TABLE) => Failure::NoTable(text),
         Some(code) => Failure::General(DatabaseError { is_passing: PASSING.contains(&code), message: text }),
         // Something between the connector and the server has answered.
         None => {
-            let is_passing = status >= 500 || [408, 429].contains(&status);
-            Failure::General(DatabaseError {
-                message: format!("ClickHouse answered with status {status}: {text}"),
-                is_passing,
-            })
+            let message = format!("ClickHouse answered with status {status}: {text}");
+            match status {
+                401 => Failure::Login(message),
+                _ => Failure::General(DatabaseError { message, is_passing: matches!(status, 408 | 429 | 500..) }),
+            }
         }
     }
 }
@@ -86,11 +105,13 @@ impl TableName {
 #[derive(Debug, Clone)]
 pub(super) struct Client {
     settings: Settings,
+    /// The result of [`Self::insert_settings`].
+    of_inserts: Option<BTreeMap<String, String>>,
 }
 
 impl Client {
     pub(super) fn new(settings: Settings) -> Self {
-        Self { settings }
+        Self { settings, of_inserts: None }
     }
 
     /// Sends a request once.
@@ -140,10 +161,36 @@ impl Client {
 
     /// Runs a query whose rows are lists in JSON.
     pub(super) async fn rows(&self, query: &str) -> Result<Vec<Vec<Json>>, Failure> {
-        let query = format!("{query} FORMAT JSONCompactEachRow");
+        let query = format!("{query} FORMAT JSONCompact");
         let answer = self.ask(&query, &BTreeMap::new(), Bytes::new(), self.settings.timeout).await?;
-        let rows = serde_json::Deserializer::from_slice(&answer).into_iter().collect::<Result<_, _>>();
-        rows.map_err(|error| Failure::General(DatabaseError::lasting(format!("the answer to a query is odd: {error}"))))
+        let mut result: Json = serde_json::from_slice(&answer).unwrap_or_default();
+        // A query can fail after status 200 has been sent.
+        let is_complete = result.get("exception").is_none();
+        let rows = result.get_mut("data").and_then(|rows| serde_json::from_value(rows.take()).ok());
+        rows.filter(|_| is_complete).ok_or_else(|| failure(200, &answer))
+    }
+
+    /// The settings for inserts that this server supports. Fails if `exactlyOnce` needs one that it lacks.
+    pub(super) async fn insert_settings(&mut self) -> Result<BTreeMap<String, String>, Failure> {
+        if let Some(settings) = &self.of_inserts {
+            return Ok(settings.clone());
+        }
+        let mut wanted = BTreeMap::from(DEFAULTS);
+        wanted.insert(TOKEN, "");
+        let names = wanted.keys().copied().map(literal).collect::<Vec<_>>().join(", ");
+        let known = self.rows(&format!("SELECT name FROM system.settings WHERE name IN ({names})")).await?.concat();
+        wanted.retain(|name, _| known.iter().any(|known| known == name));
+        if !wanted.contains_key(TOKEN) {
+            if self.settings.state.is_some() {
+                let cause = format!("exactlyOnce is not supported with this ClickHouse version, which lacks {TOKEN}");
+                return Err(Failure::General(DatabaseError::lasting(cause)));
+            }
+            // Without a token, a replicated table would discard different records that have the same content.
+            wanted.insert("insert_deduplicate", "0");
+        }
+        wanted.insert("wait_end_of_query", "1");
+        let defaults = wanted.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Ok(self.of_inserts.insert(defaults.chain(self.settings.of_inserts.clone()).collect()).clone())
     }
 
     /// Runs a statement without a result.
@@ -152,18 +199,37 @@ impl Client {
     }
 
     /// Inserts rows of JSON. The server drops them if it has had an insert with this token already.
-    pub(super) async fn insert(&self, table: &TableName, token: &str, rows: Bytes) -> Result<(), Failure> {
-        let mut settings = self.settings.of_inserts.clone();
-        settings.insert("insert_deduplication_token".to_owned(), token.to_owned());
+    pub(super) async fn insert(&mut self, table: &TableName, token: &str, rows: Bytes) -> Result<(), Failure> {
+        let mut settings = self.insert_settings().await?;
+        settings.entry(TOKEN.to_owned()).and_modify(|value| token.clone_into(value));
         let query = format!("INSERT INTO {} FORMAT JSONEachRow", table.quoted());
         self.ask(&query, &settings, rows, self.settings.insert_timeout).await.map(drop)
     }
 
     /// Tries the login once.
-    pub(super) async fn log_in(&self) -> Result<(), DatabaseError> {
-        match self.send("SELECT 1", &BTreeMap::new(), Bytes::new(), self.settings.timeout).await {
-            Err(Failure::General(error)) => Err(error),
-            _ => Ok(()),
-        }
+    pub(super) async fn log_in(&self) -> Result<(), Failure> {
+        self.send("SELECT 1", &BTreeMap::new(), Bytes::new(), self.settings.timeout).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_are_classified_in_the_formats_of_all_versions() {
+        let kind = |status, answer: &str| match failure(status, answer.as_bytes()) {
+            Failure::Login(_) => "login",
+            Failure::OfRow(_) => "row",
+            Failure::NoTable(_) => "table",
+            Failure::General(error) if error.is_passing => "retriable",
+            Failure::General(_) => "other",
+        };
+        assert_eq!(kind(403, "Code: 516. DB::Exception: Authentication failed"), "login");
+        assert_eq!(kind(401, "Code: 193, e.displayText() = DB::Exception: Wrong password"), "login");
+        assert_eq!(kind(411, "Code: 381, e.displayText() = DB::Exception"), "other");
+        assert_eq!(kind(404, "<html>"), "other");
+        assert_eq!(kind(500, "Code: 407. DB::Exception: Decimal math overflow"), "row");
+        assert_eq!(kind(200, r#"{"data": [], "exception": "Code: 999. Session expired"}"#), "retriable");
     }
 }

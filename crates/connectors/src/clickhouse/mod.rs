@@ -6,6 +6,7 @@
 //! ```
 
 mod client;
+mod column;
 mod properties;
 mod row;
 mod settings;
@@ -15,9 +16,10 @@ mod state;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{Direction, Plugin, SinkTask};
 use ottla_connect_api::{DataError, Work};
+use ottla_env::time;
 
 use crate::login;
-use client::Client;
+use client::{Client, Failure};
 use settings::Settings;
 use sink::ClickHouseTask;
 
@@ -53,7 +55,13 @@ impl Plugin for ClickHouseSink {
     fn login<'a>(&'a self, config: &'a Config) -> Work<'a, Vec<InvalidConfig>> {
         Box::pin(async {
             let Ok(settings) = Settings::new(config) else { return Vec::new() };
-            login::refusals(config, &properties::PASSWORD, Client::new(settings).log_in()).await
+            match time::timeout(login::PATIENCE, Client::new(settings).log_in()).await {
+                Ok(Err(Failure::Login(cause))) => vec![login::refused(config, &properties::PASSWORD, cause)],
+                Ok(Err(Failure::General(error))) if !error.is_passing => {
+                    vec![config.invalid(&properties::HOST, error.message)]
+                }
+                _ => Vec::new(),
+            }
         })
     }
 

@@ -62,6 +62,14 @@ pub(super) const EXACTLY_ONCE: ConfigKey = key(
     Low,
     "Whether each record becomes one row, also after failures. The server needs ClickHouse Keeper.",
 );
+pub(super) const TOLERATES_MISMATCH: ConfigKey = key(
+    "tolerateStateMismatch",
+    Boolean,
+    Some("false"),
+    Any,
+    Low,
+    "Whether exactlyOnce skips records up to the last stored insert even after an offset reset, or if the state may belong to another connector. Skipped records that are not in the table are lost. Otherwise the task fails.",
+);
 pub(super) const STATE_TABLE: ConfigKey =
     key("zkDatabase", Text, Some("connect_state"), NotEmpty, Low, "The table with the offsets for exactlyOnce.");
 pub(super) const STATE_PATH: ConfigKey =
@@ -92,6 +100,7 @@ pub(super) const ALL: &[ConfigKey] = &[
     SPLIT_CHAR,
     MISSING_TABLES,
     EXACTLY_ONCE,
+    TOLERATES_MISMATCH,
     STATE_TABLE,
     STATE_PATH,
     CLUSTER,
@@ -115,7 +124,6 @@ pub(super) const UNSERVED: &[Unserved] = &[
     no_effect("ignorePartitionsWhenBatching", "an insert has the records of one partition"),
     no_effect("reportInsertedOffsets", "offsets are committed after the insert in any case"),
     no_effect("tableRefreshInterval", "the columns of a table are read again after an error"),
-    no_effect("tolerateStateMismatch", "records that are in the table are skipped in any case"),
     no_effect("auto.evolve.", "the connector changes no tables"),
     refused("auto.evolve", &["false"], "remove it, and add columns with ALTER TABLE: the connector changes no tables"),
     refused("customInsertFormat", &["false"], "remove it, and read JSON with JsonConverter"),

@@ -1,49 +1,19 @@
 //! [`write()`]: a record as a row of JSON, in the forms that the columns of a table take.
 
-use std::collections::BTreeMap;
-
 use ottla_connect_api::DataError;
-use ottla_connect_api::data::{DAY_MS, Data, Decimal, Logical, Moment, Schema, Type, Value, java_text};
+use ottla_connect_api::data::{Data, Decimal, Logical, Schema, Type, Value, java_text};
+
+use super::column::{Columns, Form};
 
 /// How deeply values contain each other at most.
 const MAX_DEPTH: usize = 100;
-
-/// What a column takes for a moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Form {
-    /// A date without a time.
-    Date,
-    /// A number, as the record has it.
-    Number,
-    /// A date with a time, as text.
-    Text,
-}
-
-impl Form {
-    /// The form for a type, such as `Nullable(DateTime64(3))`.
-    pub(super) fn of(column: &str) -> Self {
-        let wrappers = ["Nullable(", "LowCardinality("];
-        let mut kind = column;
-        while let Some(inner) = wrappers.iter().find_map(|wrapper| kind.strip_prefix(wrapper)) {
-            kind = inner;
-        }
-        match kind.trim_end_matches(')') {
-            "Date" | "Date32" => Self::Date,
-            kind if ["Int", "UInt", "Float"].iter().any(|begin| kind.starts_with(begin)) => Self::Number,
-            _ => Self::Text,
-        }
-    }
-}
-
-/// The columns of a table.
-pub(super) type Columns = BTreeMap<String, Form>;
 
 /// Writes a record as a line. Returns false if it has no value.
 ///
 /// # Errors
 /// When the value is no object.
 pub(super) fn write(out: &mut Vec<u8>, columns: &Columns, data: &Data) -> Result<bool, DataError> {
-    let form = |name: &str| columns.get(name).copied().unwrap_or(Form::Text);
+    let form = |name: &str| columns.get(name).unwrap_or(&Form::Text);
     match (&data.value, data.schema.as_deref().map(|schema| &schema.kind)) {
         (Value::Null, _) => return Ok(false),
         (Value::Struct(values), Some(Type::Struct(fields))) => {
@@ -66,10 +36,10 @@ pub(super) fn write(out: &mut Vec<u8>, columns: &Columns, data: &Data) -> Result
     Ok(true)
 }
 
-fn object<'v>(
+fn object<'v, 'f>(
     out: &mut Vec<u8>,
     fields: impl Iterator<Item = (String, Option<&'v Schema>, &'v Value)>,
-    form: impl Fn(&str) -> Form,
+    form: impl Fn(&str) -> &'f Form,
     depth: usize,
 ) -> Result<(), DataError> {
     out.push(b'{');
@@ -85,24 +55,26 @@ fn object<'v>(
     Ok(())
 }
 
-fn value(out: &mut Vec<u8>, schema: Option<&Schema>, value: &Value, form: Form, depth: usize) -> Result<(), DataError> {
+fn value(
+    out: &mut Vec<u8>,
+    schema: Option<&Schema>,
+    value: &Value,
+    form: &Form,
+    depth: usize,
+) -> Result<(), DataError> {
     if depth > MAX_DEPTH {
         return Err(DataError::new("the record's value is too deep"));
     }
-    let moment = |ms: i64| {
-        let moment = Moment::from_ms(ms);
-        if form == Form::Date { moment.date() } else { moment.to_string() }
-    };
     let value = match (value, schema.and_then(|schema| schema.default.as_ref())) {
         (Value::Null, Some(default)) => default,
         (value, _) => value,
     };
     match (schema.and_then(Schema::logical), value) {
         (_, Value::Null) => out.extend_from_slice(b"null"),
-        (Some(Logical::Timestamp), Value::Int64(ms)) if form != Form::Number => text(out, moment(*ms).as_bytes()),
-        (Some(Logical::Date), Value::Int32(days)) if form != Form::Number => {
-            text(out, Moment::from_ms(i64::from(*days) * DAY_MS).date().as_bytes());
-        }
+        (_, Value::Int8(number)) => integer(out, schema, (*number).into(), form)?,
+        (_, Value::Int16(number)) => integer(out, schema, (*number).into(), form)?,
+        (_, Value::Int32(number)) => integer(out, schema, (*number).into(), form)?,
+        (_, Value::Int64(number)) => integer(out, schema, *number, form)?,
         (Some(Logical::Decimal { scale }), Value::Bytes(bytes)) => {
             let number =
                 Decimal::from_bytes(bytes, scale).ok_or_else(|| DataError::new("a decimal number is too long"))?;
@@ -121,7 +93,7 @@ fn value(out: &mut Vec<u8>, schema: Option<&Schema>, value: &Value, form: Form, 
                 if place > 0 {
                     out.push(b',');
                 }
-                self::value(out, items, element, form, depth + 1)?;
+                self::value(out, items, element, form.element(place), depth + 1)?;
             }
             out.push(b']');
         }
@@ -129,14 +101,22 @@ fn value(out: &mut Vec<u8>, schema: Option<&Schema>, value: &Value, form: Form, 
             let values =
                 schema.and_then(|schema| if let Type::Map(_, values) = &schema.kind { Some(&**values) } else { None });
             let entries = entries.iter().map(|(name, value)| (java_text(None, name), values, value));
-            object(out, entries, |_| form, depth)?;
+            object(out, entries, |name| form.member(name), depth)?;
         }
         (_, Value::Struct(values)) => {
             let fields = schema.map(Schema::fields).unwrap_or_default().iter().zip(values);
             let fields = fields.map(|(field, value)| (field.name.clone(), Some(&*field.schema), value));
-            object(out, fields, |_| Form::Text, depth)?;
+            object(out, fields, |name| form.member(name), depth)?;
         }
         (_, value) => out.extend_from_slice(java_text(None, value).as_bytes()),
+    }
+    Ok(())
+}
+
+fn integer(out: &mut Vec<u8>, schema: Option<&Schema>, number: i64, form: &Form) -> Result<(), DataError> {
+    match form.time_text(schema, number)? {
+        Some(time) => text(out, time.as_bytes()),
+        None => out.extend_from_slice(number.to_string().as_bytes()),
     }
     Ok(())
 }

@@ -11,15 +11,6 @@ use super::properties as keys;
 /// The property of all connectors that says whether records may fail.
 const TOLERANCE: &str = "errors.tolerance";
 const HTTPS_PORT: i32 = 8443;
-/// Settings of each insert, unless the configuration has others: unknown fields are no error, dates may have a zone,
-/// and the answer comes after the insert. The number of a bad row counts from the first one without parallel parsing.
-const DEFAULTS: [(&str, &str); 5] = [
-    ("input_format_skip_unknown_fields", "1"),
-    ("date_time_input_format", "best_effort"),
-    ("wait_end_of_query", "1"),
-    ("async_insert", "0"),
-    ("input_format_parallel_parsing", "0"),
-];
 
 /// A table with its database.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +25,9 @@ pub(super) struct StateTable {
     pub(super) name: TableName,
     pub(super) path: String,
     pub(super) cluster: Option<String>,
+    /// The name of the connector, which is a part of its keys.
+    pub(super) connector: String,
+    pub(super) tolerates_mismatch: bool,
 }
 
 /// What the properties ask for.
@@ -83,13 +77,12 @@ impl Settings {
             return Err(config.invalid(&keys::SPLIT_CHAR, "enableDbTopicSplit needs it"));
         }
         let database = config.string(&keys::DATABASE)?;
-        let mut of_inserts: BTreeMap<String, String> =
-            DEFAULTS.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        of_inserts.extend(pairs(config, &keys::SETTINGS)?);
         let state = StateTable {
             name: TableName { database: database.clone(), table: config.string(&keys::STATE_TABLE)? },
             path: config.string(&keys::STATE_PATH)?,
             cluster: Some(config.string(&keys::CLUSTER)?).filter(|cluster| !cluster.is_empty()),
+            connector: config.0.get("name").cloned().unwrap_or_default(),
+            tolerates_mismatch: config.boolean(&keys::TOLERATES_MISMATCH)?,
         };
         Ok(Self {
             http,
@@ -97,7 +90,7 @@ impl Settings {
             timeout: Duration::from_secs(config.int(&keys::TIMEOUT)?.unsigned_abs().into()),
             insert_timeout: Duration::from_millis(config.long(&keys::INSERT_TIMEOUT)?.unsigned_abs()),
             retries: config.int(&keys::RETRIES)?.unsigned_abs(),
-            of_inserts,
+            of_inserts: pairs(config, &keys::SETTINGS)?,
             tables: pairs(config, &keys::TABLES)?,
             split: Some(split).filter(|_| splits),
             drops_without_table: config.boolean(&keys::MISSING_TABLES)?,

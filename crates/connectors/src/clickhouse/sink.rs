@@ -6,7 +6,8 @@
 //! After a crash between the two states, the task inserts the same records with the same token, and the server drops
 //! them if it has them. Until all of them are there, the task holds them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ottla_connect_api::connector::{Errant, Offsets, SinkRecord, SinkTask};
@@ -14,12 +15,10 @@ use ottla_connect_api::{DataError, Work};
 use serde_json::Value as Json;
 
 use super::client::{Client, Failure, literal};
-use super::row::{Columns, Form, write};
+use super::column::{Columns, Form};
+use super::row::write;
 use super::settings::{Settings, TableName};
-use super::state::{Range, State, States};
-
-/// A topic and the number of a partition.
-type Place = (String, i32);
+use super::state::{Place, Range, State, States, unique_token};
 
 /// A record as a line of JSON.
 #[derive(Debug)]
@@ -39,10 +38,10 @@ struct Batch {
 }
 
 /// What the task knows of a partition with `exactlyOnce`.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Partition {
     /// The last insert.
-    state: Option<State>,
+    state: State,
     /// Rows of an insert that the server may have already, and that is not whole yet.
     held: Vec<Row>,
     /// The offset after the last record.
@@ -57,6 +56,8 @@ pub(super) struct ClickHouseTask {
     /// Set with `exactlyOnce`.
     states: Option<States>,
     partitions: BTreeMap<Place, Partition>,
+    /// Partitions of which the group has committed a record.
+    committed: BTreeSet<Place>,
     columns: BTreeMap<TableName, Arc<Columns>>,
     errant: Vec<(u64, DataError)>,
     /// The number of the next record.
@@ -94,6 +95,7 @@ impl ClickHouseTask {
             states: settings.state.clone().map(States::new),
             settings,
             partitions: BTreeMap::new(),
+            committed: BTreeSet::new(),
             columns: BTreeMap::new(),
             errant: Vec::new(),
             next: 0,
@@ -115,7 +117,7 @@ impl ClickHouseTask {
         };
         let columns: Columns = rows.iter().filter_map(column).collect();
         if columns.is_empty() {
-            let cause = format!("ClickHouse has no table {}.{}", table.database, table.table);
+            let cause = format!("ClickHouse has no table {}.{} that the user can access", table.database, table.table);
             if !self.settings.drops_without_table {
                 return Err(DataError(cause));
             }
@@ -150,11 +152,12 @@ impl ClickHouseTask {
     /// Takes the next records of a partition.
     async fn take(&mut self, place: &Place, records: Vec<(u64, SinkRecord)>) -> Result<(), DataError> {
         let table = self.settings.table(&place.0);
+        let first = records.first().map_or(-1, |(_, record)| record.offset);
         let last = records.last().map_or(-1, |(_, record)| record.offset);
         let Some(columns) = self.columns(&table).await? else { return Ok(()) };
         let rows = self.rows(&columns, records);
         if self.states.is_some() {
-            return self.take_once(place, &table, rows, last).await;
+            return self.take_once(place, &table, rows, Range { first, last }).await;
         }
         self.insert(place, &table, Batch::new(rows)).await
     }
@@ -165,33 +168,40 @@ impl ClickHouseTask {
         place: &Place,
         table: &TableName,
         mut rows: Vec<Row>,
-        last: i64,
+        read: Range,
     ) -> Result<(), DataError> {
-        if let Some(states) = &mut self.states
-            && !self.partitions.contains_key(place)
-        {
-            let state = states.read(&self.client, &place.0, place.1).await?;
-            self.partitions.insert(place.clone(), Partition { state, ..Partition::default() });
-        }
-        let partition = self.partitions.entry(place.clone()).or_default();
-        partition.next = last + 1;
-        if let Some(State { range, is_done }) = partition.state {
-            let count = rows.len();
-            // The inserts before the last one have succeeded.
-            rows.retain(|row| if is_done { row.offset > range.last } else { row.offset >= range.first });
-            if rows.len() < count {
-                let (topic, number) = place;
-                tracing::info!(topic, partition = number, "{} records are in the table already", count - rows.len());
+        let Some(states) = &mut self.states else { return Ok(()) };
+        let partition = match self.partitions.entry(place.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                states.prepare(&mut self.client).await?;
+                let has_committed = self.committed.contains(place);
+                let state = states.read(&self.client, (place, table), read.first, has_committed).await?;
+                new.insert(Partition { state, held: Vec::new(), next: read.first })
             }
-            if !is_done {
-                partition.held.append(&mut rows);
-                if last < range.last {
-                    return Ok(());
-                }
-                rows = std::mem::take(&mut partition.held);
-                let later = rows.split_off(rows.partition_point(|row| row.offset <= range.last));
-                let repeated = Batch { range, rows: std::mem::replace(&mut rows, later) };
-                self.insert(place, table, Some(repeated)).await?;
+        };
+        states.check((place, table), &partition.state, read.first)?;
+        partition.next = read.last + 1;
+        let State { range, is_done, .. } = partition.state;
+        let count = rows.len();
+        // The inserts before the last one have succeeded.
+        rows.retain(|row| if is_done { row.offset > range.last } else { row.offset >= range.first });
+        if rows.len() < count {
+            let (topic, number) = place;
+            tracing::info!(topic, partition = number, records = count - rows.len(), "skipping inserted records");
+        }
+        if !is_done {
+            partition.held.append(&mut rows);
+            if read.last < range.last {
+                return Ok(());
+            }
+            rows = std::mem::take(&mut partition.held);
+            let later = rows.split_off(rows.partition_point(|row| row.offset <= range.last));
+            let repeated = Batch { range, rows: std::mem::replace(&mut rows, later) };
+            self.insert(place, table, Some(repeated)).await?;
+            // The task fails. A later insert would mark the rows of the refused one as inserted.
+            if !self.errant.is_empty() && !self.settings.is_tolerant {
+                return Ok(());
             }
         }
         self.insert(place, table, Batch::new(rows)).await
@@ -201,9 +211,9 @@ impl ClickHouseTask {
     async fn insert(&mut self, place: &Place, table: &TableName, batch: Option<Batch>) -> Result<(), DataError> {
         let mut batches: VecDeque<Batch> = batch.into_iter().collect();
         while let Some(mut batch) = batches.pop_front() {
-            let Range { first, last } = batch.range;
-            let token = format!("{}-{}-{first}-{last}", place.0, place.1);
-            self.remember(place, State { range: batch.range, is_done: false }).await?;
+            self.remember(place, |state| (state.range, state.is_done) = (batch.range, false)).await?;
+            // Without a state, offsets do not identify records: topics can be merged by a transformation, or recreated.
+            let token = self.partitions.get(place).map_or_else(unique_token, |partition| partition.state.token());
             let lines: Vec<&[u8]> = batch.rows.iter().map(|row| row.line.as_slice()).collect();
             let inserted = match lines.is_empty() {
                 true => Ok(()),
@@ -211,7 +221,7 @@ impl ClickHouseTask {
             };
             let cause = match inserted {
                 Ok(()) => {
-                    self.remember(place, State { range: batch.range, is_done: true }).await?;
+                    self.remember(place, |state| state.is_done = true).await?;
                     continue;
                 }
                 Err(Failure::OfRow(cause)) => cause,
@@ -242,13 +252,14 @@ impl ClickHouseTask {
         Ok(())
     }
 
-    /// Writes the state of a partition, if there are states.
-    async fn remember(&mut self, place: &Place, state: State) -> Result<(), DataError> {
-        let Some(states) = &self.states else { return Ok(()) };
-        let partition = self.partitions.entry(place.clone()).or_default();
-        if partition.state != Some(state) {
-            states.write(&self.client, &place.0, place.1, state).await?;
-            partition.state = Some(state);
+    /// Changes and stores the state of a partition, if it has one.
+    async fn remember(&mut self, place: &Place, change: impl FnOnce(&mut State)) -> Result<(), DataError> {
+        let (Some(states), Some(partition)) = (&self.states, self.partitions.get_mut(place)) else { return Ok(()) };
+        let mut state = partition.state.clone();
+        change(&mut state);
+        if partition.state != state {
+            states.write(&self.client, (place, &self.settings.table(&place.0)), &state).await?;
+            partition.state = state;
         }
         Ok(())
     }
@@ -301,9 +312,28 @@ impl SinkTask for ClickHouseTask {
         Some(self.partitions.iter().map(|(place, partition)| (place.clone(), offset(partition))).collect())
     }
 
+    fn needs_group_offset(&self, topic: &str, partition: i32) -> bool {
+        !self.partitions.contains_key(&(topic.to_owned(), partition))
+    }
+
+    fn group_offsets(&mut self, offsets: Offsets) -> Work<'_, Result<(), DataError>> {
+        Box::pin(async move {
+            for (place, offset) in offsets {
+                self.remember(&place, |state| state.committed = state.committed.max(offset)).await?;
+                if offset > 0 {
+                    self.committed.insert(place);
+                }
+            }
+            Ok(())
+        })
+    }
+
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         // Another task may insert their next records.
-        partitions.iter().for_each(|place| drop(self.partitions.remove(place)));
+        for place in partitions {
+            self.partitions.remove(place);
+            self.committed.remove(place);
+        }
         Box::pin(async {})
     }
 }

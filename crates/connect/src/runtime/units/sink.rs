@@ -207,6 +207,9 @@ impl Sink<'_> {
         self.is_dirty |= !records.is_empty();
         self.errors.counters.read.add(records.len() as u64);
         let keeps_offsets = self.task.offsets().is_some();
+        if keeps_offsets {
+            self.fetch_group_offsets(&records).await?;
+        }
         let mut converted = Vec::with_capacity(records.len());
         for record in records {
             if !self.topics.contains(&record.topic) {
@@ -233,6 +236,23 @@ impl Sink<'_> {
         self.task.put(converted).await?;
         self.errors.counters.written.add(count);
         self.judge().await
+    }
+
+    /// Fetches the committed offsets that the task needs before it gets these records.
+    async fn fetch_group_offsets(&mut self, records: &[ConsumerRecord]) -> Result<(), Halt> {
+        let runs = records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic);
+        let mut needed: Vec<_> = runs.filter_map(|run| run.first().map(ConsumerRecord::topic_partition)).collect();
+        needed.retain(|partition| self.task.needs_group_offset(&partition.topic, partition.partition));
+        if needed.is_empty() {
+            return Ok(());
+        }
+        let committed = self.consumer.committed(&needed).await.map_err(failed)?;
+        self.report_group_offsets(&committed).await
+    }
+
+    async fn report_group_offsets(&mut self, committed: &Offsets) -> Result<(), Halt> {
+        let offsets = committed.iter().map(|(tp, at)| ((tp.topic.to_string(), tp.partition), at.offset)).collect();
+        Ok(self.task.group_offsets(offsets).await?)
     }
 
     /// Skips the records that the task refuses, and reads those again that it has dropped.
@@ -331,6 +351,7 @@ impl Sink<'_> {
         let outcome = self.consumer.commit_offsets(offsets.clone()).await;
         let is_committed = self.judge_commit(outcome)?;
         if is_committed {
+            self.report_group_offsets(&offsets).await?;
             self.committed.extend(offsets);
         }
         Ok(is_committed)

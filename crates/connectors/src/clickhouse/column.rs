@@ -1,0 +1,176 @@
+//! [`Form`]: how dates and times are written for a column type.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_api::DataError;
+use ottla_connect_api::data::{DAY_MS, Logical, Moment, Schema};
+
+/// How deeply types are parsed.
+const MAX_DEPTH: usize = 32;
+/// Nanoseconds in a second.
+const SECOND: i128 = 1_000_000_000;
+const DAY: i128 = DAY_MS as i128 * 1_000_000;
+
+/// The columns of a table.
+pub(super) type Columns = BTreeMap<String, Form>;
+
+/// How dates and times are written for a column type.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Form {
+    Date,
+    Date32,
+    DateTime,
+    /// With the number of fractional digits.
+    DateTime64(u32),
+    /// A number, as the record has it.
+    Number,
+    /// An array or a map, with the form of its values.
+    Collection(Box<Form>),
+    /// The elements, whose names may be empty.
+    Tuple(Vec<(String, Form)>),
+    /// Any other type.
+    Text,
+}
+
+/// Splits at a separator outside parentheses and quotes.
+fn split(text: &str, separator: char) -> impl Iterator<Item = &str> {
+    let (mut depth, mut quote, mut is_escaped) = (0_i64, None, false);
+    let parts = text.split(move |letter: char| {
+        match (quote, letter) {
+            _ if is_escaped => is_escaped = false,
+            (Some(_), '\\') => is_escaped = true,
+            (Some(open), _) if open == letter => quote = None,
+            (None, '\'' | '`') => quote = Some(letter),
+            (None, '(') => depth += 1,
+            (None, ')') => depth -= 1,
+            _ => {}
+        }
+        letter == separator && depth == 0 && quote.is_none()
+    });
+    parts.map(str::trim)
+}
+
+impl Form {
+    /// The form for a type, such as `Nullable(DateTime64(3))`.
+    pub(super) fn of(column: &str) -> Self {
+        Self::parse(column, 0)
+    }
+
+    fn parse(kind: &str, depth: usize) -> Self {
+        let (name, arguments) = kind.strip_suffix(')').and_then(|kind| kind.split_once('(')).unwrap_or((kind, ""));
+        let mut arguments = split(arguments, ',');
+        let element = |element: &str| match split(element, ' ').collect::<Vec<_>>()[..] {
+            [name, kind] => (name.trim_matches('`').to_owned(), Self::parse(kind, depth + 1)),
+            _ => (String::new(), Self::parse(element, depth + 1)),
+        };
+        match name {
+            _ if depth > MAX_DEPTH => Self::Text,
+            "Nullable" | "LowCardinality" | "SimpleAggregateFunction" => {
+                Self::parse(arguments.last().unwrap_or_default(), depth + 1)
+            }
+            "Array" | "Map" => Self::Collection(Box::new(Self::parse(arguments.last().unwrap_or_default(), depth + 1))),
+            "Tuple" => Self::Tuple(arguments.map(element).collect()),
+            "Nested" => Self::Collection(Box::new(Self::Tuple(arguments.map(element).collect()))),
+            "Date" => Self::Date,
+            "Date32" => Self::Date32,
+            "DateTime" => Self::DateTime,
+            "DateTime64" => Self::DateTime64(arguments.next().and_then(|digits| digits.parse().ok()).unwrap_or(3)),
+            _ if ["Int", "UInt", "Float"].iter().any(|begin| name.starts_with(begin)) => Self::Number,
+            _ => Self::Text,
+        }
+    }
+
+    /// The form of an element of a JSON array.
+    pub(super) fn element(&self, index: usize) -> &Self {
+        match self {
+            Self::Collection(values) => values,
+            Self::Tuple(elements) => elements.get(index).map_or(&Self::Text, |(_, form)| form),
+            _ => &Self::Text,
+        }
+    }
+
+    /// The form of a member of a JSON object.
+    pub(super) fn member(&self, name: &str) -> &Self {
+        let index = match self {
+            Self::Tuple(elements) => elements.iter().position(|(known, _)| known == name),
+            _ => Some(0),
+        };
+        index.map_or(&Self::Text, |index| self.element(index))
+    }
+
+    /// Nanoseconds per unit of an integer, if it is a date or a time. The schema has precedence over the column.
+    fn unit(&self, schema: Option<&Schema>) -> Option<i128> {
+        let name = schema.and_then(|schema| schema.name.as_deref()?.strip_prefix("io.debezium.time."));
+        Some(match (self, schema.and_then(Schema::logical), name) {
+            (Self::Number, ..) => return None,
+            (_, Some(Logical::Timestamp), _) => 1_000_000,
+            (_, Some(Logical::Date), _) => DAY,
+            (Self::Text | Self::Collection(_) | Self::Tuple(_), ..) => return None,
+            (_, _, Some("Timestamp")) => 1_000_000,
+            (_, _, Some("MicroTimestamp")) => 1_000,
+            (_, _, Some("NanoTimestamp")) => 1,
+            (_, _, Some("Date")) | (Self::Date | Self::Date32, ..) => DAY,
+            (Self::DateTime, ..) => SECOND,
+            (Self::DateTime64(digits), ..) => 10_i128.pow(9_u32.saturating_sub(*digits)),
+        })
+    }
+
+    /// The text for an integer that is a date or a time. Server versions disagree on the unit of a bare number.
+    ///
+    /// # Errors
+    /// When the value is out of range. The server would silently store the nearest value that it supports.
+    pub(super) fn time_text(&self, schema: Option<&Schema>, number: i64) -> Result<Option<String>, DataError> {
+        let Some(unit) = self.unit(schema) else { return Ok(None) };
+        let nanos = i128::from(number) * unit;
+        let range = match self {
+            Self::Date => 0..(DAY << 16),
+            Self::DateTime => 0..(SECOND << 32),
+            // The years 1 to 9999.
+            Self::Date32 | Self::DateTime64(_) => -719_162 * DAY..2_932_897 * DAY,
+            _ => i128::MIN..i128::MAX,
+        };
+        let ms = i64::try_from(nanos.div_euclid(1_000_000)).ok().filter(|_| range.contains(&nanos));
+        let ms = ms.ok_or_else(|| DataError(format!("{number} is out of range for a column of type {self:?}")))?;
+        let moment = Moment::from_ms(ms);
+        Ok(Some(match nanos.rem_euclid(1_000_000) {
+            _ if unit == DAY || matches!(self, Self::Date | Self::Date32) => moment.date(),
+            0 => moment.to_string(),
+            rest => format!("{}{rest:06}Z", moment.to_string().trim_end_matches('Z')),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::Type;
+
+    use super::*;
+
+    #[test]
+    fn an_integer_has_the_unit_of_its_schema_or_else_of_its_column() {
+        let text = |kind, schema, number| Form::of(kind).time_text(schema, number).map(Option::unwrap_or_default);
+        let mut micros = Schema::new(Type::Int64);
+        micros.name = Some("io.debezium.time.MicroTimestamp".to_owned());
+        for (kind, schema, number, expected) in [
+            ("Nullable(DateTime64(3, 'UTC'))", None, 1_766_448_000_000, "2025-12-23T00:00:00.000Z"),
+            ("DateTime64(6)", None, -1, "1969-12-31T23:59:59.999999000Z"),
+            ("DateTime64(3)", None, 253_402_300_799_999, "9999-12-31T23:59:59.999Z"),
+            ("DateTime('UTC')", Some(&micros), 5_000_000, "1970-01-01T00:00:05.000Z"),
+            ("Date32", None, -5, "1969-12-27"),
+            ("String", Some(&micros), 5, ""),
+        ] {
+            assert_eq!(text(kind, schema, number).unwrap(), expected, "{kind}");
+        }
+        for (kind, number) in [("DateTime", 1_766_448_000_000), ("Date", -1), ("DateTime64(0)", i64::MAX)] {
+            assert!(text(kind, None, number).unwrap_err().0.contains("out of range"), "{kind}");
+        }
+    }
+
+    #[test]
+    fn nested_types_are_parsed() {
+        let form =
+            Form::of(r"Array(Tuple(e Enum8('a,\'(' = 1), `b c` Map(String, Tuple(Int8, DateTime64(6, 'UTC')))))");
+        assert_eq!(form.element(3).member("b c").member("key").element(1), &Form::DateTime64(6));
+        assert_eq!(form.element(0).member("unknown"), &Form::Text);
+    }
+}
