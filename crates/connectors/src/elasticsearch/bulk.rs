@@ -68,6 +68,10 @@ pub(super) async fn write(
                     again.push(((number, operation), cause));
                     continue;
                 }
+                Verdict::Conflict(cause) if settings.on_conflict == OnRefusal::Report => {
+                    let hint = "behavior.on.version.conflict=ignore keeps the stored document and discards the record";
+                    (OnRefusal::Report, format!("{cause}; {hint}"))
+                }
                 Verdict::Conflict(cause) => (settings.on_conflict, cause),
                 Verdict::Malformed(cause) => (settings.on_malformed, cause),
                 Verdict::Failed(cause) => return Err(DataError::new(cause)),

@@ -4,6 +4,10 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::data::{DAY_MS, Decimal, Logical, Schema, Type, Value};
 use serde_json::{Map, Value as Json, json};
 
+use super::operation::TIMESTAMP;
+
+/// The default has the opposite order, and so reads some numbers as years. The second format is for queries.
+const DATE_FORMAT: &str = "epoch_millis||strict_date_optional_time";
 /// How deeply schemas contain each other at most.
 const MAX_DEPTH: usize = 100;
 
@@ -20,7 +24,12 @@ pub(super) fn mapping(schema: Option<&Schema>, compact_maps: bool) -> Result<Jso
     if !matches!(schema.kind, Type::Struct(_)) {
         return Err(DataError::new(format!("a {} is no document; it must be a struct", schema.kind.name())));
     }
-    field(schema, compact_maps, 0)
+    let mut mapping = field(schema, compact_maps, 0)?;
+    // A data stream has this field from the start, and the format of a field cannot be changed.
+    if let Some(Json::Object(timestamp)) = mapping.pointer_mut(&format!("/properties/{TIMESTAMP}")) {
+        timestamp.remove("format");
+    }
+    Ok(mapping)
 }
 
 fn field(schema: &Schema, compact_maps: bool, depth: usize) -> Result<Json, DataError> {
@@ -54,6 +63,9 @@ fn field(schema: &Schema, compact_maps: bool, depth: usize) -> Result<Json, Data
         (_, Type::Boolean) => "boolean",
     };
     let mut field = json!({"type": name});
+    if name == "date" {
+        field["format"] = json!(DATE_FORMAT);
+    }
     if let Some(default) = schema.default.as_ref().and_then(|default| null_value(schema, default)) {
         field["null_value"] = default;
     }
@@ -104,7 +116,7 @@ mod tests {
         let text = json!({"type": "text", "fields": {"keyword": {"type": "keyword", "ignore_above": 256}}});
         let mut expected = json!({"properties": {
             "count": {"type": "integer", "null_value": 1},
-            "at": {"type": "date"},
+            "at": {"type": "date", "format": DATE_FORMAT},
             "price": {"type": "double"},
             "tags": text,
             "counts": {"type": "object"},

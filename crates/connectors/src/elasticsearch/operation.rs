@@ -45,7 +45,8 @@ pub(super) fn operation(
             }
             OnNull::Delete => {}
             OnNull::Fail => {
-                let cause = "the record has no value; behavior.on.null.values=ignore or delete takes it";
+                let cause = "the record has no value; behavior.on.null.values=ignore discards such records, and \
+                             behavior.on.null.values=delete deletes their documents";
                 return Err(DataError::new(cause));
             }
         }

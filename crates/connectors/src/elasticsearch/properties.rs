@@ -258,10 +258,10 @@ pub(super) const OPENSEARCH_MALFORMED: ConfigKey = ConfigKey { valid: OneOf(ON_R
 pub(super) const CONFLICTS: ConfigKey = key(
     "behavior.on.version.conflict",
     Text,
-    Some("fail"),
+    Some("ignore"),
     OneOf(ON_REFUSAL),
     Low,
-    "What happens when the nodes have a newer version of a document, as after records are read again.",
+    "What happens when the nodes have a newer version of a document, as after records are read again. The Java connector's default is fail.",
 );
 pub(super) const ROUTING: ConfigKey = key(
     "routing.type",

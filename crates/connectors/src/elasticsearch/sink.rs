@@ -20,7 +20,7 @@ use super::access::Client;
 use super::bulk::{Numbered, refuse, write};
 use super::index::Indexes;
 use super::operation::operation;
-use super::settings::Settings;
+use super::settings::{OnRefusal, Settings};
 
 /// How often the task looks at its requests while there are no records.
 const LOOK: Duration = Duration::from_secs(1);
@@ -111,8 +111,9 @@ impl ElasticsearchTask {
         let Some((first, _)) = self.waiting.first() else { return Ok(()) };
         let (first, records) = (*first, self.waiting.len());
         let batches = &self.settings.batches;
-        // Updates have no versions: their order must stay.
-        let max_in_flight = if self.settings.documents.updates { 1 } else { batches.max_in_flight };
+        // Updates have no versions, so their order must stay. Requests that overtake each other also cause conflicts.
+        let is_ordered = self.settings.documents.updates || self.settings.on_conflict == OnRefusal::Report;
+        let max_in_flight = if is_ordered { 1 } else { batches.max_in_flight };
         let max_buffered = batches.max_buffered;
         while self.flights.len() >= max_in_flight
             || !self.flights.is_empty()

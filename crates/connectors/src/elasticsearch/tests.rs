@@ -214,7 +214,9 @@ fn refused_documents_are_named() {
 
     let linger = ("linger.ms", "60000");
     assert_eq!(put(Elasticsearch, &[(200, CONFLICT)], &[linger], numbers(1)).errant, Ok(vec![]));
-    assert_eq!(put(OpenSearch, &[(200, CONFLICT)], &[linger], numbers(1)).errant.unwrap().len(), 1);
+    assert_eq!(put(OpenSearch, &[(200, CONFLICT)], &[linger], numbers(1)).errant, Ok(vec![]));
+    let strict = [linger, ("behavior.on.version.conflict", "fail")];
+    assert_eq!(put(OpenSearch, &[(200, CONFLICT)], &strict, numbers(1)).errant.unwrap().len(), 1);
 }
 
 #[test]
