@@ -5,6 +5,7 @@ use ottla_connect_api::config::Config;
 
 use crate::support::{Node, config, eventually, with_node};
 use crate::systems::clickhouse::ClickHouse;
+use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION};
 use crate::systems::with_access;
 use crate::systems::worker::KilledWorker;
 
@@ -27,11 +28,16 @@ const SINK: [(&str, &str); 3] = [
 #[ignore = "deep: starts ClickHouse"]
 fn each_record_is_one_row_though_server_and_worker_are_killed() {
     with_node(|node| async move {
-        let Some(mut clickhouse) = ClickHouse::start().await else { return };
+        let Some(mut clickhouse) = ClickHouse::engine("EmbeddedRocksDB").await else { return };
         clickhouse.run(TABLE).await;
         let access = clickhouse.access();
         // Small inserts: the answers to some are lost.
-        let own = [("exactlyOnce", "true"), ("retryCount", "20"), ("consumer.override.max.poll.records", "20")];
+        let own = [
+            ("exactlyOnce", "true"),
+            ("retryCount", "20"),
+            SHORT_SESSION,
+            ("consumer.override.max.poll.records", "20"),
+        ];
         let properties = with_access(&[&SINK[..], &own].concat(), &access);
         let has = async |clickhouse: &ClickHouse, count: i32| {
             let query = "SELECT count() >= 1, uniqExact(id) FROM orders";
@@ -53,8 +59,7 @@ fn each_record_is_one_row_though_server_and_worker_are_killed() {
             clickhouse.run("SELECT count() > 100 FROM orders").await == ["1"]
         })
         .await;
-        clickhouse.kill();
-        clickhouse.run_again().await;
+        clickhouse.process.restart().await;
         has(&clickhouse, 240).await;
         drop(worker);
         assert_eq!(clickhouse.run("SELECT DISTINCT item, at FROM orders").await, ["cup\t2026-12-22 10:11:12.013"]);
@@ -65,7 +70,7 @@ fn each_record_is_one_row_though_server_and_worker_are_killed() {
 #[ignore = "deep: starts ClickHouse"]
 fn records_that_do_not_fit_the_table_are_dead_letters() {
     with_node(|node| async move {
-        let Some(clickhouse) = ClickHouse::start().await else { return };
+        let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
         clickhouse.run(TABLE).await;
         produce(&node, 0..3).await;
         node.produce("orders", &[r#"{"id":"three"}"#, "[]", r#"{"id":4}"#, r#"{"id":{}}"#]).await;
@@ -89,5 +94,146 @@ fn records_that_do_not_fit_the_table_are_dead_letters() {
         })
         .await;
         worker.stop().await;
+    });
+}
+
+const EXACTLY_ONCE: (&str, &str) = ("exactlyOnce", "true");
+const INTO_COPY: (&str, &str) = ("topic2TableMap", "orders=copy");
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn a_real_server_gets_all_records_from_a_restricted_user_despite_crashes() {
+    with_node(|node| async move {
+        let Some(mut clickhouse) = ClickHouse::server().await else { return };
+        clickhouse.run("CREATE TABLE orders (id Int64, item String, at DateTime) ENGINE = MergeTree ORDER BY id").await;
+        clickhouse.run("CREATE TABLE copy AS orders").await;
+        let access = clickhouse.access();
+        let sink = with_access(&[&SINK[..], &[SHORT_SESSION]].concat(), &access);
+        let has = async |clickhouse: &ClickHouse, count: &str| {
+            eventually(count, async || clickhouse.run("SELECT uniqExact(id) FROM orders").await == [count]).await;
+        };
+        produce(&node, 0..50).await;
+        let killed = KilledWorker::start(&node, &sink);
+        has(&clickhouse, "50").await;
+        clickhouse.process.kill();
+        produce(&node, 50..100).await;
+        drop(killed);
+        let killed = KilledWorker::start(&node, &sink);
+        clickhouse.process.restart().await;
+        has(&clickhouse, "100").await;
+        drop(killed);
+        assert_eq!(clickhouse.run("SELECT DISTINCT item, at FROM orders").await, ["cup\t2026-12-22 10:11:12"]);
+
+        let worker = RestWorker::start(&node).await;
+        node.produce("orders", &[r#"{"id":"bad"}"#]).await;
+        worker.put("second", &sink, &[&[INTO_COPY][..], &DEAD_LETTERS].concat()).await;
+        worker.commits("second", 101).await;
+        assert_eq!(clickhouse.run("SELECT count(), uniqExact(id) FROM copy").await, ["100\t100"]);
+        assert_eq!(node.values("letters").await, [r#"{"id":"bad"}"#]);
+
+        let refused = worker.try_put("wrong", &sink, &[("password", "wrong")]).await.text;
+        assert!(refused.contains("configuration password"), "{refused}");
+        worker.put("reader", &sink, &[("username", "reader"), ("retryCount", "0"), DEAD_LETTERS[0]]).await;
+        assert!(worker.failure("reader").await.contains("readonly"));
+        worker.put("once", &sink, &[EXACTLY_ONCE]).await;
+        assert!(worker.failure("once").await.contains("exactlyOnce is not supported"));
+        worker.stop().await;
+    });
+}
+
+/// Runs a scenario with the current engine, the tables `orders` and `copy`, ten records, and the properties of a sink.
+fn with_engine(scenario: impl AsyncFnOnce(&Node, &ClickHouse, &RestWorker, &[(&str, &str)])) {
+    with_node(|node| async move {
+        let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
+        clickhouse.run(TABLE).await;
+        clickhouse.run("CREATE TABLE copy AS orders").await;
+        produce(&node, 0..10).await;
+        let worker = RestWorker::start(&node).await;
+        scenario(&node, &clickhouse, &worker, &with_access(&SINK, &clickhouse.access())).await;
+        worker.stop().await;
+    });
+}
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn neither_a_second_connector_nor_an_offset_reset_skips_records() {
+    with_engine(async |_, clickhouse, worker, sink| {
+        worker.put("first", sink, &[EXACTLY_ONCE]).await;
+        worker.commits("first", 10).await;
+        worker.put("second", sink, &[EXACTLY_ONCE, INTO_COPY]).await;
+        worker.commits("second", 10).await;
+        assert_eq!(clickhouse.run("SELECT count() FROM copy").await, ["10"]);
+
+        worker.seek("first", "orders", 0).await;
+        let error = worker.failure("first").await;
+        assert!(error.contains("the offsets were reset"), "{error}");
+        // The statement in the error makes the connector insert the records again.
+        clickhouse.run(error.split('"').nth(1).unwrap()).await;
+        eventually("all are inserted again", async || clickhouse.run("SELECT count() FROM orders").await == ["20"])
+            .await;
+    });
+}
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn a_legacy_state_is_used_only_with_committed_offsets_or_on_request() {
+    with_engine(async |_, clickhouse, worker, sink| {
+        // An earlier release crashed after it had inserted the offsets 4 and 5.
+        for statement in [
+            "CREATE TABLE connect_state (`key` String, minOffset BIGINT, maxOffset BIGINT, state String) \
+             ENGINE=KeeperMap('/kafka-connect') PRIMARY KEY `key`",
+            "INSERT INTO connect_state VALUES ('orders-0', 4, 5, 'BEFORE_PROCESSING')",
+            "INSERT INTO orders (id) VALUES (0), (1), (2), (3)",
+            "INSERT INTO orders (id) SETTINGS insert_deduplication_token = 'orders-0-4-5' VALUES (4), (5)",
+        ] {
+            clickhouse.run(statement).await;
+        }
+        worker.put("sink", sink, &[EXACTLY_ONCE]).await;
+        assert!(worker.failure("sink").await.contains("may belong to another connector"));
+        worker.seek("sink", "orders", 2).await;
+        worker.commits("sink", 10).await;
+        assert_eq!(clickhouse.run("SELECT count(), uniqExact(id) FROM orders").await, ["10\t10"]);
+
+        worker.put("tolerant", sink, &[EXACTLY_ONCE, INTO_COPY, ("tolerateStateMismatch", "true")]).await;
+        worker.commits("tolerant", 10).await;
+        assert_eq!(clickhouse.run("SELECT min(id), count() FROM copy").await, ["4\t6"]);
+    });
+}
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn equal_records_of_merged_topics_are_separate_rows() {
+    with_engine(async |node, clickhouse, worker, sink| {
+        node.create("b", 1).await;
+        node.produce("a", &[r#"{"id":1}"#]).await;
+        let merge = [
+            ("topics", "a,b"),
+            ("transforms", "merge"),
+            ("transforms.merge.type", "org.apache.kafka.connect.transforms.RegexRouter"),
+            ("transforms.merge.regex", ".+"),
+            ("transforms.merge.replacement", "orders"),
+        ];
+        worker.put("sink", sink, &merge).await;
+        worker.commits("sink", 1).await;
+        node.produce("b", &[r#"{"id":1}"#]).await;
+        worker.commits("sink", 2).await;
+        assert_eq!(clickhouse.run("SELECT count() FROM orders").await, ["2"]);
+    });
+}
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn integers_are_ticks_of_their_columns() {
+    with_engine(async |node, clickhouse, worker, sink| {
+        let columns = "ms DateTime64(3, 'UTC'), us Array(Tuple(at DateTime64(6, 'UTC'))), s DateTime, ns DateTime64(9)";
+        clickhouse.run(&format!("CREATE TABLE times ({columns}) ENGINE = Memory")).await;
+        let records =
+            [r#"{"ms":1766448000000,"us":[{"at":-1}]}"#, r#"{"s":1766448000000}"#, r#"{"ns":"2300-01-01T00:00:00Z"}"#];
+        node.produce("times", &records).await;
+        worker.put("sink", sink, &[&[("topics", "times")][..], &DEAD_LETTERS].concat()).await;
+        worker.commits("sink", 3).await;
+        let rows = clickhouse.run("SELECT ms, us[1].at FROM times").await;
+        assert_eq!(rows, ["2025-12-23 00:00:00.000\t1969-12-31 23:59:59.999999"]);
+        assert_eq!(node.values("letters").await, records[1..]);
     });
 }

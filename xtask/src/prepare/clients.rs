@@ -40,6 +40,11 @@ pub(super) fn platformatic(root: &Path, compat: &Path) -> Result<PathBuf> {
     npm(&root.join("compat/node/platformatic"), &compat.join("node-platformatic"), |cmd| cmd)
 }
 
+/// Azurite, the emulator of Azure Blob Storage.
+pub(super) fn azurite(root: &Path, compat: &Path) -> Result<PathBuf> {
+    npm(&root.join("compat/node/azurite"), &compat.join("node-azurite"), |cmd| cmd)
+}
+
 /// The framework NestJS.
 pub(super) fn nestjs(root: &Path, compat: &Path) -> Result<PathBuf> {
     npm(&root.join("compat/node/nestjs"), &compat.join("node-nestjs"), |cmd| cmd)

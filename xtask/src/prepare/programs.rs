@@ -55,6 +55,14 @@ pub(super) const ALL: &[Wanted] = &[
     ("chromium", "chromium", "the pages of the console"),
 ];
 
+/// For the tests against ClickHouse, OpenSearch and object stores.
+pub(super) const STORES: &[Wanted] = &[
+    ("python3", "python3", "chDB"),
+    ("mvn", "maven", "OpenSearch"),
+    ("unzip", "unzip", "OpenSearch"),
+    ("npm", "npm", "Azurite"),
+];
+
 /// For the container image.
 pub(super) const IMAGE: &[Wanted] =
     &[("buildah", "buildah", "the container image"), ("debootstrap", "debootstrap", "the container image")];
@@ -118,15 +126,30 @@ pub(super) fn promtool() -> Result<PathBuf> {
     if has("promtool") {
         return Ok("promtool".into());
     }
-    once(&target().join("compat/promtool"), "prometheus", || {
-        ensure!(has("apt-get") && has("dpkg-deb"), "promtool is not installed");
-        let dir = target().join("compat/promtool");
-        apt_get().args(["download", "-qq", "prometheus"]).dir(&dir).output()?;
+    unpack("prometheus", "compat/promtool")?;
+    Ok(promtool_path())
+}
+
+/// Takes the server out of Debian's package, whose installation would start it.
+pub(super) fn clickhouse_server() -> Result<PathBuf> {
+    const LIBRARIES: Wanted =
+        ("/usr/share/doc/clickhouse-common/copyright", "clickhouse-common", "the ClickHouse server");
+    let mut lacking = Vec::new();
+    install(&[LIBRARIES], &mut lacking);
+    ensure!(lacking.is_empty(), "{}", lacking.concat());
+    unpack("clickhouse-server", "compat/clickhouse-server")
+}
+
+/// Extracts a Debian package below the target directory.
+fn unpack(name: &str, dir: &str) -> Result<PathBuf> {
+    let dir = target().join(dir);
+    once(&dir, name, || {
+        ensure!(has("apt-get") && has("dpkg-deb"), "{name} is not installed");
+        apt_get().args(["download", "-qq", name]).dir(&dir).output()?;
         let is_package = |path: &PathBuf| path.extension().is_some_and(|end| end == "deb");
         let package = std::fs::read_dir(&dir)?.filter_map(|entry| Some(entry.ok()?.path())).find(is_package);
         Cmd::new("dpkg-deb").args(["-x"]).args([&package.context("nothing was fetched")?, &dir]).output().map(drop)
-    })?;
-    Ok(promtool_path())
+    })
 }
 
 fn has_plugin(file: &str) -> bool {

@@ -319,13 +319,21 @@ const CREDENTIALS: &[&str] = &[
     "com.amazonaws.auth.DefaultAWSCredentialsProviderChain",
     "software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider",
 ];
+const PROVIDER: Unserved = refused(
+    "s3.credentials.provider.class",
+    CREDENTIALS,
+    "remove it, and set aws.access.key.id and aws.secret.access.key; without them the connector uses the worker's credentials",
+);
+
+/// Properties of the Java source connector that are refused.
+pub(super) const UNSERVED_BY_SOURCE: &[Unserved] = &[PROVIDER];
 
 /// Properties of the Java connectors that are refused, or have no effect.
 pub(super) const UNSERVED: &[Unserved] = &[
     refused("gcs.proxy.url", &[], NO_PROXY),
     refused("hive.integration", &["false"], "remove it: there is no Hive"),
     refused("s3.acl.canned", &[], "remove it: the policy of the bucket says who may read files"),
-    refused("s3.credentials.provider.class", CREDENTIALS, "remove it, and name an access key, or leave the default"),
+    PROVIDER,
     refused("s3.object.tagging", &["false"], NO_TAGS),
     refused("s3.object.tagging.key.value.pairs", &[], NO_TAGS),
     refused("s3.proxy.url", &[], NO_PROXY),

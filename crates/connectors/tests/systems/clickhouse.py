@@ -1,7 +1,8 @@
 """ClickHouse's engine (chDB) behind the part of its HTTP interface that connectors use.
 
-Arguments: the port, and the directory of the data. A table of EmbeddedRocksDB takes the place of one of KeeperMap, which needs a Keeper:
-both have one row for each key. The answer to each third insert with a token is lost, as if the connection broke.
+Arguments: the port, the directory of the data, and the engine for tables that ask for KeeperMap. KeeperMap itself uses ClickHouse's
+in-memory test Keeper. EmbeddedRocksDB also has one row for each key, and survives a crash.
+The response to every third insert with a token is lost, as if the connection broke.
 """
 
 import base64
@@ -10,11 +11,16 @@ import importlib.util
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
-LOGIN = "Basic " + base64.b64encode(b"shop:sharp & short").decode()
+LOGINS = ["Basic " + base64.b64encode(user + b":sharp & short").decode() for user in (b"admin", b"shop")]
 OF_HTTP = {"query", "wait_end_of_query"}
 LOST = 3
+CONFIG = """<clickhouse>
+  <zookeeper><implementation>testkeeper</implementation></zookeeper>
+  <keeper_map_path_prefix>/tables</keeper_map_path_prefix>
+</clickhouse>"""
 
 
 def engine():
@@ -25,7 +31,8 @@ def engine():
     return module
 
 
-CLICKHOUSE = engine().connect(sys.argv[2])
+Path(f"{sys.argv[2]}.xml").write_text(CONFIG)
+CLICKHOUSE = engine().connect(f"{sys.argv[2]}?config-file={sys.argv[2]}.xml")
 LOCK = threading.Lock()
 INSERTS = [0]
 
@@ -35,23 +42,34 @@ def run(statement):
     return result.bytes() if result else b""
 
 
+def run_with(settings: dict[str, str], statement: str) -> bytes:
+    """As on a server, settings apply to one request only."""
+    try:
+        for name, value in settings.items():
+            run(f"SET {name} = '{value}'")
+        return run(statement)
+    finally:
+        for name in settings:
+            run(f"SET {name} = DEFAULT")
+
+
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_POST(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
-        if self.headers.get("Authorization") != LOGIN:
+        if "Content-Length" not in self.headers:
+            return self.answer(411, b"Code: 381. DB::Exception: no Content-Length. (HTTP_LENGTH_REQUIRED)")
+        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        if self.headers.get("Authorization") not in LOGINS:
             return self.answer(403, b"Code: 516. DB::Exception: Authentication failed. (AUTHENTICATION_FAILED)")
         parameters = dict(parse_qsl(urlsplit(self.path).query))
         query = parameters["query"]
-        if "KeeperMap" in query:
+        if "KeeperMap" in query and sys.argv[3] == "EmbeddedRocksDB":
             query = query.split("KeeperMap")[0] + "EmbeddedRocksDB PRIMARY KEY `key`"
         try:
             with LOCK:
-                for name, value in parameters.items():
-                    if name not in OF_HTTP:
-                        run(f"SET {name} = '{value}'")
-                answer = run(f"{query}\n{body}")
+                settings = {name: value for name, value in parameters.items() if name not in OF_HTTP}
+                answer = run_with(settings, f"{query}\n{body}")
                 INSERTS[0] += "insert_deduplication_token" in parameters
                 is_lost = "insert_deduplication_token" in parameters and INSERTS[0] % LOST == 0
         except Exception as error:

@@ -1,69 +1,49 @@
-//! The engine of ClickHouse behind its HTTP interface (`clickhouse.py`).
+//! ClickHouse: Debian's old server, or a current engine behind a mock of the HTTP interface (`clickhouse.py`).
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-use ottla_env::net::{TcpListener, TcpStream};
-use ottla_env::{fs, time};
-use ottla_http::{Call, HttpClient, Method, basic_authorization};
+use ottla_env::fs;
+use ottla_http::{Method, path_segment};
+use ottla_testkit::process::free_port;
+use tempfile::TempDir;
 
-const USER: &str = "shop";
+use super::process::{Process, installed};
+
 const PASSWORD: &str = "sharp & short";
 
-/// A server whose tables stay when it is killed. Dropping it ends the process.
+/// A server whose tables stay when it is killed.
 pub(crate) struct ClickHouse {
-    child: Option<Child>,
+    pub(crate) process: Process,
     port: u16,
-    directory: tempfile::TempDir,
-    python: PathBuf,
-    client: HttpClient,
-}
-
-impl Drop for ClickHouse {
-    fn drop(&mut self) {
-        self.kill();
-    }
 }
 
 impl ClickHouse {
-    /// `None` if the engine is not installed, which the output tells.
-    pub(crate) async fn start() -> Option<Self> {
-        let prepared =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/compat/python-requirements-clickhouse/bin/python");
-        let python = std::env::var_os("OTTLA_CHDB").map_or(prepared, PathBuf::from);
-        if !fs::exists(&python) {
-            println!(
-                "NOT RUN: chDB is not installed; run `cargo xtask prepare`, or name a Python that has it in OTTLA_CHDB"
-            );
-            return None;
-        }
-        let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        drop(listener);
-        let login = basic_authorization(&format!("{USER}:{PASSWORD}"));
-        let client = HttpClient::new(&format!("http://127.0.0.1:{port}"), Some(&login)).unwrap();
-        let mut server = Self { child: None, port, directory: tempfile::tempdir().unwrap(), python, client };
-        server.run_again().await;
-        Some(server)
-    }
-
-    pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
-
-    /// Starts the server with what it had.
-    pub(crate) async fn run_again(&mut self) {
+    /// Starts the current engine, with a table engine for states. `None` if it is not installed.
+    pub(crate) async fn engine(states: &str) -> Option<Self> {
+        let python = std::env::var_os("OTTLA_CHDB").map(PathBuf::from);
+        let mut command =
+            Command::new(python.or_else(|| installed("compat/python-requirements-clickhouse/bin/python"))?);
+        let (directory, port) = (TempDir::new().unwrap(), free_port().await.unwrap());
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/systems/clickhouse.py");
-        let mut command = Command::new(&self.python);
-        command.arg(script).arg(self.port.to_string()).arg(self.directory.path().join("data"));
-        self.child = Some(command.stdout(Stdio::null()).spawn().unwrap());
-        while TcpStream::connect(([127, 0, 0, 1], self.port).into()).await.is_err() {
-            time::sleep(Duration::from_millis(50)).await;
-        }
+        command.arg(script).arg(port.to_string()).arg(directory.path().join("data")).arg(states);
+        Some(Self::start(command, directory, port).await)
+    }
+
+    /// Starts Debian's server. `None` if it is not installed.
+    pub(crate) async fn server() -> Option<Self> {
+        let mut command = Command::new(installed("compat/clickhouse-server/usr/sbin/clickhouse-server")?);
+        let (directory, port) = (TempDir::new().unwrap(), free_port().await.unwrap());
+        let config = include_str!("clickhouse.xml").replace("@PORT@", &port.to_string());
+        let file = directory.path().join("config.xml");
+        fs::write_atomically(&file, config.replace("@DIRECTORY@", directory.path().to_str().unwrap())).unwrap();
+        command.arg(format!("--config-file={}", file.display()));
+        Some(Self::start(command, directory, port).await)
+    }
+
+    async fn start(command: Command, directory: TempDir, port: u16) -> Self {
+        let url = format!("http://admin:{PASSWORD}@127.0.0.1:{port}");
+        Self { process: Process::start(command, directory, &url).await, port }
     }
 
     /// The properties with which a connector reaches the server.
@@ -71,17 +51,15 @@ impl ClickHouse {
         [
             ("hostname", "127.0.0.1".to_owned()),
             ("port", self.port.to_string()),
-            ("username", USER.to_owned()),
+            ("username", "shop".to_owned()),
             ("password", PASSWORD.to_owned()),
         ]
     }
 
     /// Runs a statement. Returns the lines of its result.
     pub(crate) async fn run(&self, statement: &str) -> Vec<String> {
-        let path = format!("/?query={}", ottla_http::path_segment(statement));
-        let call = Call { method: Method::POST, path: &path, body: Some(""), media_type: "text/plain" };
-        let (status, answer) = self.client.send(&call).await.unwrap();
-        let text = String::from_utf8(answer).unwrap();
+        let path = format!("/?query={}", path_segment(statement));
+        let (status, text) = self.process.request(Method::POST, &path, None).await;
         assert_eq!(status, 200, "{statement}: {text}");
         text.lines().map(str::to_owned).collect()
     }

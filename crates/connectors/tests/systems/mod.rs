@@ -4,8 +4,12 @@ pub(crate) mod clickhouse;
 pub(crate) mod mongodb;
 pub(crate) mod mosquitto;
 pub(crate) mod mysql;
+pub(crate) mod object_stores;
+pub(crate) mod opensearch;
 pub(crate) mod postgres;
+pub(crate) mod process;
 pub(crate) mod redis;
+pub(crate) mod sinks;
 pub(crate) mod worker;
 
 /// Properties together with those for a server.

@@ -77,7 +77,7 @@ impl ObjectTask {
                 return Ok(reports.then(|| DataError::new("the record has no value")));
             }
             OnNull::Fail if record.record.value.value == Value::Null => {
-                DataError::new("the record has no value; behavior.on.null.values=ignore skips it")
+                DataError::new("the record has no value; behavior.on.null.values=ignore discards such records")
             }
             _ => match partition.write(&self.target, record, time::wall_clock_ms()).await {
                 Ok(Ok(())) => return Ok(None),

@@ -1,0 +1,10 @@
+<!-- The OpenSearch server without plugins, as a ZIP file. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>ottla.compat</groupId>
+  <artifactId>opensearch</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>org.opensearch.distribution.integ-test-zip</groupId><artifactId>opensearch</artifactId><version>2.19.6</version><type>zip</type></dependency>
+  </dependencies>
+</project>

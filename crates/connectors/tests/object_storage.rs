@@ -1,0 +1,98 @@
+//! The S3 sink and source against SeaweedFS, each with the least privileges.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use ottla_object_store::{ObjectStoreExt as _, open};
+
+use crate::support::{Node, eventually, with_node};
+use crate::systems::object_stores::{BUCKET, SECRET, Store};
+use crate::systems::sinks::{RestWorker, SHORT_SESSION, produce_all};
+use crate::systems::worker::KilledWorker;
+
+const RECORDS: usize = 600;
+const SINK: [(&str, &str); 7] = [
+    ("name", "sink"),
+    ("connector.class", "io.confluent.connect.s3.S3SinkConnector"),
+    ("aws.access.key.id", "sink"),
+    ("topics", "orders"),
+    ("flush.size", "100"),
+    ("s3.part.size", "5242880"),
+    SHORT_SESSION,
+];
+const SOURCE: [(&str, &str); 8] = [
+    ("name", "source"),
+    ("connector.class", "io.confluent.connect.s3.source.S3SourceConnector"),
+    ("aws.access.key.id", "source"),
+    ("record.batch.max.size", "10"),
+    ("transforms", "rename"),
+    ("transforms.rename.type", "org.apache.kafka.connect.transforms.RegexRouter"),
+    ("transforms.rename.regex", "orders"),
+    ("transforms.rename.replacement", "restored"),
+];
+
+/// The third file is large enough for a multipart upload.
+fn value(number: usize) -> String {
+    format!(r#"{{"n":"{number}{}"}}"#, " ".repeat(if number / 100 == 2 { 60_000 } else { 0 }))
+}
+
+async fn produce(node: &Node, numbers: Range<usize>) {
+    produce_all(&node.bootstrap(), "orders", numbers.map(|number| (String::new(), value(number)))).await;
+}
+
+async fn has_each_record_once(store: &Store, directory: &str) {
+    eventually("all files exist", async || store.list(directory).await.len() >= RECORDS / 100).await;
+    let (bucket, mut lines) = (open(&store.config(BUCKET)).unwrap(), Vec::new());
+    for file in store.list(directory).await {
+        lines.extend_from_slice(&bucket.get(&file).await.unwrap().bytes().await.unwrap());
+    }
+    assert!(String::from_utf8(lines).unwrap().lines().eq((0..RECORDS).map(value)), "{directory}");
+}
+
+#[test]
+#[ignore = "deep: starts SeaweedFS"]
+fn records_reach_s3_and_come_back_despite_crashes() {
+    with_node(|node| async move {
+        let Some(mut store) = Store::seaweedfs().await else { return };
+        let url = store.url.clone();
+        let shared = [
+            ("store.url", url.as_str()),
+            ("s3.bucket.name", BUCKET),
+            ("aws.secret.access.key", SECRET),
+            ("format.class", "io.confluent.connect.s3.format.json.JsonFormat"),
+        ];
+        let (sink, source) = ([&shared[..], &SINK].concat(), [&shared[..], &SOURCE].concat());
+        produce(&node, 0..295).await;
+        let killed = KilledWorker::start(&node, &sink);
+        eventually("two files exist", async || store.list("topics").await.len() == 2).await;
+        store.process.kill();
+        produce(&node, 295..450).await;
+        store.process.restart().await;
+        eventually("four files exist", async || store.list("topics").await.len() == 4).await;
+        drop(killed);
+        produce(&node, 450..RECORDS).await;
+        let worker = RestWorker::start(&node).await;
+        worker.put("sink", &sink, &[]).await;
+        worker.put("second", &sink, &[("topics.dir", "copy")]).await;
+        has_each_record_once(&store, "topics").await;
+        has_each_record_once(&store, "copy").await;
+
+        worker.put("reader", &sink, &[("aws.access.key.id", "source"), ("retry.backoff.ms", "10")]).await;
+        assert!(worker.failure("reader").await.contains("AccessDenied"));
+        for connector in [&sink, &source] {
+            let provider =
+                ("s3.credentials.provider.class", "io.confluent.connect.s3.auth.AwsAssumeRoleCredentialsProvider");
+            let answer = worker.try_put("role", connector, &[provider]).await;
+            assert!(answer.status == 400 && answer.text.contains(provider.0), "{}", answer.text);
+        }
+        worker.stop().await;
+
+        node.create("restored", 1).await;
+        let killed = KilledWorker::start(&node, &source);
+        eventually("some are restored", async || node.end("restored").await > 0).await;
+        drop(killed);
+        let _worker = KilledWorker::start(&node, &source);
+        let all: BTreeSet<String> = (0..RECORDS).map(value).collect();
+        eventually("all are restored", async || BTreeSet::from_iter(node.values("restored").await) == all).await;
+    });
+}
