@@ -311,3 +311,22 @@ fn a_damaged_range_is_repaired_by_its_own_bytes_alone() {
     let all: Vec<u8> = written.batches.values().flatten().copied().collect();
     assert_eq!(read_all(&log, 0, || 1 << 20), all);
 }
+
+/// A segment remembers the batch after the last read, and the last appended one.
+#[test]
+fn a_header_that_is_damaged_while_the_log_is_open_is_not_served() {
+    for offset in [1, 2] {
+        let written = write(10_000, 1);
+        let (_dir, log) = written.open(End::Clean);
+        append(&log, batch(1, ""));
+        append(&log, batch(1, ""));
+        let size = log.read_verified(0, 100, i64::MAX, true).expect("sound").slice.expect("a batch").len;
+        let file = File::open_rw(&written.log_files()[0]).expect("opened");
+        file.write_all_at(&[0; 12], u64::from(size * offset)).expect("written");
+        let read = log.read_verified(offset.into(), 1 << 20, i64::MAX, true);
+        assert!(
+            matches!(read, Err(ReadError::Damaged { first_offset, .. }) if first_offset == i64::from(offset)),
+            "{read:?}"
+        );
+    }
+}

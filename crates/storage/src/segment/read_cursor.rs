@@ -1,8 +1,12 @@
 //! Where sequential readers continue. A read ends before the first batch that does not fit, and has read that batch's
-//! header to find out. The next fetch begins with the same batch, so keeping the header saves an index lookup and two
-//! reads. Followers and consumers at the log end continue with the next appended batch.
+//! header to find out. The next fetch begins with the same batch, so keeping the header saves an index lookup and a
+//! scan. Followers and consumers at the log end continue with the next appended batch.
+
+use ottla_env::fs::File;
+use ottla_protocol::record_batch::HEADER_BYTES;
 
 use super::Segment;
+use crate::access::Access;
 use crate::batch_scan::{BatchAt, read_head};
 
 /// The cursor of a segment.
@@ -13,6 +17,13 @@ pub(super) struct ReadCursor {
     appended: Option<BatchAt>,
     /// Number of truncations of the segment.
     cuts: u64,
+}
+
+/// Whether the file still has the header that a cursor stores. The file may have been damaged since. A consumer must
+/// then get CORRUPT_MESSAGE, because it cannot recover from bytes that are no batch.
+pub(super) fn is_unchanged(file: &File, at: &BatchAt, access: Access) -> bool {
+    let mut head = [0; HEADER_BYTES];
+    access.read(file, &mut head, at.position).is_ok() && read_head(&head).is_ok_and(|header| header == at.header)
 }
 
 impl Segment {
@@ -69,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_at_the_end_finds_the_next_append_without_the_file() {
+    fn a_reader_at_the_end_finds_the_next_append_without_the_index() {
         let dir = tempfile::tempdir().expect("a directory");
         let segment = Segment::new(folder(dir.path()), 0, 0, SegmentFiles::default(), 0, 0);
         segment.create_files().expect("created");

@@ -7,6 +7,7 @@ use ottla_env::fs::File;
 use ottla_protocol::record_batch::{BatchHeader, NO_TIMESTAMP};
 
 use super::Segment;
+use super::read_cursor::is_unchanged;
 use super::resync::{self, Resync};
 use crate::access::Access;
 use crate::batch_scan::{BatchAt, BatchScanner, complete_header, is_message_set};
@@ -45,7 +46,7 @@ impl Segment {
         size: u64,
         access: Access,
     ) -> Result<Option<BatchAt>, StorageError> {
-        if let Some(at) = self.read_cursor(offset, size) {
+        if let Some(at) = self.read_cursor(offset, size).filter(|at| is_unchanged(file, at, access)) {
             return Ok(Some(at));
         }
         let indexed = match self.offsets.floor(offset, access)? {
