@@ -27,7 +27,9 @@ use crate::records::{Record, RecordIter};
 
 pub use builder::{BatchBuilder, BatchOptions};
 pub use compacted::{Kept, write_compacted, write_emptied, write_picked};
-pub use walk::{NamedSchema, RecordSchemas, RecordShape, walk, walk_keys, walk_schemas, walk_schemas_and_data};
+pub use walk::{
+    NamedSchema, RecordSchemas, RecordShape, walk, walk_keys, walk_limited, walk_schemas, walk_schemas_and_data,
+};
 
 /// Size of the header.
 pub const HEADER_BYTES: usize = 61;

@@ -20,7 +20,7 @@ pub struct LogConfig {
     pub cleanup_policy: CleanupPolicy,
     /// `max.message.bytes`: size limit of a batch, compressed, with its header
     pub max_message_bytes: usize,
-    /// `max.decompressed.message.bytes` (4.4)
+    /// `max.decompressed.message.bytes` (4.4): size limit of a record in a compressed batch
     pub max_decompressed_message_bytes: usize,
     /// `min.insync.replicas`: for the replica layer, which reads it here
     pub min_insync_replicas: usize,
@@ -132,6 +132,15 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
+    /// Size limit of a decompressed batch. Kafka limits only its records, but the log cleaner and the index by key
+    /// hold a whole batch in memory.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_decompressed_batch_bytes(&self) -> usize {
+        const OTHER_RECORDS_BYTES: usize = 64 << 20;
+        self.max_decompressed_message_bytes.saturating_add(OTHER_RECORDS_BYTES).min(i32::MAX as usize)
+    }
+
     /// The age at which a segment rolls. Compaction skips the active segment, so this is at most
     /// `max.compaction.lag.ms`.
     pub(crate) fn max_segment_ms(&self) -> i64 {

@@ -200,8 +200,10 @@ pub enum AppendError {
         /// The records outside of it.
         errors: Vec<RecordError>,
     },
-    /// The batch decompresses to more than `max.decompressed.message.bytes` (MESSAGE_TOO_LARGE).
-    #[error("a record batch decompresses to more than max.decompressed.message.bytes, {max}")]
+    /// The batch decompresses to more than 64 MiB above `max.decompressed.message.bytes` (MESSAGE_TOO_LARGE).
+    #[error(
+        "a record batch decompresses to more than {max} bytes; the limit depends on max.decompressed.message.bytes"
+    )]
     DecompressedTooLarge {
         /// The topic's limit.
         max: usize,

@@ -74,7 +74,7 @@ pub(crate) fn validate(
     }
     if origin == AppendOrigin::Client {
         check_head(header)?;
-        record_batch::check_compatible(batch).map_err(|e| refused(&e, config.max_decompressed_message_bytes))?;
+        record_batch::check_compatible(batch).map_err(|e| refused(&e, config.max_decompressed_batch_bytes()))?;
     }
     walk(batch, header, origin, config, now_ms, window, keys)
 }
@@ -112,7 +112,7 @@ fn walk(
         let reason = "a producer's batch must have the timestamp type CreateTime".to_owned();
         return Err(AppendError::InvalidTimestamp { reason, errors: Vec::new() });
     }
-    let limit = config.max_decompressed_message_bytes;
+    let (limit, record_limit) = (config.max_decompressed_batch_bytes(), config.max_decompressed_message_bytes);
     // Collect only these four values per record, and look for the wrong record only if one is wrong. Comparing each
     // timestamp with the clock cost 27 instructions per record.
     let (mut index, mut oldest, mut newest, mut has_no_key) = (0, i64::MAX, i64::MIN, false);
@@ -127,8 +127,10 @@ fn walk(
         ControlFlow::Continue(())
     };
     let ended = match keys {
-        Some(keys) => record_batch::walk_keys(batch, window, limit, |delta, key| keys.add(delta, key), look),
-        None => record_batch::walk(batch, window, limit, look),
+        Some(keys) => {
+            record_batch::walk_limited(batch, window, limit, record_limit, |delta, key| keys.add(delta, key), look)
+        }
+        None => record_batch::walk_limited(batch, window, limit, record_limit, |_, _| (), look),
     };
     if let ControlFlow::Break(offset_delta) = ended.map_err(|e| refused(&e, limit))? {
         let reason = format!("record {index} of the batch has the offset delta {offset_delta}");

@@ -124,10 +124,29 @@ fn a_record_without_a_timestamp_is_allowed_and_hides_no_other() {
     assert_eq!(errors.iter().map(|e| e.index).collect::<Vec<_>>(), [2]);
 }
 
+/// Validates `count` values of `bytes` each, with `max.decompressed.message.bytes` set to `limit`.
+fn check_sizes(compression: Compression, count: usize, bytes: usize, limit: usize) -> Result<Validated, AppendError> {
+    let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+    for _ in 0..count {
+        builder.append(NOW, None, Some(&vec![0; bytes]), &[]);
+    }
+    check(&builder.build(), &LogConfig { max_decompressed_message_bytes: limit, ..LogConfig::default() })
+}
+
+#[test]
+fn the_decompression_limit_applies_to_each_compressed_record() {
+    for compression in Compression::ALL {
+        // A record has seven more bytes than its value.
+        assert!(check_sizes(compression, 20, 293, 300).is_ok(), "{compression:?}");
+        match (compression, check_sizes(compression, 1, 294, 300)) {
+            (Compression::None, outcome) => assert!(outcome.is_ok()),
+            (_, outcome) => assert!(matches!(outcome, Err(AppendError::InvalidRecords { .. })), "{compression:?}"),
+        }
+    }
+}
+
 #[test]
 fn a_bomb_is_refused_by_its_size_unpacked() {
-    let mut builder = BatchBuilder::new(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() });
-    builder.append(NOW, None, Some(&vec![0; 1 << 20]), &[]);
-    let config = LogConfig { max_decompressed_message_bytes: 1 << 16, ..LogConfig::default() };
-    assert!(matches!(check(&builder.build(), &config), Err(AppendError::DecompressedTooLarge { max: 65536 })));
+    let outcome = check_sizes(Compression::Zstd, 66, 1 << 20, 2 << 20);
+    assert!(matches!(outcome, Err(AppendError::DecompressedTooLarge { max }) if max == 66 << 20));
 }

@@ -73,7 +73,7 @@ impl RemoteLogManager {
         let start = log.log_start_offset();
         let before = remote_indexes::offset_before_timestamp(&times, segment.start_offset, timestamp);
         let mut offset = before.max(start);
-        let (lineage, limit) = (Lineage::of(log), log.config().max_decompressed_message_bytes);
+        let (lineage, limit) = (Lineage::of(log), log.config().max_decompressed_batch_bytes());
         let limits = Limits { max_bytes: READ_BYTES, at_least_one_batch: true };
         while offset <= segment.end_offset {
             let position = remote_indexes::position_of_offset(&offsets, segment.start_offset, offset);

@@ -96,8 +96,7 @@ async fn try_write(
     let (config, image) = (&topics.context.config, topics.context.image());
     let copies = settings::copies_dead_letters(&image, group);
     let max_bytes = TopicConfig::resolve(config, &image.configs, &topic).max_message_bytes;
-    let max_decompressed_bytes =
-        TopicConfig::resolve(config, &image.configs, &source.topic).max_decompressed_message_bytes;
+    let max_decompressed_bytes = source.log().config().max_decompressed_batch_bytes();
     let mut at = letters.first_offset;
     while at <= letters.last_offset {
         let (mut contents, end) = if copies {

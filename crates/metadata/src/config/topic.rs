@@ -97,7 +97,7 @@ rows! {
         "Minimum ratio of dirty bytes for the log to be cleaned.";
     "max.decompressed.message.bytes": Int = "2147483639" where Between(1, 2_147_483_639), Medium, PerResource,
         yes("server::config_effects::decompression_bound"), [same("max.decompressed.message.bytes")],
-        "Maximum decompressed size of a record batch.";
+        "Maximum decompressed size of a record in a compressed batch. The whole batch may be 64 MiB larger.";
     "max.message.bytes": Int = "1048588" where AtLeast(0), Medium, PerResource,
         yes("server::config_effects::message_max_bytes"), [same("message.max.bytes")],
         "Maximum size of a record batch.";

@@ -60,6 +60,22 @@ pub fn walk_keys<B>(
     take: impl FnMut(i32, Option<&[u8]>),
     visit: impl FnMut(RecordShape) -> ControlFlow<B>,
 ) -> Result<ControlFlow<B>, BatchError> {
+    walk_limited(batch, window, limit, usize::MAX, take, visit)
+}
+
+/// As [`walk_keys`]. A record of a compressed batch is invalid if it is longer than `record_limit`.
+///
+/// # Errors
+/// As [`walk_keys`].
+#[doc(hidden)]
+pub fn walk_limited<B>(
+    batch: &[u8],
+    window: &mut Vec<u8>,
+    limit: usize,
+    record_limit: usize,
+    take: impl FnMut(i32, Option<&[u8]>),
+    visit: impl FnMut(RecordShape) -> ControlFlow<B>,
+) -> Result<ControlFlow<B>, BatchError> {
     let header = BatchHeader::read(batch)?;
     let packed = packed_records(&header, batch)?;
     match header.compression()? {
@@ -67,7 +83,7 @@ pub fn walk_keys<B>(
         codec => {
             window.resize(WINDOW_BYTES, 0);
             let stream = Stream { source: Decompressor::new(codec, packed, limit)?, window, at: 0, end: 0, passed: 0 };
-            walk_packed(stream, header.record_count, take, visit)
+            walk_packed(stream, header.record_count, record_limit, take, visit)
         }
     }
 }
@@ -153,11 +169,12 @@ fn word_at(bytes: &[u8], at: usize) -> Option<u64> {
 fn walk_packed<B>(
     mut stream: Stream<'_>,
     count: i32,
+    record_limit: usize,
     mut take: impl FnMut(i32, Option<&[u8]>),
     mut visit: impl FnMut(RecordShape) -> ControlFlow<B>,
 ) -> Result<ControlFlow<B>, BatchError> {
     for index in 0..count {
-        let shape = stream.record(&mut take).map_err(|fault| fault.in_record(index))?;
+        let shape = stream.record(record_limit, &mut take).map_err(|fault| fault.in_record(index))?;
         if let stop @ ControlFlow::Break(_) = visit(shape) {
             return Ok(stop);
         }
@@ -201,8 +218,11 @@ struct Stream<'a> {
 }
 
 impl Stream<'_> {
-    fn record(&mut self, take: &mut impl FnMut(i32, Option<&[u8]>)) -> Result<RecordShape, Fault> {
+    fn record(&mut self, limit: usize, take: &mut impl FnMut(i32, Option<&[u8]>)) -> Result<RecordShape, Fault> {
         let length = u64::try_from(self.varint()?).map_err(|_| Fault::What("negative length"))?;
+        if length > limit as u64 {
+            return Err(Fault::What("larger than max.decompressed.message.bytes"));
+        }
         let start = self.passed;
         let left = |stream: &Self| length.checked_sub(stream.passed - start).ok_or(ENDS_EARLY);
         self.byte()?;

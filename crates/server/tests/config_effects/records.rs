@@ -28,7 +28,7 @@ fn decompression_bound() {
         let fits = producer.send(ProducerRecord::new("t", &[b'x'; 5000])).await.unwrap();
         assert_eq!(fits.wait().await.unwrap().offset, 0);
         let bomb = producer.send(ProducerRecord::new("t", &[b'x'; 500_000])).await.unwrap();
-        assert_eq!(bomb.wait().await.unwrap_err().code(), Some(ErrorCode::MessageTooLarge));
+        assert_eq!(bomb.wait().await.unwrap_err().code(), Some(ErrorCode::InvalidRecord));
     });
 }
 

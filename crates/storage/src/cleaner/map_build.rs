@@ -56,7 +56,7 @@ impl Pass<'_> {
             } else if transactions.on_data(&at.header) {
                 Ok(())
             } else {
-                let limit = self.chosen.config.max_decompressed_message_bytes;
+                let limit = self.chosen.config.max_decompressed_batch_bytes();
                 let mut keys = Keys { map: &mut self.map, from, ahead: &mut self.ahead };
                 keys.put_batch(&mut self.unpack, batch, &at, limit)
                     .map_err(|error| rewrite::broken(segment, &at, &error))?

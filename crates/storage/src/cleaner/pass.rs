@@ -230,7 +230,7 @@ impl<'a> Pass<'a> {
             let judge = Judge {
                 map: &self.map,
                 horizon_from_now_ms: self.now_ms.saturating_add(config.delete_retention_ms),
-                unpack_limit: config.max_decompressed_message_bytes,
+                unpack_limit: config.max_decompressed_batch_bytes(),
             };
             let (fate, counts) = rewrite::rewrite(&judge, header, batch, &rule, &mut self.scratch, &mut output.buffer)
                 .map_err(|error| rewrite::broken(source.segment, &at, &error))?;

@@ -187,7 +187,7 @@ impl Log {
             Some((position, _)) => batches.truncate(position),
             None => {}
         }
-        let limit = self.config().max_decompressed_message_bytes;
+        let limit = self.config().max_decompressed_batch_bytes();
         let end = each_key(&batches, unpack, limit, |offset, key| {
             if range.contains(&offset) {
                 records.push(tail.keyed(key, offset));

@@ -105,7 +105,7 @@ impl Log {
         if (of_append && is_whole) || header.magic != record_batch::MAGIC {
             return Ok(Some(whole));
         }
-        let limit = self.config().max_decompressed_message_bytes;
+        let limit = self.config().max_decompressed_batch_bytes();
         Ok(find_timestamp(header, &read_batch(file, at)?, timestamp, start, limit))
     }
 

@@ -21,7 +21,7 @@ pub(super) fn repacked(
     if !record_batch::batches(batches).flatten().any(|(header, _)| is_other(&header)) {
         return Ok(None);
     }
-    let limit = config.max_decompressed_message_bytes;
+    let limit = config.max_decompressed_batch_bytes();
     let mut all = Vec::with_capacity(batches.len());
     for (header, batch) in record_batch::batches(batches).flatten() {
         if !is_other(&header) {

@@ -65,11 +65,11 @@ fn a_batch_above_the_decompression_limit_excludes_its_log() {
     let store = Store::new(eager(3_000));
     for n in 0..30 {
         let options = ottla_protocol::record_batch::BatchOptions {
-            compression: ottla_protocol::compression::Compression::Gzip,
+            compression: ottla_protocol::compression::Compression::Zstd,
             ..Default::default()
         };
         let mut batch = ottla_protocol::record_batch::BatchBuilder::new(options);
-        batch.append(NOW, Some(b"k"), Some(&vec![n; 50_000]), &[]);
+        batch.append(NOW, Some(b"k"), Some(&vec![n; if n == 0 { 65 << 20 } else { 50_000 }]), &[]);
         store.append(batch.build(), ottla_storage::AppendOrigin::Client);
     }
     let strict = LogConfig { max_decompressed_message_bytes: 10_000, ..eager(3_000) };

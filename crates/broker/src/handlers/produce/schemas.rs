@@ -181,7 +181,7 @@ impl<'r> Records<'r> {
         let batch = cx.frame.get(partition.records.clone()?)?;
         let config = replica.log().config();
         let is_refused = replica.check_leader(-1).is_err() || batch.len() > config.max_message_bytes;
-        let limit = config.max_decompressed_message_bytes;
+        let limit = config.max_decompressed_batch_bytes();
         (!is_refused).then_some(Self { topic: &replica.topic, batch, validation, limit })
     }
 

@@ -99,7 +99,7 @@ rows! {
         "Maximum size of a record batch.";
     "max.decompressed.message.bytes": Int = "2147483639" where Between(1, 2_147_483_639), Medium, ClusterWide,
         yes("server::config_effects::decompression_bound"),
-        "Maximum decompressed size of a record batch.";
+        "Maximum decompressed size of a record in a compressed batch. The whole batch may be 64 MiB larger.";
     "compression.type": String = "producer" where ExactlyOneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), High, ClusterWide,
         yes("server::config_effects::recompression"),
         "Compression codec of stored batches; `producer` keeps the producer's codec.";
