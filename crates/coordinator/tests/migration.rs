@@ -43,11 +43,15 @@ fn rejoin(driver: &mut Driver, member_id: &str) -> JoinResponse {
 
 /// Creates a stable classic group with one member that has all four partitions. Returns the member id.
 fn classic_group(driver: &mut Driver) -> String {
+    classic_group_with(driver, &assignment(0..4))
+}
+
+fn classic_group_with(driver: &mut Driver, assignment: &[u8]) -> String {
     let id = rejoin(driver, "").member_id;
     let token = send_join(driver, &id);
     driver.advance(20);
     assert_eq!(driver.joined(token).generation_id, 1);
-    let token = driver.send_sync(&id, 1, &[(&id, &assignment(0..4))]);
+    let token = driver.send_sync(&id, 1, &[(&id, assignment)]);
     assert_eq!(assigned(&driver.synced(token).assignment), [0, 1, 2, 3]);
     id
 }
@@ -84,7 +88,13 @@ fn a_classic_group_takes_a_consumer_member_and_becomes_classic_again_without_it(
     let described = driver.shard.describe_consumer_group(GROUP, &driver.config.consumer.assignors);
     assert_eq!(described.members.iter().filter(|member| member.is_classic).count(), 1);
     assert_eq!(driver.commit_offset(&classic, 2, "t", 5), ErrorCode::None);
-    assert_eq!(driver.commit_offset(&classic, 1, "t", 5), ErrorCode::IllegalGeneration);
+    for (partition, code) in [(0, ErrorCode::None), (3, ErrorCode::IllegalGeneration)] {
+        let mut late = driver.commit_request(&classic, 1, "t", 5);
+        late.topics[0].topic_id = Topics::id("t");
+        late.topics[0].partitions[0].partition = partition;
+        let token = driver.send(GroupRequest::OffsetCommit(late));
+        assert_eq!(driver.commit_code(token), code, "an older generation is valid for partitions that the member kept");
+    }
     let mut next = driver.fail_over();
     assert_eq!(next.heartbeat(&classic, 2), ErrorCode::None, "the log has all that a new coordinator needs");
 
@@ -162,4 +172,75 @@ fn the_migration_policy_can_forbid_conversions() {
     let leave = ConsumerHeartbeatRequest { member_epoch: LEAVE_EPOCH, ..beat("n", 0) };
     driver.consumer_heartbeat(leave);
     assert_eq!(group_type(&driver), "consumer");
+}
+
+#[test]
+fn a_group_whose_assignor_has_user_data_stays_classic() {
+    let topics = Topics::new(&[("t", 4)]);
+    let mut driver = Driver::new(topics.config());
+    let mut bytes = assignment(0..4);
+    bytes.truncate(bytes.len() - 4);
+    bytes.extend([0, 0, 0, 1, 7]);
+    classic_group_with(&mut driver, &bytes);
+    let refused = driver.consumer_heartbeat(joining("n", &["t"]));
+    assert_eq!((refused.error, driver.state()), (ErrorCode::GroupIdNotFound, "Stable"));
+    assert!(refused.error_message.is_some_and(|message| message.contains("custom assignor")));
+}
+
+#[test]
+fn without_migration_a_classic_member_gets_no_id_from_a_consumer_group() {
+    let mut config = Topics::new(&[("t", 4)]).config();
+    (config.consumer.is_upgrade_enabled, config.consumer.is_downgrade_enabled) = (false, false);
+    let mut driver = Driver::new(config);
+    driver.consumer_heartbeat(joining("n", &["t"]));
+    for id in ["", "known"] {
+        let refused = rejoin(&mut driver, id);
+        assert_eq!((refused.error, refused.member_id.as_str()), (ErrorCode::InconsistentGroupProtocol, ""));
+    }
+}
+
+#[test]
+fn a_classic_member_syncs_while_the_next_assignment_is_delayed() {
+    let mut config = Topics::new(&[("t", 4)]).config();
+    config.consumer.assignment_interval_ms.value = 1_000;
+    let mut driver = Driver::new(config);
+    driver.consumer_heartbeat(joining("n", &["t"]));
+    let id = rejoin(&mut driver, "").member_id;
+    assert_eq!(rejoin(&mut driver, &id).generation_id, 2);
+    let token = driver.send_sync(&id, 2, &[]);
+    assert!(assigned(&driver.synced(token).assignment).is_empty());
+    driver.advance(1_000);
+    assert_eq!(driver.heartbeat(&id, 2), ErrorCode::RebalanceInProgress);
+    assert_eq!(rejoin(&mut driver, &id).generation_id, 3);
+}
+
+/// A classic member with a subscription replaces the only member, which has the consumer protocol and reads `t`.
+fn replace_static_member(topic: &str, write_error: Option<ErrorCode>) -> (Driver, JoinResponse) {
+    let mut config = Topics::new(&[("t", 4), ("u", 1)]).config();
+    config.consumer.assignment_interval_ms.value = 1_000;
+    let mut driver = Driver::new(config);
+    driver.consumer_heartbeat(ConsumerHeartbeatRequest { instance_id: Some("i".into()), ..joining("n", &["t"]) });
+    let mut request = driver.join_request("");
+    request.group_instance_id = Some("i".into());
+    request.protocols = vec![protocol("range", &subscription(&[topic]))];
+    driver.refuse = write_error;
+    let token = driver.send(GroupRequest::Join(request));
+    driver.refuse = None;
+    let joined = driver.joined(token);
+    (driver, joined)
+}
+
+#[test]
+fn a_group_becomes_classic_when_a_static_member_replaces_its_last_consumer_member() {
+    let (mut driver, joined) = replace_static_member("t", None);
+    assert_eq!((group_type(&driver), driver.state()), ("classic", "Stable"));
+    let token = driver.send_sync(&joined.member_id, joined.generation_id, &[]);
+    assert_eq!(assigned(&driver.synced(token).assignment), [0, 1, 2, 3]);
+    assert_eq!(driver.fail_over().shard.describe(GROUP), driver.shard.describe(GROUP));
+
+    assert_eq!(replace_static_member("u", None).0.state(), "PreparingRebalance");
+
+    let (mut driver, joined) = replace_static_member("t", Some(ErrorCode::NotEnoughReplicas));
+    assert_eq!((joined.error, group_type(&driver)), (ErrorCode::CoordinatorNotAvailable, "consumer"));
+    assert_eq!(driver.consumer_heartbeat(beat("n", 2)).error, ErrorCode::None);
 }

@@ -202,3 +202,18 @@ fn other_protocols_take_it_for_a_group_of_another_type() {
     let refusal = simple.share_heartbeat(joining("a", &["t"]));
     assert_eq!(refused(&refusal), (ErrorCode::GroupIdNotFound, "Group g is not a share group."));
 }
+
+#[test]
+fn a_deleted_topic_is_revoked_before_the_next_target_assignment() {
+    let mut topics = Topics::new(&[("t", 1), ("u", 1)]);
+    let mut config = topics.config();
+    config.share.assignment_interval_ms.value = 1_000;
+    let mut driver = Driver::new(config);
+    driver.share_heartbeat(joining("a", &["t", "u"]));
+    initialize(&mut driver);
+    driver.advance(1_000);
+    assert_eq!(driver.share_heartbeat(beat("a", 2)).member_epoch, 3);
+    topics.load(vec![ottla_metadata::records::RemoveTopicRecord { topic_id: Topics::id("t") }.into()]);
+    let response = driver.share_heartbeat(beat("a", 3));
+    assert_eq!((response.member_epoch, response.assignment), (3, Some(of(&[("u", 0..1)]))));
+}

@@ -114,3 +114,20 @@ fn a_producer_need_not_name_the_member_of_a_consumer_group() {
     assert_eq!(commit_in_transaction(&mut driver, "", -1, 1), ErrorCode::None);
     assert_eq!(commit_in_transaction(&mut driver, "stranger", 1, 1), ErrorCode::UnknownMemberId);
 }
+
+#[test]
+fn older_versions_get_illegal_generation_for_an_unknown_group_or_a_wrong_epoch() {
+    let codes = |driver: &mut Driver| {
+        [false, true].map(|is_new| {
+            let mut offsets = driver.commit_request("a", 9, "t", 1);
+            offsets.group_id_not_found_supported = is_new;
+            let token =
+                driver.send(GroupRequest::TxnOffsetCommit(TxnOffsetCommitRequest { producer: PRODUCER, offsets }));
+            driver.commit_code(token)
+        })
+    };
+    let mut driver = Driver::new(prompt_config());
+    assert_eq!(codes(&mut driver), [ErrorCode::IllegalGeneration, ErrorCode::GroupIdNotFound]);
+    driver.consumer_heartbeat(joining("a", &["t"]));
+    assert_eq!(codes(&mut driver), [ErrorCode::IllegalGeneration, ErrorCode::StaleMemberEpoch]);
+}

@@ -32,6 +32,8 @@ use crate::transactions::{self, Membership, TransactionPartitions};
 const KNOWS_ABORTABLE: i16 = 4;
 /// First version that adds the group's partition to the transaction.
 const ADDS_PARTITION: i16 = 5;
+/// First version whose clients know GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH. Older ones get ILLEGAL_GENERATION.
+const KNOWS_GROUP_ERRORS: i16 = 6;
 /// First version with topic ids.
 const TOPIC_IDS: i16 = 6;
 
@@ -85,7 +87,8 @@ async fn commit(
     // Until the offsets are in the log, it watches for a marker: after one they would open a transaction that nobody
     // ends.
     let _verification = join(cx, request, producer).await.map_err(|code| error_for(code, cx.version))?;
-    let offsets = commit_of(cx, offsets, topics);
+    let mut offsets = commit_of(cx, offsets, topics);
+    offsets.group_id_not_found_supported = cx.version >= KNOWS_GROUP_ERRORS;
     cx.broker.groups.request(request.group_id, TransactionalCommit { producer, offsets }).await
 }
 

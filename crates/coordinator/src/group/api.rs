@@ -274,7 +274,8 @@ pub struct OffsetCommitRequest {
     pub group_instance_id: Option<String>,
     /// Retention of these offsets (versions 2 to 4); `None` for the broker's retention.
     pub retention_time_ms: Option<i64>,
-    /// Version 9 and later: an unknown group is GROUP_ID_NOT_FOUND, not ILLEGAL_GENERATION.
+    /// Since OffsetCommit 9 and TxnOffsetCommit 6: the client knows GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH. Older
+    /// ones get ILLEGAL_GENERATION.
     pub group_id_not_found_supported: bool,
     /// Offsets to commit.
     pub topics: Vec<CommitTopic>,

@@ -14,7 +14,7 @@ use ottla_protocol::ErrorCode;
 
 use super::heartbeat::partitions;
 use super::records::Change;
-use super::state::{ClassicMember, Member, MemberMetadata, MemberState};
+use super::state::{ClassicMember, GroupState, Member, MemberMetadata, MemberState};
 use super::{ConsumerGroup, embedded};
 use crate::group::api::{
     HeartbeatRequest, JoinRequest, JoinResponse, LEAVE_STATIC_EPOCH, Opaque, Protocol, SyncRequest, SyncResponse,
@@ -33,6 +33,9 @@ impl ConsumerGroup {
         changes: &mut Vec<Change>,
         cx: &mut Context<'_>,
     ) -> Result<JoinResponse, ErrorCode> {
+        if !cx.config.consumer.is_upgrade_enabled && !cx.config.consumer.is_downgrade_enabled {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
         let is_new = request.member_id.is_empty();
         let holder = request.group_instance_id.as_ref().and_then(|i| self.latest().static_members.get(i)).cloned();
         let is_known = holder.is_some() || self.latest().members.contains_key(id);
@@ -43,6 +46,9 @@ impl ConsumerGroup {
             self.check_classic_instance(holder.as_ref(), id)?;
         }
         let protocol = self.common_protocol(id, holder.as_ref(), &request)?;
+        if is_new && request.known_member_id_required && request.group_instance_id.is_none() {
+            return Ok(JoinResponse::error(id, ErrorCode::MemberIdRequired));
+        }
         let subscription = request.protocols.first().and_then(|p| embedded::subscription(&p.metadata, image));
         let subscription = subscription.ok_or(ErrorCode::InconsistentGroupProtocol)?;
         if is_new && let Some(holder) = holder {
@@ -135,7 +141,8 @@ impl ConsumerGroup {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         // A member that has to revoke partitions has joined already. It joins again after the revocation.
-        if self.latest().epoch > member.current.epoch && member.current.state != MemberState::UnrevokedPartitions {
+        let is_behind = self.latest().assignment_epoch > member.current.epoch;
+        if is_behind && member.current.state != MemberState::UnrevokedPartitions {
             self.await_classic_join(id, member, cx);
             return Err(ErrorCode::RebalanceInProgress);
         }
@@ -186,6 +193,11 @@ impl ConsumerGroup {
     fn await_classic_join(&self, id: &Arc<str>, member: &Member, cx: &mut Context<'_>) {
         let timeout_ms = i64::from(member.metadata.rebalance_timeout_ms);
         cx.schedule_if_absent(Timer::ClassicJoin(self.id.clone(), id.clone()), timeout_ms);
+    }
+
+    /// Whether every member has its part of an assignment for the current group epoch.
+    pub(crate) fn is_stable(&self) -> bool {
+        matches!(self.latest().group_state(), GroupState::Stable)
     }
 
     /// Whether only classic members remain without `leaving`.

@@ -86,9 +86,8 @@ fn validate_epoch(
     if epoch == current.epoch {
         return Ok(());
     }
-    if member.metadata.classic.is_some() {
-        return Err(ErrorCode::IllegalGeneration);
-    }
+    let stale =
+        if member.metadata.classic.is_some() { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch };
     let has_held = |(topic, partition)| current.assignment_epoch(topic, partition).is_some_and(|since| epoch >= since);
-    if epoch < current.epoch && partitions.all(has_held) { Ok(()) } else { Err(ErrorCode::StaleMemberEpoch) }
+    if epoch < current.epoch && partitions.all(has_held) { Ok(()) } else { Err(stale) }
 }

@@ -51,6 +51,12 @@ pub(crate) fn assigned(bytes: &[u8], image: &MetadataImage) -> Option<Partitions
     Some(by_id(topics, image))
 }
 
+/// Whether an assignor has put its own data into an assignment.
+pub(crate) fn has_user_data(assignment: &[u8]) -> bool {
+    let data = decode::<ConsumerProtocolAssignment<'_>>(assignment).and_then(|(_, message)| message.user_data);
+    data.is_some_and(|data| !data.is_empty())
+}
+
 /// Encodes an assignment for SyncGroup.
 pub(crate) fn encode_assignment(partitions: &Partitions, version: i16, image: &MetadataImage) -> Vec<u8> {
     let topic = |(id, partitions): (&ottla_protocol::Uuid, &BTreeSet<i32>)| {

@@ -5,27 +5,37 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_metadata::image::MetadataImage;
-use ottla_protocol::Uuid;
+use ottla_protocol::{ErrorCode, Uuid};
 
 use super::records::{Change, GroupMetadata, TargetMetadata};
 use super::state::{Assigned, ClassicMember, CurrentAssignment, MemberMetadata, MemberState, Partitions};
-use super::{ConsumerGroup, embedded, topics};
+use super::{ConsumerGroup, Refusal, embedded, topics};
 use crate::group::classic::{self, ClassicGroup};
+use crate::group::config::ConsumerGroupConfig;
 
 impl ConsumerGroup {
     /// Creates the consumer group of a classic one. The members keep their partitions, in an epoch equal to the
-    /// generation. `None` if the subscriptions cannot be decoded.
+    /// generation.
+    ///
+    /// # Errors
+    /// GROUP_ID_NOT_FOUND with the reason why the group stays classic.
     pub(crate) fn from_classic(
         classic: &ClassicGroup,
         id: &Arc<str>,
         image: &MetadataImage,
         changes: &mut Vec<Change>,
-    ) -> Option<Self> {
+        config: &ConsumerGroupConfig,
+    ) -> Result<Self, Refusal> {
+        let refusal = |reason: &str| {
+            let message = format!("Cannot upgrade classic group {id} to consumer group because {reason}.");
+            Refusal::new(ErrorCode::GroupIdNotFound, message)
+        };
+        check_upgrade(classic, config).map_err(refusal)?;
         let mut held = BTreeSet::new();
         let members: Option<Vec<_>> = classic.members().map(|m| convert(m, classic, image, &mut held)).collect();
         let mut group = Self::new(id.clone());
         let epoch = classic.generation_id();
-        let members = members?;
+        let members = members.ok_or_else(|| refusal("a subscription or an assignment cannot be decoded"))?;
         for (id, metadata, _) in &members {
             group.state.change(Change::Member(id.clone(), Some(Arc::new(metadata.clone()))), changes);
         }
@@ -47,7 +57,24 @@ impl ConsumerGroup {
             };
             group.state.change(Change::Current(id, Some(Arc::new(current))), changes);
         }
-        Some(group)
+        Ok(group)
+    }
+}
+
+/// Checks that a classic group with members may become a consumer group.
+fn check_upgrade(group: &ClassicGroup, config: &ConsumerGroupConfig) -> Result<(), &'static str> {
+    if !config.is_upgrade_enabled {
+        Err("group.consumer.migration.policy does not allow it")
+    } else if !group.is_consumer_group() {
+        Err("its members are not consumers")
+    } else if group.members().len() > config.max_size {
+        Err("it has more members than group.consumer.max.size")
+    } else if group.members().any(|member| embedded::has_user_data(&member.assignment)) {
+        // The assignments of the coordinator would lack the data. Clients get the same message from Kafka.
+        Err("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default \
+             assignor before re-attempting the upgrade")
+    } else {
+        Ok(())
     }
 }
 

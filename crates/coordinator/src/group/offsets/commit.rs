@@ -32,6 +32,9 @@ impl GroupShard {
         cx: &mut Context<'_>,
     ) {
         if let Err(error) = self.validate_commit(request, producer.is_some(), cx) {
+            let is_new = matches!(error, ErrorCode::GroupIdNotFound | ErrorCode::StaleMemberEpoch);
+            let error =
+                if is_new && !request.group_id_not_found_supported { ErrorCode::IllegalGeneration } else { error };
             return cx.reply(token, GroupResponse::OffsetCommit(request.all_partitions(error)));
         }
         let partitions = request.topics.iter().map(|topic| (topic.name.as_str(), topic.partitions.len()));
@@ -69,8 +72,7 @@ impl GroupShard {
         let instance = request.group_instance_id.as_deref();
         match self.groups.get(request.group_id.as_str()) {
             None if request.generation_id < 0 => Ok(()),
-            None if request.group_id_not_found_supported => Err(ErrorCode::GroupIdNotFound),
-            None => Err(ErrorCode::IllegalGeneration),
+            None | Some(Group::Share(_)) => Err(ErrorCode::GroupIdNotFound),
             Some(Group::Classic(group)) => {
                 group.validate_commit(&request.member_id, instance, request.generation_id, is_transactional)?;
                 if !is_transactional {
@@ -79,8 +81,6 @@ impl GroupShard {
                 Ok(())
             }
             Some(Group::Consumer(group)) => group.validate_commit(request, is_transactional),
-            Some(Group::Share(_)) if request.group_id_not_found_supported => Err(ErrorCode::GroupIdNotFound),
-            Some(Group::Share(_)) => Err(ErrorCode::IllegalGeneration),
             Some(Group::Streams(group)) => group.validate_commit(request, is_transactional),
         }
     }

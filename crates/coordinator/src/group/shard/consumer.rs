@@ -83,19 +83,19 @@ impl GroupShard {
         let id: Arc<str> = request.group_id.as_str().into();
         let mut changes = Vec::new();
         let (before, group) = match self.groups.get(&id) {
-            None => (Vec::new(), Some(ConsumerGroup::new(id.clone()))),
-            Some(Group::Classic(group)) if group.state() == State::Empty => {
-                (vec![Record::Group(id.clone(), None)], Some(ConsumerGroup::new(id.clone())))
+            None => (Vec::new(), ConsumerGroup::new(id.clone())),
+            Some(Group::Classic(classic)) => {
+                let group = match classic.state() {
+                    State::Empty => ConsumerGroup::new(id.clone()),
+                    _ => ConsumerGroup::from_classic(classic, &id, image, &mut changes, &cx.config.consumer)?,
+                };
+                (vec![Record::Group(id.clone(), None)], group)
             }
-            Some(Group::Classic(group)) if is_upgradable(group, &cx.config.consumer) => {
-                let before = vec![Record::Group(id.clone(), None)];
-                (before, ConsumerGroup::from_classic(group, &id, image, &mut changes))
+            Some(_) => {
+                return Err(Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group.")));
             }
-            Some(_) => (Vec::new(), None),
         };
-        let not_a_consumer_group =
-            || Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a consumer group."));
-        let mut group = Box::new(group.ok_or_else(not_a_consumer_group)?);
+        let mut group = Box::new(group);
         let response = group.heartbeat(request, image, &mut changes, cx)?;
         if let Some(Group::Classic(classic)) = self.groups.get_mut(&id) {
             // Its members join again, now the consumer group.
@@ -148,17 +148,35 @@ impl GroupShard {
         image: &MetadataImage,
         cx: &mut Context<'_>,
     ) {
-        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { return };
-        let remaining = group.latest().members.len() - leaving.len();
-        let is_downgrade = cx.config.consumer.is_downgrade_enabled && remaining <= cx.config.max_size;
-        let classic =
-            if is_downgrade && group.is_classic_without(leaving) { group.to_classic(leaving, image) } else { None };
-        let Some(mut classic) = classic else {
+        if let Some(group) = self.downgrade(id, leaving, image, cx) {
+            let reason =
+                format!("member {} {why}, and only members of the classic protocol remain", leaving.join(", "));
+            group.rebalances.start(&reason, cx.now);
+            group.prepare_rebalance(cx);
+        } else if let Some(Group::Consumer(group)) = self.groups.get_mut(id) {
             let mut changes = Vec::new();
             group.remove_members(leaving, why, image, &mut changes, cx);
             write(group, Vec::new(), changes, OnCommit::Nothing, cx);
-            return;
-        };
+        }
+    }
+
+    /// Converts a consumer group into a stable classic group, if it has only classic members without `leaving`.
+    fn downgrade(
+        &mut self,
+        id: &str,
+        leaving: &[Arc<str>],
+        image: &MetadataImage,
+        cx: &mut Context<'_>,
+    ) -> Option<&mut ClassicGroup> {
+        let Some(Group::Consumer(group)) = self.groups.get_mut(id) else { return None };
+        let remaining = group.latest().members.len() - leaving.len();
+        if !cx.config.consumer.is_downgrade_enabled
+            || remaining > cx.config.max_size
+            || !group.is_classic_without(leaving)
+        {
+            return None;
+        }
+        let mut classic = group.to_classic(leaving, image)?;
         classic.state_since_ms = Some(cx.now.wall_ms);
         tracing::debug!(group = id, "only classic members remain: becomes a classic group");
         group.cancel_timers(cx);
@@ -166,27 +184,34 @@ impl GroupShard {
         let records: Vec<Record> =
             group.deletion_records().chain([Record::Group(group_id.clone(), Some(classic))]).collect();
         self.write(&records, OnCommit::Nothing, cx);
-        if let Some(Group::Classic(group)) = self.groups.get_mut(&group_id) {
-            group.loaded(cx);
-            let reason =
-                format!("member {} {why}, and only members of the classic protocol remain", leaving.join(", "));
-            group.rebalances.start(&reason, cx.now);
-            group.prepare_rebalance(cx);
-        }
+        let Some(Group::Classic(group)) = self.groups.get_mut(&group_id) else { return None };
+        group.loaded(cx);
+        Some(&mut **group)
     }
 
     /// Handles JoinGroup of a classic member to a consumer group with members.
     pub(super) fn join_consumer_group(&mut self, request: JoinRequest, token: Token, cx: &mut Context<'_>) {
         let Some(Group::Consumer(group)) = self.groups.get_mut(request.group_id.as_str()) else { return };
-        let is_new = request.member_id.is_empty();
+        let (is_new, is_static) = (request.member_id.is_empty(), request.group_instance_id.is_some());
         let id: Arc<str> = if is_new { new_member_id(&request) } else { request.member_id.clone() }.into();
-        if is_new && request.known_member_id_required && request.group_instance_id.is_none() {
-            return cx.reply(token, GroupResponse::Join(JoinResponse::error(&id, ErrorCode::MemberIdRequired)));
-        }
         let (image, mut changes) = (cx.config.metadata.current(), Vec::new());
         let response = group.classic_join(&id, request, &image, &mut changes, cx);
         write(group, Vec::new(), changes, OnCommit::Nothing, cx);
-        let response = response.unwrap_or_else(|error| JoinResponse::error(if is_new { "" } else { &id }, error));
+        let mut response = response.unwrap_or_else(|error| JoinResponse::error("", error));
+        // A static member may have replaced the last member of the consumer protocol.
+        let (group_id, is_stable) = (group.id().clone(), group.is_stable());
+        if is_static
+            && response.error.is_none()
+            && let Some(group) = self.downgrade(&group_id, &[], &image, cx)
+        {
+            response.protocol_name = group.protocol_name().map(str::to_owned);
+            if !is_stable {
+                group
+                    .rebalances
+                    .start(&format!("member {id} joined, and all members use the classic protocol"), cx.now);
+                group.prepare_rebalance(cx);
+            }
+        }
         cx.reply(token, GroupResponse::Join(response));
     }
 
@@ -213,11 +238,6 @@ impl GroupShard {
         let image = cx.config.metadata.current();
         group.start_timers(&image, cx);
     }
-}
-
-/// Whether a classic group with members can become a consumer group.
-fn is_upgradable(group: &ClassicGroup, config: &ConsumerGroupConfig) -> bool {
-    config.is_upgrade_enabled && group.is_consumer_group() && group.members().len() <= config.max_size
 }
 
 /// Appends the changes of a group, which are applied already, after the records in `before`.

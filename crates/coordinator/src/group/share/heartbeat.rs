@@ -182,7 +182,9 @@ impl ShareGroup {
         let state = self.state.latest();
         let Some(member) = state.members.get(id) else { return };
         let epoch = state.assignment_epoch;
-        if member.current.epoch == epoch && !subscription_changed {
+        // A deleted topic leaves the assignment at once, even if the next target assignment is delayed.
+        let has_deleted = member.current.assigned.keys().any(|topic| image.topics.by_id(*topic).is_none());
+        if member.current.epoch == epoch && !has_deleted && !subscription_changed {
             return;
         }
         let subscribed = topic_ids(&member.metadata, image);
