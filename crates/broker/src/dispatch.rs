@@ -304,11 +304,7 @@ fn call_with_memory(cx: RequestContext, pool: Pool, bytes: usize) -> HandlerResu
             // The client has timed out, and the request could overwrite a later one.
             _ = client_gone => return Ok(HandlerResult::Nothing { mute_ms: 0 }),
         };
-        let mut result = call_timed(cx)?;
-        while let HandlerResult::Later(later) | HandlerResult::Exclusive(later) = result {
-            result = later.await?;
-        }
-        Ok(result)
+        call_timed(cx)?.finished().await
     };
     // In a separate task, so that a client that does not read its responses cannot block the queue.
     HandlerResult::Exclusive(Box::pin(async move {

@@ -18,6 +18,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use ottla_env::{task, time};
+use ottla_metadata::config::dynamic::CORDONED_SINCE;
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::Uuid;
 use ottla_storage::{LogDir, LogManager};
@@ -30,8 +31,6 @@ use crate::replica::manager::ReplicaManager;
 
 /// Pause before partitions are opened again that lacked space or file descriptors.
 const RETRY: Duration = Duration::from_secs(1);
-/// First metadata.version with cordoned log directories (4.3-IV0).
-const CORDONED_SINCE: i16 = 30;
 
 /// What the broker knows of its failed log directories.
 #[derive(Debug, Default)]

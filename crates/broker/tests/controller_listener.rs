@@ -6,12 +6,16 @@ use std::sync::Arc;
 
 use ottla_broker::dispatch::{APIS, SchedulingClass, row_of};
 use ottla_broker::security::authorizer::{Authorizer, Operation, Requester, Resource};
+use ottla_metadata::CommittedBatch;
 use ottla_metadata::controller_channel::{ChannelResponse, ControllerChannel, RequestOrigin};
+use ottla_metadata::records::ConfigRecord;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::message::Message;
 use ottla_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use ottla_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
+use ottla_protocol::messages::alter_configs_request::{AlterConfigsRequest, AlterConfigsResource, AlterableConfig};
+use ottla_protocol::messages::alter_configs_response::AlterConfigsResponse;
 use ottla_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use ottla_protocol::messages::alter_partition_request::AlterPartitionRequest;
 use ottla_protocol::messages::assign_replicas_to_dirs_request::AssignReplicasToDirsRequest;
@@ -163,6 +167,33 @@ fn quorum_requests_need_cluster_action() {
             let code = response.responses.first().map_or(response.error_code, |t| t.partitions[0].error_code);
             assert_eq!(code, CLUSTER_AUTHORIZATION_FAILED, "version {version}");
             assert_eq!(asked(), ["ClusterAction on Cluster"]);
+        }
+    });
+}
+
+#[test]
+fn a_client_of_a_controller_can_uncordon_directories_but_not_cordon_them() {
+    support::with_broker(&[1], &[], |rig| async move {
+        let (resource_type, name) = (4, "cordoned.log.dirs");
+        let stored =
+            ConfigRecord { resource_type, resource_name: "2".into(), name: name.into(), value: Some("/a, /b".into()) };
+        rig.loader
+            .load_batches([CommittedBatch { last_offset: 11, epoch: 1, records: vec![stored.into()] }])
+            .expect("loaded");
+        let client = rig.connect_to_controller().await;
+        // The controller of this test never responds.
+        let allowed = ErrorCode::NotController;
+        for (value, code) in [("/b", allowed), ("", allowed), ("/b,/c", ErrorCode::InvalidConfig)] {
+            let configs = vec![AlterableConfig { name, value: Some(value), ..Default::default() }];
+            let resources =
+                vec![AlterConfigsResource { resource_type, resource_name: "2", configs, ..Default::default() }];
+            client.send(2, 1, &AlterConfigsRequest { resources, ..Default::default() }).await;
+            let (_, answer) = client.receive().await;
+            assert_eq!(
+                decode::<AlterConfigsResponse<'_>>(&answer, 2, true).responses[0].error_code,
+                code.code(),
+                "{value}"
+            );
         }
     });
 }

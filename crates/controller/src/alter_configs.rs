@@ -16,6 +16,7 @@ use ottla_protocol::messages::incremental_alter_configs_request::{AlterableConfi
 use ottla_protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
 use ottla_protocol::writer::EncodeError;
 
+use crate::config_rules::ConfigChange;
 use crate::configs::{
     BROKER, CLIENT_METRICS, GROUP, MIN_INSYNC_REPLICAS, TOPIC, check_broker, check_group, check_topic, elr_enabled,
 };
@@ -236,16 +237,19 @@ fn changes(
         let (resource_name, name, value) = (name.to_owned(), key.clone(), value.cloned());
         MetadataRecord::from(ConfigRecord { resource_type: kind, resource_name, name, value })
     };
+    let change = ConfigChange { old, new };
     let min_isr_changes = old.get(MIN_INSYNC_REPLICAS) != new.get(MIN_INSYNC_REPLICAS);
     if kind == BROKER {
         let removed = !new.contains_key(MIN_INSYNC_REPLICAS);
         let changed = min_isr_changes.then_some((MIN_INSYNC_REPLICAS, removed));
         check_min_insync_replicas(view, name, changed.into_iter())?;
         check_broker(name, old, new)?;
+        change.check_broker(view)?;
     } else if kind == GROUP {
         check_group(view, name, old, new)?;
+        change.check_group(view)?;
     } else if kind == CLIENT_METRICS {
-        config::check_client_metrics(new).map_err(|e| Refusal::new(ErrorCode::InvalidRequest, e.to_string()))?;
+        change.check_client_metrics()?;
     } else {
         check_topic(view, name, old, new)?;
     }
@@ -450,5 +454,40 @@ mod tests {
         request.validate_only = false;
         cluster.run(|view| alter(view, &request, 2));
         assert!(of_orders(&cluster).iter().map(|(k, v)| (k.as_str(), v.as_str())).eq([("retention.ms", "8")]));
+    }
+
+    #[test]
+    fn values_of_groups_and_client_metrics_get_the_errors_of_kafka() {
+        let mut cluster = cluster();
+        let mut settings = config::Settings::first_run();
+        settings.add_flag("group.share.max.heartbeat.interval.ms=50000").unwrap();
+        cluster.options.config = Some(config::BrokerConfig::from_settings(&settings).unwrap().0.into());
+        for (kind, name, value, code) in [
+            (GROUP, "streams.rack.aware.assignment.tags", "a, b", ErrorCode::None),
+            (GROUP, "streams.rack.aware.assignment.tags", "", ErrorCode::None),
+            (GROUP, "streams.rack.aware.assignment.tags", "a,,b", ErrorCode::InvalidConfig),
+            (GROUP, "streams.rack.aware.assignment.tags", "a, a", ErrorCode::InvalidConfig),
+            (GROUP, "errors.deadletterqueue.topic.name", "__a", ErrorCode::InvalidConfig),
+            (GROUP, "share.heartbeat.interval.ms", "44999", ErrorCode::None),
+            (GROUP, "share.heartbeat.interval.ms", "45000", ErrorCode::InvalidConfig),
+            (CLIENT_METRICS, "interval.ms", "often", ErrorCode::InvalidConfig),
+            (CLIENT_METRICS, "interval.ms", "99", ErrorCode::InvalidRequest),
+            (CLIENT_METRICS, "metrics", "a,,b", ErrorCode::InvalidConfig),
+        ] {
+            assert_eq!(
+                change_resource(&mut cluster, kind, "x", &[(name, 0, Some(value))]),
+                code.code(),
+                "{name}={value}"
+            );
+        }
+    }
+
+    #[test]
+    fn cordoned_directories_need_their_metadata_version() {
+        for (feature_level, code) in [(29, ErrorCode::InvalidConfig), (30, ErrorCode::None)] {
+            let mut cluster = cluster();
+            cluster.apply(&[FeatureLevelRecord { name: "metadata.version".into(), feature_level }.into()]);
+            assert_eq!(change_resource(&mut cluster, BROKER, "1", &[("cordoned.log.dirs", 0, Some("*"))]), code.code());
+        }
     }
 }

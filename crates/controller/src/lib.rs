@@ -40,6 +40,7 @@ mod batches;
 mod brokers;
 mod client_quotas;
 mod commands;
+mod config_rules;
 mod configs;
 mod contacts;
 mod control_records;

@@ -25,7 +25,7 @@ use ottla_protocol::writer::EncodeError;
 
 use crate::configs;
 use crate::decision::{Decision, RECORDS_PER_REQUEST_MAX, Refusal, View};
-use crate::partitions::{change, default_directory, may_lead};
+use crate::partitions::{change, check_not_cordoned, default_directory, may_lead};
 
 /// Why each partition of a topic is refused; `None` if its reassignment begins.
 type Outcomes = Vec<(i32, Option<Refusal>)>;
@@ -127,6 +127,7 @@ fn begin(
     }
     let removing: Vec<i32> = sorted(partition.replicas.iter().filter(|r| !target.contains(r)));
     let added: Vec<i32> = sorted(target.iter().filter(|r| !partition.replicas.contains(r)));
+    check_not_cordoned(view, &added)?;
     let still_adding = partition.adding_replicas.iter().filter(|r| target.contains(r));
     let alive = |id: i32| may_lead(view, id);
     let mut change = change(view, topic, id, partition, &alive);

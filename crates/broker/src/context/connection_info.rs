@@ -33,6 +33,14 @@ pub struct ConnectionInfo {
 }
 
 impl ConnectionInfo {
+    /// The port of a client whose request came in an Envelope, which has only the address.
+    pub(crate) const FORWARDED_PORT: u16 = 0;
+
+    /// Whether a broker has forwarded the request of this client.
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.peer.port() == Self::FORWARDED_PORT
+    }
+
     /// Whether the client may send other requests than those of an authentication.
     #[must_use]
     pub fn is_authenticated(&self) -> bool {

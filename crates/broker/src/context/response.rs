@@ -116,6 +116,14 @@ pub enum HandlerResult {
 }
 
 impl HandlerResult {
+    /// Waits until the handler has finished. The result is `Reply` or `Nothing`.
+    pub(crate) async fn finished(mut self) -> Result<Self, CloseReason> {
+        while let Self::Later(later) | Self::Exclusive(later) = self {
+            self = later.await?;
+        }
+        Ok(self)
+    }
+
     /// Throttles the client: see [`crate::quota`].
     #[must_use]
     pub fn throttled(mut self, ms: i32) -> Self {

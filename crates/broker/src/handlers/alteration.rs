@@ -111,15 +111,17 @@ pub(super) fn check_patterns<'r>(
     Ok(())
 }
 
-/// Checks a change of broker configurations against this broker. `new` computes the new values from the stored ones. On
-/// a controller listener the change concerns another broker, which has checked it before.
+/// Checks a change of broker configurations against this broker. `new` computes the new values from the stored ones. A
+/// forwarded change concerns another broker, which has checked it before.
 pub(super) fn check_broker(
     cx: &RequestContext,
     name: &str,
     new: impl FnOnce(&Values) -> Result<Values, Refused>,
 ) -> Result<(), Refused> {
     if cx.connection.listener.is_controller {
-        return Ok(());
+        let Some(id) = name.parse().ok().filter(|_| !cx.connection.is_forwarded()) else { return Ok(()) };
+        let old = cx.server.image().configs.broker(Some(id)).map(|values| (**values).clone()).unwrap_or_default();
+        return check_only_uncordons(&old, &new(&old)?);
     }
     let config = &cx.server.config;
     let per_broker = !name.is_empty();
@@ -139,4 +141,18 @@ pub(super) fn check_broker(
     checked.map_err(|cause| invalid(cause.to_string()))?;
     let layers = Layers::of_broker(config, &image.configs).with_dynamic(per_broker, &new);
     cx.server.security.check(&in_effect(config, &layers)).map_err(invalid)
+}
+
+/// A controller does not know the paths of a broker's log directories, so its clients cannot cordon any.
+fn check_only_uncordons(old: &Values, new: &Values) -> Result<(), Refused> {
+    fn cordoned(values: &Values) -> BTreeSet<&str> {
+        let list = values.get("cordoned.log.dirs").map_or("", String::as_str);
+        list.split(',').map(str::trim).filter(|path| !path.is_empty()).collect()
+    }
+    if cordoned(new).is_subset(&cordoned(old)) {
+        return Ok(());
+    }
+    let why =
+        "A controller can only remove entries from cordoned.log.dirs. To add one, send the request to the broker.";
+    Err((ErrorCode::InvalidConfig, why.into()))
 }

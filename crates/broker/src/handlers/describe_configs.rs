@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use ottla_env::log_levels::Level;
 use ottla_env::task;
 use ottla_metadata::config::describe::{
-    DescribedConfig, DescribedSynonym, describe_all_brokers, describe_broker, describe_client_metrics, describe_group,
-    describe_other_settings, describe_topic,
+    DescribedConfig, DescribedSynonym, OtherSetting, describe_all_brokers, describe_broker, describe_client_metrics,
+    describe_group, describe_other_settings, describe_topic,
 };
 use ottla_metadata::config::{ConfigSource, Layers};
 use ottla_metadata::image::{ConfigResource, ConfigResourceType, MetadataImage};
@@ -36,8 +36,8 @@ type Described = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
 
 /// What a resource has.
 enum Found {
-    /// Described properties, and the other static settings of a broker with their values unless these are hidden.
-    Properties(Vec<DescribedConfig>, Vec<(String, Option<String>)>),
+    /// Described properties, and the other settings of a broker.
+    Properties(Vec<DescribedConfig>, Vec<OtherSetting>),
     Loggers(Vec<(String, Level)>),
 }
 
@@ -99,18 +99,7 @@ fn describe(cx: &RequestContext, image: &MetadataImage, resource: &DescribeConfi
         Some(ConfigResourceType::Topic) => topic(cx, image, name)?,
         Some(ConfigResourceType::Broker) => {
             let configs = broker(cx, image, name)?;
-            if !name.is_empty() {
-                others = describe_other_settings(&cx.server.config.settings);
-                // A dynamic value of a listener replaces the static one, and is not described.
-                let dynamic = [None, Some(cx.server.config.node_id)].map(|id| image.configs.broker(id));
-                for (name, value) in &mut others {
-                    value.take_if(|_| dynamic.iter().flatten().any(|values| values.contains_key(name)));
-                }
-                let own = image.configs.broker(Some(cx.server.config.node_id)).into_iter().flat_map(|own| own.keys());
-                let is_unlisted =
-                    |name: &str| name.starts_with("listener.name.") && cx.server.config.settings.get(name).is_none();
-                others.extend(own.filter(|name| is_unlisted(name)).map(|name| (name.to_string(), None)));
-            }
+            others = describe_other_settings(&Layers::of_broker(&cx.server.config, &image.configs), !name.is_empty());
             configs
         }
         Some(ConfigResourceType::Group) => group(cx, image, name)?,
@@ -126,7 +115,7 @@ fn describe(cx: &RequestContext, image: &MetadataImage, resource: &DescribeConfi
         }
     };
     configs.retain(|config| is_asked(config.row.name));
-    others.retain(|(name, _)| is_asked(name));
+    others.retain(|other| is_asked(&other.name));
     Ok(Found::Properties(configs, others))
 }
 
@@ -230,16 +219,23 @@ fn property(config: &DescribedConfig, synonyms: bool, documentation: bool) -> De
     }
 }
 
-fn other_setting((name, value): &(String, Option<String>), synonyms: bool) -> DescribeConfigsResourceResult<'_> {
-    let (value, source) = (value.as_deref(), ConfigSource::StaticBroker as i8);
-    let own = DescribeConfigsSynonym { name, value, source, ..DescribeConfigsSynonym::default() };
+fn other_setting(setting: &OtherSetting, synonyms: bool) -> DescribeConfigsResourceResult<'_> {
+    let name = setting.name.as_str();
+    let all = setting.values.iter().map(|(source, value)| DescribeConfigsSynonym {
+        name,
+        value: value.as_deref(),
+        source: *source as i8,
+        ..DescribeConfigsSynonym::default()
+    });
+    let strongest = all.clone().next().unwrap_or_default();
     DescribeConfigsResourceResult {
         name,
-        value,
+        value: strongest.value,
         read_only: true,
-        config_source: source,
-        is_sensitive: value.is_none(),
-        synonyms: synonyms.then_some(own).into_iter().collect(),
+        config_source: strongest.source,
+        is_sensitive: strongest.value.is_none(),
+        synonyms: all.filter(|_| synonyms).collect(),
+        config_type: setting.row.map_or(0, |row| row.kind as i8),
         ..DescribeConfigsResourceResult::default()
     }
 }

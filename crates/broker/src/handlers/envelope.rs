@@ -83,13 +83,10 @@ async fn answer_inner(cx: &RequestContext) -> Result<Result<Vec<u8>, ErrorCode>,
         _ => return Ok(Err(ErrorCode::InvalidRequest)),
     };
     let permit = cx.server.memory.permit(frame.len());
-    let mut answer = dispatch::handle(&cx.server, cx.broker.as_ref(), &client, &request, frame, permit)?;
-    loop {
-        answer = match answer {
-            HandlerResult::Later(later) | HandlerResult::Exclusive(later) => later.await?,
-            HandlerResult::Reply(response) => return Ok(Ok(response.bytes)),
-            HandlerResult::Nothing { .. } => return Ok(Err(ErrorCode::InvalidRequest)),
-        }
+    let answer = dispatch::handle(&cx.server, cx.broker.as_ref(), &client, &request, frame, permit)?;
+    match answer.finished().await? {
+        HandlerResult::Reply(response) => Ok(Ok(response.bytes)),
+        _ => Ok(Err(ErrorCode::InvalidRequest)),
     }
 }
 
@@ -104,7 +101,7 @@ fn client(cx: &RequestContext, envelope: &EnvelopeRequest<'_>) -> Option<Arc<Con
     let version = reader.i16().ok()?;
     let data = DefaultPrincipalData::decode(&mut reader, version).ok()?;
     Some(Arc::new(ConnectionInfo {
-        peer: SocketAddr::new(address, 0),
+        peer: SocketAddr::new(address, ConnectionInfo::FORWARDED_PORT),
         listener: Arc::clone(&cx.connection.listener),
         principal: Principal { kind: data.type_.into(), name: data.name.into() },
         // The broker has checked whether its client is anonymous.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::config::dynamic::is_dynamic;
 use crate::config::layers::{BROKER_SOURCES, ConfigSource, Layers};
 use crate::config::row::{ConfigType, Row};
-use crate::config::{Settings, broker, client_metrics, group, of_listener, topic};
+use crate::config::{broker, client_metrics, group, of_listener, topic};
 
 /// A synonym of a property, with its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,10 +40,19 @@ pub struct DescribedConfig {
 /// Describes a topic.
 #[must_use]
 pub fn describe_topic(layers: &Layers<'_>) -> Vec<DescribedConfig> {
-    // Kafka's tools see a property that Kafka does not have only if it is set.
-    let is_shown =
-        |config: &DescribedConfig| !broker::is_own(config.row.name) || config.source != ConfigSource::Default;
-    topic::rows().filter(|row| !row.internal).map(|row| topic_property(layers, row)).filter(is_shown).collect()
+    topic::rows()
+        .map(|row| topic_property(layers, row))
+        .filter(|config| is_listed(config, ConfigSource::Topic))
+        .collect()
+}
+
+/// Whether a property of a topic or group is described. An internal property must be set in the layer `own`. A property
+/// that Kafka does not have must be set in any layer.
+fn is_listed(config: &DescribedConfig, own: ConfigSource) -> bool {
+    if config.row.internal {
+        return config.source == own;
+    }
+    !broker::is_own(config.row.name) || config.source != ConfigSource::Default
 }
 
 fn topic_property(layers: &Layers<'_>, row: &'static Row) -> DescribedConfig {
@@ -69,15 +78,33 @@ pub fn describe_broker(layers: &Layers<'_>) -> Vec<DescribedConfig> {
     rows.chain(broker::AUTHORIZER.iter().filter(is_in_file)).map(|row| broker_property(layers, row)).collect()
 }
 
-/// The static settings that [`describe_broker`] omits: internal and unknown properties, and those of one listener or
-/// plugin. As in Kafka, a value is hidden unless its property is known not to be sensitive.
+/// A setting of a broker that is internal or unknown, or belongs to one listener or plugin.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct OtherSetting {
+    /// Name, with its prefix.
+    pub name: String,
+    /// The row of the property behind the prefix.
+    pub row: Option<&'static Row>,
+    /// The value in each layer that has one, strongest first. As in Kafka, a value is hidden unless its property is
+    /// known not to be sensitive.
+    pub values: Vec<(ConfigSource, Option<String>)>,
+}
+
+/// The settings that [`describe_broker`] omits, or [`describe_all_brokers`] if `per_broker` is false.
 #[doc(hidden)]
 #[must_use]
-pub fn describe_other_settings(settings: &Settings) -> Vec<(String, Option<String>)> {
-    let others = settings.iter().filter(|(name, _)| broker::row(name).is_none_or(|row| row.internal));
-    let others = others.filter(|(name, _)| !broker::DYNAMIC_ONLY.iter().any(|row| row.name == *name));
-    let value = |name: &str, text: &str| shown(broker::row(name).or_else(|| of_listener::row(name))?, text);
-    others.map(|(name, setting)| (name.to_owned(), value(name, &setting.value))).collect()
+pub fn describe_other_settings(layers: &Layers<'_>, per_broker: bool) -> Vec<OtherSetting> {
+    let sources: &[ConfigSource] = if per_broker { &BROKER_SOURCES } else { &[ConfigSource::DynamicDefaultBroker] };
+    let describe = |name: &str| {
+        let of_any_listener = || broker::row(of_listener::without_listener(name)?);
+        let row = broker::row(name).or_else(|| of_listener::row(name)).or_else(of_any_listener);
+        let texts = sources.iter().filter_map(|source| Some((*source, layers.set_in(*source, name)?)));
+        let values = texts.map(|(source, text)| (source, row.and_then(|row| shown(row, text)))).collect();
+        OtherSetting { name: name.to_owned(), row, values }
+    };
+    let is_other = |name: &&str| broker::dynamic_row(name).is_none_or(|row| row.internal && per_broker);
+    layers.broker_names().into_iter().filter(is_other).map(describe).filter(|other| !other.values.is_empty()).collect()
 }
 
 fn broker_property(layers: &Layers<'_>, row: &'static Row) -> DescribedConfig {
@@ -100,16 +127,11 @@ pub fn describe_all_brokers(values: &BTreeMap<String, String>) -> Vec<DescribedC
     values.iter().filter_map(describe).collect()
 }
 
-/// Describes a group: its own values, else the broker's defaults for all groups, which have the source DEFAULT_CONFIG
-/// as in Kafka.
+/// Describes a group: its own values, else the broker's defaults for all groups.
 #[must_use]
 pub fn describe_group(layers: &Layers<'_>, own: Option<&BTreeMap<String, String>>) -> Vec<DescribedConfig> {
-    // Kafka's tools see a property that Kafka does not have only if it is set.
-    let is_set = |name| {
-        own.is_some_and(|own| own.contains_key(name)) || layers.set_in(ConfigSource::StaticBroker, name).is_some()
-    };
-    let is_listed = |row: &&'static Row| !row.internal && (!broker::is_own(row.name) || is_set(row.name));
-    group::rows().filter(is_listed).map(|row| group_property(layers, own, row)).collect()
+    let configs = group::rows().map(|row| group_property(layers, own, row));
+    configs.filter(|config| is_listed(config, ConfigSource::Group)).collect()
 }
 
 /// Describes a subscription of client metrics.
@@ -119,31 +141,27 @@ pub fn describe_client_metrics(own: Option<&BTreeMap<String, String>>) -> Vec<De
         let set = own.and_then(|own| own.get(row.name));
         let source = if set.is_some() { ConfigSource::ClientMetrics } else { ConfigSource::Default };
         let value = set.map(String::as_str).or(row.default).and_then(|text| shown(row, text));
-        DescribedConfig { row, value, source, read_only: false, synonyms: Vec::new() }
+        let synonyms = set.iter().map(|_| DescribedSynonym { name: row.name, value: value.clone(), source }).collect();
+        DescribedConfig { row, value, source, read_only: false, synonyms }
     };
     client_metrics::rows().map(describe).collect()
 }
 
 fn group_property(layers: &Layers<'_>, own: Option<&BTreeMap<String, String>>, row: &'static Row) -> DescribedConfig {
-    if let Some(text) = own.and_then(|own| own.get(row.name)) {
-        let (value, source) = (shown(row, text), ConfigSource::Group);
-        let synonyms = vec![DescribedSynonym { name: row.name, value: value.clone(), source }];
-        return DescribedConfig { row, value, source, read_only: false, synonyms };
+    let synonym = |text: &str, source| DescribedSynonym { name: row.name, value: shown(row, text), source };
+    let set = own.and_then(|own| own.get(row.name));
+    let mut synonyms = Vec::from_iter(set.map(|text| synonym(text, ConfigSource::Group)));
+    match group::broker_row(row.name) {
+        Some(of_broker) => synonyms.extend(broker_synonyms(layers, &[of_broker.name], Some(of_broker.name))),
+        None => synonyms.extend(row.default.map(|text| synonym(text, ConfigSource::Default))),
     }
-    let of_all_groups = broker::row(&format!("group.{}", row.name)).or_else(|| broker::row(row.name));
-    let of_all_groups = of_all_groups.and_then(|row| layers.broker_value(row.name));
+    let text = synonyms.first().and_then(|synonym| synonym.value.as_deref()).or(row.default);
     let value = match row.name {
         // The default assignor of a streams group is the first one of the broker.
-        "streams.assignor.name" => first_streams_assignor(layers),
-        _ => of_all_groups.or(row.default).and_then(|text| shown(row, text)),
+        group::STREAMS_ASSIGNOR => text.and_then(|list| list.split(',').next()),
+        _ => text,
     };
-    DescribedConfig { row, value, source: ConfigSource::Default, read_only: false, synonyms: Vec::new() }
-}
-
-fn first_streams_assignor(layers: &Layers<'_>) -> Option<String> {
-    let row = broker::row("group.streams.assignors")?;
-    let list = layers.broker_value(row.name).or(row.default)?;
-    list.split(',').next().map(|name| name.trim().to_owned())
+    DescribedConfig { row, value: value.map(str::to_owned), source: source_of(&synonyms), read_only: false, synonyms }
 }
 
 fn source_of(synonyms: &[DescribedSynonym]) -> ConfigSource {

@@ -166,6 +166,10 @@ pub fn in_effect(broker: &BrokerConfig, layers: &Layers<'_>) -> Settings {
     settings
 }
 
+/// First metadata.version with cordoned log directories (4.3-IV0).
+#[doc(hidden)]
+pub const CORDONED_SINCE: i16 = 30;
+
 /// The log directories in `cordoned.log.dirs`; `*` means all of them (KIP-1066).
 fn cordoned(log_dirs: &[String], named: &[String]) -> Vec<String> {
     let is_named = |path: &&String| named.iter().any(|name| name == "*" || name == *path);

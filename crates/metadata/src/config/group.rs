@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use crate::config::broker;
 use crate::config::row::{Row, rows};
 use crate::config::value::SHARE_OFFSET_RESET;
 
@@ -18,6 +19,16 @@ pub fn row(name: &str) -> Option<&'static Row> {
 /// All rows, ascending by name.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     BY_NAME.values().copied()
+}
+
+pub(super) const STREAMS_ASSIGNOR: &str = "streams.assignor.name";
+
+/// The broker property that has the default of a group property.
+pub(super) fn broker_row(name: &str) -> Option<&'static Row> {
+    match name {
+        STREAMS_ASSIGNOR => broker::row("group.streams.assignors"),
+        name => broker::row(&format!("group.{name}")).or_else(|| broker::row(name)),
+    }
 }
 
 rows! {

@@ -7,7 +7,7 @@
 //! A topic property falls back to the broker properties in its row: `retention.ms` to `log.retention.ms`, else
 //! `log.retention.minutes`, else `log.retention.hours`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::broker_config::BrokerConfig;
 use crate::config::row::{Row, Synonym};
@@ -99,6 +99,13 @@ impl<'a> Layers<'a> {
     pub(crate) fn dynamic(&self) -> impl Iterator<Item = (Option<i32>, &'a Values)> {
         let of_all = self.cluster.map(|values| (None, values));
         of_all.into_iter().chain(self.per_broker.map(|values| (Some(self.node_id), values)))
+    }
+
+    /// The names of the broker properties that are set in any layer.
+    pub(crate) fn broker_names(&self) -> BTreeSet<&'a str> {
+        let mut names: BTreeSet<&str> = self.settings.iter().map(|(name, _)| name).collect();
+        names.extend(self.dynamic().flat_map(|(_, values)| values.keys()).map(String::as_str));
+        names
     }
 
     /// The value of a broker property in one layer.

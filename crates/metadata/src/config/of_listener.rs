@@ -53,6 +53,11 @@ impl<'s> OfListener<'s> {
     }
 }
 
+/// What follows `listener.name.<listener>.` in a key.
+pub(super) fn without_listener(key: &str) -> Option<&str> {
+    Some(key.strip_prefix(LISTENER)?.split_once('.')?.1)
+}
+
 /// The row of a property with a prefix that a listener reads: those of TLS and SASL, and those of the HTTP servers.
 pub(crate) fn row(key: &str) -> Option<&'static Row> {
     if let Some(property) =
@@ -60,7 +65,7 @@ pub(crate) fn row(key: &str) -> Option<&'static Row> {
     {
         return broker::HTTP_LISTENERS.iter().find(|row| row.name == property);
     }
-    let after_listener = key.strip_prefix(LISTENER).and_then(|rest| rest.split_once('.')).map(|(_, inner)| inner);
+    let after_listener = without_listener(key);
     let inner = after_listener.unwrap_or(key);
     let after_mechanism = MECHANISMS.into_iter().find_map(|mechanism| inner.strip_prefix(mechanism));
     let is_prefixed = after_listener.is_some() || after_mechanism.is_some();

@@ -61,6 +61,13 @@ pub struct BrokerRegistration {
 }
 
 impl BrokerRegistration {
+    /// Whether all log directories are cordoned, so that the broker gets no new replicas (KIP-1066).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_cordoned(&self) -> bool {
+        !self.log_dirs.is_empty() && self.log_dirs.iter().all(|dir| self.cordoned_log_dirs.contains(dir))
+    }
+
     /// Whether the broker has this log directory online. True for a replica without an assigned directory, and for a
     /// broker without directory ids, which is an older one.
     #[must_use]

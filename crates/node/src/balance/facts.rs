@@ -40,8 +40,7 @@ pub(super) fn facts(
         target: Target { id: broker.id, rack: broker.rack.clone() },
         away_since_ms: (!broker.is_active()).then(|| since_ms(broker.id)),
         disk: usage.disks.get(&broker.id).copied(),
-        is_cordoned: !broker.log_dirs.is_empty()
-            && broker.log_dirs.iter().all(|dir| broker.cordoned_log_dirs.contains(dir)),
+        is_cordoned: broker.is_cordoned(),
     });
     let mut brokers: Vec<Broker> = registered.collect();
     let with_replicas: BTreeSet<i32> = partitions.values().flat_map(|partition| &partition.replicas).copied().collect();
