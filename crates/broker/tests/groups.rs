@@ -19,7 +19,13 @@ use ottla_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use ottla_protocol::messages::offset_commit_response::OffsetCommitResponse;
-use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use ottla_protocol::messages::offset_delete_request::{
+    OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+use ottla_protocol::messages::offset_delete_response::OffsetDeleteResponse;
+use ottla_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
 use ottla_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use ottla_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use ottla_protocol::messages::sync_group_response::SyncGroupResponse;
@@ -299,5 +305,30 @@ fn find_coordinator_returns_the_leader_of_the_partition() {
             let response: FindCoordinatorResponse<'_> = decode(&answer, 6, true);
             assert_eq!(response.coordinators[0].error_code, code.code());
         }
+    });
+}
+
+#[test]
+fn unknown_topics_come_after_an_unknown_group_and_after_known_topics() {
+    with_broker(&[1], &[], |rig| async move {
+        create_offsets_topic(&rig, &[1]);
+        let client = rig.connect().await;
+        joined(&client, "").await;
+        let partitions = vec![OffsetDeleteRequestPartition::default()];
+        let topics = vec![OffsetDeleteRequestTopic { name: "unknown", partitions, ..Default::default() }];
+        client.send(0, 1, &OffsetDeleteRequest { group_id: "unknown", topics, ..Default::default() }).await;
+        let (_, answer) = client.receive().await;
+        assert_eq!(decode::<OffsetDeleteResponse<'_>>(&answer, 0, false).error_code, ErrorCode::GroupIdNotFound.code());
+
+        let unknown = Uuid([1; 16]);
+        let topic = |topic_id| OffsetFetchRequestTopics { topic_id, partition_indexes: vec![0], ..Default::default() };
+        let topics = Some(vec![topic(unknown), topic(TOPIC_ID)]);
+        let groups = vec![OffsetFetchRequestGroup { group_id: "g", topics, ..Default::default() }];
+        client.send(10, 2, &OffsetFetchRequest { groups, ..Default::default() }).await;
+        let (_, answer) = client.receive().await;
+        let response: OffsetFetchResponse<'_> = decode(&answer, 10, true);
+        let topics: Vec<_> =
+            response.groups[0].topics.iter().map(|t| (t.topic_id, t.partitions[0].error_code)).collect();
+        assert_eq!(topics, [(TOPIC_ID, 0), (unknown, ErrorCode::UnknownTopicId.code())]);
     });
 }

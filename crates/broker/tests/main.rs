@@ -29,6 +29,7 @@ mod hostile_bytes;
 mod limits;
 mod lost_coordinators;
 mod metrics;
+mod offline_replicas;
 mod offsets_after_an_election;
 mod pauses;
 mod permissions;

@@ -126,12 +126,13 @@ fn a_replica_id_needs_a_registered_broker() {
     let refused = (ErrorCode::ClusterAuthorizationFailed, -1);
     with_broker(&[1, 2], &[], |rig| async move {
         let client = rig.connect().await;
-        assert_eq!(offset(&client, 7, 1, LATEST).await, refused, "the leader itself");
+        assert_eq!(offset(&client, 7, 1, LATEST).await, (ErrorCode::None, 0), "the leader itself");
         assert_eq!(offset(&client, 7, 3, LATEST).await, (ErrorCode::BrokerIdNotRegistered, -1));
     });
     with_authorizer(Arc::new(AnOrdinaryClient), Arc::new(NobodyHome), &[1, 2], &[], |rig| async move {
         let client = rig.connect().await;
         assert_eq!(offset(&client, 7, FOLLOWER, LATEST).await, refused);
+        assert_eq!(offset(&client, 7, 1, LATEST).await, refused);
         assert_eq!(offset(&client, 7, CONSUMER, LATEST).await, (ErrorCode::None, 0));
     });
 }

@@ -219,3 +219,16 @@ fn a_partition_that_is_there_twice_is_refused() {
         node.server.kill().unwrap();
     });
 }
+
+#[test]
+fn clients_know_a_relative_log_directory_by_its_absolute_path() {
+    let disks = tempfile::tempdir().unwrap();
+    let to_root = "../".repeat(std::env::current_dir().unwrap().components().count() - 1);
+    let (dirs, log_dirs) = two_dirs(&Path::new(&to_root).join(disks.path().strip_prefix("/").unwrap()));
+    let [a, b] = dirs.map(|dir| std::path::absolute(dir).unwrap());
+    with_node(&[("log.dirs", &*log_dirs)], |node| async move {
+        node.create("t", &[]).await;
+        assert_eq!(alter(&node, "t", 0, &b).await, ErrorCode::None);
+        eventually("the replica has moved", async || lies_in(&node, "t", &b, &a).await).await;
+    });
+}

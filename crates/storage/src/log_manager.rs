@@ -218,7 +218,8 @@ impl LogManager {
     /// Returns the log directory at `path`.
     #[must_use]
     pub fn log_dir(&self, path: &Path) -> Option<&Arc<LogDir>> {
-        self.dirs.iter().find(|dir| dir.path() == path)
+        // Clients know a relative entry of `log.dirs` by its absolute path.
+        self.dirs.iter().find(|dir| dir.path() == path || std::path::absolute(dir.path()).is_ok_and(|own| own == path))
     }
 
     /// Compacts the dirtiest log that needs it, and blocks until that is done. The cleaner threads call this too.

@@ -3,6 +3,7 @@
 //! * An unsupported version: UNSUPPORTED_VERSION in a version 0 response with the served ranges. The client retries
 //!   with a lower version (KIP-511).
 //! * An invalid client software name or version: INVALID_REQUEST.
+//! * Between SaslHandshake and the end of the authentication: ILLEGAL_SASL_STATE, and the connection closes.
 //! * Since version 5 the client sends the cluster and node that it expects. If they differ: REBOOTSTRAP_REQUIRED
 //!   (KIP-1242).
 //! * Below version 4 the response omits supported features whose minimum version is 0 (KAFKA-17011).
@@ -31,7 +32,8 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
     let error = verdict(&cx, &request);
     if !error.is_none() {
         cx.count_error(error);
-        return cx.answer(&ApiVersionsResponse { error_code: error.code(), ..ApiVersionsResponse::default() });
+        let answer = cx.answer(&ApiVersionsResponse { error_code: error.code(), ..ApiVersionsResponse::default() })?;
+        return Ok(if error == ErrorCode::IllegalSaslState { answer.last() } else { answer });
     }
     if cx.version >= 3 {
         let software = (request.client_software_name.to_owned(), request.client_software_version.to_owned());
@@ -69,6 +71,9 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
 }
 
 fn verdict(cx: &RequestContext, request: &ApiVersionsRequest<'_>) -> ErrorCode {
+    if cx.connection.sasl.as_ref().is_some_and(|session| session.is_authenticating()) {
+        return ErrorCode::IllegalSaslState;
+    }
     if cx.version >= 3 && !(well_formed(request.client_software_name) && well_formed(request.client_software_version)) {
         return ErrorCode::InvalidRequest;
     }

@@ -14,7 +14,7 @@ use ottla_protocol::messages::consumer_group_describe_response::{
     Assignment, ConsumerGroupDescribeResponse, DescribedGroup, Member, TopicPartitions,
 };
 
-use super::authorized_operations;
+use super::{authorized_operations, repeats};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::groups;
 use crate::security::authorizer::{Operation, Resource};
@@ -26,8 +26,7 @@ const CONSUMER_MEMBER: i8 = 1;
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: ConsumerGroupDescribeRequest<'_> = cx.decode()?;
     let image = cx.broker.image();
-    // A duplicate group is returned once.
-    let ids: BTreeSet<&str> = request.group_ids.iter().copied().collect();
+    let ids = repeats::distinct(&request.group_ids);
     let described: Vec<_> = ids.iter().map(|id| describe(cx, &image, id)).collect();
     let groups = ids.iter().zip(&described).map(|(id, described)| {
         let group = match described {

@@ -4,8 +4,6 @@
 //! * Since version 3 the response has the authorized operations on request.
 //! * A request with the tagged field of [`rebalance_field`] gets the last rebalance of each group, whatever its type.
 
-use std::collections::BTreeSet;
-
 use ottla_coordinator::group::api::{DescribedGroup as Group, DescribedMember};
 use ottla_coordinator::group::rebalance_field;
 use ottla_protocol::ErrorCode;
@@ -14,14 +12,13 @@ use ottla_protocol::messages::describe_groups_response::{
     DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
 
-use super::authorized_operations;
+use super::{authorized_operations, repeats};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::security::authorizer::{Operation, Resource};
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: DescribeGroupsRequest<'_> = cx.decode()?;
-    // A duplicate group is returned once.
-    let ids: BTreeSet<&str> = request.groups.iter().copied().collect();
+    let ids = repeats::distinct(&request.groups);
     let wants_rebalance = request.unknown_tagged_fields.get(rebalance_field::TAG).is_some();
     let described: Vec<_> = ids.iter().map(|id| describe(cx, id, wants_rebalance)).collect();
     let groups = ids.iter().zip(&described).map(|(id, described)| match described {

@@ -2,6 +2,7 @@
 //!
 //! * Null topics mean all partitions. The response has every directory, also empty ones, and offline ones with
 //!   KAFKA_STORAGE_ERROR.
+//! * Paths are absolute, also those of relative entries of `log.dirs`.
 //! * Since version 5 the response shows whether a directory is cordoned.
 //! * A future log has `is_future_key`. The current log of the replica is listed too, in its own directory.
 //! * `offset_lag` of a future log is its distance to the log end offset of the current log, or -1 if that is offline.
@@ -66,7 +67,8 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     // Reads the disk usage, which can block.
     let manager = Arc::clone(cx.broker.replicas.logs());
     let dirs = task::blocking("describe log dirs", move || manager.dirs()).await;
-    let paths: Vec<String> = dirs.iter().map(|dir| dir.path.display().to_string()).collect();
+    let absolute = |dir: &DirStatus| std::path::absolute(&dir.path).unwrap_or_else(|_| dir.path.clone());
+    let paths: Vec<String> = dirs.iter().map(|dir| absolute(dir).display().to_string()).collect();
     let results = dirs.iter().zip(&paths).map(|(dir, path)| result(dir, path, by_dir.get(&dir.path))).collect();
     cx.answer(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() })
 }

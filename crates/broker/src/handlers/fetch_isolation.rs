@@ -18,8 +18,7 @@ const CONSUMER: i32 = -1;
 /// `isolation_level` of a consumer that reads only committed transactions.
 const READ_COMMITTED: i8 = 1;
 
-/// Returns the reader of a request. `epoch` is the broker epoch of the request, `None` if its version has no such
-/// field.
+/// Returns the reader of a request. `epoch` is the broker epoch of the request, `None` for ListOffsets.
 ///
 /// # Errors
 /// CLUSTER_AUTHORIZATION_FAILED for a follower that is not authorized. BROKER_ID_NOT_REGISTERED or STALE_BROKER_EPOCH
@@ -38,9 +37,11 @@ pub(crate) fn reader(
     }
 }
 
-/// Checks that the client is another broker with this id and epoch.
+/// Checks that the client is a broker with this id and epoch.
 fn follower(cx: &RequestContext, id: i32, epoch: Option<i64>) -> Result<(), ErrorCode> {
-    if id == cx.server.config.node_id || !cx.authorized(Operation::ClusterAction, Resource::Cluster) {
+    // A fetch reports the progress of a replica, so it must not name this broker. ListOffsets changes nothing.
+    let fetches_from_itself = epoch.is_some() && id == cx.server.config.node_id;
+    if fetches_from_itself || !cx.authorized(Operation::ClusterAction, Resource::Cluster) {
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
     match cx.server.image().cluster.broker(id) {

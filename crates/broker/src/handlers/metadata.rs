@@ -9,6 +9,7 @@
 //! * If a leader has just disconnected, the response waits briefly for the next one ([`crate::failover`]).
 //! * The response omits fenced brokers. A partition whose leader is fenced has no leader. A leader without the listener
 //!   of the request is LISTENER_NOT_FOUND (LEADER_NOT_AVAILABLE before 6).
+//! * Version 0 omits unreachable replicas, and their partitions have REPLICA_NOT_AVAILABLE.
 //! * The controller id is that of a live broker, which forwards requests to the controller.
 //! * A client that has not finished its authentication gets ILLEGAL_SASL_STATE for each topic, and the connection
 //!   closes.
@@ -240,25 +241,31 @@ fn partition<'a>(
     registration: &PartitionRegistration,
 ) -> MetadataResponsePartition<'a> {
     let live = |id: &i32| image.cluster.brokers.get(id).filter(|b| !b.fenced);
+    let listener = &*cx.connection.listener.name;
+    let reachable = |id: &i32| live(id).filter(|b| b.listeners.iter().any(|e| *e.name == *listener));
     let is_offline = |id: &i32| {
         let (broker, dir) = (live(id), registration.directory_of(*id).unwrap_or_default());
         broker.is_none_or(|broker| !broker.has_online_dir(dir))
     };
-    let leader = live(&registration.leader);
-    let reachable = leader.is_some_and(|b| b.listeners.iter().any(|e| *e.name == *cx.connection.listener.name));
-    let code = match (leader, reachable) {
-        (None, _) => ErrorCode::LeaderNotAvailable,
-        (Some(_), true) => ErrorCode::None,
-        (Some(_), false) if cx.version >= 6 => ErrorCode::ListenerNotFound,
-        (Some(_), false) => ErrorCode::LeaderNotAvailable,
+    let (mut replica_nodes, mut isr_nodes) = (registration.replicas.clone(), registration.isr.clone());
+    if cx.version == 0 {
+        replica_nodes.retain(|id| reachable(id).is_some());
+        isr_nodes.retain(|id| reachable(id).is_some());
+    }
+    let leader = reachable(&registration.leader);
+    let code = match leader {
+        Some(_) if replica_nodes.len() < registration.replicas.len() => ErrorCode::ReplicaNotAvailable,
+        Some(_) => ErrorCode::None,
+        None if cx.version >= 6 && live(&registration.leader).is_some() => ErrorCode::ListenerNotFound,
+        None => ErrorCode::LeaderNotAvailable,
     };
     MetadataResponsePartition {
         error_code: code.code(),
         partition_index: index,
-        leader_id: if code.is_none() { registration.leader } else { -1 },
+        leader_id: leader.map_or(-1, |broker| broker.id),
         leader_epoch: registration.leader_epoch,
-        replica_nodes: registration.replicas.clone(),
-        isr_nodes: registration.isr.clone(),
+        replica_nodes,
+        isr_nodes,
         offline_replicas: registration.replicas.iter().copied().filter(|id| is_offline(id)).collect(),
         ..MetadataResponsePartition::default()
     }

@@ -28,15 +28,13 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     }
     let mut verdicts = judge(cx, &cx.broker.image(), &request);
     let topics = for_the_group(&request, &verdicts);
-    // A request without topics still returns GROUP_ID_NOT_FOUND for an unknown group.
-    if !topics.is_empty() || request.topics.is_empty() {
-        match delete(cx, request.group_id, topics).await {
-            Ok(codes) => {
-                let open = verdicts.iter_mut().flatten().filter(|verdict| verdict.is_none());
-                open.zip(codes).for_each(|(verdict, code)| *verdict = Some(code));
-            }
-            Err(code) => return refuse(cx, code),
+    // An error of the group takes precedence, so the coordinator is asked even if no partition is left.
+    match delete(cx, request.group_id, topics).await {
+        Ok(codes) => {
+            let open = verdicts.iter_mut().flatten().filter(|verdict| verdict.is_none());
+            open.zip(codes).for_each(|(verdict, code)| *verdict = Some(code));
         }
+        Err(code) => return refuse(cx, code),
     }
     answer(cx, &request, &verdicts)
 }

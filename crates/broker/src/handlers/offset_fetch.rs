@@ -32,6 +32,13 @@ struct Asked {
     partitions: Vec<i32>,
 }
 
+impl Asked {
+    fn failed(self, code: ErrorCode) -> Answered {
+        let partitions = self.partitions.into_iter().map(|p| FetchedOffset::none(p, code)).collect();
+        Answered { name: self.name.unwrap_or_default(), id: self.id, partitions }
+    }
+}
+
 /// A topic of the response.
 struct Answered {
     name: String,
@@ -157,33 +164,26 @@ fn with_id(cx: &BrokerRequest, image: &MetadataImage, topic: FetchedTopic) -> Op
     }
 }
 
-/// Merges fetched offsets and errors in request order.
+/// Merges fetched offsets and errors. As in Kafka, topics with an error follow the others.
 fn merge(asked: Vec<Asked>, fetched: Vec<FetchedTopic>, may_describe: impl Fn(&str) -> bool) -> Vec<Answered> {
-    let mut fetched = fetched.into_iter();
-    let answer = |Asked { name, id, partitions }: Asked| {
-        let code = match &name {
-            None => ErrorCode::UnknownTopicId,
-            Some(name) if !may_describe(name) => ErrorCode::TopicAuthorizationFailed,
-            Some(_) => ErrorCode::None,
-        };
-        let partitions = match code {
-            ErrorCode::None => fetched.next().map(|topic| topic.partitions).unwrap_or_default(),
-            code => partitions.into_iter().map(|p| FetchedOffset::none(p, code)).collect(),
-        };
-        Answered { name: name.unwrap_or_default(), id, partitions }
-    };
-    asked.into_iter().map(answer).collect()
+    let (allowed, failed): (Vec<_>, Vec<_>) =
+        asked.into_iter().partition(|a| a.name.as_deref().is_some_and(&may_describe));
+    let found = allowed.into_iter().zip(fetched).map(|(a, topic)| Answered {
+        name: topic.name,
+        id: a.id,
+        partitions: topic.partitions,
+    });
+    let failed = failed.into_iter().map(|a| match a.name {
+        Some(_) => a.failed(ErrorCode::TopicAuthorizationFailed),
+        None => a.failed(ErrorCode::UnknownTopicId),
+    });
+    found.chain(failed).collect()
 }
 
 /// An error of the group. Version 1 repeats it for each partition.
 fn refused(cx: &BrokerRequest, code: ErrorCode, asked: Option<Vec<Asked>>) -> OfGroup {
     let in_partitions = asked.filter(|_| cx.version < 2).unwrap_or_default();
-    let topics = in_partitions.into_iter().map(|a| Answered {
-        name: a.name.unwrap_or_default(),
-        id: a.id,
-        partitions: a.partitions.into_iter().map(|p| FetchedOffset::none(p, code)).collect(),
-    });
-    let topics = topics.collect();
+    let topics = in_partitions.into_iter().map(|a| a.failed(code)).collect();
     cx.count_error(code);
     OfGroup { code, topics }
 }

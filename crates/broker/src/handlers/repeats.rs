@@ -1,6 +1,6 @@
 //! Requests that name the same thing again and again. Kafka describes it each time, so a response could have gigabytes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::context::CloseReason;
 
@@ -29,6 +29,12 @@ pub(super) fn check<'r, K: Ord>(named: impl Iterator<Item = (K, &'r [i32])>) -> 
     Ok(())
 }
 
+/// Each name once, in the order of the request.
+pub(super) fn distinct<'r>(names: &[&'r str]) -> Vec<&'r str> {
+    let mut seen = BTreeSet::new();
+    names.iter().copied().filter(|name| seen.insert(*name)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -37,5 +43,10 @@ mod tests {
     fn a_partition_may_occur_eight_times_in_all_entries_of_its_topic() {
         assert!(check([("a", &[0; 8][..]), ("b", &[0; 8]), ("a", &[1; 8])].into_iter()).is_ok());
         assert!(check([("a", &[0; 8][..]), ("b", &[0]), ("a", &[0])].into_iter()).is_err());
+    }
+
+    #[test]
+    fn distinct_names_keep_their_order() {
+        assert_eq!(distinct(&["b", "", "b", "a"]), ["b", "", "a"]);
     }
 }

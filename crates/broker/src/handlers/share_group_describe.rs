@@ -14,7 +14,7 @@ use ottla_protocol::messages::share_group_describe_response::{
 };
 use ottla_protocol::{ErrorCode, Uuid};
 
-use super::authorized_operations;
+use super::{authorized_operations, repeats};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::security::authorizer::{Operation, Resource};
 use crate::share;
@@ -22,8 +22,7 @@ use crate::share;
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: ShareGroupDescribeRequest<'_> = cx.decode()?;
     let image = cx.broker.image();
-    // A duplicate group is returned once.
-    let ids: BTreeSet<&str> = request.group_ids.iter().copied().collect();
+    let ids = repeats::distinct(&request.group_ids);
     let described: Vec<_> = ids.iter().map(|id| describe(cx, &image, id)).collect();
     let groups = ids.iter().zip(&described).map(|(id, described)| {
         let group = match described {

@@ -5,8 +5,6 @@
 //!   TOPIC_AUTHORIZATION_FAILED.
 //! * Version 1 can ask for the description of the topology (KIP-1331). Only a plugin of Kafka stores it.
 
-use std::collections::BTreeSet;
-
 use ottla_coordinator::group::api::{
     DescribedStreamsGroup as Group, DescribedStreamsMember, InternalTopic, Subtopology, TaskAssignment, TaskOffset,
     Tasks, UserEndpoint,
@@ -15,7 +13,7 @@ use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
 use ottla_protocol::messages::streams_group_describe_response as r;
 
-use super::authorized_operations;
+use super::{authorized_operations, repeats};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::groups;
 use crate::security::authorizer::{Operation, Resource};
@@ -26,8 +24,7 @@ const NOT_STORED: i8 = 1;
 
 pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseReason> {
     let request: StreamsGroupDescribeRequest<'_> = cx.decode()?;
-    // A duplicate group is returned once.
-    let ids: BTreeSet<&str> = request.group_ids.iter().copied().collect();
+    let ids = repeats::distinct(&request.group_ids);
     let described: Vec<_> = ids.iter().map(|id| describe(cx, id)).collect();
     let groups = ids.iter().zip(&described).map(|(id, described)| {
         let group = match described {

@@ -58,6 +58,11 @@ impl SaslSession {
         self.is_authenticated.load(Ordering::Acquire)
     }
 
+    /// Whether a SaslHandshake has begun an authentication that has not ended.
+    pub(crate) fn is_authenticating(&self) -> bool {
+        self.state.lock().exchange.is_some()
+    }
+
     /// Whether the next frame has no request header.
     pub(crate) fn expects_raw(&self) -> bool {
         !self.is_authenticated() && self.state.lock().exchange.as_ref().is_some_and(|exchange| exchange.is_raw)

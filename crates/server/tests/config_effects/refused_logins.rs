@@ -188,6 +188,10 @@ fn check(program: Program) -> String {
         eventually("the keys are read", is_accepted).await;
         assert_eq!(answers(&node.server, &provider).await, ANSWERS);
         assert_eq!(metadata(&node.server, &provider).await, METADATA);
+        let stream = handshake(&node.server, "PLAIN").await;
+        stream.write_all(&frame(18, 0, b"")).await.unwrap();
+        assert_eq!(read_frame(&stream).await.unwrap()[4..6], [0, 34], "ApiVersions gets ILLEGAL_SASL_STATE");
+        assert!(read_frame(&stream).await.is_none(), "the connection is closed");
         node.server.log()
     })
 }
