@@ -1,7 +1,9 @@
 //! Counters of the broker: requests per API, errors per API and code, bytes and records in and out, connections.
 //!
-//! Every counter exists from the start: counting is one relaxed atomic addition, without a lock or an allocation.
+//! Every counter exists from the start: counting is one relaxed atomic addition, without a lock.
 //! [`metrics`](crate::metrics) has their names.
+
+use std::sync::atomic::{AtomicU64, Ordering};
 
 pub use ottla_metrics::Counter;
 use ottla_protocol::ErrorCode;
@@ -16,8 +18,8 @@ const ERROR_SLOTS: usize = 160;
 #[derive(Debug)]
 pub struct Counters {
     requests: Box<[Counter]>,
-    /// [`ERROR_SLOTS`] for each API.
-    errors: Box<[Counter]>,
+    /// [`ERROR_SLOTS`] for each API. A [`Counter`] would take three times the memory.
+    errors: Box<[AtomicU64]>,
     /// Times of requests.
     pub times: RequestTimes,
     /// Bytes of records that producers wrote.
@@ -44,10 +46,9 @@ pub struct Counters {
 
 impl Default for Counters {
     fn default() -> Self {
-        let slots = |n: usize| (0..n).map(|_| Counter::default()).collect::<Vec<_>>().into_boxed_slice();
         Self {
-            requests: slots(API_SLOTS),
-            errors: slots(API_SLOTS * ERROR_SLOTS),
+            requests: (0..API_SLOTS).map(|_| Counter::default()).collect(),
+            errors: (0..API_SLOTS * ERROR_SLOTS).map(|_| AtomicU64::new(0)).collect(),
             times: RequestTimes::default(),
             bytes_in: Counter::default(),
             bytes_out: Counter::default(),
@@ -76,7 +77,7 @@ impl Counters {
         if !code.is_none()
             && let Some(slot) = error_slot(api, code).and_then(|i| self.errors.get(i))
         {
-            slot.add(1);
+            slot.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -89,7 +90,7 @@ impl Counters {
     /// Number of responses of an API with an error code.
     #[must_use]
     pub fn errors(&self, api: ApiKey, code: ErrorCode) -> u64 {
-        error_slot(api, code).and_then(|i| self.errors.get(i)).map_or(0, Counter::get)
+        error_slot(api, code).and_then(|i| self.errors.get(i)).map_or(0, |slot| slot.load(Ordering::Relaxed))
     }
 
     /// APIs with at least one request.

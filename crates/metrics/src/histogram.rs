@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::striped::Striped;
+
 /// Buckets for each power of two, as a power of two.
 const STEPS_LOG2: u32 = 3;
 const STEPS: usize = 1 << STEPS_LOG2;
@@ -10,13 +12,18 @@ const BITS: u32 = 36;
 const BUCKETS: usize = STEPS * (BITS - STEPS_LOG2 + 1) as usize;
 
 /// A histogram that every thread may add to.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Histogram {
+    counts: Striped<Counts>,
+}
+
+#[derive(Debug)]
+struct Counts {
     buckets: [AtomicU64; BUCKETS],
     sum: AtomicU64,
 }
 
-impl Default for Histogram {
+impl Default for Counts {
     fn default() -> Self {
         Self { buckets: [const { AtomicU64::new(0) }; BUCKETS], sum: AtomicU64::new(0) }
     }
@@ -25,17 +32,18 @@ impl Default for Histogram {
 impl Histogram {
     /// Counts a value.
     pub fn record(&self, value: u64) {
-        if let Some(bucket) = self.buckets.get(bucket_of(value)) {
-            bucket.fetch_add(1, Ordering::Relaxed);
+        let bucket = bucket_of(value);
+        let own = self.counts.add(|counts| &counts.buckets[bucket], 1);
+        if value > 0 {
+            own.sum.fetch_add(value, Ordering::Relaxed);
         }
-        self.sum.fetch_add(value, Ordering::Relaxed);
     }
 
     /// The values counted so far.
     #[must_use]
     pub fn distribution(&self) -> Distribution {
-        let counts: Vec<u64> = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
-        Distribution { count: counts.iter().sum(), sum: self.sum.load(Ordering::Relaxed), counts }
+        let counts: Vec<u64> = (0..BUCKETS).map(|bucket| self.counts.sum(|counts| &counts.buckets[bucket])).collect();
+        Distribution { count: counts.iter().sum(), sum: self.counts.sum(|counts| &counts.sum), counts }
     }
 }
 
@@ -142,6 +150,7 @@ mod tests {
         let histogram = Histogram::default();
         histogram.record(5);
         let earlier = histogram.distribution();
+        histogram.counts.split();
         histogram.record(7);
         let later = histogram.distribution().since(&earlier);
         assert_eq!((later.count(), later.sum(), later.quantile(0.0)), (1, 7, 7.0));

@@ -1,7 +1,7 @@
 //! Counters, histograms, and their text for Prometheus.
 //!
 //! ```text
-//!   hot path ── Counter::add, Histogram::record ──> atomics            no lock, no allocation
+//!   hot path ── Counter::add, Histogram::record ──> atomics            no lock; per thread under contention
 //!   scrape   ── Exposition::metric ── Metric::with(labels, value) ──> text
 //! ```
 //!
@@ -11,6 +11,7 @@
 mod counter;
 mod exposition;
 mod histogram;
+mod striped;
 mod window;
 
 pub use counter::Counter;

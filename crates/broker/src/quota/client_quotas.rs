@@ -3,18 +3,18 @@
 //!
 //! Without quotas of a kind, its requests cost the check of a flag.
 
-use std::hash::Hash;
+use std::hash::{BuildHasher, Hash};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
-use ottla_env::collections::HashMap;
+use ottla_env::collections::{HashMap, SeededState};
 use ottla_env::time;
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::quota::{CONSUMER_BYTE_RATE, IpLimits, PRODUCER_BYTE_RATE, QuotaLimits, REQUEST_PERCENTAGE};
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataPublisher};
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use super::rate::{Rate, Window};
 use super::{Quota, QuotaKind};
@@ -22,6 +22,8 @@ use crate::context::ConnectionInfo;
 
 /// Most clients whose rates are known. Above it, clients without recent usage are forgotten, and then any.
 const CLIENTS_MAX: usize = 100_000;
+/// Number of locks of [`Rates`], so that different clients seldom wait for each other.
+const SHARDS: usize = 64;
 
 /// User and client id, of which one may be empty.
 type Key = (String, String);
@@ -30,7 +32,7 @@ type Key = (String, String);
 #[derive(Debug, Default)]
 struct Throttle {
     limits: ArcSwap<QuotaLimits>,
-    rates: Mutex<HashMap<Key, Rate>>,
+    rates: Rates<Key>,
 }
 
 /// Throttles clients that exceed their quotas.
@@ -42,7 +44,7 @@ pub struct ClientQuotas {
     fetch: Throttle,
     request: Throttle,
     ip_limits: ArcSwap<IpLimits>,
-    connections: Mutex<HashMap<IpAddr, Rate>>,
+    connections: Rates<IpAddr>,
 }
 
 impl ClientQuotas {
@@ -56,7 +58,7 @@ impl ClientQuotas {
             fetch: Throttle::default(),
             request: Throttle::default(),
             ip_limits: ArcSwap::default(),
-            connections: Mutex::default(),
+            connections: Rates::default(),
         }
     }
 
@@ -74,22 +76,39 @@ impl ClientQuotas {
         let (user, client_id) = (&*client.principal.name, client_id.unwrap_or_default());
         let Some(limit) = throttle.limits.load().limit(user, client_id) else { return 0.0 };
         let now_ms = time::monotonic_ms();
-        let mut rates = throttle.rates.lock();
-        let rate = rate_of(&mut rates, limit.key(user, client_id), self.window, now_ms);
+        let mut rate = throttle.rates.lock(limit.key(user, client_id), self.window, now_ms);
         rate.add(self.window, amount, now_ms);
         rate.throttle_ms(self.window, limit.value, now_ms)
     }
 }
 
-/// The rate of a client. Forgets others if there are too many.
-fn rate_of<K: Eq + Hash>(rates: &mut HashMap<K, Rate>, key: K, window: Window, now_ms: i64) -> &mut Rate {
-    if rates.len() >= CLIENTS_MAX {
-        rates.retain(|_, rate| !rate.is_idle(window, now_ms));
+/// The rates of clients.
+#[derive(Debug)]
+struct Rates<K> {
+    /// Seeded, so that a client cannot choose ids that fill the shard of another one.
+    hasher: SeededState,
+    shards: [Mutex<HashMap<K, Rate>>; SHARDS],
+}
+
+impl<K> Default for Rates<K> {
+    fn default() -> Self {
+        Self { hasher: SeededState::default(), shards: std::array::from_fn(|_| Mutex::default()) }
     }
-    if rates.len() >= CLIENTS_MAX {
-        rates.clear();
+}
+
+impl<K: Eq + Hash> Rates<K> {
+    /// Locks the rate of a client. Forgets others if its shard has too many.
+    fn lock(&self, key: K, window: Window, now_ms: i64) -> MappedMutexGuard<'_, Rate> {
+        // The maps have the same hasher, and use the lowest and the highest bits.
+        let mut rates = self.shards[(self.hasher.hash_one(&key) >> 32) as usize % SHARDS].lock();
+        if rates.len() >= CLIENTS_MAX / SHARDS {
+            rates.retain(|_, rate| !rate.is_idle(window, now_ms));
+        }
+        if rates.len() >= CLIENTS_MAX / SHARDS {
+            rates.clear();
+        }
+        MutexGuard::map(rates, |rates| rates.entry(key).or_default())
     }
-    rates.entry(key).or_default()
 }
 
 /// The unit of a quota: bytes, or percent of a second of thread time.
@@ -123,8 +142,7 @@ impl Quota for ClientQuotas {
     fn throttle_connection_ms(&self, address: IpAddr) -> i32 {
         let Some(limit) = self.ip_limits.load().limit(address) else { return 0 };
         let now_ms = time::monotonic_ms();
-        let mut rates = self.connections.lock();
-        let rate = rate_of(&mut rates, address.to_canonical(), self.window, now_ms);
+        let mut rate = self.connections.lock(address.to_canonical(), self.window, now_ms);
         rate.add(self.window, 1.0, now_ms);
         let throttle_ms = rate.throttle_ms(self.window, limit, now_ms);
         if throttle_ms > 0.0 {
