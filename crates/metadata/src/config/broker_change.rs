@@ -96,10 +96,13 @@ pub fn check_rows(per_broker: bool, old: &Values, new: &Values) -> Result<(), Br
     set.into_iter().try_for_each(|(name, text)| check_value(row_of(name).ok_or_else(|| unknown(name))?, text))
 }
 
-/// The changed properties that Ottla does not need, with the reasons. A warning should name them.
+/// The changed properties whose dynamic values have no effect, with the reasons. A warning should name them.
 pub fn without_effect<'a>(old: &'a Values, new: &'a Values) -> impl Iterator<Item = (&'static str, &'static str)> {
     let set = changed(old, new).filter_map(|(name, value)| value.and(row_of(name)));
-    set.filter_map(|row| if let Served::Unneeded(reason) = row.served { Some((row.name, reason)) } else { None })
+    set.filter_map(|row| match row.served {
+        Served::Unneeded(reason) => Some((row.name, reason)),
+        _ => (row.name == "num.io.threads").then_some((row.name, "only the value at startup counts")),
+    })
 }
 
 /// The row of a dynamic property, with or without the prefix of a listener.

@@ -91,7 +91,10 @@ fn properties_without_effect_are_refused_with_a_reason() {
 fn properties_that_are_not_needed_are_accepted_with_a_reason() {
     let (old, new) = (Values::new(), values(&[("num.io.threads", "9"), ("max.connections", "7")]));
     assert_eq!(check_rows(false, &old, &new), Ok(()));
-    assert_eq!(without_effect(&old, &new).collect::<Vec<_>>(), [("num.io.threads", "network threads handle requests")]);
+    assert_eq!(
+        without_effect(&old, &new).collect::<Vec<_>>(),
+        [("num.io.threads", "only the value at startup counts")]
+    );
     assert_eq!(without_effect(&new, &new).count(), 0, "nothing changes");
 }
 

@@ -13,6 +13,9 @@ use crate::config::reader::Reader;
 use crate::config::roles::Roles;
 use crate::config::settings::{Setting, Settings};
 
+/// Most worker threads of a node that sets no number. All of them share one I/O driver.
+const DEFAULT_WORKERS_MAX: usize = 64;
+
 /// The kind of quorum for a new directory. A formatted directory keeps its kind.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QuorumKind {
@@ -333,6 +336,21 @@ impl BrokerConfig {
         // The address may contain a password, which no field has.
         let other = self.settings.get("confluent.schema.registry.url");
         self.ottla_schema_registry_listener.is_some() || other.is_some_and(|url| !url.value.trim().is_empty())
+    }
+
+    /// The number of worker threads of a process that may use `cpus` CPUs. They do the work of both the network threads
+    /// and the I/O threads of Apache Kafka.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn worker_threads(&self, cpus: usize) -> usize {
+        let most = if self.settings.is_explicit("num.io.threads") {
+            self.num_network_threads.saturating_add(Reader::quiet(&self.settings).number("num.io.threads"))
+        } else if self.settings.is_explicit("num.network.threads") {
+            self.num_network_threads
+        } else {
+            DEFAULT_WORKERS_MAX
+        };
+        cpus.min(most).max(self.num_network_threads)
     }
 
     /// The listeners for clients and brokers.

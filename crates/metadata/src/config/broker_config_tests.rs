@@ -47,6 +47,20 @@ fn accepted(changes: &[(&str, &str)]) -> (BrokerConfig, Vec<String>) {
     BrokerConfig::from_settings(&with(SHIPPED, changes)).unwrap()
 }
 
+#[test]
+fn worker_threads_follow_the_cpus_within_explicit_settings() {
+    let workers = |lines: &str| {
+        let file = SHIPPED.replace("num.network.threads=3\nnum.io.threads=8", lines);
+        let (config, _) = BrokerConfig::from_settings(&with(&file, &[])).unwrap();
+        [1, 8, 32, 192].map(|cpus| config.worker_threads(cpus))
+    };
+    assert_eq!(workers(""), [3, 8, 32, 64]);
+    assert_eq!(workers("num.network.threads=3\nnum.io.threads=8"), [3, 8, 11, 11]);
+    assert_eq!(workers("num.io.threads=16"), [3, 8, 19, 19]);
+    assert_eq!(workers("num.network.threads=2"), [2; 4]);
+    assert_eq!(workers("num.network.threads=100"), [100; 4]);
+}
+
 /// The map was asked for first, and the names of the controller's listeners only once it was there.
 #[test]
 fn a_missing_name_of_the_controllers_listener_is_the_only_problem() {
