@@ -106,6 +106,7 @@ pub struct Log {
     partition: i32,
     topic_id: Uuid,
     folder: Arc<LogFolder>,
+    /// A copy for this log alone, because each append changes its reference count.
     config: RwLock<Arc<LogConfig>>,
     log_start_offset: AtomicI64,
     log_end_offset: AtomicI64,
@@ -260,7 +261,7 @@ impl Log {
             keys_asked: AtomicBool::new(false),
             keys_trouble: Mutex::default(),
             hole: Mutex::new(hole),
-            config: RwLock::new(config),
+            config: RwLock::new(Arc::new(Arc::unwrap_or_clone(config))),
             folder,
         });
         if log.is_flush_due() {
@@ -320,7 +321,7 @@ impl Log {
     /// Changes the settings. Appended records stay as they are.
     pub fn set_config(&self, config: Arc<LogConfig>) {
         let is_local = config.remote.is_none();
-        let before = std::mem::replace(&mut *self.config.write(), config);
+        let before = std::mem::replace(&mut *self.config.write(), Arc::new(Arc::unwrap_or_clone(config)));
         if is_local && before.remote.is_some() {
             self.forget_remote_part();
         }

@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use ottla_env::fs::{self, FileLock};
 use ottla_env::time;
-use ottla_metrics::Histogram;
+use ottla_metrics::{Counter, Histogram};
 use ottla_protocol::Uuid;
 use parking_lot::Mutex;
 
@@ -24,9 +24,9 @@ const LOCK_FILE: &str = ".lock";
 /// Unsynced bytes per log directory beyond which the flusher syncs while appends continue.
 pub(crate) const FLUSH_BEHIND_BYTES: u64 = 32 << 20;
 
-/// Minimum time between two syncs of the whole file system. Appends wait during one, for up to 80 ms with ten thousand
-/// logs.
-const TOGETHER_MS: i64 = 10_000;
+/// Minimum time between two syncs of the whole file system. With the flusher's interval and its prefetching, the next
+/// one begins within ten seconds.
+const TOGETHER_MS: i64 = 9_500;
 /// Pause before a removal that the system has refused is tried again.
 const REMOVE_AGAIN_MS: i64 = 10_000;
 /// A busy log reserves space only if the disk has room for this many such reserves.
@@ -57,12 +57,12 @@ pub struct LogDir {
     /// A log in this directory asks for a flush.
     flush_wanted: AtomicBool,
     /// Bytes that were appended to the logs of this directory and not synced by their own flushes.
-    unflushed_bytes: AtomicU64,
+    unflushed_bytes: Counter,
     /// How many of them a sync of the whole file system has covered. The logs do not know of it.
     synced_together: AtomicU64,
     /// When the next such sync may happen, by the monotonic clock.
     together_due_ms: AtomicI64,
-    /// The flusher is woken when more unflushed bytes than this are not covered.
+    /// The flusher syncs when more unflushed bytes than this are not covered.
     flush_behind_bytes: AtomicU64,
     /// Number of damaged ranges found in the logs of this directory.
     damage_found: AtomicU64,
@@ -135,7 +135,7 @@ impl LogDir {
             disk_full: DiskFull::default(),
             space_wanted: AtomicBool::new(false),
             flush_wanted: AtomicBool::new(false),
-            unflushed_bytes: AtomicU64::new(0),
+            unflushed_bytes: Counter::default(),
             synced_together: AtomicU64::new(0),
             together_due_ms: AtomicI64::new(0),
             flush_behind_bytes: AtomicU64::new(FLUSH_BEHIND_BYTES),
@@ -324,22 +324,19 @@ impl LogDir {
         self.flush_wanted.swap(false, Ordering::AcqRel)
     }
 
-    /// Sets the number of unflushed bytes at which the flusher is woken.
+    /// Sets the number of unflushed bytes at which the flusher syncs.
     pub(crate) fn set_flush_behind_bytes(&self, bytes: u64) {
         self.flush_behind_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Counts appended bytes, and wakes the flusher if too many are unflushed.
+    /// Counts appended bytes. The flusher checks their sum in each of its runs.
     pub(crate) fn add_unflushed(&self, bytes: u64) {
-        let before = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if self.are_too_many(before + bytes) {
-            self.request_flush();
-        }
+        self.unflushed_bytes.add(bytes);
     }
 
     /// Subtracts bytes that were synced or truncated.
     pub(crate) fn sub_unflushed(&self, bytes: u64) {
-        self.unflushed_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        self.unflushed_bytes.sub(bytes);
         // These bytes may not be among the covered ones. Then the flusher only runs earlier than necessary.
         let rest = |together: u64| Some(together.saturating_sub(bytes));
         let _always = self.synced_together.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest);
@@ -347,7 +344,7 @@ impl LogDir {
 
     /// Unflushed bytes of the logs in this directory, and whether they are too many.
     pub(crate) fn unflushed(&self) -> (u64, bool) {
-        let bytes = self.unflushed_bytes.load(Ordering::Relaxed);
+        let bytes = self.unflushed_bytes.get();
         (bytes, self.are_too_many(bytes))
     }
 
@@ -356,19 +353,20 @@ impl LogDir {
         unflushed >= self.synced_together.load(Ordering::Relaxed) + behind
     }
 
-    /// Syncs the whole file system if the last such sync is long enough ago: one wait for many logs. Their recovery
-    /// points stay, so a start after a crash scans them anyway. Without support from the system, the logs wait for
-    /// their checkpoints.
+    /// Whether the last sync of the whole file system is long enough ago for another one.
+    pub(crate) fn may_sync_file_system(&self, now_ms: i64) -> bool {
+        now_ms >= self.together_due_ms.load(Ordering::Relaxed)
+    }
+
+    /// Syncs the whole file system: one wait for many logs. Their recovery points stay, so a start after a crash scans
+    /// them anyway. Without support from the system, the logs wait for their checkpoints.
     ///
     /// # Errors
     /// When the sync failed. The caller must then flush each log, because the error may concern a file of another
     /// program: only a log's own sync tells whether this directory failed.
     pub(crate) fn sync_file_system(&self, now_ms: i64) -> Result<(), StorageError> {
-        if now_ms < self.together_due_ms.load(Ordering::Relaxed) {
-            return Ok(());
-        }
         // Read the count before the sync: a log's own flush during the sync subtracts from it.
-        let before = self.synced_together.swap(self.unflushed_bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+        let before = self.synced_together.swap(self.unflushed_bytes.get(), Ordering::Relaxed);
         let synced = fs::sync_file_system(&self.path);
         self.together_due_ms.store(now_ms + TOGETHER_MS, Ordering::Relaxed);
         let Err(error) = synced else { return Ok(()) };

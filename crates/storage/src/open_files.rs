@@ -206,6 +206,14 @@ impl LogFile {
         self.handle.lock().file.is_some()
     }
 
+    /// Starts to load the page at `position` if the file is open. This does not count as a use.
+    pub(crate) fn prefetch(&self, position: u64) {
+        let file = self.handle.lock().file.clone();
+        if let Some(file) = file {
+            file.will_need(position, 1);
+        }
+    }
+
     /// The file's current path.
     #[must_use]
     pub fn path(&self) -> PathBuf {
@@ -333,6 +341,21 @@ mod tests {
             [(false, false), (true, true), (true, true)],
             "the first one is synced, then closed"
         );
+    }
+
+    #[test]
+    fn prefetching_neither_opens_a_file_nor_keeps_it_open() {
+        let temp = tempfile::tempdir().expect("a directory");
+        let file = LogFile::new(folder(temp.path()), 0);
+        fs::write_atomically(file.path(), "records").expect("created");
+        file.prefetch(6);
+        assert!(!file.is_open());
+
+        file.open().expect("opened");
+        file.close_if_idle();
+        file.prefetch(6);
+        file.close_if_idle();
+        assert!(!file.is_open());
     }
 
     #[test]

@@ -93,6 +93,14 @@ impl Log {
         }
     }
 
+    /// Starts to load the page that the next append continues, unless the log is idle and has closed its file.
+    pub(crate) fn prefetch_last_page(&self) {
+        let Some(segment) = self.segments.read().active().cloned() else { return };
+        if let Some(last) = segment.size().checked_sub(1) {
+            segment.log_file().prefetch(last);
+        }
+    }
+
     /// Bytes that were appended and not synced.
     #[must_use]
     pub fn unflushed_bytes(&self) -> u64 {

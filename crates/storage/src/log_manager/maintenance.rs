@@ -34,6 +34,8 @@ const TICK_MS: i64 = 1_000;
 /// The flusher syncs a log alone only if it has this part (1/64) of `flush_behind_bytes` unflushed. Syncing ten
 /// thousand small logs one by one, with their producer snapshots, costs three times as much as the appends.
 const LITTLE: u64 = 64;
+/// Longest time for which prefetching delays a sync of the whole file system.
+const PREFETCH_MS: i64 = 250;
 /// Shortest interval of the maintenance thread, however short the configured intervals are.
 const TICK_MIN_MS: i64 = 10;
 const RETENTION_DELAY_MS: i64 = 30_000;
@@ -177,7 +179,21 @@ impl LogManager {
         if !logs.is_empty() && dir.recovery_points.is_due(time::monotonic_ms()) {
             or_offline(dir, Chore::RecoveryPoints, self.write_recovery_points(dir));
         }
-        if left > self.options.flush_behind_bytes / 2 && dir.sync_file_system(time::monotonic_ms()).is_err() {
+        if left > self.options.flush_behind_bytes / 2 && dir.may_sync_file_system(time::monotonic_ms()) {
+            self.sync_together(dir);
+        }
+    }
+
+    /// Syncs all logs of a directory with one call.
+    ///
+    /// That call fills the queue of the device. An append to a page that the kernel has evicted must read it first, and
+    /// would block its worker behind all those writes. So the last pages of the logs are prefetched.
+    fn sync_together(&self, dir: &Arc<LogDir>) {
+        let began_ms = time::monotonic_ms();
+        for log in self.logs_in(dir).iter().take_while(|_| time::monotonic_ms() < began_ms + PREFETCH_MS) {
+            log.prefetch_last_page();
+        }
+        if dir.sync_file_system(began_ms).is_err() {
             for log in self.logs_in(dir) {
                 if let Err(error) = log.flush() {
                     flush_failed(&log, "flush", error);
@@ -267,8 +283,9 @@ impl LogManager {
 /// Whether a partition is in the directory, and could not be opened. It needs its checkpoints when the cause is gone.
 fn is_unopened(dir: &LogDir, logs: &[Arc<Log>], key: &PartitionKey) -> bool {
     let (topic, partition) = key;
-    let is_open = logs.iter().any(|log| log.partition() == *partition && log.topic() == topic);
-    !is_open && fs::exists(dir.path().join(partition_dir(topic, *partition)))
+    let is_open = || logs.iter().any(|log| log.partition() == *partition && log.topic() == topic);
+    // Thousands of deleted partitions must not cost a search each.
+    fs::exists(dir.path().join(partition_dir(topic, *partition))) && !is_open()
 }
 
 fn offsets(logs: &[Arc<Log>], offset: impl Fn(&Log) -> Option<i64>) -> Offsets {
