@@ -224,6 +224,26 @@ impl Error {
         }
     }
 
+    /// Whether the cluster lacks the API, or denies it to this client, as hosted services do with many admin requests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unsupported_or_denied(&self) -> bool {
+        use ErrorCode::{
+            ClusterAuthorizationFailed, GroupAuthorizationFailed, PolicyViolation, SecurityDisabled,
+            TopicAuthorizationFailed, UnsupportedVersion,
+        };
+        let codes = [
+            ClusterAuthorizationFailed,
+            GroupAuthorizationFailed,
+            PolicyViolation,
+            SecurityDisabled,
+            TopicAuthorizationFailed,
+            UnsupportedVersion,
+        ];
+        matches!(self, Self::Connection(ConnectionError::NoCommonVersion { .. }))
+            || self.code().is_some_and(|code| codes.contains(&code))
+    }
+
     /// Whether a retry of the operation may succeed.
     #[must_use]
     pub fn is_retriable(&self) -> bool {

@@ -7,9 +7,10 @@ use ottla_env::net::TcpStream;
 use parking_lot::Mutex;
 
 use crate::TlsClientConfig;
+use crate::aws::MskLogin;
 use crate::sasl::kerberos::Tickets;
 use crate::sasl::token_source::TokenSource;
-use crate::sasl::{Login, Mechanism, SaslClient};
+use crate::sasl::{Login, SaslClient};
 use crate::transport::Transport;
 
 /// Where a client gets its credentials from.
@@ -23,17 +24,25 @@ pub enum LoginSource {
     Tickets(Arc<Tickets>),
 }
 
+fn named(what: &str, error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("no {what}: {error}"))
+}
+
+/// All logins. [`LoginSource`] cannot get more variants, because programs match on it exhaustively.
+#[derive(Debug)]
+enum AnyLogin {
+    Kafka(LoginSource),
+    Msk(MskLogin),
+}
+
 impl LoginSource {
     async fn begin(&self, host: &str) -> io::Result<SaslClient> {
-        let named = |what: &str, error: io::Error| io::Error::new(error.kind(), format!("no {what}: {error}"));
         match self {
             Self::Fixed(login) => Ok(SaslClient::new(login)),
-            Self::Token(source) => Ok(SaslClient::new(&Login {
-                mechanism: Mechanism::OAuthBearer,
-                user: String::new(),
-                password: source.token().await.map_err(|error| named("token for OAUTHBEARER", error))?,
-                is_token: false,
-            })),
+            Self::Token(source) => {
+                let token = source.token().await.map_err(|error| named("token for OAUTHBEARER", error))?;
+                Ok(SaslClient::bearer(token.reveal(), &source.options.extensions))
+            }
             Self::Tickets(tickets) => {
                 let exchange = tickets.exchange(host).await.map_err(|error| named("Kerberos ticket", error))?;
                 Ok(SaslClient::kerberos(exchange))
@@ -58,7 +67,7 @@ impl LoginSource {
 #[derive(Debug, Default)]
 pub struct ClientSecurity {
     ssl: Mutex<Option<Arc<TlsClientConfig>>>,
-    login: Mutex<Option<Arc<LoginSource>>>,
+    login: Mutex<Option<Arc<AnyLogin>>>,
 }
 
 impl ClientSecurity {
@@ -72,7 +81,14 @@ impl ClientSecurity {
     /// `None` means no TLS, or no SASL.
     #[must_use]
     pub fn new(ssl: Option<Arc<TlsClientConfig>>, login: Option<LoginSource>) -> Self {
-        Self { ssl: Mutex::new(ssl), login: Mutex::new(login.map(Arc::new)) }
+        Self { ssl: Mutex::new(ssl), login: Mutex::new(login.map(AnyLogin::Kafka).map(Arc::new)) }
+    }
+
+    /// With IAM authentication for Amazon MSK.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_msk(ssl: Option<Arc<TlsClientConfig>>, login: MskLogin) -> Self {
+        Self { ssl: Mutex::new(ssl), login: Mutex::new(Some(Arc::new(AnyLogin::Msk(login)))) }
     }
 
     /// Whether connections have neither TLS nor SASL.
@@ -87,18 +103,21 @@ impl ClientSecurity {
     /// When there is no token or no ticket. The kind is `HostUnreachable` if a later attempt may have one.
     pub async fn begin(&self, host: &str) -> io::Result<Option<SaslClient>> {
         let login = self.login.lock().clone();
-        match login {
+        match login.as_deref() {
             None => Ok(None),
-            Some(source) => source.begin(host).await.map(Some),
+            Some(AnyLogin::Kafka(source)) => source.begin(host).await.map(Some),
+            Some(AnyLogin::Msk(login)) => {
+                Box::pin(login.begin(host)).await.map(Some).map_err(|error| named("IAM login", error))
+            }
         }
     }
 
     /// Replaces the credentials for later connections. Returns false if they are the same as before.
     pub fn replace_login(&self, login: LoginSource) -> bool {
         let mut current = self.login.lock();
-        let is_new = !current.as_deref().is_some_and(|known| known.is_same(&login));
+        let is_new = !matches!(current.as_deref(), Some(AnyLogin::Kafka(known)) if known.is_same(&login));
         if is_new {
-            *current = Some(Arc::new(login));
+            *current = Some(Arc::new(AnyLogin::Kafka(login)));
         }
         is_new
     }

@@ -9,6 +9,8 @@
 //!
 //! Passwords and keys are [`Secret`]s, which do not show in logs. Comparisons of secrets take constant time.
 
+#[doc(hidden)]
+pub mod aws;
 #[cfg(feature = "tls")]
 mod certificate;
 mod client_security;
@@ -18,6 +20,8 @@ mod der;
 #[doc(hidden)]
 pub mod http;
 mod low_water_mark;
+mod provider_request;
+mod renewing;
 pub mod sasl;
 mod secret;
 #[cfg(feature = "tls")]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_env::{task, time};
 use ottla_metadata::config::Settings;
+use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::jwt::{TokenError, TokenIdentity, TokenPolicy};
 use ottla_security::sasl::provider_keys::ProviderKeys;
 use ottla_security::sasl::token_source::TokenSource;
@@ -97,11 +98,19 @@ impl BearerTokens {
 }
 
 /// Where this node gets its own tokens for other nodes.
-pub(super) fn token_source(settings: &Settings, listener: &str) -> Result<TokenSource, Cause> {
+pub(super) fn token_source(
+    settings: &Settings,
+    listener: &str,
+    jaas: Option<&JaasConfig>,
+) -> Result<TokenSource, Cause> {
     let text = |name: &str| value(settings, listener, name);
     let url = text(TOKENS).ok_or_else(|| Cause::Sasl(format!("OAUTHBEARER between nodes needs `{TOKENS}`")))?;
-    let id = text("sasl.oauthbearer.client.credentials.client.id").unwrap_or_default().to_owned();
-    let secret = Secret::from(text("sasl.oauthbearer.client.credentials.client.secret").unwrap_or_default());
-    let scope = text("sasl.oauthbearer.scope").map(str::to_owned);
+    let option = |name: &str| Some(jaas?.option(name)?.reveal());
+    let id =
+        text("sasl.oauthbearer.client.credentials.client.id").or(option("clientId")).unwrap_or_default().to_owned();
+    let secret = Secret::from(
+        text("sasl.oauthbearer.client.credentials.client.secret").or(option("clientSecret")).unwrap_or_default(),
+    );
+    let scope = text("sasl.oauthbearer.scope").or(option("scope")).map(str::to_owned);
     Ok(TokenSource::new(url.to_owned(), id, secret, scope, ssl(settings, listener, url)?))
 }

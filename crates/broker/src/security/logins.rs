@@ -87,7 +87,9 @@ pub(super) fn login(settings: &Settings, listener: &str, property: &str) -> Resu
         ))
     };
     match mechanism {
-        Mechanism::OAuthBearer => token_source(settings, listener).map(LoginSource::Token),
+        Mechanism::OAuthBearer => {
+            token_source(settings, listener, jaas(settings, listener, mechanism).ok().as_ref()).map(LoginSource::Token)
+        }
         Mechanism::Gssapi => Ok(LoginSource::Tickets(Tickets::shared(ticket_settings(settings, listener)?)?)),
         Mechanism::Plain | Mechanism::Scram(_) => {
             let login = Login::from_jaas(mechanism, &jaas(settings, listener, mechanism)?);

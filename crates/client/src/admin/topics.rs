@@ -92,12 +92,13 @@ impl Admin {
         }
         // The controller knows whether the topic exists. The metadata of a broker may still have a deleted topic.
         let name = [topic.name.clone()];
-        let Some(Err(error)) = self.create_topics(&[topic], false).await?.into_values().next() else { return Ok(()) };
+        let created = self.create_topics(&[topic], false).await;
+        let Err(error) = created.and_then(|outcomes| outcomes.into_values().next().transpose()) else { return Ok(()) };
         match error.code() {
             Some(ErrorCode::TopicAlreadyExists) => Ok(()),
-            // A client that may not create topics can use one that exists.
-            Some(ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed)
-                if self.describe_topics(&name).await?.iter().any(|view| !view.partitions.is_empty()) =>
+            // A client that cannot create topics can use one that exists.
+            _ if error.is_unsupported_or_denied()
+                && self.describe_topics(&name).await?.iter().any(|view| !view.partitions.is_empty()) =>
             {
                 Ok(())
             }

@@ -43,6 +43,9 @@ const RELIABLE_EPOCHS: i16 = 9;
 /// Metadata of a topic that no client has used for this time is dropped (`metadata.max.idle.ms`).
 const TOPIC_MAX_IDLE: Duration = Duration::from_secs(300);
 
+/// For `connections.max.idle.ms=0`, which disables the limit in librdkafka.
+const NO_IDLE_LIMIT: Duration = Duration::from_secs(365 * 86_400);
+
 /// A handle of a cluster. Cheap to clone; clones share metadata and connections.
 #[derive(Debug, Clone)]
 pub struct Cluster {
@@ -137,7 +140,7 @@ impl Cluster {
             client_id: Some(config.client_id.clone()),
             setup_timeout: config.connection_setup_timeout,
             request_timeout: config.request_timeout,
-            max_idle: config.connections_max_idle,
+            max_idle: if config.connections_max_idle.is_zero() { NO_IDLE_LIMIT } else { config.connections_max_idle },
             max_response_bytes: config.receive_message_max_bytes,
             security: config.security.resolve()?,
             ..ConnectionOptions::default()

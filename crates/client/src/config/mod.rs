@@ -12,6 +12,7 @@
 mod property;
 mod security;
 mod servers;
+mod unserved;
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -144,7 +145,7 @@ properties! {
     "socket.connection.setup.timeout.ms": Long = "10000" where AtLeast(0), Medium => connection_setup_timeout: Duration as millis,
         "Time for connecting to a broker, over all addresses of its name.";
     "connections.max.idle.ms": Long = "540000" where AtLeast(0), Medium => connections_max_idle: Duration as millis,
-        "The client closes a connection without requests in flight after this time.";
+        "The client closes a connection without requests in flight after this time. 0 keeps it open.";
     "metadata.max.age.ms": Long = "300000" where AtLeast(0), Low => metadata_max_age: Duration as millis,
         "The client refreshes metadata after this time.";
     "retry.backoff.ms": Long = "100" where AtLeast(0), Low => retry_backoff: Duration as millis,

@@ -20,7 +20,7 @@ macro_rules! settable {
                         self.explicit.insert(name);
                     }
                     None if <$Part>::names().contains(&name) => self.$part.set(name, value)?,
-                    None => return Err(ConfigError::unknown(name, Self::names())),
+                    None => unserved::set(name, value, Self::names())?,
                 }
                 Ok(())
             }

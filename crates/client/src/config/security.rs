@@ -10,13 +10,14 @@
 //! | `sasl.jaas.config` | `sasl.username`, `sasl.password` | |
 //! | `sasl.jaas.config` | `sasl.kerberos.principal`, `sasl.kerberos.keytab` | with GSSAPI; without any, the tickets of `kinit` |
 
+mod tokens;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_config::{Row, rows};
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::kerberos::{KerberosLogin, TicketSettings, Tickets};
-use ottla_security::sasl::token_source::TokenSource;
 use ottla_security::sasl::{Login, Mechanism, login_file};
 #[cfg(feature = "tls")]
 use ottla_security::ssl::SslConfig;
@@ -24,7 +25,7 @@ use ottla_security::{ClientSecurity, LoginSource, Secret, TlsClientConfig};
 
 use super::ConfigError;
 
-const MECHANISMS: &[&str] = &["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI"];
+const MECHANISMS: &[&str] = &["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI", "AWS_MSK_IAM"];
 const STORES: &[&str] = &["JKS", "PKCS12", "PEM"];
 
 /// The names, values and defaults of the properties.
@@ -55,6 +56,24 @@ const ROWS: &[Row] = rows! {
     "sasl.oauthbearer.client.credentials.client.id": String = none, Medium, "Client id at the identity provider.";
     "sasl.oauthbearer.client.credentials.client.secret": Password = none, Medium, "Client secret at the identity provider.";
     "sasl.oauthbearer.scope": String = none, Medium, "Requested scope.";
+    "sasl.oauthbearer.header.urlencode": Boolean = "false", Low, "Whether the client id and secret are form-encoded in the `Authorization` header.";
+    "sasl.oauthbearer.assertion.file": String = none, Medium, "Path of a signed JWT that replaces the client secret. It is read for each token request.";
+    "sasl.oauthbearer.jwt.retriever.class": String = none, Low, "One of Kafka's classes. `JwtBearerJwtRetriever` selects the JWT bearer grant.";
+    "sasl.oauthbearer.method": String = none where OneOf(&["default", "oidc"]), Low, "librdkafka: with either value, tokens come from the token endpoint.";
+    "sasl.oauthbearer.client.id": String = none, Low, "librdkafka: client id at the identity provider.";
+    "sasl.oauthbearer.client.secret": Password = none, Low, "librdkafka: client secret at the identity provider.";
+    "sasl.oauthbearer.extensions": String = none, Low, "librdkafka: SASL extensions, as `name=value,name=value`.";
+    "sasl.oauthbearer.grant.type": String = "client_credentials" where OneOf(&["client_credentials", "urn:ietf:params:oauth:grant-type:jwt-bearer"]), Low, "librdkafka: OAuth grant type.";
+    "sasl.oauthbearer.metadata.authentication.type": String = "none" where OneOf(&["none", "azure_imds"]), Low, "librdkafka: `azure_imds` gets tokens for the managed identity of an Azure virtual machine.";
+    "sasl.oauthbearer.config": String = none, Low, "librdkafka: `query=` and the query string for `azure_imds`.";
+    "https.ca.location": String = none, Low, "librdkafka: path of a file with trusted certificates for the token endpoint.";
+    "https.ca.pem": String = none, Low, "librdkafka: trusted certificates for the token endpoint, in PEM.";
+    "sasl.login.callback.handler.class": String = none, Medium, "Kafka's `OAuthBearerLoginCallbackHandler`, or Amazon's `IAMOAuthBearerLoginCallbackHandler`.";
+    "sasl.client.callback.handler.class": String = none, Medium, "Amazon's `IAMClientCallbackHandler` or `IAMOAuthBearerLoginCallbackHandler`.";
+    "sasl.login.connect.timeout.ms": Int = "10000", Low, "The timeout of a token request is the sum of this and `sasl.login.read.timeout.ms`.";
+    "sasl.login.read.timeout.ms": Int = "10000", Low, "The timeout of a token request is the sum of this and `sasl.login.connect.timeout.ms`.";
+    "sasl.login.retry.backoff.ms": Long = "100" where AtLeast(0), Low, "Minimum wait after a failed token request. It doubles with each failure.";
+    "sasl.login.retry.backoff.max.ms": Long = "10000" where AtLeast(0), Low, "Upper limit for the doubling of `sasl.login.retry.backoff.ms`.";
     "sasl.jaas.config": Password = none, Medium, "JAAS login module and its options.";
     "sasl.username": String = none, Low, "librdkafka: user of PLAIN and SCRAM.";
     "sasl.password": Password = none, Low, "librdkafka: password of PLAIN and SCRAM.";
@@ -136,7 +155,7 @@ impl SecurityConfig {
     /// Whether clients log in with a user and a password.
     #[must_use]
     pub fn has_password(&self) -> bool {
-        let mechanism = self.get("sasl.mechanism").or(self.get("sasl.mechanisms")).unwrap_or_default();
+        let mechanism = self.mechanism().unwrap_or_default();
         let has_sasl = self.get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL_"));
         has_sasl && (mechanism == "PLAIN" || mechanism.starts_with("SCRAM-"))
     }
@@ -153,6 +172,10 @@ impl SecurityConfig {
 
     fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(Secret::reveal).filter(|value| !value.is_empty())
+    }
+
+    fn mechanism(&self) -> Option<&str> {
+        self.get("sasl.mechanism").or(self.get("sasl.mechanisms"))
     }
 
     /// Reads the stores, and returns how to secure connections; `None` for PLAINTEXT.
@@ -174,6 +197,9 @@ impl SecurityConfig {
             Some(TlsConfig(config)) => Some(Arc::clone(config)),
             None => Some(self.client_tls()?),
         };
+        if has_sasl && let Some(login) = self.msk_login()? {
+            return Ok(Some(Arc::new(ClientSecurity::for_msk(ssl, login))));
+        }
         let login = if has_sasl { Some(self.login()?) } else { None };
         Ok(Some(Arc::new(ClientSecurity::new(ssl, login))))
     }
@@ -201,7 +227,7 @@ impl SecurityConfig {
             },
             (None, None) => Ok(None),
         };
-        ssl.trust_store.location = owned("ssl.ca.location").or(ssl.trust_store.location);
+        ssl.trust_store.location = owned("ssl.ca.location").filter(|path| path != "probe").or(ssl.trust_store.location);
         ssl.trust_store.certificates = self.get("ssl.ca.pem").map(Secret::from).or(ssl.trust_store.certificates);
         ssl.key = pem("ssl.key.pem", "ssl.key.location")?.or(ssl.key);
         ssl.key_store.certificates =
@@ -212,13 +238,14 @@ impl SecurityConfig {
 
     fn login(&self) -> Result<LoginSource, ConfigError> {
         let conflict = |cause: &str| ConfigError::Conflict(cause.to_owned());
-        let mechanism = self.get("sasl.mechanism").or(self.get("sasl.mechanisms")).and_then(Mechanism::from_name);
+        let mechanism = self.mechanism().and_then(Mechanism::from_name);
         let mechanism = mechanism.ok_or_else(|| {
             conflict("`sasl.mechanism` is not set: choose one that the listener offers, such as SCRAM-SHA-512")
         })?;
         if mechanism == Mechanism::OAuthBearer {
             return self.token_source().map(LoginSource::Token);
         }
+        self.warn_of_handlers();
         if mechanism == Mechanism::Gssapi {
             return self.tickets().map(LoginSource::Tickets);
         }
@@ -226,17 +253,17 @@ impl SecurityConfig {
             let login = Login { mechanism, user: user.to_owned(), password: password.into(), is_token: false };
             return Ok(LoginSource::Fixed(login));
         }
-        let jaas = self.login_module(mechanism)?;
+        let jaas = self.login_module(mechanism.login_module())?;
         let jaas = jaas.ok_or_else(|| conflict("set `sasl.jaas.config`, or `sasl.username` and `sasl.password`"))?;
         let missing = || conflict("`sasl.jaas.config`: the login module needs `username` and `password`");
         Login::from_jaas(mechanism, &jaas).map(LoginSource::Fixed).ok_or_else(missing)
     }
 
     /// The value of the property, else the module in the login configuration of the process.
-    fn login_module(&self, mechanism: Mechanism) -> Result<Option<JaasConfig>, ConfigError> {
+    fn login_module(&self, class: &str) -> Result<Option<JaasConfig>, ConfigError> {
         let module = match self.get("sasl.jaas.config") {
             Some(jaas) => JaasConfig::parse(jaas).map(Some).map_err(|error| format!("`sasl.jaas.config`: {error}")),
-            None => login_file::module(&["KafkaClient"], mechanism),
+            None => login_file::module_of_class(&["KafkaClient"], class),
         };
         module.map_err(ConfigError::Conflict)
     }
@@ -247,7 +274,7 @@ impl SecurityConfig {
         let module = match is_named && self.get("sasl.jaas.config").is_none() {
             // They come before the login configuration of the process.
             true => None,
-            false => self.login_module(Mechanism::Gssapi)?,
+            false => self.login_module(Mechanism::Gssapi.login_module())?,
         };
         let mut login = match (module, owned("sasl.kerberos.keytab")) {
             (Some(jaas), _) => KerberosLogin::from_jaas(&jaas),
@@ -270,20 +297,6 @@ impl SecurityConfig {
         }
         let settings = login.and_then(|login| TicketSettings::read(login, |name| self.get(name)));
         settings.and_then(Tickets::shared).map_err(|error| ConfigError::Conflict(error.to_string()))
-    }
-
-    fn token_source(&self) -> Result<TokenSource, ConfigError> {
-        const URL: &str = "sasl.oauthbearer.token.endpoint.url";
-        let url = self.get(URL).ok_or_else(|| ConfigError::Conflict(format!("OAUTHBEARER needs `{URL}`")))?;
-        let ssl = match url.starts_with("https:") {
-            true => Some(self.client_tls()?),
-            false => None,
-        };
-        let owned = |name: &str| self.get(name).unwrap_or_default().to_owned();
-        let id = owned("sasl.oauthbearer.client.credentials.client.id");
-        let secret = Secret::from(owned("sasl.oauthbearer.client.credentials.client.secret"));
-        let scope = self.get("sasl.oauthbearer.scope").map(str::to_owned);
-        Ok(TokenSource::new(url.to_owned(), id, secret, scope, ssl))
     }
 }
 

@@ -60,7 +60,7 @@ impl Connection {
         let address = self.address();
         let host = Address::parse(address).map_or_else(|| address.to_owned(), |address| address.host);
         let client = security.begin(&host).await.map_err(|error| match error.kind() {
-            // Another attempt may reach the KDC.
+            // Another attempt may reach the KDC or the identity provider.
             io::ErrorKind::HostUnreachable => {
                 ConnectionError::Connect { address: address.to_owned(), source: Arc::new(error) }
             }
@@ -89,8 +89,8 @@ impl Connection {
     ) -> Result<Option<Duration>, ConnectionError> {
         let failed = |cause: String| ConnectionError::authentication(self.address(), cause);
         let timeout = self.inner.shared.options.request_timeout;
-        let mechanism = client.mechanism();
-        let handshake = SaslHandshakeRequest { mechanism: mechanism.name(), ..Default::default() };
+        let mechanism = client.mechanism_name();
+        let handshake = SaslHandshakeRequest { mechanism, ..Default::default() };
         let response = self.send_in(Queue::Authentication, 1, &handshake, timeout).await?;
         let decoded = response.decode()?;
         match ErrorCode::from_code(decoded.error_code) {
@@ -114,8 +114,13 @@ impl Connection {
             if decoded.error_code != ErrorCode::None.code() {
                 let code = ErrorCode::from_code(decoded.error_code).unwrap_or(ErrorCode::UnknownServerError);
                 let cause = decoded.error_message.map_or_else(|| code.to_string(), str::to_owned);
+                // Amazon MSK reports its connection rate limit as a failed authentication.
+                if cause.ends_with("Too many connects") {
+                    let source = Arc::new(io::Error::other(cause));
+                    return Err(ConnectionError::Connect { address: self.address().to_owned(), source });
+                }
                 // The broker's sentence about a token is only `{"status":"invalid_token"}`.
-                let is_token = mechanism == Mechanism::OAuthBearer;
+                let is_token = mechanism == Mechanism::OAuthBearer.name();
                 return Err(failed(if is_token { format!("the broker refused the token: {cause}") } else { cause }));
             }
             match client.respond(decoded.auth_bytes).await.map_err(|error| self.refused(error))? {

@@ -22,6 +22,10 @@ const NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
 /// The newest ApiVersions request that every service understands. Some reset the connection at a newer one instead of
 /// answering UNSUPPORTED_VERSION.
 const SAFE_API_VERSIONS: i16 = 3;
+/// Idle time before the first TCP keepalive probe. Azure drops idle connections silently after 240 s, AWS after 350 s.
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+const KEEPALIVE_PROBES: u32 = 6;
 
 impl Connection {
     /// Connects and negotiates versions (ApiVersions, KIP-511). Tries all addresses of the name.
@@ -116,6 +120,7 @@ impl Connection {
     ) -> Result<Self, ConnectionError> {
         let refused = |source| ConnectionError::Connect { address: address.to_string(), source: Arc::new(source) };
         let stream = TcpStream::connect(candidate).await.map_err(refused)?;
+        stream.set_keepalive(KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, KEEPALIVE_PROBES).map_err(refused)?;
         let transport = match &options.security {
             None => Transport::from(stream),
             Some(security) => {

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use ottla_client::config::SecurityConfig;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Guard;
 use ottla_connect_api::{DataError, Work};
@@ -24,6 +25,7 @@ pub(crate) async fn check(context: &Context, name: &str, config: &Config) -> Res
         Some(known) => context.providers.resolve(&known).await.unwrap_or_default(),
         None => Config::default(),
     };
+    check_cloud_identity(&context.config, &resolved).map_err(refused)?;
     files::check(&context.config, plugin, &resolved, &known).map_err(refused)?;
     urls::check(&context.config, plugin.servers(), &resolved, &known).await.map_err(refused)
 }
@@ -36,7 +38,11 @@ pub(crate) async fn check_references(
     config: &Config,
     resolved: &Config,
 ) -> Result<(), DataError> {
-    if config == resolved || context.own_connectors.contains(connector) {
+    if context.own_connectors.contains(connector) {
+        return Ok(());
+    }
+    check_cloud_identity(&context.config, resolved).map_err(DataError)?;
+    if config == resolved {
         return Ok(());
     }
     let plugin = context.plugins.of(connector).map_err(|fault| DataError::new(fault.message))?;
@@ -45,6 +51,23 @@ pub(crate) async fn check_references(
         // Connectors of earlier releases go on.
         None => Ok(()),
         Some(_) => urls::check(&context.config, plugin.servers(), resolved, config).await.map_err(DataError),
+    }
+}
+
+/// Refuses a connector that selects a cloud identity of the worker's machine, or sends the worker's to other brokers.
+/// A broker can reuse the token that it receives.
+fn check_cloud_identity(worker: &WorkerConfig, config: &Config) -> Result<(), String> {
+    let selecting = config.0.iter().find(|(name, value)| {
+        let is_inherited = worker.has_cloud_identity && name.contains(".override.");
+        SecurityConfig::selects_cloud_identity(name, value, is_inherited)
+            || is_inherited && name.ends_with("bootstrap.servers")
+    });
+    match selecting {
+        Some((name, _)) if !worker.lends_cloud_identity => Err(format!(
+            "{name} would use the AWS or Azure identity of the worker's machine: set \
+             connector.cloud.identity.enable=true in the worker to allow that"
+        )),
+        _ => Ok(()),
     }
 }
 

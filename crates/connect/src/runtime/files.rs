@@ -2,6 +2,7 @@
 
 use std::path::{Component, Path};
 
+use ottla_client::config::SecurityConfig;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Plugin;
 
@@ -12,14 +13,20 @@ pub(crate) const ALLOWED: &str = "connector.allowed.paths";
 
 /// Refuses a connector that would use a file outside of the allowed directories, unless it is known to use the file.
 pub(crate) fn check(worker: &WorkerConfig, plugin: &dyn Plugin, config: &Config, known: &Config) -> Result<(), String> {
-    let known = plugin.files(known);
+    let known = named(plugin, known);
     let is_refused = |path: &String| !known.contains(path) && !is_below(path, &worker.allowed_paths);
-    match plugin.files(config).into_iter().find(is_refused) {
+    match named(plugin, config).into_iter().find(is_refused) {
         None => Ok(()),
         Some(path) => Err(format!(
             "The worker lets no connector use the file {path}: name its directory in {ALLOWED} of the worker"
         )),
     }
+}
+
+/// The files of a connector, and those that its Kafka clients use for a token endpoint.
+fn named(plugin: &dyn Plugin, config: &Config) -> Vec<String> {
+    let of_clients = config.0.iter().flat_map(|(name, value)| SecurityConfig::token_endpoint_files(name, value));
+    plugin.files(config).into_iter().chain(of_clients).collect()
 }
 
 fn is_below(path: &str, allowed: &[String]) -> bool {

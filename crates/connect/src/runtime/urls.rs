@@ -23,6 +23,9 @@ pub(crate) const ALLOWED: &str = "connector.allowed.urls";
 
 /// End the names of properties whose server gets the credentials of a client, or decides whose tokens are valid.
 const TOKENS: [&str; 2] = ["sasl.oauthbearer.token.endpoint.url", "sasl.oauthbearer.jwks.endpoint.url"];
+/// Endings of properties whose URLs are never contacted, such as the connection string of Azure Event Hubs.
+const NOT_ADDRESSES: [&str; 4] =
+    ["sasl.jaas.config", "sasl.password", "sasl.oauthbearer.scope", "sasl.oauthbearer.config"];
 /// Ends the names of properties with brokers: `HOST:PORT`, separated by commas.
 const SERVERS: &str = "bootstrap.servers";
 /// Properties of a worker with the addresses of its clients, and its own.
@@ -135,7 +138,7 @@ fn named(config: &Config, servers: Servers<'_>) -> Vec<(String, String)> {
             || is_for_tokens(name) && !value.is_empty()
         {
             add(value.to_owned());
-        } else {
+        } else if !NOT_ADDRESSES.iter().any(|ending| name.ends_with(ending)) {
             urls(value).for_each(add);
         }
     }

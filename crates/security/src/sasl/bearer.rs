@@ -1,7 +1,10 @@
 //! The messages of OAUTHBEARER (RFC 7628): `n,,^Aauth=Bearer TOKEN^A^A`, with byte 1 for `^A`. A server answers an
 //! invalid token with a JSON document, which the client acknowledges before the authentication fails.
 
+use std::collections::BTreeMap;
+
 use super::SaslError;
+use crate::Secret;
 
 /// Acknowledges the JSON document.
 pub(super) const ACKNOWLEDGEMENT: &[u8] = b"\x01";
@@ -9,8 +12,10 @@ pub(super) const ACKNOWLEDGEMENT: &[u8] = b"\x01";
 pub(super) const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 
 /// The first message of a client.
-pub(super) fn first(token: &str) -> Vec<u8> {
-    format!("n,,\x01auth=Bearer {token}\x01\x01").into_bytes()
+pub(super) fn first(token: &str, extensions: &BTreeMap<String, Secret>) -> Secret {
+    let pairs: String =
+        extensions.iter().flat_map(|(name, value)| [name.as_str(), "=", value.reveal(), "\x01"]).collect();
+    format!("n,,\x01auth=Bearer {token}\x01{pairs}\x01").into()
 }
 
 /// Returns the token of the first message, and the authorization id if there is one.
@@ -43,7 +48,9 @@ mod tests {
 
     #[test]
     fn messages_carry_a_token() {
-        assert_eq!(parse(&first("a.b.c")), Ok(("a.b.c", None)));
+        let message = first("a.b.c", &[("pool".to_owned(), "p".into())].into());
+        assert_eq!(message.reveal(), "n,,\x01auth=Bearer a.b.c\x01pool=p\x01\x01");
+        assert_eq!(parse(message.reveal().as_bytes()), Ok(("a.b.c", None)));
         assert_eq!(parse(b"n,a=alice,\x01auth=bearer x\x01trace=1\x01\x01"), Ok(("x", Some("alice"))));
         for bad in [
             &b""[..],

@@ -1,5 +1,7 @@
 //! The client's side of an authentication.
 
+use std::collections::BTreeMap;
+
 use super::jaas::JaasConfig;
 use super::kerberos::KerberosExchange;
 use super::scram::ScramClient;
@@ -45,8 +47,10 @@ enum Exchange {
     /// PLAIN, with its only message.
     Plain(Secret),
     Scram(ScramClient),
-    /// OAUTHBEARER, with the token.
+    /// OAUTHBEARER, with the first message.
     Bearer(Secret),
+    /// AWS_MSK_IAM, with its only message.
+    MskIam(Secret),
     Kerberos(KerberosExchange),
 }
 
@@ -58,7 +62,7 @@ impl SaslClient {
         let exchange = match mechanism {
             Mechanism::Plain => Exchange::Plain(format!("\0{user}\0{}", password.reveal()).into()),
             Mechanism::Scram(mechanism) => Exchange::Scram(ScramClient::new(*mechanism, user, password, *is_token)),
-            Mechanism::OAuthBearer => Exchange::Bearer(password.clone()),
+            Mechanism::OAuthBearer => Exchange::Bearer(bearer::first(password.reveal(), &BTreeMap::new())),
             // It needs a ticket: see `kerberos`.
             Mechanism::Gssapi => Exchange::Kerberos(KerberosExchange::default()),
         };
@@ -70,7 +74,26 @@ impl SaslClient {
         Self { mechanism: Mechanism::Gssapi, exchange: Exchange::Kerberos(exchange) }
     }
 
-    /// The mechanism.
+    /// Begins an authentication with a token and SASL extensions.
+    pub(crate) fn bearer(token: &str, extensions: &BTreeMap<String, Secret>) -> Self {
+        Self { mechanism: Mechanism::OAuthBearer, exchange: Exchange::Bearer(bearer::first(token, extensions)) }
+    }
+
+    /// Begins an authentication with the signed message of AWS_MSK_IAM.
+    pub(crate) fn msk_iam(message: Secret) -> Self {
+        Self { mechanism: Mechanism::OAuthBearer, exchange: Exchange::MskIam(message) }
+    }
+
+    /// The name of the mechanism in SaslHandshake.
+    #[must_use]
+    pub fn mechanism_name(&self) -> &'static str {
+        match self.exchange {
+            Exchange::MskIam(_) => crate::aws::MECHANISM,
+            _ => self.mechanism.name(),
+        }
+    }
+
+    /// The mechanism. AWS_MSK_IAM, which only clients support, counts as OAUTHBEARER: see [`Self::mechanism_name`].
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         self.mechanism
@@ -82,9 +105,10 @@ impl SaslClient {
     /// If there is no ticket for the server.
     pub async fn first(&mut self) -> Result<Vec<u8>, SaslError> {
         Ok(match &mut self.exchange {
-            Exchange::Plain(message) => message.reveal().as_bytes().to_vec(),
+            Exchange::Plain(message) | Exchange::Bearer(message) | Exchange::MskIam(message) => {
+                message.reveal().as_bytes().to_vec()
+            }
             Exchange::Scram(exchange) => exchange.first(),
-            Exchange::Bearer(token) => bearer::first(token.reveal()),
             Exchange::Kerberos(exchange) => exchange.respond(&[]).await?.unwrap_or_default(),
         })
     }
@@ -95,7 +119,7 @@ impl SaslClient {
     /// [`SaslError`].
     pub async fn respond(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, SaslError> {
         match &mut self.exchange {
-            Exchange::Plain(_) => Ok(None),
+            Exchange::Plain(_) | Exchange::MskIam(_) => Ok(None),
             Exchange::Scram(exchange) => exchange.respond(message),
             // The server names an error, and expects an acknowledgement before the authentication fails.
             Exchange::Bearer(_) => Ok((!message.is_empty()).then(|| bearer::ACKNOWLEDGEMENT.to_vec())),

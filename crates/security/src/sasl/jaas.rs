@@ -82,6 +82,12 @@ impl JaasConfig {
         self.options.get(name)
     }
 
+    /// All options.
+    #[doc(hidden)]
+    pub fn options(&self) -> impl Iterator<Item = (&str, &Secret)> {
+        self.options.iter().map(|(name, value)| (name.as_str(), value))
+    }
+
     /// The users of PlainLoginModule: an option `user_alice` has the password of alice.
     pub fn users(&self) -> impl Iterator<Item = (&str, &Secret)> {
         self.options.iter().filter_map(|(key, password)| Some((key.strip_prefix("user_")?, password)))

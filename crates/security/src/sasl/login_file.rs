@@ -35,13 +35,19 @@ fn option_of(options: &str, name: &str) -> Option<String> {
 /// # Errors
 /// If the file cannot be read or parsed. The message has no secrets.
 pub fn module(sections: &[&str], mechanism: Mechanism) -> Result<Option<JaasConfig>, String> {
+    module_of_class(sections, mechanism.login_module())
+}
+
+/// As [`module`], by the name of the class without its package.
+#[doc(hidden)]
+pub fn module_of_class(sections: &[&str], class: &str) -> Result<Option<JaasConfig>, String> {
     let Some(path) = java_option(FILE) else { return Ok(None) };
     let path = path.strip_prefix("file:").unwrap_or(&path);
     let refused = |cause: &dyn std::fmt::Display| format!("{path}, which `{FILE}` names in KAFKA_OPTS: {cause}");
     let text = ottla_config::text::read(path, fs::read).map_err(|error| refused(&error))?;
     for section in sections {
         if let Some(modules) = JaasConfig::modules(&text, section).map_err(|error| refused(&error))? {
-            return Ok(modules.into_iter().find(|module| module.simple_module() == mechanism.login_module()));
+            return Ok(modules.into_iter().find(|module| module.simple_module() == class));
         }
     }
     Ok(None)

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use super::jwt::Jwks;
 use super::token_source::file_path;
 use crate::TlsClientConfig;
-use crate::http;
+use crate::provider_request::ProviderRequest;
 
 /// A token with an unknown key makes the keys be fetched at once, at most this often: anybody can send such a token.
 const EXPEDITED_INTERVAL_MS: i64 = 10_000;
@@ -77,7 +77,11 @@ impl ProviderKeys {
     async fn fetch(&self) -> io::Result<Jwks> {
         let document = match file_path(&self.url) {
             Some(path) => ottla_config::text::read(path, fs::read)?.into_bytes(),
-            None => http::fetch(&self.url, self.ssl.as_ref(), None).await?,
+            None => ProviderRequest::get(&self.url, self.ssl.clone())
+                .header("accept", "application/json")
+                .send()
+                .await?
+                .into_bytes(),
         };
         let keys = Jwks::parse(&document).filter(|keys| !keys.is_empty());
         keys.ok_or_else(|| io::Error::other("the document has no keys"))

@@ -215,12 +215,12 @@ mod tests {
         let mut server = SaslServer::new(Mechanism::OAuthBearer);
         let mut respond = |message: &[u8]| server.respond(message, &Alice);
         let refused = Step::Refused { reply: br#"{"status":"invalid_token"}"#.to_vec(), cause: TokenError::Time };
-        assert_eq!(respond(&bearer::first("bad")), Ok(refused.clone()));
-        assert_eq!(respond(&bearer::first("bad")), Ok(refused), "the client may try another token");
+        assert_eq!(respond(b"n,,\x01auth=Bearer bad\x01\x01"), Ok(refused.clone()));
+        assert_eq!(respond(b"n,,\x01auth=Bearer bad\x01\x01"), Ok(refused), "the client may try another token");
         let error = respond(bearer::ACKNOWLEDGEMENT).unwrap_err();
         assert_eq!(error.for_client(Mechanism::OAuthBearer, false), r#"{"status":"invalid_token"}"#);
         assert!(matches!(respond(bearer::ACKNOWLEDGEMENT), Err(SaslError::Malformed(_))), "nothing was refused since");
-        let done = respond(&bearer::first("good")).unwrap();
+        let done = respond(b"n,,\x01auth=Bearer good\x01\x01").unwrap();
         assert!(matches!(done, Step::Done(done) if done.user == "alice" && done.expires_ms == Some(5)));
         assert!(matches!(respond(b"n,a=bob,\x01auth=Bearer good\x01\x01"), Err(SaslError::Refused(_))));
     }

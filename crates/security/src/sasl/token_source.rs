@@ -1,24 +1,20 @@
-//! [`TokenSource`]: where a client gets its tokens for OAUTHBEARER: a file, or the identity provider's token endpoint
-//! with the grant `client_credentials` (RFC 6749, 4.4).
+//! [`TokenSource`]: where a client gets its tokens for OAUTHBEARER: a file, or the identity provider's token endpoint.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ottla_env::{fs, time};
-use parking_lot::Mutex;
+use ottla_env::time;
 use serde_json::Value;
 
 use crate::TlsClientConfig;
-use crate::http::{self, Form};
+use crate::http::basic_authorization;
+use crate::provider_request::{ProviderRequest, TIMEOUT, read_token};
+use crate::renewing::{Fetch, Fetched, Renewing};
 use crate::secret::Secret;
-
-/// A token is renewed when so little of its lifetime is left. Kafka's `sasl.login.refresh.buffer.seconds` has this
-/// default.
-const RENEW_BEFORE_MS: i64 = 300_000;
-/// A token whose lifetime is unknown is used for this time.
-const UNKNOWN_LIFETIME_MS: i64 = 60_000;
 
 /// Where a client gets its tokens for OAUTHBEARER.
 #[derive(Debug)]
@@ -33,16 +29,41 @@ pub struct TokenSource {
     pub scope: Option<String>,
     /// TLS for `https:`.
     pub ssl: Option<Arc<TlsClientConfig>>,
-    cached: Mutex<Option<Cached>>,
+    pub(crate) options: Box<TokenOptions>,
+    cached: Renewing<Secret>,
 }
 
-/// The last token.
-#[derive(Debug, Clone)]
-struct Cached {
-    token: Secret,
-    /// When to get the next one.
-    renew_ms: i64,
-    expires_ms: i64,
+/// How a client authenticates at the token endpoint.
+#[doc(hidden)]
+#[derive(Debug, PartialEq, Eq)]
+pub enum Grant {
+    /// With its id and secret (RFC 6749, 4.4), which are form-encoded first or not.
+    ClientSecret { is_encoded: bool },
+    /// With the JWT in this file in place of a secret (RFC 7523, 2.2).
+    ClientAssertion(String),
+    /// With the JWT in this file as the grant (RFC 7523, 2.1).
+    JwtBearer(String),
+    /// As the managed identity of an Azure virtual machine.
+    AzureMetadata,
+}
+
+/// Further settings of a [`TokenSource`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct TokenOptions {
+    pub grant: Grant,
+    /// SASL extensions (KIP-342).
+    pub extensions: BTreeMap<String, Secret>,
+    pub timeout: Duration,
+    pub backoff_ms: i64,
+    pub max_backoff_ms: i64,
+}
+
+impl Default for TokenOptions {
+    fn default() -> Self {
+        let grant = Grant::ClientSecret { is_encoded: false };
+        Self { grant, extensions: BTreeMap::new(), timeout: TIMEOUT, backoff_ms: 100, max_backoff_ms: 10_000 }
+    }
 }
 
 impl TokenSource {
@@ -55,48 +76,79 @@ impl TokenSource {
         scope: Option<String>,
         ssl: Option<Arc<TlsClientConfig>>,
     ) -> Self {
-        Self { url, client_id, client_secret, scope, ssl, cached: Mutex::new(None) }
+        let options = Box::<TokenOptions>::default();
+        let cached = Renewing::new(options.backoff_ms, options.max_backoff_ms);
+        Self { url, client_id, client_secret, scope, ssl, options, cached }
+    }
+
+    /// Replaces the default options.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_options(self, options: TokenOptions) -> Self {
+        Self { cached: Renewing::new(options.backoff_ms, options.max_backoff_ms), options: Box::new(options), ..self }
     }
 
     /// Returns a token that is valid for some time.
     ///
     /// # Errors
-    /// When the file cannot be read, or the provider refuses. The message has no secret.
+    /// When the file cannot be read, or the provider refuses. The message has no secret. The kind is `HostUnreachable`
+    /// if a retry may succeed.
     pub async fn token(&self) -> io::Result<Secret> {
-        let now_ms = time::wall_clock_ms();
-        let cached = self.cached.lock().clone();
-        if let Some(cached) = cached.as_ref().filter(|cached| now_ms < cached.renew_ms) {
-            return Ok(cached.token.clone());
-        }
-        let renewed = match file_path(&self.url) {
-            Some(path) => ottla_config::text::read(path, fs::read).map(|text| text.trim().to_owned()),
-            None => self.ask().await,
-        };
-        let token = match (renewed, cached.filter(|cached| now_ms < cached.expires_ms)) {
-            (Ok(token), _) => token,
-            (Err(cause), Some(cached)) => {
-                tracing::warn!(event = "token_not_renewed", url = self.url, %cause, "using the old token, which is still valid");
-                return Ok(cached.token);
-            }
-            (Err(cause), None) => return Err(cause),
-        };
-        let expires_ms = expiry_ms(&token).unwrap_or(now_ms + UNKNOWN_LIFETIME_MS);
-        let renew_ms = (expires_ms - RENEW_BEFORE_MS).max(now_ms + (expires_ms - now_ms) / 2);
-        let token = Secret::from(token);
-        *self.cached.lock() = Some(Cached { token: token.clone(), renew_ms, expires_ms });
-        Ok(token)
+        self.cached.get(|| self.fetch()).await
     }
 
-    async fn ask(&self) -> io::Result<String> {
-        let login = format!("{}:{}", self.client_id, self.client_secret.reveal());
-        let scope = self.scope.as_ref().map_or_else(String::new, |scope| format!("&scope={}", encoded(scope)));
-        let form = Form { login, body: format!("grant_type=client_credentials{scope}") };
-        let response = http::fetch(&self.url, self.ssl.as_ref(), Some(form)).await?;
-        let response: Value =
-            serde_json::from_slice(&response).map_err(|_| io::Error::other("the response is no JSON"))?;
-        let token = response.get("access_token").and_then(Value::as_str);
-        token.map(str::to_owned).ok_or_else(|| io::Error::other("the response has no `access_token`"))
+    fn fetch(&self) -> Fetch<Secret> {
+        if let Some(path) = file_path(&self.url) {
+            let token = read_token(path).map(|token| (Secret::from(token.as_str()), expiry_ms(&token)));
+            return Box::pin(std::future::ready(token));
+        }
+        let request = self.request();
+        Box::pin(async move { parse_response(&request?.send().await?, time::wall_clock_ms()) })
     }
+
+    fn request(&self) -> io::Result<ProviderRequest> {
+        let mut request = ProviderRequest::get(&self.url, self.ssl.clone()).header("accept", "application/json");
+        request.timeout = self.options.timeout;
+        let scope = ("scope", self.scope.as_deref().unwrap_or_default());
+        let client_credentials = ("grant_type", "client_credentials");
+        Ok(match &self.options.grant {
+            Grant::ClientSecret { is_encoded } => {
+                let encode = |text: &str| if *is_encoded { form_encoded(text) } else { text.to_owned() };
+                let secret = encode(self.client_secret.reveal());
+                let header = basic_authorization(&format!("{}:{secret}", encode(&self.client_id)));
+                let request = request
+                    .hiding(self.client_secret.reveal())
+                    .hiding(&secret)
+                    .hiding(header.trim_start_matches("Basic "));
+                request.header("authorization", &header).form(&[client_credentials, scope])
+            }
+            Grant::ClientAssertion(path) => {
+                let assertion = read_token(path)?;
+                request.hiding(&assertion).form(&[
+                    ("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"),
+                    ("client_assertion", &assertion),
+                    client_credentials,
+                    ("client_id", &self.client_id),
+                    scope,
+                ])
+            }
+            Grant::JwtBearer(path) => {
+                let assertion = read_token(path)?;
+                let grant = ("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer");
+                request.hiding(&assertion).form(&[grant, ("assertion", &assertion), scope])
+            }
+            Grant::AzureMetadata => request.header("metadata", "true"),
+        })
+    }
+}
+
+fn parse_response(body: &str, now_ms: i64) -> Fetched<Secret> {
+    let response: Value = serde_json::from_str(body).map_err(|_| io::Error::other("the response is not JSON"))?;
+    // Google responds to the JWT bearer grant with an ID token.
+    let token = ["access_token", "id_token"].iter().find_map(|name| response.get(name)?.as_str());
+    let token = token.ok_or_else(|| io::Error::other("the response has no `access_token`"))?;
+    let announced = || response.get("expires_in")?.as_i64()?.checked_mul(1000)?.checked_add(now_ms);
+    Ok((token.into(), expiry_ms(token).or_else(announced)))
 }
 
 /// The path of a `file:` URL.
@@ -111,10 +163,9 @@ fn expiry_ms(token: &str) -> Option<i64> {
     claims.get("exp")?.as_i64()?.checked_mul(1000)
 }
 
-/// A value of a form.
-fn encoded(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte);
-    text.bytes().map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }).collect()
+/// Encodes as Java's `URLEncoder` does.
+fn form_encoded(text: &str) -> String {
+    crate::http::path_segment(text).replace("%20", "+").replace("%2A", "*").replace('~', "%7E")
 }
 
 #[cfg(test)]
@@ -129,6 +180,7 @@ mod tests {
             (file_path("file:///a/b"), file_path("file:/a"), file_path("https://a")),
             (Some("/a/b"), Some("/a"), None)
         );
-        assert_eq!(encoded("a b:c"), "a%20b%3Ac");
+        assert_eq!(form_encoded("a b:c~*"), "a+b%3Ac%7E*");
+        assert_eq!(parse_response(r#"{"access_token":"x","expires_in":2}"#, 7).unwrap(), ("x".into(), Some(2007)));
     }
 }

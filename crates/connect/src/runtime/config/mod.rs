@@ -81,6 +81,8 @@ properties! {
         pub allowed_urls: Option<AllowedUrls> = None,
         /// The addresses in the worker's own properties.
         pub(crate) own_urls: AllowedUrls = AllowedUrls::default(),
+        /// Whether clients of the worker log in with an AWS or Azure identity of its machine.
+        pub(crate) has_cloud_identity: bool = false,
         /// `config.storage.topic`. It has one partition.
         pub config_topic: StorageTopic = StorageTopic::new(1),
         /// `offset.storage.topic`.
@@ -109,6 +111,8 @@ properties! {
         "Whether the worker creates the topics of source connectors that have `topic.creation.*` properties.";
     "connector.client.config.override.policy": String = "All", Low => override_policy: OverridePolicy as policy,
         "Which properties of its clients a connector may override: `All`, `Principal` for those that say who the client is, or `None`.";
+    "connector.cloud.identity.enable": Boolean = "false", Medium => lends_cloud_identity: bool,
+        "Whether connectors that the REST interface creates may configure Kafka clients with the AWS credentials or the Azure managed identity of the worker's machine. (A property of Ottla.)";
     "connector.allowed.paths": List = "", Medium => allowed_paths: Vec<String> as list,
         "Directories whose files connectors may use that the REST interface creates. (A property of Ottla.)";
     "offset.storage.file.filename": String = "", High => offsets_file: String,
@@ -154,6 +158,7 @@ impl WorkerConfig {
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let value = value.trim();
         let Some(name) = name_in_use(&[UNSERVED, HttpConfig::UNSERVED], name, value)? else { return Ok(()) };
+        self.has_cloud_identity |= SecurityConfig::selects_cloud_identity(name, value, false);
         urls::add_own(&mut self.own_urls, name, value);
         if CONVERTERS.iter().any(|converter| name.starts_with(converter)) {
             self.converters.0.insert(name.to_owned(), value.to_owned());

@@ -19,7 +19,14 @@ pub(crate) async fn ensure(admin: &Admin, topic: &StorageTopic) -> Result<i32, F
     };
     admin.create_topic_if_missing(new, true).await?;
     let view = admin.cluster().topic(&topic.name, false, admin.cluster().config().default_api_timeout).await?;
-    let entries = admin.describe_configs(&ConfigResource::Topic(topic.name.clone())).await?;
+    let entries = match admin.describe_configs(&ConfigResource::Topic(topic.name.clone())).await {
+        // Kafka's worker also skips the check.
+        Err(error) if error.is_unsupported_or_denied() => {
+            tracing::warn!(topic = topic.name, %error, "cannot verify cleanup.policy=compact; any other policy loses the state of connectors");
+            Vec::new()
+        }
+        entries => entries?,
+    };
     let policy = entries.into_iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value);
     match policy {
         Some(policy) if policy.trim() != "compact" => {

@@ -147,6 +147,7 @@ fn clients() -> Page {
         .table("Security", SecurityConfig::ROWS)
         .table("Producers", ProducerConfig::ROWS)
         .table("Consumers", ConsumerConfig::ROWS)
+        .unserved(&[ClientConfig::UNSERVED])
 }
 
 fn console() -> Page {

@@ -1,0 +1,90 @@
+//! The choice of credentials and regions. No test here opens a connection.
+
+use super::plan::Source;
+use super::*;
+
+const CONFIG: &str = "[profile outer] # comment\nrole_arn = outer\nsource_profile = inner\nregion = cn-north-1 ; comment\n\
+    s3 =\n  region = nested\n[profile inner]\nrole_arn=inner\nsource_profile=keys\n\
+    [profile cycle]\nrole_arn=r\nsource_profile=cycle\n[profile sso]\nsso_session=s\n[sso-session keys]\nrole_arn=no\n";
+
+fn environment(variables: &[(&str, &str)]) -> Environment {
+    Environment(variables.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+fn plan(options: &str, variables: &[(&str, &str)]) -> Result<Plan, String> {
+    let mut profiles = Profiles::default();
+    profiles.add(CONFIG, true)?;
+    profiles.add("[keys]\n  AWS_ACCESS_KEY_ID = id\n  aws_secret_access_key = a#b=\n", false)?;
+    let jaas = JaasConfig::parse(&format!("IAMLoginModule required {options};")).unwrap();
+    Plan::new(&Options::read(Some(&jaas))?, &environment(variables), &profiles)
+}
+
+#[test]
+fn roles_are_assumed_from_the_source_profile_outwards() {
+    let plan = plan("awsProfileName=outer", &[]).unwrap();
+    assert_eq!(plan.source, Source::Keys(Credentials { key_id: "id".to_owned(), secret: "a#b=".into(), token: None }));
+    assert_eq!(plan.roles.iter().map(|role| role.arn.as_str()).collect::<Vec<_>>(), ["inner", "outer"]);
+    assert_eq!(plan.sts_url, "https://sts.cn-north-1.amazonaws.com.cn");
+}
+
+#[test]
+fn the_default_chain_has_the_order_of_the_java_library() {
+    let all = [
+        ("AWS_ACCESS_KEY_ID", "env"),
+        ("AWS_SECRET_ACCESS_KEY", "s"),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", "f"),
+        ("AWS_ROLE_ARN", "r"),
+        ("AWS_PROFILE", "keys"),
+        ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "/c"),
+    ];
+    let source = |from: usize| plan("", &all[from..]).unwrap().source;
+    assert!(matches!(source(0), Source::Keys(keys) if keys.key_id == "env"));
+    assert!(matches!(source(2), Source::WebIdentity { .. }));
+    assert!(matches!(source(4), Source::Keys(keys) if keys.key_id == "id"));
+    assert_eq!((source(5), source(6)), (Source::Container, Source::Instance));
+}
+
+#[test]
+fn a_mistake_does_not_select_another_identity() {
+    for (options, expected) in [
+        ("awsProfileName=missing", "does not exist"),
+        ("awsProfileName=cycle", "circular"),
+        ("awsProfileName=sso", "sso_session"),
+        ("awsProfilName=keys", "awsProfilName"),
+        ("awsRoleArn=r awsProfileName=keys", "cannot be combined"),
+        ("awsRoleArn=r awsRoleAccessKeyId=k", "awsRoleSecretAccessKey"),
+        ("awsRoleArn=r awsAddDefaultProviders=true", "no fallback"),
+        ("awsRoleArn=r awsStsRegion=\"example.com/\"", "not an AWS region"),
+        ("awsRoleSessionName=s", "needs `awsRoleArn`"),
+    ] {
+        let error = plan(options, &[]).unwrap_err();
+        assert!(error.contains(expected), "{options}: {error}");
+    }
+    assert!(plan("", &[("AWS_PROFILE", "missing")]).is_err());
+    let error = Profiles::default().add("[a]\nsecret", false).unwrap_err();
+    assert!(error.starts_with("line 2") && !error.contains("secret"), "{error}");
+}
+
+#[test]
+fn container_credentials_need_tls_or_a_local_address() {
+    let is_valid =
+        |url| credentials::container_request(&environment(&[("AWS_CONTAINER_CREDENTIALS_FULL_URI", url)])).is_ok();
+    assert!(
+        is_valid("http://[::1]:9/c") && !is_valid("http://example.com/c") && !is_valid("http://localhost@example.com/")
+    );
+}
+
+#[test]
+fn expiry_times_are_read() {
+    for time in ["1970-01-01T00:01:00Z", "1970-01-01T00:01:00.000Z", "1970-01-01T00:01:00+00:00"] {
+        let body = format!(r#"{{"AccessKeyId":"k","SecretAccessKey":"s","Expiration":"{time}"}}"#);
+        assert_eq!(credentials::from_json(&body, "Token").unwrap().1, Some(60_000), "{time}");
+    }
+}
+
+#[test]
+fn the_region_is_found_in_host_names() {
+    assert_eq!(region_of_host("b-1.us-east-1.abc.c2.kafka.eu-central-1.amazonaws.com"), Some("eu-central-1"));
+    assert_eq!(region_of_host("boot-x.c1.kafka-serverless.us-gov-west-1.amazonaws.com"), Some("us-gov-west-1"));
+    assert_eq!(region_of_host("eu-kafka-1.example.com"), None);
+}
