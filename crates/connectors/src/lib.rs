@@ -55,6 +55,7 @@ pub mod mongodb;
 pub mod mqtt;
 pub mod object_storage;
 pub mod redis;
+mod renamed;
 mod selection;
 
 use ottla_connect_api::connector::Plugin;

@@ -28,15 +28,15 @@ pub(crate) async fn tried<T>(login: impl Future<Output = Result<T, DatabaseError
     outcome.unwrap_or_else(|_| Err(DatabaseError::passing(format!("no answer within {PATIENCE:?}")))).err()
 }
 
-/// What a system says to the login of a configuration. One that is out of reach may come back. `key` is the property
-/// whose value is refused.
+/// What a system says to the login of a configuration. One that is out of reach may come back. `blame` chooses the
+/// property to report for an error message.
 pub(crate) async fn refusals<T>(
     config: &Config,
-    key: &ConfigKey,
+    blame: fn(&str) -> ConfigKey,
     login: impl Future<Output = Result<T, DatabaseError>>,
 ) -> Vec<InvalidConfig> {
     let error = tried(login).await.filter(|error| !error.is_passing);
-    error.map(|error| refused(config, key, error.message)).into_iter().collect()
+    error.map(|error| refused(config, &blame(&error.message), error.message)).into_iter().collect()
 }
 
 /// The report that a system refuses the login. The property may have a password.

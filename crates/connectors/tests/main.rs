@@ -4,13 +4,20 @@
 
 mod clickhouse;
 mod debezium;
+mod elasticsearch;
 mod jdbc;
 mod mirror;
 mod mongodb;
 mod mqtt;
+mod mqtt_subscriptions;
+mod object_storage;
 mod redis;
 mod redis_failover;
+mod redis_tasks;
+mod renamed;
 #[allow(dead_code, reason = "the tests of the worker use the rest")]
 #[path = "../../connect/tests/support/mod.rs"]
 mod support;
 mod systems;
+mod tasks;
+mod tiered_storage;

@@ -265,7 +265,7 @@ fn keys_and_streams_of_a_cluster_are_found() {
         for (stream, topic) in [("foo", "first"), ("bar", "second"), ("hello", "third")] {
             cluster.run(&["XADD", stream, "*", "n", "1"]);
             let own = [
-                ("name", "source"),
+                ("name", topic),
                 ("connector.class", "com.redis.kafka.connect.RedisStreamSourceConnector"),
                 ("redis.stream.name", stream),
                 ("topic", topic),

@@ -4,31 +4,22 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{OffsetReader, Plugin, SinkRecord, SourceKey, SourceTask};
+use ottla_connect_api::connector::{Plugin, SinkRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record, Value};
-use ottla_connect_api::{DataError, Work};
 use ottla_connectors::redis::{RedisKeysSource, RedisSink, RedisStreamSource};
 use ottla_env::task::Runtime;
 
 use crate::support::{config, eventually};
 use crate::systems::redis::{Redis, RedisCluster};
 use crate::systems::with_access;
-
-#[derive(Debug)]
-struct NoOffsets;
-
-impl OffsetReader for NoOffsets {
-    fn offset<'a>(&'a self, _: &'a SourceKey) -> Work<'a, Result<Option<SourceKey>, DataError>> {
-        Box::pin(async { Ok(None) })
-    }
-}
+use crate::tasks::Offset;
 
 fn body(number: i64) -> Value {
     Value::Map(vec![(Value::String("n".to_owned()), Value::String(number.to_string()))])
 }
 
 /// Each number as a record of each topic.
-fn records(topics: &[&str], numbers: Range<i64>) -> Vec<SinkRecord> {
+pub(crate) fn records(topics: &[&str], numbers: Range<i64>) -> Vec<SinkRecord> {
     let record = |topic: &str, offset| {
         let (topic, value) = (topic.to_owned(), Data { schema: None, value: body(offset) });
         let record = Record { topic, partition: None, key: Data::NULL, value, timestamp_ms: None, headers: Vec::new() };
@@ -60,7 +51,7 @@ fn tasks_follow_a_sentinel_failover() {
         let mut access = primary.access();
         access[0].1 = format!("rediss-sentinel://localhost:{},localhost:{}/1#main", stopped.port, sentinel.port);
         let properties = |own| Config(config(&with_access(&[own], &access)));
-        let source = |plugin: &dyn Plugin, own| plugin.source_task(properties(own), Arc::new(NoOffsets)).unwrap();
+        let source = |plugin: &dyn Plugin, own| plugin.source_task(properties(own), Arc::new(Offset(None))).unwrap();
         let mut sink = RedisSink.sink_task(properties(("redis.multiexec", "true"))).unwrap();
         let mut stream = source(&RedisStreamSource, ("redis.stream.name", "s"));
         let mut keys = source(&RedisKeysSource, ("redis.keys.pattern", "key:*"));
@@ -100,7 +91,8 @@ fn entries_are_written_once_and_in_order_while_their_slot_migrates() {
         // The first node has all three, and two are in slot 5061.
         let streams = ["{bar}early", "{bar}late", "hello"];
         let mut sink = RedisSink.sink_task(properties(("redis.key.ttl", "1000"))).unwrap();
-        let source = RedisStreamSource.source_task(properties(("redis.stream.name", streams[0])), Arc::new(NoOffsets));
+        let source =
+            RedisStreamSource.source_task(properties(("redis.stream.name", streams[0])), Arc::new(Offset(None)));
         let mut source = source.unwrap();
         let mut transfer = async |numbers: Range<i64>| {
             sink.put(records(&streams, numbers.clone())).await.unwrap();

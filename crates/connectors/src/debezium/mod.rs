@@ -24,6 +24,7 @@ mod heartbeat;
 mod mapping;
 pub mod mysql;
 mod names;
+mod offsets;
 pub mod postgres;
 mod properties;
 mod records;

@@ -19,6 +19,29 @@ pub(crate) struct TableId {
     pub(crate) table: String,
 }
 
+impl TableId {
+    /// `"shop"."orders"`.
+    pub(crate) fn quoted(&self) -> String {
+        [&self.schema, &self.table].map(|name| format!("\"{}\"", name.replace('"', "\"\""))).join(".")
+    }
+
+    /// Parses a name of two parts, each of which may be in double quotes.
+    pub(crate) fn unquoted(id: &str) -> Option<Self> {
+        let mut names = vec![String::new()];
+        let (mut letters, mut is_quoted) = (id.chars().peekable(), false);
+        while let Some(letter) = letters.next() {
+            match letter {
+                '"' if is_quoted && letters.next_if_eq(&'"').is_some() => names.last_mut()?.push('"'),
+                '"' => is_quoted = !is_quoted,
+                '.' if !is_quoted => names.push(String::new()),
+                letter => names.last_mut()?.push(letter),
+            }
+        }
+        let [schema, table] = <[String; 2]>::try_from(names).ok()?;
+        Some(Self { schema, table })
+    }
+}
+
 impl fmt::Display for TableId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.schema, self.table)

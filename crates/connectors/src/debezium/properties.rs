@@ -227,7 +227,7 @@ pub(crate) const RETRY_WAIT: ConfigKey = key(
 );
 
 /// The properties that all connectors have with the same conditions.
-const COMMON: [ConfigKey; 39] = [
+const COMMON: [ConfigKey; 40] = [
     TOPIC_PREFIX,
     TOPIC_DELIMITER,
     TOPIC_HEARTBEAT_PREFIX,
@@ -267,6 +267,7 @@ const COMMON: [ConfigKey; 39] = [
     signals::GROUP,
     signals::CHUNK_SIZE,
     signals::WATERMARKS,
+    signals::READ_ONLY,
 ];
 
 /// The properties of a connector: its own, and those of all. `time` is its form of [`TIME_MODE`].
@@ -285,7 +286,6 @@ pub(crate) const UNSERVED: &[Unserved] = &[
     refused("include.schema.comments", &["false"], CHANGES_RECORDS),
     refused("notification.enabled.channels", &[], "remove it: the connector sends no notifications"),
     refused("post.processors", &[], CHANGES_RECORDS),
-    refused("read.only", &["false"], "remove it: incremental snapshots write watermarks into signal.data.collection"),
     refused("sourceinfo.struct.maker", &[], CHANGES_RECORDS),
     refused("topic.naming.strategy", &["io.debezium.schema.SchemaTopicNamingStrategy"], CHANGES_RECORDS),
     refused("transaction.metadata.factory", &[], CHANGES_RECORDS),

@@ -159,6 +159,18 @@ impl Shape {
         })
     }
 
+    /// The columns in the key of a record.
+    pub(crate) fn key_columns(&self) -> impl Iterator<Item = &str> {
+        let places = self.key.iter().flat_map(|(_, places)| places);
+        places.filter_map(|place| self.columns.get(*place)).map(String::as_str)
+    }
+
+    /// Whether the key or the value of a record has a column.
+    pub(crate) fn uses(&self, column: &str) -> bool {
+        let mut shown = self.shown.iter().filter_map(|shown| self.columns.get(shown.place));
+        shown.any(|name| name == column) || self.key_columns().any(|name| name == column)
+    }
+
     /// A text with the values of some columns, which is the same for equal ones.
     pub(crate) fn values_of(&self, row: &Row, columns: &[String]) -> String {
         let place = |name: &String| self.columns.iter().position(|column| column == name);

@@ -20,7 +20,8 @@ pub(crate) fn select(common: &Common, id: &TableId, columns: &[&str], quoted: im
         return query.clone();
     }
     let columns: Vec<String> = columns.iter().map(|column| quoted(column)).collect();
-    format!("SELECT {} FROM {}.{}", columns.join(", "), quoted(&id.schema), quoted(&id.table))
+    let columns = if columns.is_empty() { "NULL".to_owned() } else { columns.join(", ") };
+    format!("SELECT {columns} FROM {}.{}", quoted(&id.schema), quoted(&id.table))
 }
 
 /// A row with the number of its table and its place in the snapshot.

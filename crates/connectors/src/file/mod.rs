@@ -16,6 +16,7 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
 use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceTask};
 
+use crate::renamed::Stored;
 use properties::{BATCH_SIZE, SINK_FILE, SOURCE_FILE, TOPIC};
 
 /// The path in the property `file`, if there is one.
@@ -51,6 +52,10 @@ impl Plugin for FileStreamSource {
 
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {
         Ok(Box::new(SameTasks::one(config)))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        source::check_offsets(task, stored)
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

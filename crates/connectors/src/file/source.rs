@@ -8,13 +8,14 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
 use ottla_connect_api::{DataError, Work};
-use ottla_env::fs::File;
+use ottla_env::fs::{self, File};
 use ottla_env::{task, time};
 use ottla_schemas::json::Json;
 
 use super::input;
 use super::lines::Lines;
 use super::properties::{BATCH_SIZE, SOURCE_FILE, TOPIC};
+use crate::renamed::{self, Renamed, Stored};
 
 /// The most bytes of one read.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -35,6 +36,14 @@ fn settings(config: &Config) -> Result<Settings, DataError> {
         topic: config.string(&TOPIC)?,
         batch_size: usize::try_from(config.int(&BATCH_SIZE)?).unwrap_or(1).max(1),
     })
+}
+
+/// Fails if the file has an offset under another of its paths. A different file starts at its beginning.
+pub(super) fn check_offsets(config: &Config, stored: &Stored) -> Result<(), DataError> {
+    let Some(path) = settings(config)?.path else { return Ok(()) };
+    let Ok(id) = fs::file_id(&*path) else { return Ok(()) };
+    let same = renamed::names(stored, "filename").filter(|other| fs::file_id(other).is_ok_and(|other| other == id));
+    Renamed { resume: "set file to the stored path", reset: "all lines are read again" }.check(&path, same)
 }
 
 pub(super) fn task(config: &Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

@@ -26,6 +26,7 @@ use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, S
 use ottla_connect_api::{DataError, Work};
 
 use crate::login;
+use crate::renamed::Stored;
 use database::Database;
 use properties::{Access, SINK, SOURCE, URL};
 use url::DatabaseUrl;
@@ -141,6 +142,10 @@ impl Plugin for JdbcSource {
 
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {
         Ok(Box::new(source::connector::JdbcTables::new(config)?))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        source::check_offsets(task, stored)
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

@@ -203,7 +203,7 @@ pub(super) const VALIDATE_NON_NULL: ConfigKey = key(
     Some("true"),
     Any,
     Low,
-    "Whether the columns of the position must be declared NOT NULL.",
+    "Whether the columns of the position must be declared NOT NULL. Rows with null there are never read.",
 );
 pub(super) const INCREMENTING_MAPPING: ConfigKey = key(
     "incrementing.column.mapping",

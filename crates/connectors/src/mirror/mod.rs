@@ -34,6 +34,7 @@ use ottla_connect_api::{DataError, Work};
 use ottla_schemas::json::Json;
 
 use self::settings::{Settings, Side};
+use crate::renamed::{self, Renamed, Stored};
 
 /// A connector of MirrorMaker 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,6 +104,18 @@ impl Plugin for Mirror {
             Self::Checkpoint => Box::new(groups::CheckpointConnector::new(config)?),
             Self::Heartbeat => Box::new(heartbeat::HeartbeatConnector::new(config)?),
         })
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        // Checkpoint and heartbeat tasks do not resume from their offsets.
+        if *self != Self::Source {
+            return Ok(());
+        }
+        let advice = Renamed {
+            resume: "restore source.cluster.alias",
+            reset: "all records are copied again, or with auto.offset.reset=latest the backlog is lost",
+        };
+        advice.check(&task.string(&properties::SOURCE_ALIAS)?, renamed::names(stored, "cluster"))
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

@@ -19,6 +19,7 @@ use ottla_connect_api::{DataError, Work};
 
 use crate::database::DatabaseError;
 use crate::login;
+use crate::renamed::Stored;
 use client::{Access, Client};
 
 /// A connector for MongoDB.
@@ -44,7 +45,7 @@ async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
         let answer = client.limits().await;
         answer.map_err(|failure| DatabaseError { is_passing: failure.is_passing, message: failure.message })
     };
-    login::refusals(config, &properties::URI, login).await
+    login::refusals(config, |_| properties::URI, login).await
 }
 
 impl Plugin for Mongo {
@@ -100,6 +101,10 @@ impl Plugin for Mongo {
             Self::Source => SameTasks::one(config),
             Self::Sink => SameTasks::many(config),
         }))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        source::check_offsets(task, stored)
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

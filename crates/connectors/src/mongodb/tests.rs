@@ -180,6 +180,31 @@ fn a_connector_that_stops_before_the_first_change_misses_none() {
     });
 }
 
+#[test]
+#[ignore = "deep: starts MongoDB"]
+fn an_event_above_16_mb_arrives_whole_and_so_does_the_backlog() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(server) = MongoDb::start().await else { return };
+        let mut client = client(&server);
+        let properties = [("change.stream.full.document", "updateLookup"), ("errors.tolerance", "all")];
+        let set = |text: &str| format!("{{update: 'orders', updates: [{{q: {{}}, u: {{$set: {{a: '{text}'}}}}}}]}}");
+        insert(&mut client, 0..1).await;
+        let start = source(&server, &properties, None).poll().await.unwrap().remove(0).source_offset;
+        run(&mut client, &set(&"x".repeat(9 << 20))).await;
+        let (records, after_large) = polled(&mut *source(&server, &properties, Some(start.clone())), 1).await;
+        let Value::String(event) = &records[0].value.value else { panic!("the default format is a string") };
+        assert!(event.len() > 18 << 20 && !event.contains("splitEvent"));
+
+        insert(&mut client, 1..11).await;
+        assert_eq!(keys(&polled(&mut *source(&server, &properties, Some(start)), 11).await.0), ids(0..11));
+
+        // The offset remains valid when the event no longer splits.
+        run(&mut client, &set("small")).await;
+        let mut task = source(&server, &properties[..1], Some(after_large));
+        assert!(keys(&polled(&mut *task, 11).await.0).windows(10).any(|found| found == ids(1..11)));
+    });
+}
+
 fn record(offset: i64, key: &str, value: &str) -> SinkRecord {
     let data = |text: &str| match text {
         "" => Data::NULL,

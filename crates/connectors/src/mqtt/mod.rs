@@ -42,7 +42,8 @@ pub struct MqttSink;
 async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
     let Ok(access) = Access::new(config) else { return Vec::new() };
     let name = settings::passing_name("ottla");
-    login::refusals(config, &properties::PASSWORD, Connection::open(&access, &name, true)).await
+    let blame = |error: &str| if error.contains("the user") { properties::PASSWORD } else { properties::SERVERS };
+    login::refusals(config, blame, Connection::open(&access, &name, true)).await
 }
 
 impl Plugin for MqttSource {
@@ -60,9 +61,10 @@ impl Plugin for MqttSource {
         Ok(Box::new(SameTasks::one(config)))
     }
 
-    fn source_task(&self, config: Config, _: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {
+    fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {
         let settings = SourceSettings::new(&config)?;
-        let task = CaptureTask::new(SourceKey::new(), MAX_BATCH, |output| Box::pin(source::run(settings, output)));
+        let task =
+            CaptureTask::new(SourceKey::new(), MAX_BATCH, |output| Box::pin(source::run(settings, offsets, output)));
         Ok(Box::new(task))
     }
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::DataError;
-use ottla_connect_api::connector::SourceKey;
+use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
 use ottla_env::time::{self, Instant};
 use ottla_schemas::json::Json;
@@ -33,6 +33,8 @@ const PREFIXES: [&str; 2] = ["$queue/", "$exclusive/"];
 const SHARED: &str = "$share/";
 /// The answer to a subscription that the broker refuses.
 const REFUSED: u8 = 0x80;
+const NO_SUBACK: &str = "the broker did not answer the subscription. Some brokers ignore one with mqtt.qos=2; \
+                         mqtt.qos=1 also delivers each message at least once";
 
 /// A message that the broker delivers again until it is acknowledged.
 #[derive(Debug, Clone, Copy)]
@@ -62,6 +64,10 @@ struct Reader {
     received: BTreeSet<u16>,
     /// Whether the broker may have subscriptions of an earlier configuration.
     has_session: bool,
+    /// Whether the connector has been connected before, in this run or an earlier one.
+    expects_session: bool,
+    /// Whether the broker has confirmed the subscriptions of this configuration for the current session.
+    is_subscribed: bool,
     /// When the connector was last connected.
     connected: Instant,
 }
@@ -91,7 +97,11 @@ impl From<Closed> for End {
 }
 
 /// Reads messages until the worker wants no more.
-pub(super) async fn run(settings: SourceSettings, output: Output) -> Result<(), DataError> {
+pub(super) async fn run(
+    settings: SourceSettings,
+    offsets: Arc<dyn OffsetReader>,
+    output: Output,
+) -> Result<(), DataError> {
     let schema = |kind| Arc::new(Schema::new(kind));
     let schemas = Schemas {
         text: schema(Type::String),
@@ -107,6 +117,8 @@ pub(super) async fn run(settings: SourceSettings, output: Output) -> Result<(), 
         under_way: VecDeque::new(),
         received: BTreeSet::new(),
         has_session: false,
+        expects_session: offsets.offset(&SourceKey::new()).await?.is_some(),
+        is_subscribed: false,
         connected: Instant::now(),
     };
     let mut pause = FIRST_PAUSE;
@@ -144,8 +156,16 @@ impl Reader {
         self.under_way.clear();
         if !has_session {
             self.received.clear();
+            if self.expects_session && !is_clean {
+                tracing::error!(
+                    client_id,
+                    "the MQTT broker has no session for the connector; queued messages are lost"
+                );
+            }
         }
-        self.has_session = has_session;
+        // Another server of the list may have a session of an earlier configuration.
+        self.is_subscribed &= has_session && access.servers.len() == 1;
+        (self.has_session, self.expects_session) = (has_session, true);
         let Err(end) = self.read(&mut connection).await;
         self.connected = Instant::now();
         if matches!(end, End::Closed) {
@@ -157,9 +177,12 @@ impl Reader {
     }
 
     async fn read(&mut self, connection: &mut Connection) -> Result<std::convert::Infallible, End> {
-        let mut out = Vec::new();
-        packet::subscribe(&mut out, 1, &self.settings.filters, self.settings.qos);
-        connection.send(&out).await?;
+        // Each SUBSCRIBE makes the broker send all retained messages again.
+        if !self.is_subscribed {
+            let mut out = Vec::new();
+            packet::subscribe(&mut out, 1, &self.settings.filters, self.settings.qos);
+            connection.send(&out).await?;
+        }
         let mut settled = self.output.settled();
         loop {
             tokio::select! {
@@ -174,6 +197,10 @@ impl Reader {
                     }
                     alive(connection, self.output.send()).await?;
                     self.acknowledge(connection).await?;
+                }
+                // The backlog of a session may precede SUBACK, so each message restarts the timeout.
+                () = time::sleep(self.settings.access.connect_timeout), if !self.is_subscribed => {
+                    return Err(DatabaseError::lasting(NO_SUBACK).into());
                 }
             }
         }
@@ -190,7 +217,10 @@ impl Reader {
                 self.received.remove(&id);
                 packet::complete(&mut out, id);
             }
-            Packet::Subscribed(answers) => self.check(&answers)?,
+            Packet::Subscribed(answers) => {
+                self.check(&answers)?;
+                self.is_subscribed = true;
+            }
             _ => {}
         }
         Ok(connection.send(&out).await?)

@@ -21,6 +21,7 @@ use ottla_object_store::open;
 use ottla_object_store::path::Path;
 
 use crate::login;
+use crate::renamed::Stored;
 use sink::{ObjectTask, Settings};
 use source::ObjectSourceTask;
 use source::connector::Divided;
@@ -113,6 +114,10 @@ impl Plugin for ObjectSource {
         source::properties::ALL
     }
 
+    fn unserved(&self) -> &'static [Unserved] {
+        properties::UNSERVED_BY_SOURCE
+    }
+
     fn check(&self, config: &Config) -> Vec<InvalidConfig> {
         config.check_together(source::properties::ALL, source::Settings::new)
     }
@@ -120,6 +125,10 @@ impl Plugin for ObjectSource {
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {
         source::Settings::new(&config)?;
         Ok(Box::new(Divided(config)))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        source::check_offsets(task, stored)
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

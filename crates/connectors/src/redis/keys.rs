@@ -6,7 +6,7 @@
 //! ```
 //! Redis remembers no notification. After a lost connection, all keys are read again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use futures_util::FutureExt as _;
 use ottla_connect_api::DataError;
@@ -24,19 +24,40 @@ use crate::database::DatabaseError;
 
 /// Changed keys that wait to be read. Beyond them, the server keeps the notifications.
 const MAX_CHANGED: usize = 100_000;
+/// The classes of `notify-keyspace-events` for strings, lists, sets, hashes, sorted sets, streams and module types.
+const TYPE_CLASSES: &str = "$lshztd";
+/// The classes for expired and evicted keys.
+const REMOVAL_CLASSES: &str = "xe";
+
+/// Changed keys, each once and oldest first, so that keys that change all the time do not starve the others.
+#[derive(Default)]
+struct Changed {
+    queue: VecDeque<Key>,
+    queued: BTreeSet<Key>,
+}
+
+impl Changed {
+    fn add(&mut self, key: Option<Key>) {
+        self.queue.extend(key.filter(|key| self.queued.insert(key.clone())));
+    }
+
+    fn remove_oldest(&mut self, count: usize) {
+        self.queue.drain(..count).for_each(|key| _ = self.queued.remove(&key));
+    }
+}
 
 /// Reads keys for the worker.
 struct Reader {
     settings: KeysSettings,
     values: Values,
     output: Output,
-    changed: BTreeSet<Key>,
+    changed: Changed,
 }
 
 /// Reads keys until the worker wants no more.
 pub(super) async fn run(settings: KeysSettings, output: Output) -> Result<(), DataError> {
-    let values = Values::new(settings.topic.clone());
-    reconnect(Reader { settings, values, output, changed: BTreeSet::new() }).await
+    let values = Values::new(settings.topic.clone(), settings.is_tolerant);
+    reconnect(Reader { settings, values, output, changed: Changed::default() }).await
 }
 
 /// The key in a notification, whose channel is `__keyspace@0__:KEY`. Without a notification, the connection is lost.
@@ -46,6 +67,17 @@ fn key(notification: Option<Msg>) -> Result<Option<Key>, DatabaseError> {
     let channel: Vec<u8> = notification.get_channel().unwrap_or_default();
     let end = channel.windows(2).position(|end| end == b"_:");
     Ok(end.and_then(|end| channel.get(end + 2..)).map(<[u8]>::to_vec))
+}
+
+/// The classes that a value of `notify-keyspace-events` lacks. Fails if it reports no writes or no deletes.
+fn missing_classes(events: &str) -> Result<String, DatabaseError> {
+    let has = |class: char| events.contains(['A', class]);
+    if !events.contains('K') || !has('g') || !TYPE_CLASSES.chars().any(has) {
+        return Err(DatabaseError::lasting(format!(
+            "the server does not report both writes and deletes of keys: set notify-keyspace-events to KEA instead of '{events}'"
+        )));
+    }
+    Ok(TYPE_CLASSES.chars().chain(REMOVAL_CLASSES.chars()).filter(|class| !has(*class)).collect())
 }
 
 impl Session for Reader {
@@ -60,29 +92,29 @@ impl Session for Reader {
         // Notifications come already, so that no change is lost behind the scan.
         let mut cursor = self.settings.has_snapshot.then(|| "0".to_owned());
         loop {
-            while self.changed.len() < MAX_CHANGED
+            while self.changed.queue.len() < MAX_CHANGED
                 && let Some(notification) = tokio::task::unconstrained(notifications.recv()).now_or_never()
             {
-                self.changed.extend(key(notification)?);
+                self.changed.add(key(notification)?);
             }
             if self.output.closed().now_or_never().is_some() {
                 return Ok(End::Closed);
             }
-            if !self.changed.is_empty() {
-                let keys: Vec<Key> = self.changed.iter().take(self.settings.batch_size).cloned().collect();
-                self.pass_on(&mut connection, &keys).await?;
-                // After an error they stay for the next connection: nobody tells their changes again.
-                keys.iter().for_each(|key| _ = self.changed.remove(key));
-                *has_read = true;
-            } else if let Some(from) = &cursor {
+            // Changes and the scan take turns, so that the scan also ends on a busy server.
+            let changed: Vec<Key> = self.changed.queue.iter().take(self.settings.batch_size).cloned().collect();
+            self.pass_on(&mut connection, &changed).await?;
+            // After an error they stay for the next connection: nobody tells their changes again.
+            self.changed.remove_oldest(changed.len());
+            *has_read |= !changed.is_empty();
+            if let Some(from) = &cursor {
                 let (next, keys) = self.scan(&mut connection, from).await?;
                 cursor = Some(next).filter(|next| next != "0");
                 self.pass_on(&mut connection, &keys).await?;
                 *has_read = true;
-            } else {
+            } else if changed.is_empty() {
                 tokio::select! {
                     () = self.output.closed() => return Ok(End::Closed),
-                    notification = notifications.recv() => self.changed.extend(key(notification)?),
+                    notification = notifications.recv() => self.changed.add(key(notification)?),
                 }
             }
         }
@@ -94,10 +126,11 @@ impl Reader {
         // The user may lack the permission to ask.
         if let Ok(Reply::Array(setting)) = connection.run(&[b"CONFIG", b"GET", b"notify-keyspace-events"]).await
             && let Some(Reply::BulkString(events)) = setting.get(1)
-            && !events.contains(&b'K')
         {
-            let cause = "the server does not tell which keys change: set notify-keyspace-events to KEA there";
-            return Err(DatabaseError::lasting(cause));
+            let missing = missing_classes(&String::from_utf8_lossy(events))?;
+            if !missing.is_empty() {
+                tracing::warn!(missing, "notify-keyspace-events lacks event classes; such changes of keys are lost");
+            }
         }
         let channel = format!("__keyspace@{}__:{}", self.settings.access.database, self.settings.pattern);
         connection.subscribe(&channel).await
@@ -120,7 +153,12 @@ impl Reader {
         if keys.is_empty() {
             return Ok(());
         }
-        for record in self.values.records(connection, keys).await? {
+        let records = self.values.records(connection, keys).await;
+        if records.as_ref().is_err_and(|error| !error.is_passing) {
+            // Each automatic restart would publish the keys before this one again.
+            self.output.need_user();
+        }
+        for record in records? {
             // Nothing can be read from a position on.
             self.output.push_with(record, SourceKey::new(), 0).await?;
         }
@@ -139,5 +177,14 @@ mod tests {
         let key = |channel| key(Msg::from_owned_value(notification(channel))).unwrap();
         assert_eq!(key("__keyspace@0__:a_:b"), Some(b"a_:b".to_vec()));
         assert_eq!(key("other"), None);
+    }
+
+    #[test]
+    fn each_class_of_events_needs_its_letter() {
+        for events in ["", "AE", "Kx", "K$", "Kg"] {
+            assert!(missing_classes(events).is_err(), "{events}");
+        }
+        assert_eq!(missing_classes("AKE").unwrap(), "");
+        assert_eq!(missing_classes("g$hxK").unwrap(), "lsztde");
     }
 }

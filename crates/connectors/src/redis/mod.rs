@@ -18,6 +18,7 @@ mod sink;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod text;
 mod uri;
 mod value;
 mod write;
@@ -32,6 +33,7 @@ use ottla_connect_api::{DataError, Work};
 
 use crate::capture_task::CaptureTask;
 use crate::login;
+use crate::renamed::{self, Renamed, Stored};
 use access::Access;
 use connection::Connection;
 use settings::{KeysSettings, SinkSettings, StreamSettings};
@@ -54,7 +56,10 @@ async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
     let Ok(access) = Access::new(config) else { return Vec::new() };
     // Only a task can check the primary that Sentinel names against `connector.allowed.urls`.
     let (Some(server), None) = (access.servers.first(), &access.master) else { return Vec::new() };
-    login::refusals(config, &properties::PASSWORD, Connection::open(&access, server)).await
+    let blame = |error: &str| {
+        if error.contains("AUTH") || error.contains("WRONGPASS") { properties::PASSWORD } else { properties::URI }
+    };
+    login::refusals(config, blame, Connection::open(&access, server)).await
 }
 
 impl Plugin for RedisSink {
@@ -92,6 +97,14 @@ impl Plugin for RedisStreamSource {
 
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {
         Ok(Box::new(NumberedTasks::new(config, settings::TASK)))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        let advice = Renamed {
+            resume: "restore redis.stream.name",
+            reset: "a new consumer group starts at redis.stream.offset, and unread entries of the old stream are left out",
+        };
+        advice.check(&StreamSettings::new(task)?.stream, renamed::names(stored, stream::NAME))
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

@@ -4,11 +4,12 @@
 //! entries of streams and lists. Its cluster and Sentinel clients also open their own sockets.
 
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::connector::Guard;
+use ottla_env::time::Instant;
 use redis::cluster_routing::Slot;
 use redis::{Cmd, from_redis_value};
 
@@ -18,6 +19,8 @@ use crate::database::DatabaseError;
 
 /// Time for a Sentinel to answer before the next one is asked.
 const SENTINEL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long `WAIT` is repeated after a write.
+const REPLICATION_TIMEOUT: Duration = Duration::from_mins(2);
 /// The most open connections. Redis recommends at most 1,000 nodes for a cluster.
 const MAX_CONNECTIONS: usize = 1_000;
 
@@ -33,6 +36,8 @@ pub(super) struct Nodes {
     slots: HashMap<Slot, usize>,
     is_current: bool,
     connections: BTreeMap<Server, Connection>,
+    /// The servers that had enough replicas at their last `WAIT`.
+    replicated: BTreeSet<Server>,
     /// The Sentinel that named the primary.
     sentinel: Option<Connection>,
 }
@@ -54,6 +59,17 @@ fn redirection(reply: &Reply, asked: &str) -> Option<Server> {
     let error = error(reply)?;
     let (host, port) = error.strip_prefix("ASK ")?.split_once(' ')?.1.rsplit_once(':')?;
     Some((if host.is_empty() { asked } else { host }.to_owned(), port.parse().ok()?))
+}
+
+/// Checks the reply to `WAIT`.
+fn check_replicas(reply: Option<&Reply>, wanted: i64) -> Result<(), DatabaseError> {
+    match reply {
+        Some(Reply::Int(replicas)) if *replicas >= wanted => Ok(()),
+        Some(Reply::Int(replicas)) => {
+            Err(DatabaseError::passing(format!("{replicas} of {wanted} replicas are in sync (redis.wait.replicas)")))
+        }
+        other => Err(refusal(other.and_then(error).unwrap_or("WAIT was answered without a number".into()))),
+    }
 }
 
 async fn open(access: &Access, guard: Option<&dyn Guard>, server: &Server) -> Result<Connection, DatabaseError> {
@@ -81,8 +97,8 @@ async fn named_primary(sentinel: &mut Connection, master: &str) -> Result<Option
 
 impl Nodes {
     pub(super) fn new(access: Access, guard: Option<Arc<dyn Guard>>) -> Self {
-        let (slots, connections) = Default::default();
-        Self { access, guard, primaries: Vec::new(), slots, is_current: false, connections, sentinel: None }
+        let (slots, connections, replicated) = Default::default();
+        Self { access, guard, primaries: Vec::new(), slots, is_current: false, connections, replicated, sentinel: None }
     }
 
     /// Finds the primaries, unless they are known.
@@ -199,6 +215,7 @@ impl Nodes {
     /// Closes all connections. The next ones may lead to other servers.
     pub(super) fn forget(&mut self) {
         self.is_current = false;
+        self.replicated.clear();
         self.connections.clear();
     }
 
@@ -239,25 +256,35 @@ impl Nodes {
         Ok(replies)
     }
 
+    async fn exchange(&mut self, server: &Server, commands: Vec<Cmd>) -> Result<Vec<Reply>, DatabaseError> {
+        let replies = self.connection(server).await?.ask(commands).await;
+        replies.inspect_err(|_| _ = self.connections.remove(server))
+    }
+
+    /// Sends commands, and waits for replicas. A `WAIT` that times out undoes nothing, so only `WAIT` is repeated.
     async fn send(
         &mut self,
         server: &Server,
         mut commands: Vec<Cmd>,
         wait: Option<(i64, i64)>,
     ) -> Result<Vec<Reply>, DatabaseError> {
-        commands.extend(wait.map(|arguments| redis::cmd("WAIT").arg(arguments).clone()));
-        let replies = self.connection(server).await?.ask(commands).await;
-        let mut replies = replies.inspect_err(|_| _ = self.connections.remove(server))?;
-        let Some((wanted, _)) = wait else { return Ok(replies) };
-        match replies.pop() {
-            Some(Reply::Int(replicas)) if replicas >= wanted => Ok(replies),
-            Some(Reply::Int(replicas)) => Err(DatabaseError::passing(format!(
-                "{replicas} of {wanted} replicas have the records (redis.wait.replicas)"
-            ))),
-            other => {
-                Err(refusal(other.as_ref().and_then(error).unwrap_or("WAIT was answered without a number".into())))
-            }
+        let Some((wanted, timeout_ms)) = wait else { return self.exchange(server, commands).await };
+        let wait = redis::cmd("WAIT").arg(wanted).arg(timeout_ms).clone();
+        if !self.replicated.remove(server) {
+            // Otherwise each restart of the task would add a copy of the batch while replicas are missing.
+            check_replicas(self.exchange(server, vec![wait.clone()]).await?.last(), wanted)?;
         }
+        commands.push(wait.clone());
+        let mut replies = self.exchange(server, commands).await?;
+        let (mut reply, began) = (replies.pop(), Instant::now());
+        while matches!(reply, Some(Reply::Int(replicas)) if replicas < wanted) && began.elapsed() < REPLICATION_TIMEOUT
+        {
+            tracing::warn!(wanted, "the Redis sink is waiting for replicas");
+            reply = self.exchange(server, vec![wait.clone()]).await?.pop();
+        }
+        check_replicas(reply.as_ref(), wanted)?;
+        self.replicated.insert(server.clone());
+        Ok(replies)
     }
 
     /// Runs a command on the node that has the key. An error of the server is returned as one.

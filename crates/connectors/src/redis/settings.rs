@@ -15,6 +15,12 @@ pub(super) const TASK: &str = "task.id";
 const TASKS: &str = "tasks.max";
 /// The longest time in which a read waits for entries. Acknowledgments wait for it.
 const MAX_BLOCK_MS: i64 = 500;
+/// The timeout of each `WAIT` with `redis.wait.timeout=0`. An unlimited one would exceed the timeout of the connection.
+const WAIT_MS: i64 = 1_000;
+
+fn is_tolerant(config: &Config) -> bool {
+    config.0.get(TOLERANCE).is_some_and(|all| all.trim().eq_ignore_ascii_case("all"))
+}
 
 /// What records become.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +89,8 @@ impl SinkSettings {
         if is_transactional && config.boolean(&keys::CLUSTER)? {
             return Err(config.invalid(&keys::TRANSACTIONS, "a Redis Cluster has no transactions over several keys"));
         }
-        let replicas = (config.long(&keys::REPLICAS)?, config.long(&keys::REPLICAS_TIMEOUT)?);
+        let wait_ms = Some(config.long(&keys::REPLICAS_TIMEOUT)?).filter(|ms| *ms > 0).unwrap_or(WAIT_MS);
+        let replicas = (config.long(&keys::REPLICAS)?, wait_ms);
         let replicas = Some(replicas).filter(|(count, _)| *count > 0);
         let mut access = Access::new(config)?;
         // The server answers when the replicas have the records, or after this time.
@@ -99,7 +106,7 @@ impl SinkSettings {
             },
             is_transactional,
             replicas,
-            is_tolerant: config.0.get(TOLERANCE).is_some_and(|all| all.trim().eq_ignore_ascii_case("all")),
+            is_tolerant: is_tolerant(config),
         })
     }
 }
@@ -118,6 +125,8 @@ pub(super) struct StreamSettings {
     pub(super) waits_for_topic: bool,
     pub(super) batch_size: usize,
     pub(super) block: Duration,
+    /// Whether data that is not UTF-8 is skipped.
+    pub(super) is_tolerant: bool,
     /// What the names of consumers have before and after the number of the task, if they have it.
     around_task: Option<(String, String)>,
     task: usize,
@@ -142,6 +151,7 @@ impl StreamSettings {
             waits_for_topic: !text(&keys::DELIVERY)?.eq_ignore_ascii_case("at-most-once"),
             batch_size: usize::try_from(config.int(&keys::BATCH_SIZE)?).unwrap_or(1),
             block: Duration::from_millis(config.long(&keys::BLOCK)?.clamp(1, MAX_BLOCK_MS).unsigned_abs()),
+            is_tolerant: is_tolerant(config),
             task,
             tasks: number(TASKS).unwrap_or(1),
         })
@@ -175,6 +185,8 @@ pub(super) struct KeysSettings {
     pub(super) batch_size: usize,
     /// Whether all keys are read before those that change.
     pub(super) has_snapshot: bool,
+    /// Whether data that is not UTF-8 is skipped.
+    pub(super) is_tolerant: bool,
 }
 
 impl KeysSettings {
@@ -185,6 +197,7 @@ impl KeysSettings {
             pattern: config.string(&keys::PATTERN)?,
             batch_size: usize::try_from(config.int(&keys::BATCH_SIZE)?).unwrap_or(1),
             has_snapshot: config.string(&keys::MODE)?.eq_ignore_ascii_case("live"),
+            is_tolerant: is_tolerant(config),
         })
     }
 }

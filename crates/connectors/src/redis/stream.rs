@@ -20,11 +20,14 @@ use super::connection::Reply;
 use super::nodes::Nodes;
 use super::session::{End, Session, reconnect};
 use super::settings::StreamSettings;
-use crate::capture_task::{Closed, Output};
+use super::text::{is_text, refuse_binary};
+use crate::capture_task::Output;
 use crate::database::DatabaseError;
 
 /// The member of stored positions with the id of an entry.
 const OFFSET: &str = "offset";
+/// The field of stored offsets with the name of the stream. The Java connector does not write it.
+pub(super) const NAME: &str = "stream";
 
 /// An entry of a stream. Without fields, it was deleted before it was acknowledged.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,6 +35,8 @@ struct Entry {
     id: String,
     fields: Option<Vec<(String, String)>>,
     bytes: usize,
+    /// Whether the fields are valid UTF-8.
+    is_text: bool,
 }
 
 /// Reads a stream for the worker.
@@ -144,8 +149,9 @@ impl Reader {
         Ok(last)
     }
 
-    async fn push(&mut self, Entry { id, fields, bytes }: Entry) -> Result<(), Closed> {
-        let position: SourceKey = [(OFFSET.to_owned(), Json::String(id.clone()))].into();
+    async fn push(&mut self, Entry { id, fields, bytes, is_text }: Entry) -> Result<(), End> {
+        let position = [(OFFSET, &id), (NAME, &self.settings.stream)];
+        let position: SourceKey = position.map(|(name, value)| (name.to_owned(), Json::String(value.clone()))).into();
         if self.settings.waits_for_topic {
             self.under_way.push_back(id.clone());
         }
@@ -153,6 +159,13 @@ impl Reader {
             tracing::warn!(id, stream = self.settings.stream, "an entry was deleted before it was in its topic");
             return Ok(());
         };
+        if !is_text {
+            self.output.send().await?;
+            let refused =
+                refuse_binary(&format!("entry {id} of stream {}", self.settings.stream), self.settings.is_tolerant);
+            refused.inspect_err(|_| self.output.need_user())?;
+            return Ok(self.output.pass(position).await?);
+        }
         let text = Value::String;
         let body = fields.into_iter().map(|(name, value)| (text(name), text(value))).collect();
         let value = Value::Struct(vec![text(id.clone()), Value::Map(body), text(self.settings.stream.clone())]);
@@ -164,7 +177,7 @@ impl Reader {
             timestamp_ms: Some(time::wall_clock_ms()),
             headers: Vec::new(),
         };
-        self.output.push_with(record, position, bytes).await
+        Ok(self.output.push_with(record, position, bytes).await?)
     }
 
     /// Acknowledges the entries that are in their topic or were skipped.
@@ -205,8 +218,9 @@ fn entry(reply: Reply) -> Option<Entry> {
     let Reply::Array(parts) = reply else { return None };
     let Ok([Reply::BulkString(id), fields]) = <[Reply; 2]>::try_from(parts) else { return None };
     let id = String::from_utf8_lossy(&id).into_owned();
+    let is_text = is_text(&fields);
     let fields = match fields {
-        Reply::Nil => return Some(Entry { id, fields: None, bytes: 0 }),
+        Reply::Nil => return Some(Entry { id, fields: None, bytes: 0, is_text }),
         Reply::Array(fields) => fields,
         _ => return None,
     };
@@ -232,7 +246,7 @@ fn entry(reply: Reply) -> Option<Entry> {
             None => fields.push((name, value)),
         }
     }
-    Some(Entry { id, fields: Some(fields), bytes })
+    Some(Entry { id, fields: Some(fields), bytes, is_text })
 }
 
 #[cfg(test)]
@@ -247,8 +261,8 @@ mod tests {
         let reply = Reply::Array(vec![Reply::Array(vec![text("s"), Reply::Array(both)])]);
         let fields = [("a", "3"), ("b", "2")].map(|(name, value)| (name.to_owned(), value.to_owned()));
         let expected = vec![
-            Entry { id: "1-0".to_owned(), fields: Some(fields.into()), bytes: 6 },
-            Entry { id: "2-0".to_owned(), fields: None, bytes: 0 },
+            Entry { id: "1-0".to_owned(), fields: Some(fields.into()), bytes: 6, is_text: true },
+            Entry { id: "2-0".to_owned(), fields: None, bytes: 0, is_text: true },
         ];
         assert_eq!(entries(reply), Some(expected));
         assert_eq!(entries(Reply::Nil), Some(Vec::new()));

@@ -6,6 +6,7 @@ use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_env::time;
 
 use super::connection::{Connection, Reply, command, error, refusal};
+use super::text::{is_text, refuse_binary};
 use crate::database::DatabaseError;
 
 /// A key in Redis.
@@ -18,6 +19,7 @@ const FIELDS: [&str; 9] = ["key", "ttl", "type", "hash", "string", "json", "list
 #[derive(Debug)]
 pub(super) struct Values {
     topic: String,
+    is_tolerant: bool,
     text: Arc<Schema>,
     value: Arc<Schema>,
 }
@@ -75,7 +77,7 @@ fn value(field: &str, reply: &Reply) -> Option<Value> {
 }
 
 impl Values {
-    pub(super) fn new(topic: String) -> Self {
+    pub(super) fn new(topic: String, is_tolerant: bool) -> Self {
         let text = || Arc::new(Schema::new(Type::String));
         let list = || Schema::new(Type::Array(text()));
         let schema = |name: &str| match name {
@@ -88,7 +90,7 @@ impl Values {
         };
         let fields = FIELDS.map(|name| Field { name: name.to_owned(), schema: Arc::new(schema(name)) });
         let value = Schema::new(Type::Struct(fields.into())).named("com.redis.kafka.connect.keys.Value");
-        Self { topic, text: text(), value: Arc::new(value) }
+        Self { topic, is_tolerant, text: text(), value: Arc::new(value) }
     }
 
     /// Reads keys, and makes a record of each. One that is gone has no value.
@@ -119,14 +121,18 @@ impl Values {
         let mut replies = replies.into_iter();
         let mut records = Vec::with_capacity(keys.len());
         for ((key, (ttl, kind)), query) in keys.iter().zip(heads).zip(queries) {
-            let key = String::from_utf8_lossy(key).into_owned();
+            let reply = query.and_then(|_| replies.next());
+            let (Ok(name), true) = (str::from_utf8(key), reply.as_ref().is_none_or(is_text)) else {
+                refuse_binary(&format!("key {}", key.escape_ascii()), self.is_tolerant)?;
+                continue;
+            };
             let mut found = None;
             if let Some((field, _)) = query {
                 // A key that has changed in the meantime is read again.
-                let Some(value) = replies.next().and_then(|reply| value(field, &reply)) else { continue };
+                let Some(value) = reply.and_then(|reply| value(field, &reply)) else { continue };
                 found = Some((field, value));
             }
-            records.push(self.record(key, ttl, kind, found));
+            records.push(self.record(name.to_owned(), ttl, kind, found));
         }
         Ok(records)
     }

@@ -20,6 +20,7 @@ macro_rules! with_both {
 mod columns;
 mod mysql;
 mod postgres;
+mod read_only;
 mod signals;
 
 use ottla_connect::runtime::{Mode, Worker};

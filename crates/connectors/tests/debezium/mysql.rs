@@ -125,3 +125,20 @@ fn text_has_all_character_sets(make: Make) {
         worker.stop().await;
     });
 }
+
+#[test]
+#[ignore = "deep: starts MariaDB"]
+fn a_repeated_create_database_keeps_the_character_set() {
+    with_node(|node| async move {
+        let Some(mysql) = Mysql::start(Make::MariaDb).await else { return };
+        mysql.run("SET GLOBAL character_set_server = latin1; ALTER DATABASE shop CHARACTER SET utf8mb4");
+        mysql.run("CREATE TABLE orders (id INT PRIMARY KEY); INSERT INTO orders VALUES (1)");
+        let worker = capture(&node, &mysql, r"shop\.orders").await;
+        eventually("the snapshot is in the topic", async || events(&node).await.len() == 1).await;
+        mysql.run("CREATE DATABASE IF NOT EXISTS shop; ALTER DATABASE shop COMMENT 'a'; DROP TABLE orders");
+        mysql.run("CREATE TABLE orders (item VARCHAR(9)); INSERT INTO orders VALUES ('Größe')");
+        eventually("the change is in the topic", async || events(&node).await.len() == 2).await;
+        assert_eq!(events(&node).await[1], json!(["c", null, { "item": "Größe" }]));
+        worker.stop().await;
+    });
+}

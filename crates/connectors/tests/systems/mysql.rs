@@ -89,7 +89,7 @@ impl Mysql {
         let users = [
             "CREATE DATABASE shop;".to_owned(),
             format!("CREATE USER shop@'%' IDENTIFIED BY '{PASSWORD}' REQUIRE SSL;"),
-            "GRANT ALL ON *.* TO shop@'%';".to_owned(),
+            "GRANT ALL ON *.* TO shop@'%' WITH GRANT OPTION;".to_owned(),
         ];
         let key = certified.signing_key.serialize_pem();
         for (name, text) in [("users.sql", users.join("\n")), ("cert.pem", certified.cert.pem()), ("key.pem", key)] {

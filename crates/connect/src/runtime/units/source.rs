@@ -86,6 +86,9 @@ pub(super) async fn run(
     }
     let offsets = SourceOffsets::open(context, &unit.connector, connector).await;
     let offsets = Arc::new(offsets.map_err(|fault| DataError::new(fault.message))?);
+    let stored = offsets.all().await.map_err(|fault| DataError::new(fault.message))?;
+    plugin.check_offsets(config, &stored).map_err(Halt::lasting)?;
+    drop(stored);
     let mut source = Source {
         context,
         unit,

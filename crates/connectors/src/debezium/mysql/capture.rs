@@ -6,6 +6,7 @@ use mysql_async::Error;
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::OffsetReader;
 
+use super::super::offsets::SNAPSHOT_LOSS;
 use super::super::records::Records;
 use super::super::retries::Retries;
 use super::super::settings::SnapshotMode;
@@ -95,9 +96,9 @@ fn judged(halt: Halt, settings: &Settings, output: &Output, progress: &mut Progr
     let cause = format!("the server cannot send the binary log from the stored offset on: {cause}");
     if settings.snapshot != SnapshotMode::WhenNeeded {
         output.need_user();
-        return Halt::data(format!("{cause}. Set snapshot.mode=when_needed to read the tables again"));
+        return Halt::data(format!("{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}"));
     }
-    tracing::warn!("{cause}; a snapshot follows");
+    tracing::warn!("{cause}; a snapshot follows; {SNAPSHOT_LOSS}");
     progress.wants_snapshot = true;
     Halt::Server(std::io::Error::new(std::io::ErrorKind::NotFound, cause).into())
 }
@@ -141,7 +142,10 @@ mod tests {
     fn a_lost_log_needs_a_snapshot_or_a_user() {
         let lost = "Could not find first log file name in binary log index file";
         let (cause, wants_snapshot, needs_user) = outcome("initial", lost);
-        assert!(cause.contains("snapshot.mode=when_needed") && !wants_snapshot && needs_user, "{cause}");
+        assert!(
+            cause.contains("snapshot.mode=when_needed") && cause.contains("are lost") && !wants_snapshot && needs_user,
+            "{cause}"
+        );
         let (cause, wants_snapshot, needs_user) = outcome("when_needed", lost);
         assert!(wants_snapshot && !needs_user, "{cause}");
         let other = "A replica with the same server_uuid/server_id as this replica has connected to the source";

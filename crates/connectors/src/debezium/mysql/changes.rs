@@ -12,6 +12,7 @@ use mysql_async::{BinlogStream, Value as Raw};
 use ottla_env::time::{self, Instant};
 
 use super::super::names::TableId;
+use super::super::offsets::SNAPSHOT_LOSS;
 use super::super::records::Records;
 use super::super::shape::{Change, Operation};
 use super::super::signals::{Channels, Snapshots};
@@ -29,6 +30,7 @@ use super::settings::Settings;
 use super::statement::Statement;
 use super::table::Table;
 use super::tracker::Tracker;
+use super::watermark::Watermark;
 
 /// Events of MariaDB that the driver does not know.
 const MARIADB_GTID: u8 = 162;
@@ -58,6 +60,8 @@ pub(super) struct Changes<'c> {
     pub(super) snapshots: Snapshots<Table>,
     /// The table that the snapshots have read last.
     pub(super) last: Last,
+    /// The high watermark of the last read-only chunk.
+    pub(super) watermark: Option<Watermark>,
     channels: &'c mut Channels,
 }
 
@@ -74,6 +78,7 @@ impl<'c> Changes<'c> {
             schema_topic: settings.has_schema_changes.then(|| SchemaTopic::new(settings, &records.source)),
             snapshots: Snapshots::new(&settings.common.signals, &tracker.position().snapshots),
             last: Last::default(),
+            watermark: None,
             channels,
             settings,
             server,
@@ -92,9 +97,7 @@ impl<'c> Changes<'c> {
     pub(super) async fn follow(&mut self, log: &mut BinlogStream) -> Result<(), Halt> {
         let mut silent_at = None;
         loop {
-            if self.snapshots.is_due() {
-                self.read_chunk().await?;
-            }
+            self.continue_snapshot().await?;
             let event = match log.next().now_or_never() {
                 Some(event) => event,
                 None => {
@@ -109,6 +112,7 @@ impl<'c> Changes<'c> {
                             continue;
                         }
                         () = self.records.output.closed() => return Err(Halt::Closed),
+                        () = self.snapshots.due(), if self.tracker.is_between_transactions() => continue,
                         () = time::sleep_until(until) => return Err(silent()),
                     }
                 }
@@ -175,9 +179,10 @@ impl<'c> Changes<'c> {
             ) => self.rows(log, event).await?,
             None if raw == MARIADB_GTID => self.name_of_mariadb(event).await?,
             None => {
-                return Err(Halt::data(
-                    "the binary log is compressed: set log_bin_compress=OFF on the server, and take a new snapshot",
-                ));
+                return Err(Halt::data(format!(
+                    "the binary log is compressed: set log_bin_compress=OFF on the server, and take a new snapshot; \
+                     {SNAPSHOT_LOSS}"
+                )));
             }
             Some(_) => {}
         }
@@ -374,7 +379,7 @@ impl<'c> Changes<'c> {
             return Err(Halt::data(format!(
                 "table {id} has changed since the binary log was written, and neither the log nor the schema history \
                  tells its columns at that time. To go on, set snapshot.mode=when_needed and remove the offsets of the \
-                 connector, which then reads the tables again"
+                 connector, which then reads the tables again; {SNAPSHOT_LOSS}"
             )));
         }
         self.known.add(id, layout, &position).await?;

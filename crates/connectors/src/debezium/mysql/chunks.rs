@@ -19,6 +19,8 @@ use super::server::Server;
 use super::settings::Settings;
 use super::snapshot::captured;
 use super::table::Table;
+use super::tracker::Tracker;
+use super::watermark;
 use crate::database::mysql::{self, InUse};
 
 /// What the next chunk needs, too.
@@ -42,11 +44,12 @@ pub(super) struct Chunks<'c> {
     pub(super) server: &'c Server,
     pub(super) settings: &'c Settings,
     pub(super) source: &'c Arc<Schema>,
+    pub(super) tracker: &'c Tracker,
     pub(super) last: &'c mut Last,
 }
 
 impl Chunks<'_> {
-    async fn connection(&mut self) -> Result<&mut Conn, Halt> {
+    pub(super) async fn connection(&mut self) -> Result<&mut Conn, Halt> {
         if self.last.connection.0.is_none() {
             self.last.connection = InUse(Some(self.server.connect().await?));
         }
@@ -97,28 +100,23 @@ impl Tables for Chunks<'_> {
             Some((_, table)) => Arc::clone(table),
             None => Arc::new(Table::new(id.clone(), &declaration, self.source, self.settings)?),
         };
-        let of_key = |name: &str| {
-            let column = declaration.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))?;
+        let columns = declaration.columns.iter().map(|column| {
             // Options are compared as texts, but ordered by their numbers.
             let expression = match column.kind {
                 Kind::Enum(_) | Kind::Set(_) => format!("CONCAT({})", quoted(&column.name)),
                 _ => quoted(&column.name),
             };
-            Some(KeyColumn { name: column.name.clone(), expression, is_optional: !column.is_required })
-        };
-        let key: Vec<KeyColumn> = match surrogate {
-            Some(name) => of_key(name).into_iter().collect(),
-            None => declaration.key.iter().filter_map(|name| of_key(name)).collect(),
-        };
-        let identity = if declaration.key.is_empty() {
-            declaration.columns.iter().map(|column| column.name.clone()).collect()
-        } else {
-            declaration.key.clone()
-        };
-        let names: Vec<String> = declaration.columns.iter().map(|column| quoted(&column.name)).collect();
-        let from = format!("{} FROM {}", names.join(", "), quoted_table(id));
-        self.last.table = Some((declaration, Arc::clone(&table)));
-        Ok(Some(Described { table, from, key, identity }))
+            KeyColumn { name: column.name.clone(), expression, is_optional: !column.is_required }
+        });
+        let columns: Vec<KeyColumn> = columns.collect();
+        let described = Described::new::<Self>(id, Arc::clone(&table), &columns, &declaration.key, surrogate, quoted);
+        self.last.table = Some((declaration, table));
+        Ok(Some(described))
+    }
+
+    async fn sees_stream(&mut self) -> Result<bool, Halt> {
+        let (server, tracker) = (self.server, self.tracker);
+        Ok(watermark::sees_stream(self.connection().await?, server, tracker).await?)
     }
 
     async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, Halt> {

@@ -75,35 +75,15 @@ pub(super) fn of_change(change: &Change, tables: &Tables) -> Option<Json> {
         Change::Created(id) => ("CREATE", id, None),
         Change::Altered(id) => ("ALTER", id, None),
         Change::Renamed(old, new) => ("ALTER", new, Some(old)),
-        Change::Dropped(id) => return Some(object([("type", text(Some("DROP"))), ("id", text(Some(&quoted(id))))])),
+        Change::Dropped(id) => return Some(object([("type", text(Some("DROP"))), ("id", text(Some(&id.quoted())))])),
         Change::Lost(_) => return None,
     };
-    let mut members = vec![("type".to_owned(), text(Some(kind))), ("id".to_owned(), text(Some(&quoted(id))))];
-    members.extend(previous.map(|id| ("previousId".to_owned(), text(Some(&quoted(id))))));
+    let mut members = vec![("type".to_owned(), text(Some(kind))), ("id".to_owned(), text(Some(&id.quoted())))];
+    members.extend(previous.map(|id| ("previousId".to_owned(), text(Some(&id.quoted())))));
     // A later change of the same statement may have taken the table away.
     let layout = tables.get(id)?;
     members.extend([("table".to_owned(), to_json(layout)), ("comment".to_owned(), Json::Null)]);
     Some(Json::Object(members))
-}
-
-/// `"shop"."orders"`.
-fn quoted(id: &TableId) -> String {
-    [&id.schema, &id.table].map(|name| format!("\"{}\"", name.replace('"', "\"\""))).join(".")
-}
-
-fn unquoted(id: &str) -> Option<TableId> {
-    let mut names = vec![String::new()];
-    let (mut letters, mut is_quoted) = (id.chars().peekable(), false);
-    while let Some(letter) = letters.next() {
-        match letter {
-            '"' if is_quoted && letters.next_if_eq(&'"').is_some() => names.last_mut()?.push('"'),
-            '"' => is_quoted = !is_quoted,
-            '.' if !is_quoted => names.push(String::new()),
-            letter => names.last_mut()?.push(letter),
-        }
-    }
-    let [schema, table] = <[String; 2]>::try_from(names).ok()?;
-    Some(TableId { schema, table })
 }
 
 /// Applies a record to the tables, if it is of this server and not later than a position. Returns whether it was.
@@ -126,7 +106,7 @@ pub(super) fn replay(tables: &mut Tables, record: &[u8], prefix: &str, until: &P
         tables.apply(Ddl::read(member("ddl"), member("databaseName"), dialect));
     }
     for change in changes {
-        let id = |name: &str| change.get(name).and_then(Json::as_str).and_then(unquoted);
+        let id = |name: &str| change.get(name).and_then(Json::as_str).and_then(TableId::unquoted);
         let Some(table) = id("id") else { continue };
         if let Some(previous) = id("previousId") {
             tables.remove(&previous);

@@ -45,6 +45,7 @@ mod table;
 mod tables;
 mod tracker;
 mod value;
+mod watermark;
 
 use std::sync::Arc;
 
@@ -57,6 +58,7 @@ use super::properties::SERVERS;
 use super::signals::files;
 use super::task::CaptureTask;
 use crate::login;
+use crate::renamed::Stored;
 
 /// The connector for MySQL or for MariaDB. Both read either server; records name the connector.
 #[derive(Debug)]
@@ -121,6 +123,10 @@ impl Plugin for MysqlSource {
 
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {
         Ok(Box::new(SameTasks::one(config)))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        super::offsets::check(task, stored)
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

@@ -10,12 +10,13 @@ use super::chunks::{Chunks, Last};
 use super::halt::Halt;
 use super::place::Place;
 use super::snapshot;
+use super::watermark::Watermark;
 
 impl Changes<'_> {
     /// Does what a signal says.
     pub(super) async fn obey(&mut self, signal: &Signal) -> Result<(), Halt> {
         let (server, settings, source) = (self.server, self.settings, &self.records.source);
-        let mut tables = Chunks { server, settings, source, last: &mut self.last };
+        let mut tables = Chunks { server, settings, source, tracker: self.tracker, last: &mut self.last };
         let step = self.snapshots.obey(signal, &mut tables).await?;
         match step {
             Step::Done => {}
@@ -47,10 +48,31 @@ impl Changes<'_> {
         self.tracker.change(|position| position.snapshots = progress);
     }
 
+    /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
+    pub(super) async fn continue_snapshot(&mut self) -> Result<(), Halt> {
+        if self.settings.common.signals.is_read_only && !self.tracker.is_between_transactions() {
+            return Ok(());
+        }
+        if self.snapshots.is_due() {
+            self.read_chunk().await?;
+        }
+        if self.snapshots.awaits_position()
+            && self.watermark.as_ref().is_some_and(|high| high.is_reached(self.server, self.tracker))
+        {
+            self.emit().await?;
+            self.note();
+        }
+        Ok(())
+    }
+
     /// Reads the next chunk of a table.
-    pub(super) async fn read_chunk(&mut self) -> Result<(), Halt> {
+    async fn read_chunk(&mut self) -> Result<(), Halt> {
         let (server, settings, source) = (self.server, self.settings, &self.records.source);
-        self.snapshots.read(&mut Chunks { server, settings, source, last: &mut self.last }).await?;
+        let mut tables = Chunks { server, settings, source, tracker: self.tracker, last: &mut self.last };
+        self.snapshots.read(&mut tables).await?;
+        if self.snapshots.awaits_position() {
+            self.watermark = Some(Watermark::high(tables.connection().await?, server, self.tracker).await?);
+        }
         self.note();
         Ok(())
     }

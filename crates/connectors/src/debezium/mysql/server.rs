@@ -72,6 +72,9 @@ impl Server {
         server.charset = variables.get("character_set_server").cloned().unwrap_or_default();
         let mode = variables.get("gtid_mode").map(|mode| mode.to_ascii_uppercase());
         server.has_gtids = server.is_mariadb || mode.is_some_and(|mode| mode == "ON");
+        if settings.common.signals.is_read_only && !server.has_gtids {
+            return Err(Halt::data("read.only=true requires gtid_mode=ON on the server"));
+        }
         Ok(server)
     }
 

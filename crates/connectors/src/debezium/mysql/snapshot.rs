@@ -123,8 +123,10 @@ async fn read(
         tracing::info!(table = %id, "a snapshot reads a table");
         let declaration = Declaration::read(connection, id, &mut charsets, server).await?;
         let names: Vec<&str> = declaration.columns.iter().map(|column| column.name.as_str()).collect();
-        tables.push(Table::new(id.clone(), &declaration, &records.source, settings)?);
-        let mut result = connection.exec_iter(query(id, &names), ()).await?;
+        let table = Table::new(id.clone(), &declaration, &records.source, settings)?;
+        let used: Vec<&str> = names.iter().copied().filter(|name| table.shape.uses(name)).collect();
+        tables.push(table);
+        let mut result = connection.exec_iter(query(id, &used), ()).await?;
         if let Some(mut rows) = result.stream::<Row>().await? {
             while let Some(row) = rows.next().await {
                 let before = read.push(tables.len() - 1, ordered(row?, &names));
@@ -166,17 +168,10 @@ async fn begin(connection: &mut Conn, server: &Server, settings: &Settings) -> R
     let mut position = current(connection, server).await?;
     connection.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     connection.query_drop("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
-    if server.is_mariadb {
-        let rows: Vec<Row> = connection.query("SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
-        let of = |name: &str| {
-            let row = rows.iter().find(|row| text(row, 0).is_some_and(|known| known.eq_ignore_ascii_case(name)));
-            row.and_then(|row| text(row, 1)).filter(|value| !value.is_empty())
-        };
-        if let (Some(file), Some(at)) = (of("binlog_snapshot_file"), of("binlog_snapshot_position")) {
-            position.at = at.parse().unwrap_or(position.at);
-            position.file = file;
-            position.gtids = gtids(connection, &position).await?;
-        }
+    if server.is_mariadb
+        && let Some(visible) = visible_in_mariadb(connection).await?
+    {
+        position = Position { gtids: gtids(connection, &visible).await?, ..visible };
     }
     if is_locked && settings.locking == Locking::Minimal {
         connection.query_drop("UNLOCK TABLES").await?;
@@ -185,8 +180,28 @@ async fn begin(connection: &mut Conn, server: &Server, settings: &Settings) -> R
     Ok(Position { time: now, is_snapshot: true, ..position })
 }
 
+/// The position up to which a connection to MariaDB sees transactions.
+pub(super) async fn visible_in_mariadb(connection: &mut Conn) -> Result<Option<Position>, Error> {
+    let rows: Vec<Row> = connection.query("SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
+    let of = |name: &str| {
+        let row = rows.iter().find(|row| text(row, 0).is_some_and(|known| known.eq_ignore_ascii_case(name)));
+        row.and_then(|row| text(row, 1)).filter(|value| !value.is_empty())
+    };
+    let at = of("binlog_snapshot_position").and_then(|at| at.parse().ok());
+    Ok(of("binlog_snapshot_file").zip(at).map(|(file, at)| Position { file, at, ..Position::default() }))
+}
+
 /// The position at which the server writes.
 async fn current(connection: &mut Conn, server: &Server) -> Result<Position, Error> {
+    let mut position = log_status(connection, server).await?;
+    if server.is_mariadb {
+        position.gtids = gtids(connection, &position).await?;
+    }
+    Ok(position)
+}
+
+/// The end of the log, without the GTIDs of MariaDB, for which the server scans a file of the log.
+pub(super) async fn log_status(connection: &mut Conn, server: &Server) -> Result<Position, Error> {
     let status = match connection.query_first::<Row, _>("SHOW MASTER STATUS").await {
         // MySQL 8.4 has another name for it.
         Err(Error::Server(error)) if error.code == NOT_KNOWN => {
@@ -195,17 +210,13 @@ async fn current(connection: &mut Conn, server: &Server) -> Result<Position, Err
         status => status?,
     };
     let field = |place| status.as_ref().and_then(|row| text(row, place)).filter(|text| !text.is_empty());
-    let mut position = Position {
+    Ok(Position {
         file: field(0).unwrap_or_default(),
         at: field(1).and_then(|at| at.parse().ok()).unwrap_or(4),
         // An empty set is known too.
         gtids: server.has_gtids.then(|| field(4).unwrap_or_default().replace(['\n', '\r'], "")),
         ..Position::default()
-    };
-    if server.is_mariadb {
-        position.gtids = gtids(connection, &position).await?;
-    }
-    Ok(position)
+    })
 }
 
 /// The transactions before a position of MariaDB.

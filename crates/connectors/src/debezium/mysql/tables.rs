@@ -207,7 +207,8 @@ impl Tables {
                 let known = ids.into_iter().filter(|id| self.layouts.remove(id).is_some());
                 known.map(Change::Dropped).collect()
             }
-            Ddl::Database { name, charset } => {
+            Ddl::Database { name, is_if_missing: true, .. } if self.charsets.contains_key(&name) => Vec::new(),
+            Ddl::Database { name, charset, .. } => {
                 let charset = charset.filter(|charset| charset != "default");
                 self.charsets.insert(name, charset.unwrap_or_else(|| self.server_charset.clone()));
                 Vec::new()

@@ -20,6 +20,8 @@ pub(super) struct Tracker {
     gtids: Option<Gtids>,
     /// The present transaction, if the server numbers transactions.
     pub(super) gtid: Option<String>,
+    /// The last transaction that has ended on this connection.
+    pub(super) last_gtid: Option<String>,
     /// Events and rows that are done of the first transaction.
     resumed: Option<(u64, u64)>,
     /// Whether a transaction has begun.
@@ -43,6 +45,7 @@ impl Tracker {
         Ok(Self {
             gtids: gtids.transpose()?,
             gtid: None,
+            last_gtid: None,
             resumed,
             is_open: false,
             at: position.at,
@@ -68,6 +71,16 @@ impl Tracker {
         }
         let gtids = self.gtids.as_ref().map(ToString::to_string);
         Position { at: self.next, event: 0, row: 0, gtids, ..self.position.clone() }
+    }
+
+    /// The transactions that the stream has begun, if the offset has GTIDs.
+    pub(super) fn gtids(&self) -> Option<&Gtids> {
+        self.gtids.as_ref()
+    }
+
+    /// A stored offset may lie within a transaction that the server has yet to send again.
+    pub(super) fn is_between_transactions(&self) -> bool {
+        !self.is_open && self.gtid.is_none() && self.resumed.is_none()
     }
 
     pub(super) fn change(&mut self, change: impl FnOnce(&mut Position)) {
@@ -154,7 +167,7 @@ impl Tracker {
         self.position.at = self.next;
         (self.position.event, self.position.row) = (0, 0);
         self.position.gtids = self.gtids.as_ref().map(ToString::to_string);
-        self.gtid = None;
+        self.last_gtid = self.gtid.take().or(self.last_gtid.take());
     }
 
     /// How many rows of the present event are done. `None` for all.

@@ -8,6 +8,7 @@ use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
+use super::super::offsets::SNAPSHOT_LOSS;
 use super::super::records::Records;
 use super::super::retries::Retries;
 use super::super::settings::SnapshotMode;
@@ -156,7 +157,7 @@ fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) 
         }
     };
     if settings.snapshot == SnapshotMode::WhenNeeded {
-        tracing::warn!("{cause}; a snapshot follows");
+        tracing::warn!("{cause}; a snapshot follows; {SNAPSHOT_LOSS}");
         return Ok(true);
     }
     if settings.trusts_slot || settings.drops_slot {
@@ -164,7 +165,8 @@ fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) 
         return Ok(false);
     }
     Err(DatabaseError::lasting(format!(
-        "{cause}. Set snapshot.mode=when_needed to read the tables again, or offset.mismatch.strategy=trust_slot to go on without the changes between"
+        "{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}. \
+         offset.mismatch.strategy=trust_slot continues without a snapshot, and loses all changes in the gap"
     )))
 }
 

@@ -24,6 +24,7 @@ use super::settings::{Flush, Settings};
 use super::snapshot;
 use super::table::{Declaration, Table};
 use super::types::Types;
+use super::watermark::{self, Streamed};
 
 /// Reads the stream of the slot, and makes records of it.
 #[derive(Debug)]
@@ -46,6 +47,8 @@ pub(super) struct Changes<'c> {
     snapshots: Snapshots<Table>,
     /// The table that the snapshots have read last.
     last: Last,
+    /// The high watermark of the last read-only chunk.
+    watermark: Lsn,
     channels: &'c mut Channels,
 }
 
@@ -68,6 +71,7 @@ impl<'c> Changes<'c> {
             idle: Lsn::default(),
             snapshots: Snapshots::new(&settings.common.signals, &position.snapshots),
             last: Last::default(),
+            watermark: Lsn::default(),
             channels,
             settings,
             session,
@@ -78,13 +82,14 @@ impl<'c> Changes<'c> {
 
     /// Reads the stream until the worker wants no more records, or an error.
     pub(super) async fn follow(&mut self, feed: &mut Feed) -> Result<(), Halt> {
+        if self.settings.common.signals.is_read_only {
+            self.last.streamed = Streamed::at_start(self.session).await?;
+        }
         let mut stored = self.records.output.stored();
         loop {
+            self.continue_snapshot().await?;
             if !feed.has_next() {
                 self.records.flush(self.position).await?;
-            }
-            if self.snapshots.is_due() {
-                self.read_chunk().await?;
             }
             tokio::select! {
                 biased;
@@ -103,7 +108,8 @@ impl<'c> Changes<'c> {
                         Item::Change(lsn, bytes) => self.read(lsn, bytes).await?,
                         Item::Alive(lsn) => self.idle(feed, lsn).await?,
                     }
-                }
+                },
+                () = self.snapshots.due(), if !self.is_in_transaction => {}
             }
         }
     }
@@ -185,6 +191,9 @@ impl<'c> Changes<'c> {
 
     async fn begin(&mut self, lsn: Lsn, commit: Lsn, time_us: i64, xid: u64) -> Result<(), Halt> {
         self.is_in_transaction = true;
+        if self.settings.common.signals.is_read_only {
+            self.last.streamed.add(xid);
+        }
         self.is_old = self.resume.begin(xid, commit);
         if self.is_old {
             return Ok(());
@@ -211,7 +220,8 @@ impl<'c> Changes<'c> {
             // The tables of the transaction may not be captured.
             self.records.pass(|| self.position.clone()).await?;
         }
-        Ok(())
+        // On a busy server, few batches of the feed end between two transactions.
+        self.continue_snapshot().await
     }
 
     /// Notes the columns of a table, with what the catalog knows of them now.
@@ -319,10 +329,28 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
+    /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
+    async fn continue_snapshot(&mut self) -> Result<(), Halt> {
+        if self.settings.common.signals.is_read_only && self.is_in_transaction {
+            return Ok(());
+        }
+        if self.snapshots.is_due() {
+            self.read_chunk().await?;
+        }
+        if self.snapshots.awaits_position() && self.idle.max(self.position.lsn) >= self.watermark {
+            self.emit().await?;
+            self.position.snapshots = self.snapshots.progress();
+        }
+        Ok(())
+    }
+
     async fn read_chunk(&mut self) -> Result<(), Halt> {
         let (settings, source) = (self.settings, &self.records.source);
         let mut tables = Chunks { session: self.session, settings, source, last: &mut self.last };
         self.snapshots.read(&mut tables).await?;
+        if self.snapshots.awaits_position() {
+            self.watermark = watermark::high(self.session).await?;
+        }
         self.position.snapshots = self.snapshots.progress();
         Ok(())
     }

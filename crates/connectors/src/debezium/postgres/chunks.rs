@@ -16,12 +16,15 @@ use super::halt::Halt;
 use super::publication::{captured, quoted};
 use super::session::{Row, Session, text};
 use super::settings::Settings;
-use super::table::{Declaration, Table};
+use super::table::{Declaration, Declared, Table};
 use super::types::{Make, Types};
+use super::watermark::Streamed;
 
 /// The table that was read last, with its columns at that time.
 #[derive(Debug, Default)]
 pub(super) struct Last {
+    /// The transactions that the next chunk has to see.
+    pub(super) streamed: Streamed,
     types: Types,
     table: Option<(Declaration, Arc<Table>)>,
 }
@@ -86,23 +89,16 @@ impl Tables for Chunks<'_> {
                 table
             }
         };
-        let of_key = |name: &String| {
-            let declared = declaration.columns.iter().find(|declared| declared.column.name == *name)?;
-            let (name, expression) = (name.clone(), escape_identifier(name));
-            Some(KeyColumn { name, expression, is_optional: !declared.is_required })
+        let column = |declared: &Declared| {
+            let name = &declared.column.name;
+            KeyColumn { name: name.clone(), expression: escape_identifier(name), is_optional: !declared.is_required }
         };
-        let key = match surrogate {
-            Some(name) => of_key(&name.to_owned()).into_iter().collect(),
-            None => declaration.key.iter().filter_map(of_key).collect::<Vec<_>>(),
-        };
-        let identity = if declaration.key.is_empty() {
-            declaration.columns.iter().map(|declared| declared.column.name.clone()).collect()
-        } else {
-            declaration.key.clone()
-        };
-        let names: Vec<String> =
-            declaration.columns.iter().map(|declared| escape_identifier(&declared.column.name)).collect();
-        Ok(Some(Described { table, from: format!("{} FROM {}", names.join(", "), quoted(id)), key, identity }))
+        let columns: Vec<KeyColumn> = declaration.columns.iter().map(column).collect();
+        Ok(Some(Described::new::<Self>(id, table, &columns, &declaration.key, surrogate, escape_identifier)))
+    }
+
+    async fn sees_stream(&mut self) -> Result<bool, Halt> {
+        Ok(self.last.streamed.are_visible(self.session).await?)
     }
 
     async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, Halt> {

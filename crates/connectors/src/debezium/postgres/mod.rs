@@ -43,6 +43,7 @@ mod snapshot;
 mod table;
 mod types;
 mod value;
+mod watermark;
 
 use std::sync::Arc;
 
@@ -56,6 +57,7 @@ use super::properties::{PREFIXES, SERVERS, UNSERVED};
 use super::signals::files;
 use super::task::CaptureTask;
 use crate::login;
+use crate::renamed::Stored;
 
 /// The class of connectors that capture the changes of tables in PostgreSQL.
 #[derive(Debug)]
@@ -109,6 +111,10 @@ impl Plugin for PostgresSource {
 
     fn connector(&self, config: Config) -> Result<Box<dyn Connector>, DataError> {
         Ok(Box::new(SameTasks::one(config)))
+    }
+
+    fn check_offsets(&self, task: &Config, stored: &Stored) -> Result<(), DataError> {
+        super::offsets::check(task, stored)
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

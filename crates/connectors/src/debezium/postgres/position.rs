@@ -172,13 +172,14 @@ impl records::Position for Position {
         }
         if self.phase == Phase::Streaming {
             self.transaction.store(&mut offset);
-            self.snapshots.store(&mut offset);
         } else {
             let is_end = self.phase == Phase::SnapshotEnd;
             put(SNAPSHOT, Json::String("INITIAL".to_owned()));
             put(SNAPSHOT_LAST, Json::Bool(is_end));
             put(SNAPSHOT_COMPLETED, Json::Bool(is_end));
         }
+        // An incremental snapshot can begin before the first change after the initial one.
+        self.snapshots.store(&mut offset);
         offset
     }
 

@@ -64,7 +64,7 @@ pub(super) const MISMATCH: ConfigKey = key(
     Some("no_validation"),
     OneOf(&["no_validation", "trust_offset", "trust_slot", "trust_greater_lsn"]),
     Low,
-    "Whether the connector goes on after a gap (trust_slot, trust_greater_lsn) when the slot has forgotten changes since the stored offset.",
+    "Whether the connector goes on after a gap (trust_slot, trust_greater_lsn) when the slot has forgotten changes since the stored offset. Those changes are lost.",
 );
 pub(super) const PUBLICATION: ConfigKey = key(
     "publication.name",

@@ -49,7 +49,8 @@ pub(super) async fn prepare(session: &mut Session, settings: &Settings) -> Resul
         }
         (Some("t"), AutoCreate::Filtered) => {
             let cause = format!(
-                "the publication {name} is for all tables; drop it, or set publication.autocreate.mode=all_tables"
+                "the publication {name} is for all tables: set publication.autocreate.mode=all_tables. \
+                 Replacing the publication can lose the changes that the slot has not delivered yet"
             );
             return Err(DatabaseError::lasting(cause));
         }

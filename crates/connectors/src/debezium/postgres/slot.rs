@@ -44,7 +44,8 @@ pub(super) async fn kept(session: &mut Session, settings: &Settings) -> Result<O
     let (plugin, database) = (text(row, 0), text(row, 1));
     if plugin != Some(PLUGIN) || database != Some(&settings.address.database) {
         let cause = format!(
-            "the replication slot {} has the plugin {} and belongs to the database {}; drop it, or name another in slot.name",
+            "the replication slot {} has the plugin {} and belongs to the database {}. Name another in slot.name. \
+             A new slot starts at the present, so changes that only this one has are lost to the connector",
             settings.slot,
             plugin.unwrap_or("none"),
             database.unwrap_or("none")

@@ -83,8 +83,9 @@ async fn read(
         types.learn(session, &columns.iter().map(|column| column.type_id).collect::<Vec<_>>()).await?;
         let table = Table::new(id.clone(), &columns, &declaration, &types, &records.source, settings)?;
         let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+        let used: Vec<&str> = names.iter().copied().filter(|name| table.shape.uses(name)).collect();
         tables.push(table);
-        let mut rows = session.stream(&query(id, &names)).await?;
+        let mut rows = session.stream(&query(id, &used)).await?;
         let mut places = None;
         while let Some(mut row) = rows.next().await? {
             // The query of a configuration may lack a column.

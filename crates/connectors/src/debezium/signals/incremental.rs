@@ -6,6 +6,9 @@
 //!   stream         ── open ── changes ── close ── rows of the chunk without those that have changed
 //! ```
 //! The next chunk is read when the stream has passed the last one. The progress is a part of each offset.
+//!
+//! With `read.only`, the watermarks are log positions. The low one is the position of the stream: a chunk is read only
+//! when queries see all that the stream has delivered. The high one is the end of the log after the query.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -17,9 +20,10 @@ use ottla_env::time::{self, Instant};
 
 use super::super::names::TableId;
 use super::super::shape::{Change, Shape};
+use super::described::Described;
 use super::key::Key;
 use super::progress::{Progress, Wanted};
-use super::query::{Chunk, Dialect, KeyColumn};
+use super::query::{Chunk, Dialect};
 use super::settings::SignalSettings;
 use super::signal::{Action, CLOSE, OPEN, Request, Signal, expression};
 use super::window::{ChunkRow, Window};
@@ -27,18 +31,11 @@ use crate::selection::try_filter;
 
 /// How long a watermark may take to appear in the stream.
 const PATIENCE: Duration = Duration::from_secs(30);
-
-/// A table that chunks are read from.
-#[derive(Debug)]
-pub(crate) struct Described<T> {
-    pub(crate) table: Arc<T>,
-    /// Its columns and its name in SQL: `a, b FROM t`.
-    pub(crate) from: String,
-    /// The columns by which its rows are ordered. A table without any cannot be read in chunks.
-    pub(crate) key: Vec<KeyColumn>,
-    /// The names of the columns that tell rows apart.
-    pub(crate) identity: Vec<String>,
-}
+/// How often, and at what interval, a read-only snapshot checks for visibility while it holds up the stream.
+const VISIBILITY_CHECKS: usize = 20;
+const VISIBILITY_INTERVAL: Duration = Duration::from_millis(10);
+/// How long the stream runs before the next such checks.
+const VISIBILITY_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The tables of a database.
 pub(crate) trait Tables: Dialect + Send {
@@ -60,6 +57,10 @@ pub(crate) trait Tables: Dialect + Send {
         table: &Described<Self::Table>,
         sql: &str,
     ) -> impl Future<Output = Result<Vec<ChunkRow>, Self::Halt>> + Send;
+
+    /// Whether queries see the transactions that the stream has delivered. A commit is in the log before it is
+    /// visible, for a long time if it waits for a synchronous replica. An earlier query would return outdated rows.
+    fn sees_stream(&mut self) -> impl Future<Output = Result<bool, Self::Halt>> + Send;
 
     fn execute(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Halt>> + Send;
 
@@ -95,6 +96,8 @@ pub(crate) struct Snapshots<T> {
     window: Window,
     /// Whether the next chunk can be read.
     is_due: bool,
+    /// The earliest time for the next chunk.
+    due_at: Instant,
     /// When the last watermark was written.
     closed_at: Instant,
 }
@@ -109,6 +112,7 @@ impl<T> Snapshots<T> {
             chunk: None,
             table: None,
             window: Window::default(),
+            due_at: Instant::now(),
             closed_at: Instant::now(),
         }
     }
@@ -120,7 +124,24 @@ impl<T> Snapshots<T> {
 
     /// Whether [`Self::read`] has something to do.
     pub(crate) fn is_due(&self) -> bool {
-        self.is_due && !self.progress.is_paused
+        self.due_at().is_some_and(|at| at <= Instant::now())
+    }
+
+    fn due_at(&self) -> Option<Instant> {
+        (self.is_due && !self.progress.is_paused).then_some(self.due_at)
+    }
+
+    /// Completes when [`Self::is_due`] holds.
+    pub(crate) async fn due(&self) {
+        match self.due_at() {
+            Some(at) => time::sleep_until(at).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Whether a read-only chunk waits for the stream to reach its high watermark, which the caller keeps.
+    pub(crate) fn awaits_position(&self) -> bool {
+        self.settings.is_read_only && self.table.is_some()
     }
 
     /// The signal that a change of the signal table is.
@@ -181,8 +202,10 @@ impl<T> Snapshots<T> {
     }
 
     fn add(&mut self, signal: &str, ids: &[TableId], request: &Request) {
-        if self.settings.table.is_none() {
-            tracing::warn!("an incremental snapshot needs signal.data.collection, the table for its watermarks");
+        if self.settings.table.is_none() && !self.settings.is_read_only {
+            tracing::warn!(
+                "an incremental snapshot needs read.only=true, or signal.data.collection for its watermarks"
+            );
             return;
         }
         let progress = Arc::make_mut(&mut self.progress);
@@ -237,6 +260,9 @@ impl<T> Snapshots<T> {
 
     /// Reads the next chunk between two watermarks.
     pub(crate) async fn read<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Halt> {
+        if self.settings.is_read_only {
+            return self.read_when_visible(tables).await;
+        }
         self.is_due = false;
         let Some(signals) = self.settings.table.as_ref().map(D::quoted) else { return Ok(()) };
         let chunk = uuid::Uuid::from_bytes(random::uuid_v4()).to_string();
@@ -246,19 +272,15 @@ impl<T> Snapshots<T> {
         );
         if let Err(halt) = tables.execute(&open).await {
             let cause = D::refusal(&halt).ok_or(halt)?;
-            tracing::error!(table = signals, cause, "incremental snapshots end, as a watermark cannot be written");
+            tracing::error!(
+                table = signals,
+                cause,
+                "incremental snapshots end, as a watermark cannot be written; read.only=true needs none"
+            );
             self.progress = Arc::default();
             return Ok(());
         }
-        while let Some(wanted) = self.progress.tables.front().cloned() {
-            match self.fill(&wanted, tables).await {
-                Ok(Ok(true)) => break,
-                Ok(Ok(false)) => tracing::info!(table = %wanted.id, "an incremental snapshot has read a table"),
-                Ok(Err(cause)) => skip(&wanted, &cause),
-                Err(halt) => skip(&wanted, &D::refusal(&halt).ok_or(halt)?),
-            }
-            Arc::make_mut(&mut self.progress).next();
-        }
+        self.fill_next(tables).await?;
         let close = if self.settings.deletes {
             format!("DELETE FROM {signals} WHERE id = '{chunk}-open'")
         } else {
@@ -268,6 +290,33 @@ impl<T> Snapshots<T> {
         self.chunk = Some(chunk);
         tables.execute(&close).await?;
         self.closed_at = Instant::now();
+        Ok(())
+    }
+
+    async fn read_when_visible<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Halt> {
+        for _ in 0..VISIBILITY_CHECKS {
+            if tables.sees_stream().await? {
+                self.is_due = false;
+                return self.fill_next(tables).await;
+            }
+            time::sleep(VISIBILITY_INTERVAL).await;
+        }
+        tracing::warn!("an incremental snapshot is waiting for an earlier transaction to become visible");
+        self.due_at = Instant::now() + VISIBILITY_BACKOFF;
+        Ok(())
+    }
+
+    /// Fills the window from the first table that has rows left.
+    async fn fill_next<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Halt> {
+        while let Some(wanted) = self.progress.tables.front().cloned() {
+            match self.fill(&wanted, tables).await {
+                Ok(Ok(true)) => break,
+                Ok(Ok(false)) => tracing::info!(table = %wanted.id, "an incremental snapshot has read a table"),
+                Ok(Err(cause)) => skip(&wanted, &cause),
+                Err(halt) => skip(&wanted, &D::refusal(&halt).ok_or(halt)?),
+            }
+            Arc::make_mut(&mut self.progress).next();
+        }
         Ok(())
     }
 
@@ -293,9 +342,10 @@ impl<T> Snapshots<T> {
             return Ok(Err("there is no such table".to_owned()));
         };
         if described.key.is_empty() {
-            let cause = surrogate.map_or("it has no primary key, and the signal no surrogate-key".to_owned(), |name| {
-                format!("it has no column {name}")
-            });
+            let cause = surrogate
+                .map_or("it has no primary key, message.key.columns or surrogate-key".to_owned(), |name| {
+                    format!("it has no column {name}")
+                });
             return Ok(Err(cause));
         }
         let chunk = Chunk { from: &described.from, key: &described.key, condition: wanted.condition.as_deref() };
@@ -310,7 +360,7 @@ impl<T> Snapshots<T> {
         };
         let size = self.settings.chunk_size;
         let mut rows = tables.rows(&described, &chunk.rows::<D>(self.progress.last.as_ref(), &maximum, size)).await?;
-        if surrogate.is_some() && rows.len() >= size {
+        if !described.is_unique && rows.len() >= size {
             // Other rows may have the value of the last one.
             if let Some(last) = rows.last().map(|row| row.key.clone()) {
                 rows.retain(|row| row.key != last);
@@ -338,14 +388,15 @@ fn now() -> String {
 fn find(names: &[String], tables: Vec<TableId>) -> Vec<TableId> {
     let mut found: Vec<TableId> = Vec::new();
     for name in names {
-        let is_name = tables.iter().any(|id| id.to_string() == *name);
+        let unquoted = TableId::unquoted(name);
+        let is_named = |id: &TableId| id.to_string() == *name || unquoted.as_ref() == Some(id);
+        let is_name = tables.iter().any(is_named);
         let expression = expression(name);
         let chosen = |id: &&TableId| {
-            let id = id.to_string();
             if is_name {
-                Ok(id == *name)
+                Ok(is_named(id))
             } else {
-                expression.as_ref().map_err(String::clone)?.matches(&id).map_err(|error| error.0)
+                expression.as_ref().map_err(String::clone)?.matches(&id.to_string()).map_err(|error| error.0)
             }
         };
         let chosen = try_filter(&tables, chosen).unwrap_or_else(|cause: String| {

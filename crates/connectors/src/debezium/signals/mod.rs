@@ -11,6 +11,7 @@
 //! * [`settings`] has the values of the [`properties`].
 
 mod channels;
+mod described;
 mod file;
 mod incremental;
 mod java;
@@ -24,7 +25,8 @@ mod topic;
 mod window;
 
 pub(super) use channels::Channels;
-pub(super) use incremental::{Described, Snapshots, Step, Tables};
+pub(super) use described::Described;
+pub(super) use incremental::{Snapshots, Step, Tables};
 pub(super) use key::Part;
 pub(super) use progress::Progress;
 pub(super) use query::{Dialect, KeyColumn};

@@ -57,7 +57,8 @@ impl Progress {
         }
         let text = |text: &Option<String>| text.clone().map_or(Json::Null, Json::String);
         let table = |table: &Wanted| {
-            let id = Json::String(table.id.to_string());
+            let plain = Some(table.id.to_string()).filter(|name| table_id(name).as_ref() == Some(&table.id));
+            let id = Json::String(plain.unwrap_or_else(|| table.id.quoted()));
             let values = [id, text(&table.condition), text(&table.surrogate), text(&table.signal)];
             Json::Object(OF_TABLE.iter().map(|name| format!("{TABLES}{name}")).zip(values).collect())
         };
@@ -95,6 +96,9 @@ impl Progress {
 
 /// The table with a name such as `public.orders`, before which Java may put a database.
 pub(super) fn table_id(name: &str) -> Option<TableId> {
+    if let Some(id) = TableId::unquoted(name) {
+        return Some(id);
+    }
     let (schema, table) = name.split_once('.')?;
     Some(TableId { schema: schema.to_owned(), table: table.to_owned() })
 }

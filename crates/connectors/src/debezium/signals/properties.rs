@@ -1,6 +1,6 @@
 //! The properties of signals and incremental snapshots.
 
-use ottla_connect_api::config::ConfigType::{Int, List, Long, String as Text};
+use ottla_connect_api::config::ConfigType::{Boolean, Int, List, Long, String as Text};
 use ottla_connect_api::config::Importance::{Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, NotEmpty, OneOf};
 use ottla_connect_api::config::{ConfigKey, key};
@@ -11,7 +11,7 @@ pub(crate) const TABLE: ConfigKey = key(
     Some(""),
     Any,
     Medium,
-    "The table for signals, with its schema or database. Incremental snapshots write their watermarks there.",
+    "The table for signals, with its schema or database. Incremental snapshots write their watermarks there, unless read.only is true.",
 );
 pub(crate) const CHANNELS: ConfigKey = key(
     "signal.enabled.channels",
@@ -72,4 +72,12 @@ pub(crate) const WATERMARKS: ConfigKey = key(
     OneOf(&["insert_insert", "insert_delete"]),
     Low,
     "Whether the signal table keeps the two watermarks of a chunk, or the second deletes the first.",
+);
+pub(crate) const READ_ONLY: ConfigKey = key(
+    "read.only",
+    Boolean,
+    Some("false"),
+    Any,
+    Low,
+    "Whether incremental snapshots use log positions as watermarks, and write nothing. MySQL needs gtid_mode=ON.",
 );

@@ -25,6 +25,8 @@ pub(crate) struct SignalSettings {
     pub(super) chunk_size: usize,
     /// Whether the end of a chunk deletes the watermark before it.
     pub(super) deletes: bool,
+    /// Whether watermarks are log positions instead of rows of the signal table.
+    pub(crate) is_read_only: bool,
 }
 
 impl SignalSettings {
@@ -44,6 +46,7 @@ impl SignalSettings {
             poll_interval: duration(config, &p::POLL_INTERVAL)?,
             chunk_size: usize::try_from(config.int(&p::CHUNK_SIZE)?).unwrap_or(1),
             deletes: config.string(&p::WATERMARKS)?.eq_ignore_ascii_case("insert_delete"),
+            is_read_only: config.boolean(&p::READ_ONLY)?,
         })
     }
 

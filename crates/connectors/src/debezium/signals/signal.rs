@@ -166,9 +166,11 @@ impl Signal {
     }
 }
 
-/// The regular expression for whole names of tables, in which a comma has no meaning.
+/// The regular expression for whole names of tables, in which a comma has no meaning. A name with double quotes
+/// matches literally.
 pub(super) fn expression(text: &str) -> Result<JavaPatterns, String> {
-    JavaPatterns::parse(&text.replace(',', "\\,"))
+    let literal = TableId::unquoted(text).filter(|_| text.contains('"')).map(|id| format!(r"\Q{id}\E"));
+    JavaPatterns::parse(&literal.as_deref().unwrap_or(text).replace(',', "\\,"))
 }
 
 #[cfg(test)]

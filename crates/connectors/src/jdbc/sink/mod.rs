@@ -207,7 +207,7 @@ impl JdbcSinkTask {
         let is_tombstone = record.record.value.value == Value::Null;
         if is_tombstone && !self.settings.deletes {
             let cause = "it has no value, and delete.enabled is false. Set delete.enabled=true with pk.mode=record_key to delete its row, \
-                         or leave such records out with the transformation Filter and the predicate RecordIsTombstone";
+                         or discard such deletes with the transformation Filter and the predicate RecordIsTombstone";
             return Err(DataError::new(cause).into());
         }
         let place = (record.record.topic.clone(), is_tombstone);

@@ -21,6 +21,7 @@ use ottla_env::time;
 use super::database::{Database, DatabaseError, PAUSE_MS, Selected};
 use super::table::TableName;
 use super::value::Cell;
+use crate::renamed::Stored;
 use fields::Fields;
 use position::Position;
 use reader::Reader;
@@ -82,15 +83,29 @@ impl SourceTask for JdbcSourceTask {
     }
 }
 
+/// A reader for the query, or for each table of a task.
+fn readers(config: &Config, settings: &Settings) -> Result<Vec<Reader>, DataError> {
+    if settings.query.is_some() {
+        return Ok(vec![Reader::new(settings, None)?]);
+    }
+    let tables = config.0.get(connector::TABLES).map(String::as_str).unwrap_or_default();
+    let tables = tables.split(',').filter(|name| !name.is_empty());
+    tables.map(|name| Reader::new(settings, Some(TableName::parse(name)))).collect()
+}
+
+/// Fails if the query or a table of a task has its offset only under another name.
+pub(super) fn check_offsets(config: &Config, stored: &Stored) -> Result<(), DataError> {
+    let settings = Settings::new(config)?;
+    if settings.mode.is_bulk() {
+        return Ok(());
+    }
+    readers(config, &settings)?.iter().try_for_each(|reader| reader.check_offsets(&settings, stored))
+}
+
 impl JdbcSourceTask {
     pub(super) fn new(config: &Config, offsets: Arc<dyn OffsetReader>) -> Result<Self, DataError> {
         let settings = Settings::new(config)?;
-        let tables = config.0.get(connector::TABLES).map(String::as_str).unwrap_or_default();
-        let tables = tables.split(',').filter(|name| !name.is_empty()).map(|name| Some(TableName::parse(name)));
-        let idle: Vec<Reader> = match settings.query {
-            Some(_) => vec![Reader::new(&settings, None)?],
-            None => tables.map(|table| Reader::new(&settings, table)).collect::<Result<_, _>>()?,
-        };
+        let idle = readers(config, &settings)?;
         let settings = Arc::new(settings);
         Ok(Self { settings, offsets, database: None, idle, starting: None, running: None, ready: Vec::new() })
     }

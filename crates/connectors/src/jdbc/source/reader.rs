@@ -16,6 +16,7 @@ use super::QueryError;
 use super::fields::{Fields, whole_number};
 use super::position::{self, Position};
 use super::settings::Settings;
+use crate::renamed::{self, Renamed, Stored};
 
 /// A table or a query, and how far it is read.
 #[derive(Debug)]
@@ -140,6 +141,40 @@ impl Reader {
         }
     }
 
+    /// The partitions that may have the position, in order of preference.
+    fn partitions(&self, settings: &Settings) -> Vec<SourceKey> {
+        let with_database = |table: &TableName| match &settings.access.url {
+            DatabaseUrl::Postgres(url) => Some(position::of_table_in(url.database.as_ref()?, table)),
+            _ => None,
+        };
+        let earlier = self.table.as_ref().map(position::of_table_alone);
+        let others = self.table.as_ref().and_then(with_database).into_iter().chain(earlier);
+        std::iter::once(self.partition.clone()).chain(others).collect()
+    }
+
+    /// Fails if the table has moved to another schema or database, or the connector between tables and a query.
+    pub(super) fn check_offsets(&self, settings: &Settings, stored: &Stored) -> Result<(), DataError> {
+        let own = self.partitions(settings);
+        if stored.iter().any(|(partition, _)| own.contains(partition)) {
+            return Ok(());
+        }
+        let advice = Renamed {
+            resume: "restore the previous database, schema, tables or query",
+            reset: "all rows are read again, except that rows before timestamp.initial are lost",
+        };
+        let tables = || renamed::names(stored, "table");
+        match &self.table {
+            None => advice.check("query", tables()),
+            Some(table) if tables().next().is_none() => {
+                advice.check(&table.to_string(), renamed::names(stored, "query"))
+            }
+            Some(table) => {
+                let suffix = format!(".{}", table.name);
+                advice.check(&table.to_string(), tables().filter(|name| name.ends_with(&suffix)))
+            }
+        }
+    }
+
     /// The stored position, or that before the first row.
     async fn stored(
         &self,
@@ -147,13 +182,7 @@ impl Reader {
         settings: &Settings,
         offsets: &dyn OffsetReader,
     ) -> Result<Position, QueryError> {
-        let with_database = |table: &TableName| match &settings.access.url {
-            DatabaseUrl::Postgres(url) => Some(position::of_table_in(url.database.as_ref()?, table)),
-            _ => None,
-        };
-        let earlier = self.table.as_ref().map(position::of_table_alone);
-        let others = self.table.as_ref().and_then(with_database).into_iter().chain(earlier);
-        for partition in std::iter::once(self.partition.clone()).chain(others) {
+        for partition in self.partitions(settings) {
             if let Some(stored) = offsets.offset(&partition).await? {
                 let position = Position::read(&stored);
                 if Position::is_foreign(&stored) && settings.mode.has_timestamp && !self.is_local {
@@ -270,7 +299,7 @@ impl Reader {
 
 fn nullable(table: &TableName, name: &str) -> DataError {
     DataError::new(format!(
-        "column {name} of table {table} may be null, and rows with null are never read: declare it NOT NULL, or set validate.non.null=false"
+        "column {name} of table {table} may be null, and rows with null are never read: declare it NOT NULL, or set validate.non.null=false and lose those rows"
     ))
 }
 

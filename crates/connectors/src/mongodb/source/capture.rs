@@ -15,6 +15,7 @@ use ottla_env::time::{self, Instant};
 
 use super::copy::Copier;
 use super::events::{COPY, Maker, TOKEN, copy_offset, offset, token};
+use super::fragments::{self, Fragments};
 use super::settings::{Existing, Settings, Start};
 use super::stream::{self, Position};
 use crate::capture_task::{Closed, Output};
@@ -23,9 +24,19 @@ use crate::mongodb::client::{Client, Cursor, Failure};
 
 /// The database of a sharded cluster does not exist yet.
 const NO_NAMESPACE: i64 = 26;
-/// The server does not have what follows the resume token: it is not valid, its log is too short, or an event is too
-/// large.
-const LOST: [i64; 4] = [260, 280, 286, 10_334];
+/// The server does not have what follows the resume token: it is not valid, or the oplog is too short.
+const LOST: [i64; 3] = [260, 280, 286];
+/// An event exceeds 16 MB. The server still has it, and all later ones.
+const TOO_LARGE: i64 = 10_334;
+const UNKNOWN_STAGE: i64 = 40_324;
+
+const LOST_ADVICE: &str = "the server cannot resume at the stored offset. If the hosts or the pipeline have changed, \
+    restore them. Otherwise, reset the connector's offsets and set startup.mode=copy_existing, which copies the current \
+    documents but loses deletes and intermediate values. errors.tolerance=all skips to the present, and loses all \
+    changes since the stored offset";
+const TOO_LARGE_ADVICE: &str = "a change event exceeds 16 MB, and the server cannot split it. No change is lost yet. \
+    Use MongoDB 6.0.9 or newer, or remove large fields with an $unset stage in the property pipeline, which leaves them \
+    out of all records";
 
 /// The wait before a stream is opened again after a failure.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -64,6 +75,8 @@ struct Work {
     maker: Maker,
     output: Output,
     position: Position,
+    /// Whether the task has added the stage that splits large events. Not all servers support it.
+    splits: bool,
     /// When the next heartbeat is due, and the last one.
     beat_at: Instant,
     last_beat: Option<Document>,
@@ -89,6 +102,7 @@ pub(super) async fn capture(
         maker: Maker::new(settings.records.clone(), settings.is_tolerant),
         output,
         position: Position::Now,
+        splits: false,
         beat_at: Instant::now(),
         last_beat: None,
         settings,
@@ -110,9 +124,11 @@ pub(super) async fn capture(
         Halt::Closed => Ok(()),
         Halt::Failed(failure) if LOST.contains(&failure.code) => {
             work.output.need_user();
-            let advice = "the server no longer has the change after the stored position. Go on with the next change by \
-                          errors.tolerance=all, or begin anew with another offset.partition.name";
-            Err(DataError(format!("{failure}: {advice}")))
+            Err(DataError(format!("{failure}: {LOST_ADVICE}")))
+        }
+        Halt::Failed(failure) if failure.code == TOO_LARGE || (work.splits && failure.code == UNKNOWN_STAGE) => {
+            work.output.need_user();
+            Err(DataError(format!("{failure}: {TOO_LARGE_ADVICE}")))
         }
         Halt::Failed(failure) => Err(failure.into()),
         Halt::Data(error) => Err(error),
@@ -133,8 +149,15 @@ impl Work {
                     tracing::warn!(%failure, "the change stream goes on after its last event");
                     time::sleep(PAUSE).await;
                 }
+                Err(Halt::Failed(failure)) if failure.code == TOO_LARGE && !self.splits => {
+                    tracing::info!(%failure, "reopening the change stream to read large events in fragments");
+                    self.settings
+                        .stages
+                        .push(Bson::Document(Document::default().with(fragments::STAGE, Document::default())));
+                    self.splits = true;
+                }
                 Err(Halt::Failed(failure)) if self.settings.is_tolerant && LOST.contains(&failure.code) => {
-                    tracing::error!(%failure, "changes are lost: the stream goes on with the next one");
+                    tracing::error!(%failure, "the change stream skips to the present; all changes since its offset are lost");
                     self.position = Position::Now;
                 }
                 Err(halt) => return halt,
@@ -182,6 +205,7 @@ impl Work {
         let mut stream = self.open().await?;
         // A connector that stops before the first change goes on here.
         self.store().await?;
+        let mut fragments = Fragments::default();
         loop {
             let batch = tokio::select! {
                 () = self.output.closed() => return Err(Halt::Closed),
@@ -191,9 +215,16 @@ impl Work {
             let Some(batch) = batch else { return Ok(()) };
             let mut is_quiet = true;
             for event in batch.documents {
+                // Fragments that the configured pipeline asks for are published as they are.
+                let event = if self.splits { fragments.add(event)? } else { Some(event) };
+                let Some(event) = event else { continue };
                 let Some(token) = token(&event) else {
                     let cause = "an event has no _id: the pipeline must keep it, since it is the position";
                     return Err(DataError::new(cause).into());
+                };
+                let token = match &self.position {
+                    Position::After(previous) if !fragments.can_resume_at(&token) => previous.clone(),
+                    _ => token,
                 };
                 if let Some(record) = self.maker.record(&event)? {
                     is_quiet = false;
@@ -201,7 +232,7 @@ impl Work {
                 }
                 self.position = Position::After(token);
             }
-            self.reached(batch.token);
+            self.reached(batch.token.filter(|token| fragments.can_resume_at(token)));
             if is_quiet {
                 self.beat().await?;
             }

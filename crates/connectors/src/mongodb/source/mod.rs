@@ -5,6 +5,7 @@ mod capture;
 mod copy;
 mod events;
 mod format;
+mod fragments;
 mod infer;
 pub(super) mod properties;
 mod settings;
@@ -21,12 +22,23 @@ use ottla_connect_api::config::{Config, InvalidConfig};
 use ottla_connect_api::connector::{OffsetReader, SourceTask};
 
 use crate::capture_task::CaptureTask;
+use crate::renamed::{self, Renamed, Stored};
 use capture::capture;
 use settings::Settings;
 
 /// What is wrong with the properties together.
 pub(super) fn check(config: &Config) -> Vec<InvalidConfig> {
     config.check_together(&properties::ALL, Settings::new)
+}
+
+/// Fails if the hosts, the database, the collection or `offset.partition.name` have changed.
+pub(super) fn check_offsets(config: &Config, stored: &Stored) -> Result<(), DataError> {
+    let advice = Renamed {
+        resume: "set offset.partition.name to the stored name if the replica set is the same",
+        reset: "changes since the stored offset are lost; startup.mode=copy_existing copies only the current documents",
+    };
+    let partition = Settings::new(config)?.partition;
+    advice.check(partition.get("ns").and_then(|name| name.as_str()).unwrap_or_default(), renamed::names(stored, "ns"))
 }
 
 /// Makes the only task of a connector.

@@ -251,8 +251,8 @@ pub(super) const TOLERANCE: ConfigKey = key(
     Some(""),
     OneOf(&["", "none", "all"]),
     Medium,
-    "As errors.tolerance, for this connector alone. `all` skips events that have no form in the schema, and goes on with \
-     the next change if the server no longer has the one after the stored position.",
+    "As errors.tolerance, for this connector alone. `all` skips events that have no form in the schema, and skips to \
+     the present if the server cannot resume at the stored offset. The skipped changes are lost.",
 );
 pub(super) const DEAD_LETTERS: ConfigKey = key(
     "mongo.errors.deadletterqueue.topic.name",

@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
+use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record};
 use ottla_connect_api::{DataError, Work};
@@ -27,6 +28,7 @@ use ottla_object_store::path::Path;
 use ottla_object_store::{ObjectStore, open};
 use ottla_schemas::json::Json;
 
+use crate::renamed::{self, Renamed, Stored};
 use reader::FileReader;
 pub(super) use settings::Settings;
 use stored::StoredFile;
@@ -38,6 +40,7 @@ const DIRECTORY: &str = "directory";
 const PARTITION: &str = "partition";
 const OFFSET: &str = "offset";
 const RECORDS: &str = "records";
+const LOCATION: &str = "location";
 
 /// How far a directory is read for a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -141,8 +144,10 @@ impl ObjectSourceTask {
         let first = reader.records + 1;
         let values = reader.next(self.settings.batch_size).await?;
         let file = &reader.file;
-        let records =
-            (first..).zip(values).map(|(number, value)| source_record(file, number, value)).collect::<Vec<_>>();
+        let records = (first..)
+            .zip(values)
+            .map(|(number, value)| source_record(&self.settings.location, file, number, value))
+            .collect::<Vec<_>>();
         if records.is_empty() {
             let end = Position { offset: file.offset, records: u64::MAX };
             self.positions.insert((file.directory.clone(), file.partition), Some(end));
@@ -152,10 +157,22 @@ impl ObjectSourceTask {
     }
 }
 
-fn source_record(file: &StoredFile, count: u64, value: Data) -> SourceRecord {
+/// Fails if an offset belongs to another bucket or `topics.dir`. The task would skip the files before that offset.
+pub(super) fn check_offsets(config: &Config, stored: &Stored) -> Result<(), DataError> {
+    let location = Settings::new(config)?.location;
+    let advice = Renamed {
+        resume: "restore s3.bucket.name and topics.dir",
+        reset: "all files of the new location are read, and unread files of the old one are left out",
+    };
+    advice.check(&location, renamed::names(stored, LOCATION).filter(|other| *other != location))
+}
+
+fn source_record(location: &str, file: &StoredFile, count: u64, value: Data) -> SourceRecord {
+    let offset =
+        [(OFFSET, number(file.offset)), (RECORDS, number(count)), (LOCATION, Json::String(location.to_owned()))];
     SourceRecord {
         source_partition: source_partition(&file.directory, file.partition),
-        source_offset: [(OFFSET.to_owned(), number(file.offset)), (RECORDS.to_owned(), number(count))].into(),
+        source_offset: offset.map(|(name, value)| (name.to_owned(), value)).into(),
         record: Record {
             topic: file.topic.clone(),
             partition: Some(file.partition),

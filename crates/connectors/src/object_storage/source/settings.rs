@@ -20,6 +20,8 @@ pub(in super::super) struct Settings {
     pub(super) store: ObjectStoreConfig,
     pub(super) format: Format,
     pub(super) topics_dir: String,
+    /// The bucket and `topics.dir`, as offsets name them.
+    pub(super) location: String,
     pub(super) file_delim: String,
     pub(super) batch_size: usize,
     pub(super) poll_interval: Duration,
@@ -30,10 +32,12 @@ pub(in super::super) struct Settings {
 impl Settings {
     pub(in super::super) fn new(config: &Config) -> Result<Self, InvalidConfig> {
         let number = |name: &str, default| config.0.get(name).and_then(|text| text.parse().ok()).unwrap_or(default);
+        let topics_dir = config.string(&sink::TOPICS_DIR)?.trim_matches('/').to_owned();
         Ok(Self {
             store: s3(config)?,
             format: Format::new(config, &sink::FORMAT, &sink::S3_COMPRESSION, &sink::S3_COMPRESSION_LEVEL)?,
-            topics_dir: config.string(&sink::TOPICS_DIR)?.trim_matches('/').to_owned(),
+            location: format!("{}/{topics_dir}", config.string(&sink::S3_BUCKET)?),
+            topics_dir,
             file_delim: config.string(&sink::FILE_DELIM)?,
             batch_size: usize::try_from(config.int(&BATCH_SIZE)?).unwrap_or(1),
             poll_interval: Duration::from_millis(config.long(&POLL_INTERVAL)?.unsigned_abs()),

@@ -84,6 +84,8 @@ fn files_are_read_back_into_their_partitions() {
                 assert_eq!(read_all.iter().map(|record| values(&record.record.value)).collect::<Vec<_>>(), expected);
             }
 
+            assert_eq!(read_all[0].source_offset["location"].as_str(), Some("b/topics"));
+
             // Another task goes on after the last record whose offset is stored.
             let mut next = source(root, format, Stored::of(&read_all[..4]));
             assert_eq!(read(&mut next, 5).await, read_all[4..]);

@@ -47,6 +47,8 @@ pub(super) enum Ddl {
     Database {
         name: String,
         charset: Option<String>,
+        /// Whether a database that exists keeps its character set.
+        is_if_missing: bool,
     },
     DropDatabase(String),
     /// A statement that changes a table, or an unknown one, in a way that is not understood.
@@ -124,9 +126,9 @@ impl Reader<'_> {
     fn create(&mut self) -> Option<Ddl> {
         self.cursor.take("OR REPLACE");
         if self.cursor.take_any(&["DATABASE", "SCHEMA"]) {
-            self.cursor.take("IF NOT EXISTS");
+            let is_if_missing = self.cursor.take("IF NOT EXISTS");
             let name = self.database()?;
-            return Some(Ddl::Database { name, charset: table_charset(self.cursor) });
+            return Some(Ddl::Database { name, charset: table_charset(self.cursor), is_if_missing });
         }
         let is_unique = self.cursor.take("UNIQUE");
         if is_unique || self.cursor.take_any(&["FULLTEXT", "SPATIAL"]) || self.cursor.has("INDEX") {
@@ -191,7 +193,8 @@ impl Reader<'_> {
         if self.cursor.take_any(&["DATABASE", "SCHEMA"]) {
             let has_name = !["CHARACTER", "CHARSET", "COLLATE", "DEFAULT"].iter().any(|word| self.cursor.has(word));
             let name = if has_name { self.database()? } else { self.database.to_owned() };
-            return Some(Ddl::Database { name, charset: table_charset(self.cursor) });
+            let charset = table_charset(self.cursor);
+            return Some(Ddl::Database { name, is_if_missing: charset.is_none(), charset });
         }
         self.cursor.take("ONLINE");
         self.cursor.take("IGNORE");

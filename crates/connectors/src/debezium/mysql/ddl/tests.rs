@@ -47,7 +47,7 @@ fn statements_name_the_tables_that_they_change() {
         ("DROP DATABASE IF EXISTS old", Ddl::DropDatabase("old".to_owned())),
         (
             "ALTER DATABASE CHARACTER SET = latin1",
-            Ddl::Database { name: "shop".to_owned(), charset: Some("latin1".to_owned()) },
+            Ddl::Database { name: "shop".to_owned(), charset: Some("latin1".to_owned()), is_if_missing: false },
         ),
         ("CREATE FULLTEXT INDEX i ON a (b)", Ddl::Alter { id: id("shop", "a"), alterations: Vec::new() }),
         ("CREATE DEFINER=`a`@`b` VIEW v AS SELECT 1", Ddl::Other),

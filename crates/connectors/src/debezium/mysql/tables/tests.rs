@@ -71,3 +71,20 @@ fn keys_follow_their_columns() {
     assert_eq!(keys, [("PRIMARY", "id".to_owned()), ("b_2", "b".to_owned())]);
     assert!(layout.columns[0].is_required, "a primary key is never null");
 }
+
+#[test]
+fn a_database_keeps_its_character_set_unless_a_statement_changes_it() {
+    for (sql, expected) in [
+        ("CREATE DATABASE IF NOT EXISTS shop", "gbk"),
+        ("CREATE SCHEMA IF NOT EXISTS shop CHARACTER SET greek", "gbk"),
+        ("ALTER DATABASE shop COMMENT 'a'", "gbk"),
+        ("ALTER DATABASE shop COLLATE greek_bin", "greek"),
+        ("ALTER DATABASE shop CHARACTER SET DEFAULT", "latin1"),
+        ("CREATE OR REPLACE DATABASE shop", "latin1"),
+    ] {
+        let mut tables = Tables::new("latin1");
+        run(&mut tables, "CREATE DATABASE IF NOT EXISTS shop CHARACTER SET gbk");
+        run(&mut tables, sql);
+        assert_eq!(tables.charset("shop"), expected, "{sql}");
+    }
+}

@@ -1,0 +1,50 @@
+//! The watermarks of read-only incremental snapshots in PostgreSQL.
+
+use std::collections::VecDeque;
+
+use super::lsn::Lsn;
+use super::session::{Session, text};
+use crate::database::DatabaseError;
+
+/// The most transactions that [`Streamed`] remembers.
+const MAX_STREAMED: usize = 100_000;
+
+/// The ids of the last transactions of the stream that are not known to be visible to queries.
+#[derive(Debug, Default)]
+pub(super) struct Streamed(VecDeque<u64>);
+
+impl Streamed {
+    /// Starts with all running transactions, because an earlier connection may have delivered any of them.
+    pub(super) async fn at_start(session: &mut Session) -> Result<Self, DatabaseError> {
+        running(session).await.map(Self)
+    }
+
+    pub(super) fn add(&mut self, xid: u64) {
+        if self.0.len() >= MAX_STREAMED {
+            self.0.pop_front();
+        }
+        self.0.push_back(xid);
+    }
+
+    /// Whether all are visible now.
+    pub(super) async fn are_visible(&mut self, session: &mut Session) -> Result<bool, DatabaseError> {
+        if !self.0.is_empty() {
+            let running = running(session).await?;
+            self.0.retain(|xid| running.contains(xid));
+        }
+        Ok(self.0.is_empty())
+    }
+}
+
+/// The transactions that queries do not see yet. Each releases the lock on its own id after it has become visible.
+async fn running(session: &mut Session) -> Result<VecDeque<u64>, DatabaseError> {
+    let rows = session.rows("SELECT transactionid FROM pg_catalog.pg_locks WHERE locktype = 'transactionid'").await?;
+    Ok(rows.iter().filter_map(|row| text(row, 0)?.parse().ok()).collect())
+}
+
+/// The end of the log that the server can stream now.
+pub(super) async fn high(session: &mut Session) -> Result<Lsn, DatabaseError> {
+    let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END";
+    let lsn = session.value(sql).await?.and_then(|lsn| lsn.parse().ok());
+    lsn.ok_or_else(|| DatabaseError::lasting("the server did not return its WAL position"))
+}

@@ -1,0 +1,25 @@
+//! Redis stores bytes, and the records of its sources have strings. Data that is not UTF-8 is refused.
+
+use super::connection::Reply;
+use crate::database::DatabaseError;
+
+/// Whether all strings of a reply are UTF-8.
+pub(super) fn is_text(reply: &Reply) -> bool {
+    match reply {
+        Reply::BulkString(bytes) => str::from_utf8(bytes).is_ok(),
+        Reply::Array(elements) => elements.iter().all(is_text),
+        _ => true,
+    }
+}
+
+/// Fails for a key or stream entry that is not UTF-8. With `errors.tolerance=all` it logs that the caller skips it.
+pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), DatabaseError> {
+    if is_tolerant {
+        tracing::error!(item, "skipped Redis data that is not valid UTF-8");
+        return Ok(());
+    }
+    Err(DatabaseError::lasting(format!(
+        "{item} has data that is not valid UTF-8, which a record cannot hold. With errors.tolerance=all it is skipped, \
+         and is lost to the topic"
+    )))
+}

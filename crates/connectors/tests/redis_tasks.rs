@@ -1,0 +1,96 @@
+//! Redis tasks with missing replicas, a busy server and binary data.
+
+use std::collections::BTreeSet;
+
+use ottla_connect_api::config::Config;
+use ottla_connect_api::connector::Plugin;
+use ottla_connect_api::data::Value;
+use ottla_connectors::redis::{RedisKeysSource, RedisSink, RedisStreamSource};
+use ottla_env::task::Runtime;
+
+use crate::redis_failover::records;
+use crate::support::{config, eventually};
+use crate::systems::redis::Redis;
+use crate::systems::with_access;
+use crate::tasks::{poll, source};
+
+fn with_redis(test: impl AsyncFnOnce(Redis)) {
+    Runtime::new(2).unwrap().block_on(async {
+        if let Some(redis) = Redis::start().await {
+            test(redis).await;
+        }
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn a_missing_replica_causes_no_duplicates() {
+    with_redis(async |redis| {
+        let own = [("redis.wait.replicas", "1"), ("redis.wait.timeout", "20")];
+        let mut sink = RedisSink.sink_task(Config(config(&with_access(&own, &redis.access())))).unwrap();
+        let waits = || {
+            let calls =
+                |line: &String| line.strip_prefix("cmdstat_wait:calls=")?.split(',').next()?.parse::<u32>().ok();
+            redis.run(&["INFO", "commandstats"]).iter().find_map(calls).unwrap_or_default()
+        };
+        // The replica is missing at the start of the task, and then lost between two batches.
+        for (number, while_waiting) in [(0, "0"), (1, "2")] {
+            let before = waits();
+            let late_replica = async {
+                eventually("WAIT times out repeatedly", async || waits() > before + 3).await;
+                assert_eq!(redis.run(&["XLEN", "s"]), [while_waiting]);
+                redis.replica().await
+            };
+            let (written, replica) = tokio::join!(sink.put(records(&["s"], number..number + 1)), late_replica);
+            written.unwrap();
+            assert_eq!(replica.run(&["XLEN", "s"]), [(number + 1).to_string()]);
+        }
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn the_scan_ends_while_keys_keep_changing() {
+    with_redis(async |redis| {
+        let write =
+            |prefix| redis.run(&["EVAL", "for n = 1, 100 do redis.call('INCR', ARGV[1] .. n) end", "0", prefix]);
+        write("old");
+        let mut task = source(&RedisKeysSource, &with_access(&[("batch.size", "10")], &redis.access()), None);
+        let mut keys = BTreeSet::new();
+        eventually("all keys are read", async || {
+            write("hot");
+            keys.extend(poll(&mut *task).await.unwrap().iter().map(|record| format!("{:?}", record.record.key.value)));
+            keys.len() == 200
+        })
+        .await;
+
+        redis.run(&["CONFIG", "SET", "notify-keyspace-events", "Kx"]);
+        let refused = poll(&mut *source(&RedisKeysSource, &with_access(&[], &redis.access()), None)).await.unwrap_err();
+        assert!(refused.0.contains("notify-keyspace-events"), "{refused}");
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn binary_data_fails_the_task_or_is_skipped() {
+    with_redis(async |redis| {
+        let script = r"redis.call('XADD', 's', '1-0', 'a', '\255'); redis.call('XADD', 's', '2-0', 'a', 'b');
+                       redis.call('MSET', 'k1', '\255', 'k\255', 'b', 'k2', 'b')";
+        redis.run(&["EVAL", script, "0"]);
+        let cases: [(&dyn Plugin, _, _, _); 2] = [
+            (&RedisStreamSource, ("redis.stream.name", "s"), "2-0", Some("s")),
+            (&RedisKeysSource, ("redis.keys.pattern", "k*"), "k2", None),
+        ];
+        for (plugin, own, valid, stream) in cases {
+            let task = |tolerance| {
+                source(plugin, &with_access(&[own, ("errors.tolerance", tolerance)], &redis.access()), None)
+            };
+            let mut strict = task("none");
+            let refused = poll(&mut *strict).await.unwrap_err();
+            assert!(refused.0.contains("not valid UTF-8") && strict.needs_user(), "{refused}");
+            let [record] = <[_; 1]>::try_from(poll(&mut *task("all")).await.unwrap()).unwrap();
+            assert_eq!(record.record.key.value, Value::String(valid.to_owned()));
+            assert_eq!(record.source_offset.get("stream").and_then(|name| name.as_str()), stream);
+        }
+    });
+}
