@@ -97,6 +97,7 @@ cargo xtask VERB
   compat sql | streams-java
                       the same SELECT as a push, a pull and a persistent query; applications of Kafka Streams in Java and in
                       Rust that write the same, and take over each other's state
+  compat stores       connectors and tiered storage against ClickHouse, OpenSearch, SeaweedFS and Azurite
   compat debezium     records of Debezium's connectors and of Ottla's, from the same databases
   semver              public items of the crates, compared with those of the last release
   fuzz [TARGET [SECONDS]]

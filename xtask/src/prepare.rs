@@ -134,6 +134,18 @@ impl Prepared {
         self.mysql = self.keep("MySQL", conda::install("mysql-server"));
     }
 
+    /// The servers for `cargo xtask compat stores`.
+    pub(crate) fn stores(&mut self, root: &Path) {
+        let target = crate::shell::target();
+        let compat = target.join("compat");
+        programs::install(programs::STORES, &mut self.lacking);
+        self.keep("SeaweedFS", conda::install("seaweedfs"));
+        self.keep("Azurite", clients::azurite(root, &compat));
+        self.keep("OpenSearch", kafka::jars(root, &target.join("kafka"), "opensearch"));
+        self.keep("the ClickHouse server", programs::clickhouse_server());
+        self.keep("chDB", clients::python(root, &compat, "requirements-clickhouse"));
+    }
+
     /// Keeps what a step brought, or why it brought nothing.
     fn keep<T>(&mut self, what: &str, result: Result<T>) -> Option<T> {
         match result {
@@ -173,6 +185,7 @@ pub(crate) fn everything(root: &Path) -> Prepared {
     prepared.copiers(root);
     prepared.iceberg(root);
     prepared.debezium(root);
+    prepared.stores(root);
     prepared
 }
 
