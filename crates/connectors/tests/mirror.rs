@@ -313,7 +313,7 @@ fn heartbeats_have_a_topic_of_their_own() {
 }
 
 #[test]
-fn a_source_that_does_not_answer_leaves_a_connector_without_tasks_that_tries_again() {
+fn a_source_that_does_not_answer_fails_a_connector_without_tasks() {
     Runtime::new(2).unwrap().block_on(async {
         let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -326,8 +326,8 @@ fn a_source_that_does_not_answer_leaves_a_connector_without_tasks_that_tries_aga
         ];
         let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         let mut connector = Mirror::Source.connector(config).unwrap();
-        assert!(connector.task_configs(1).await.unwrap().is_empty());
-        assert!(time::timeout(Duration::from_millis(50), connector.changed()).await.is_err());
+        let error = connector.task_configs(1).await.unwrap_err().to_string();
+        assert!(error.starts_with("the source cluster"), "{error}");
         closing.abort();
     });
 }

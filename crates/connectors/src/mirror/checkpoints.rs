@@ -13,10 +13,10 @@ use ottla_schemas::json::Json;
 
 use super::data;
 use super::filter::Filter;
-use super::groups::TASK_GROUPS;
+use super::groups::{TASK_GROUPS, readable_offsets};
 use super::properties as p;
 use super::records::{Checkpoint, OffsetSync};
-use super::settings::{Job, Settings, Side, failed};
+use super::settings::{Job, Settings, Side};
 use super::syncs::Pairs;
 use super::tail::Tail;
 use crate::selection::try_filter;
@@ -109,7 +109,7 @@ impl CheckpointTask {
         self.read_pairs(&source, &target).await?;
         let mut found = Vec::new();
         for (group, last) in &self.groups {
-            let offsets = source.group_offsets(group).await.map_err(|e| failed(Side::Source, e))?;
+            let offsets = readable_offsets(&source, group).await?;
             let offsets = try_filter(&offsets, |(tp, _)| self.topics.selects(&tp.topic))?.into_iter();
             let checkpoints = offsets.filter_map(|(tp, offset)| self.checkpoint(group, tp, offset));
             found.extend(checkpoints.filter(|new| last.get(&partition(new)).is_none_or(|last| is_news(new, last))));
@@ -207,7 +207,8 @@ impl SourceTask for CheckpointTask {
             if self.emit.is_due() {
                 let outcome = self.checkpoints().await;
                 self.emit.ended(&outcome, "translating the offsets of groups");
-                return Ok(outcome.unwrap_or_default());
+                // A task that has never read an offset sync probably lacks a permission, and must not look healthy.
+                return if self.pairs.is_empty() { outcome } else { Ok(outcome.unwrap_or_default()) };
             }
             if self.sync.is_due() {
                 let outcome = self.sync_groups().await;

@@ -1,9 +1,9 @@
 //! [`CheckpointConnector`]: finds the consumer groups to replicate, and divides them among tasks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ottla_client::Admin;
+use ottla_client::{Admin, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
 use ottla_connect_api::{DataError, Work};
@@ -71,10 +71,16 @@ impl CheckpointConnector {
             if !is_consumers || !self.groups.selects(&group.id)? {
                 continue;
             }
-            let offsets = source.group_offsets(&group.id).await.map_err(|e| failed(Side::Source, e))?;
+            let offsets = readable_offsets(&source, &group.id).await?;
             if !try_filter(offsets.keys(), |tp| self.topics.selects(&tp.topic))?.is_empty() {
                 wanted.insert(group.id);
             }
+        }
+        if wanted.is_empty() {
+            tracing::warn!(
+                source = self.settings.source,
+                "no tasks: no group that the user may describe matches `groups` and `topics`"
+            );
         }
         let is_changed = wanted != self.known;
         self.known = wanted;
@@ -89,6 +95,20 @@ impl CheckpointConnector {
     }
 }
 
+/// The offsets of a group; none if the user may not describe it. ListGroups can return such groups.
+pub(super) async fn readable_offsets(
+    source: &Admin,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, DataError> {
+    match source.group_offsets(group).await {
+        Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
+            tracing::warn!(group, %error, "the offsets of a group are not replicated");
+            Ok(BTreeMap::new())
+        }
+        offsets => offsets.map_err(|e| failed(Side::Source, e)),
+    }
+}
+
 impl Connector for CheckpointConnector {
     fn task_configs(&mut self, max: usize) -> Work<'_, Result<Vec<Config>, DataError>> {
         Box::pin(async move {
@@ -98,6 +118,7 @@ impl Connector for CheckpointConnector {
             if self.known.is_empty() {
                 let outcome = self.refresh_groups().await;
                 self.refresh.ended(&outcome, "looking for groups");
+                outcome?;
             }
             let groups: Vec<&str> = self.known.iter().map(String::as_str).collect();
             let tasks = max.min(groups.len());
@@ -115,7 +136,8 @@ impl Connector for CheckpointConnector {
                 time::sleep_until(due).await;
                 let outcome = self.refresh_groups().await;
                 self.refresh.ended(&outcome, "looking for groups");
-                if outcome.unwrap_or_default() {
+                // Without tasks, `task_configs` reports the failure in the status of the connector.
+                if outcome.unwrap_or(self.known.is_empty()) {
                     return;
                 }
             }

@@ -121,7 +121,10 @@ impl Settings {
     ) -> Result<(), DataError> {
         let cluster = self.config.below(&format!("{}.cluster.", side.name()));
         let of_clients = ClientConfig::names();
-        let cluster = cluster.0.into_iter().filter(|(name, _)| of_clients.contains(&name.as_str()));
+        // An unknown security property must be reported, not dropped.
+        let is_security = |name: &str| name.starts_with("sasl.") || name.starts_with("ssl.");
+        let cluster =
+            cluster.0.into_iter().filter(|(name, _)| of_clients.contains(&name.as_str()) || is_security(name));
         let mut of_kind = self.config.below(kind).0;
         // These are properties of the connector.
         of_kind.retain(|name, _| !matches!(name.as_str(), "poll.timeout.ms" | "timeout.ms"));

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::{Consumer, ConsumerRecord, Error, Producer, ProducerRecord, TopicPartition};
+use futures_util::FutureExt as _;
+use ottla_client::{Consumer, ConsumerRecord, Delivery, Error, Producer, ProducerRecord, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{self, OffsetReader, SourceKey, SourceRecord};
 use ottla_connect_api::data::Record;
@@ -136,6 +137,8 @@ struct Syncs {
     topic: String,
     most_lag: i64,
     producer: Option<Producer>,
+    /// The last pair that was sent. Its outcome reveals a missing permission.
+    last_sent: Option<Delivery>,
     retry_at: Instant,
     paces: BTreeMap<TopicPartition, Pace>,
     /// At most [`MAX_PENDING`], and one of each partition beyond.
@@ -153,6 +156,7 @@ impl Syncs {
             topic,
             most_lag: settings.config.long(&p::OFFSET_LAG)?,
             producer: None,
+            last_sent: None,
             retry_at: Instant::now(),
             paces: BTreeMap::new(),
             pending: VecDeque::new(),
@@ -197,6 +201,9 @@ impl Syncs {
     }
 
     async fn send_pending(&mut self) -> Result<(), DataError> {
+        if let Some(Err(e)) = self.last_sent.take().and_then(|delivery| delivery.into_future().now_or_never()) {
+            return Err(failed(self.side, e));
+        }
         while let Some((tp, (upstream, downstream))) = self.pending.front() {
             let sync = OffsetSync {
                 topic: tp.topic.to_string(),
@@ -216,7 +223,7 @@ impl Syncs {
                 }
             };
             // A pair that is lost makes translated offsets less exact, until the next one.
-            drop(producer.send(record).await.map_err(|e| failed(self.side, e))?);
+            self.last_sent = Some(producer.send(record).await.map_err(|e| failed(self.side, e))?);
             self.pending.pop_front();
         }
         Ok(())

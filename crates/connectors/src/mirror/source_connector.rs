@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ottla_client::admin::acl::{ANY, AclFilter, ResourceType};
-use ottla_client::admin::{ConfigResource, NewTopic};
-use ottla_client::{Admin, ErrorCode, TopicPartition};
+use ottla_client::admin::{ConfigEntry, ConfigResource, NewTopic};
+use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
 use ottla_connect_api::{DataError, Work};
@@ -20,6 +20,9 @@ use super::topics::{self, ConfigRules, Partitions};
 pub(super) const TASK_PARTITIONS: &str = "task.assigned.partitions";
 /// The number of a task, in its configuration.
 pub(super) const TASK_INDEX: &str = "task.index";
+/// The advice for a source that does not reveal the properties of a topic.
+const WITHOUT_CONFIGS: &str = "Grant DescribeConfigs, create the copy yourself, or set sync.topic.configs.enabled=false. \
+    With that setting the copy gets the target's default retention, which may delete records that the source keeps";
 
 /// Finds the topics to replicate, creates their copies, and divides the partitions among tasks.
 #[derive(Debug)]
@@ -71,7 +74,9 @@ impl SourceConnector {
             let (side, topic) = self.settings.offset_syncs()?;
             let admin = if side == Side::Source { &source } else { &target };
             let replicas = self.settings.config.int(&p::SYNCS_REPLICATION_FACTOR)?;
-            topics::create_compacted(admin, side, &topic, replicas).await?;
+            let advice = "Create it, or select the other cluster with offset-syncs.topic.location";
+            let created = topics::create_compacted(admin, side, &topic, replicas).await;
+            created.map_err(|e| DataError::new(format!("{e}. {advice}")))?;
         }
         self.clients = Some((source.clone(), target.clone()));
         Ok((source, target))
@@ -80,38 +85,62 @@ impl SourceConnector {
     /// Looks for new topics and partitions; `true` if the tasks must be divided again.
     async fn refresh_topics(&mut self) -> Result<bool, DataError> {
         let (source, target) = self.clients().await?;
-        let mut wanted = Partitions::new();
-        let mut remotes = BTreeMap::new();
+        let mut selected = Vec::new();
         for (topic, partitions) in topics::list(&source, Side::Source).await? {
-            if let Some(remote) = self.remote(&topic)? {
-                remotes.insert(topic.clone(), (remote, partitions));
-                wanted.insert(topic, partitions);
-            }
+            selected.extend(self.remote(&topic)?.map(|remote| (topic, remote, partitions)));
         }
         let existing = topics::list(&target, Side::Target).await?;
-        let (mut missing, mut grown) = (Vec::new(), Partitions::new());
-        for (topic, (remote, partitions)) in remotes {
-            match existing.get(&remote) {
-                None => missing.push(self.copy_of(&source, topic, remote, partitions).await?),
-                Some(count) if *count < partitions => drop(grown.insert(remote, partitions)),
+        let (mut missing, mut grown, mut denied) = (Vec::new(), Partitions::new(), BTreeMap::new());
+        for (topic, remote, partitions) in &selected {
+            match existing.get(remote) {
+                None => match self.source_configs(&source, topic).await {
+                    Ok(configs) => missing.push(self.copy_of(&configs, remote.clone(), *partitions)?),
+                    Err(e) if e.is_unsupported_or_denied() => {
+                        denied.insert(remote.clone(), failed(Side::Source, format!("{e}. {WITHOUT_CONFIGS}")));
+                    }
+                    Err(e) => return Err(failed(Side::Source, e)),
+                },
+                Some(count) if count < partitions => drop(grown.insert(remote.clone(), *partitions)),
                 Some(_) => {}
             }
         }
-        create(&target, &missing, &grown).await?;
+        denied.extend(create(&target, &missing, &grown).await?);
+        let mut wanted = Partitions::new();
+        for (topic, remote, partitions) in selected {
+            // A partition that the target lacks would block all other partitions of its task.
+            let usable = if denied.contains_key(&remote) { existing.get(&remote).copied() } else { Some(partitions) };
+            wanted.extend(usable.map(|partitions| (topic, partitions)));
+        }
+        for (topic, error) in &denied {
+            tracing::error!(topic, %error, "partitions that cannot be created in the target are not replicated");
+        }
+        if wanted.is_empty() && self.known.is_empty() {
+            denied.into_values().next().map_or(Ok(()), Err)?;
+            tracing::warn!(
+                source = self.settings.source,
+                "no tasks: `topics` matches no topic that the user may describe"
+            );
+        }
         let is_changed = wanted != self.known;
         self.known = wanted;
         Ok(is_changed)
     }
 
-    async fn copy_of(
-        &self,
-        source: &Admin,
-        topic: String,
-        name: String,
-        partitions: i32,
-    ) -> Result<NewTopic, DataError> {
-        let configs = source.describe_configs(&ConfigResource::Topic(topic)).await;
-        let configs = self.rules.of_new(&configs.map_err(|e| failed(Side::Source, e))?)?;
+    /// The properties for a new copy. They are optional only if the user has disabled their replication.
+    async fn source_configs(&self, source: &Admin, topic: &str) -> Result<Vec<ConfigEntry>, Error> {
+        match source.describe_configs(&ConfigResource::Topic(topic.to_owned())).await {
+            Err(error)
+                if error.is_unsupported_or_denied() && self.settings.config.boolean(&p::SYNC_CONFIGS) == Ok(false) =>
+            {
+                tracing::warn!(topic, %error, "the copy of a topic gets the default properties of the target");
+                Ok(Vec::new())
+            }
+            described => described,
+        }
+    }
+
+    fn copy_of(&self, configs: &[ConfigEntry], name: String, partitions: i32) -> Result<NewTopic, DataError> {
+        let configs = self.rules.of_new(configs)?;
         let replicas = i16::try_from(self.settings.config.int(&p::REPLICATION_FACTOR)?).ok();
         Ok(NewTopic {
             name,
@@ -127,6 +156,12 @@ impl SourceConnector {
         for topic in self.known.keys() {
             let Some(remote) = self.remote(topic)? else { continue };
             let entries = source.describe_configs(&ConfigResource::Topic(topic.clone())).await;
+            if let Err(error) = &entries
+                && error.is_unsupported_or_denied()
+            {
+                tracing::warn!(topic, %error, "the properties of a topic cannot be replicated");
+                continue;
+            }
             let changes = self.rules.changes(&entries.map_err(|e| failed(Side::Source, e))?)?;
             if let Err(e) = target.alter_configs(&ConfigResource::Topic(remote.clone()), &changes, false).await {
                 tracing::warn!("the properties of topic {remote} cannot be replicated: {e}");
@@ -151,14 +186,16 @@ impl SourceConnector {
                 self.acls = Job::new(None, Duration::ZERO);
                 return Ok(());
             }
-            acls => acls.map_err(|e| failed(Side::Source, e))?,
+            Err(e) => return acls_failed(Side::Source, &e),
+            Ok(acls) => acls,
         };
         let remote = |topic: &str| self.remote(topic).ok().flatten();
         let acls: BTreeSet<_> = acls.iter().filter_map(|acl| topics::remote_acl(acl, remote)).collect();
         let acls: Vec<_> = acls.into_iter().collect();
         if !acls.is_empty() {
-            let outcomes = target.create_acls(&acls).await.map_err(|e| failed(Side::Target, e))?;
-            outcomes.into_iter().collect::<Result<(), _>>().map_err(|e| failed(Side::Target, e))?;
+            let created =
+                target.create_acls(&acls).await.and_then(|outcomes| outcomes.into_iter().collect::<Result<(), _>>());
+            created.or_else(|e| acls_failed(Side::Target, &e))?;
         }
         Ok(())
     }
@@ -168,7 +205,8 @@ impl SourceConnector {
         let mut is_changed = false;
         if self.refresh.is_due() {
             let outcome = self.refresh_topics().await;
-            is_changed = *outcome.as_ref().unwrap_or(&false);
+            // Without tasks, `task_configs` reports the failure in the status of the connector.
+            is_changed = *outcome.as_ref().unwrap_or(&self.known.is_empty());
             self.refresh.ended(&outcome, "looking for topics");
         }
         if self.configs.is_due() {
@@ -192,6 +230,7 @@ impl Connector for SourceConnector {
             if self.known.is_empty() {
                 let outcome = self.refresh_topics().await;
                 self.refresh.ended(&outcome, "looking for topics");
+                outcome?;
             }
             Ok(divide(&self.known, max).iter().enumerate().map(|(index, part)| self.task(index, part)).collect())
         })
@@ -224,20 +263,50 @@ impl SourceConnector {
     }
 }
 
-/// Creates copies of topics and adds partitions to others. One that the target refuses does not hinder the rest.
-async fn create(target: &Admin, missing: &[NewTopic], grown: &Partitions) -> Result<(), DataError> {
+/// A cluster that lacks or denies ACL requests is asked again at the normal interval, not after a short retry delay.
+fn acls_failed(side: Side, error: &Error) -> Result<(), DataError> {
+    if !error.is_unsupported_or_denied() {
+        return Err(failed(side, error));
+    }
+    tracing::warn!(?side, %error, "ACLs are not replicated; sync.topic.acls.enabled=false ends the attempts");
+    Ok(())
+}
+
+/// Creates copies of topics and adds partitions to others. Returns the topics for which the target denies it. After
+/// other errors, the producer of a task may still create the topic.
+async fn create(
+    target: &Admin,
+    missing: &[NewTopic],
+    grown: &Partitions,
+) -> Result<Vec<(String, DataError)>, DataError> {
     let mut refused = Vec::new();
     if !missing.is_empty() {
-        let outcomes = target.create_topics(missing, false).await.map_err(|e| failed(Side::Target, e))?;
-        refused.extend(outcomes.into_values().filter_map(Result::err));
+        refused.extend(refusals(target.create_topics(missing, false).await, missing.iter().map(|topic| &topic.name))?);
     }
     if !grown.is_empty() {
-        let outcomes = target.create_partitions(grown).await.map_err(|e| failed(Side::Target, e))?;
-        refused.extend(outcomes.into_values().filter_map(Result::err));
+        refused.extend(refusals(target.create_partitions(grown).await, grown.keys())?);
     }
-    refused.retain(|e| e.code() != Some(ErrorCode::TopicAlreadyExists));
-    refused.iter().for_each(|e| tracing::error!("the copy of a topic cannot be created: {e}"));
-    Ok(())
+    let mut denied = Vec::new();
+    for (topic, error) in refused {
+        if error.is_unsupported_or_denied() {
+            denied.push((topic, failed(Side::Target, error)));
+        } else if error.code() != Some(ErrorCode::TopicAlreadyExists) {
+            tracing::error!(topic, %error, "the copy of a topic cannot be created");
+        }
+    }
+    Ok(denied)
+}
+
+/// The errors of a request by topic. If the whole request is denied, all its topics have that error.
+fn refusals<'t, T>(
+    response: Result<BTreeMap<String, Result<T, Error>>, Error>,
+    topics: impl Iterator<Item = &'t String>,
+) -> Result<Vec<(String, Error)>, DataError> {
+    match response {
+        Ok(outcomes) => Ok(outcomes.into_iter().filter_map(|(topic, outcome)| Some((topic, outcome.err()?))).collect()),
+        Err(e) if e.is_unsupported_or_denied() => Ok(topics.map(|topic| (topic.clone(), e.clone())).collect()),
+        Err(e) => Err(failed(Side::Target, e)),
+    }
 }
 
 /// Deals partitions out to at most `max` tasks, so that those of a topic are at different ones.

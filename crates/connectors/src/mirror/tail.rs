@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::{Admin, Consumer, ConsumerRecord, TopicPartition};
+use ottla_client::{Admin, Consumer, ConsumerRecord, ErrorCode, TopicPartition};
 use ottla_connect_api::DataError;
 use ottla_env::time::Instant;
 
@@ -31,6 +31,9 @@ impl Tail {
         topic: &str,
     ) -> Result<Option<Self>, DataError> {
         let found = admin.describe_topics(&[topic.to_owned()]).await.map_err(|e| failed(side, e))?;
+        if let Some(denied) = found.iter().find(|view| view.error == ErrorCode::TopicAuthorizationFailed) {
+            return Err(failed(side, format!("topic {topic}: {}", denied.error)));
+        }
         if found.iter().all(|topic| topic.partitions.is_empty()) {
             return Ok(None);
         }

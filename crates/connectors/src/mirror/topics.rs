@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use ottla_client::Admin;
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use ottla_client::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
-use ottla_client::{Admin, ErrorCode};
 use ottla_connect_api::DataError;
 
 use super::filter::Filter;
@@ -31,14 +31,8 @@ pub(super) async fn create_compacted(admin: &Admin, side: Side, name: &str, repl
         configs: BTreeMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]),
         ..NewTopic::default()
     };
-    let outcomes = admin.create_topics(&[topic], false).await.map_err(|e| failed(side, e))?;
-    for outcome in outcomes.into_values() {
-        match outcome {
-            Err(e) if e.code() != Some(ErrorCode::TopicAlreadyExists) => return Err(failed(side, e)),
-            _ => {}
-        }
-    }
-    Ok(())
+    let created = admin.create_topic_if_missing(topic, false).await;
+    created.map_err(|e| failed(side, format!("cannot create the compacted topic {name}: {e}")))
 }
 
 /// How topic properties of the source become those of the target.
