@@ -18,6 +18,6 @@ pub(crate) use groups::{GroupPage, readers};
 pub use groups::{ListedGroup, Reader, groups};
 pub use majority::{LostMajority, MissingVoter, quorum};
 pub(crate) use topic::offsets;
-pub use topic::{Topic, TopicPartition, topic, view};
+pub use topic::{Topic, TopicPartition, topic, view, visible_topic};
 pub use topics::{ListedTopic, sizes, topics};
 pub(crate) use topics::{TopicOrder, TopicPage};

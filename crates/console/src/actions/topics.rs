@@ -196,7 +196,11 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, name) = (scope.admin()?, arguments.required(TOPIC.name()));
     let found = report::view(&admin, &name).await?;
-    let mut described = json!(report::topic(&admin, &found, false).await?);
+    let (topic, configs_error) = report::visible_topic(&admin, &found, false).await?;
+    let mut described = json!(topic);
+    if let Some(error) = configs_error {
+        described["configs_error"] = json!(error.to_string());
+    }
     let sizes = report::sizes(&admin, std::slice::from_ref(&found)).await.unwrap_or_default();
     for partition in described["partitions"].as_array_mut().into_iter().flatten() {
         let index = partition["partition"].as_i64().and_then(|index| i32::try_from(index).ok()).unwrap_or(-1);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use ottla_client::ClientConfig;
+use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig};
 use ottla_config::effect::{name_in_use, refused};
 use ottla_config::typed::{list, millis};
 use ottla_config::{ConfigError, Row, Unserved, properties, rows};
@@ -183,6 +183,10 @@ impl ConsoleConfig {
             "read.only" => cluster.is_read_only = text.as_deref() == Some("true"),
             _ if Schemas::has(property) => {
                 cluster.registry.insert(property.to_owned(), value.to_owned());
+            }
+            // The client configurations of hosted services contain such properties.
+            _ if ProducerConfig::ROWS.iter().chain(ConsumerConfig::ROWS).any(|row| row.name == property) => {
+                tracing::warn!(cluster = name, property, "a property of producers or consumers has no effect");
             }
             _ => return cluster.client.set(property, value),
         }

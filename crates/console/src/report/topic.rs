@@ -47,9 +47,23 @@ pub struct TopicPartition {
 /// # Errors
 /// When the topic may not be described, or no broker answers.
 pub async fn topic(admin: &Admin, topic: &TopicView, all_configs: bool) -> Result<Topic, Error> {
+    let (topic, configs_error) = visible_topic(admin, topic, all_configs).await?;
+    configs_error.map_or(Ok(topic), Err)
+}
+
+/// As [`topic`]. If the cluster lacks or denies DescribeConfigs, returns the topic without properties, and that error.
+#[doc(hidden)]
+pub async fn visible_topic(
+    admin: &Admin,
+    topic: &TopicView,
+    all_configs: bool,
+) -> Result<(Topic, Option<Error>), Error> {
     let starts = offsets(admin, topic, OffsetSpec::Earliest).await?;
     let ends = offsets(admin, topic, OffsetSpec::Latest).await?;
-    let configs = admin.describe_configs(&ConfigResource::Topic(topic.name.to_string())).await?;
+    let (configs, configs_error) = match admin.describe_configs(&ConfigResource::Topic(topic.name.to_string())).await {
+        Err(error) if error.is_unsupported_or_denied() => (Vec::new(), Some(error)),
+        configs => (configs?, None),
+    };
     let wanted = |c: &ConfigEntry| all_configs || c.source == ConfigSource::Topic;
     let partition = |p: &PartitionView| TopicPartition {
         partition: p.partition,
@@ -60,13 +74,14 @@ pub async fn topic(admin: &Admin, topic: &TopicView, all_configs: bool) -> Resul
         start_offset: starts.get(&p.partition).copied(),
         end_offset: ends.get(&p.partition).copied(),
     };
-    Ok(Topic {
+    let topic = Topic {
         name: topic.name.to_string(),
         topic_id: topic.id.to_string(),
         internal: topic.is_internal,
         partitions: topic.partitions.iter().map(partition).collect(),
         configs: configs.into_iter().filter(wanted).map(|c| (c.name, c.value)).collect(),
-    })
+    };
+    Ok((topic, configs_error))
 }
 
 /// Returns offsets of the partitions that have a leader.

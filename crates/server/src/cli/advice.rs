@@ -45,6 +45,8 @@ fn for_connection(error: &ConnectionError) -> Option<String> {
             "the name is not known here; check the spelling of --bootstrap-server, or the broker's advertised.listeners"
                 .to_owned()
         }
+// The unreachable host may be an identity provider or a KDC.
+ConnectionError::Connect { source, .. } if source.kind() == std::io::ErrorKind::HostUnreachable => return None,
         ConnectionError::Connect { .. } => {
             "is a broker running there? Start one with `ottla server`, or name another with --bootstrap-server"
                 .to_owned()
@@ -61,7 +63,7 @@ fn for_connection(error: &ConnectionError) -> Option<String> {
         ConnectionError::NoCommonVersion { api: "Metadata", address, .. } => {
             format!("{address} is a controller listener; name a listener for clients, often port 9092")
         }
-        ConnectionError::NoCommonVersion { .. } => "upgrade the older side".to_owned(),
+        ConnectionError::NoCommonVersion { .. } => "upgrade the older side; a hosted service may not offer this request at all".to_owned(),
         ConnectionError::Busy { .. }
         | ConnectionError::Encode(_)
         | ConnectionError::Decode { .. }

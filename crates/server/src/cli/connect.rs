@@ -47,9 +47,19 @@ pub(crate) struct ConnectArgs {
 }
 
 impl ConnectArgs {
+    /// The servers that the command uses, for messages.
     fn bootstrap_server(&self) -> String {
-        let from_environment = || std::env::var(BOOTSTRAP_VARIABLE).ok().filter(|s| !s.trim().is_empty());
-        self.bootstrap_server.clone().or_else(from_environment).unwrap_or_else(|| "localhost:9092".to_owned())
+        let from_file = || {
+            let properties = client_file::read(self.command_config.as_ref()?).ok()?;
+            Some(properties.into_iter().rfind(|property| property.key == "bootstrap.servers")?.value)
+        };
+        let given = self.properties.iter().rfind(|(key, _)| key == "bootstrap.servers").map(|(_, value)| value);
+        given.or(self.bootstrap_server.as_ref()).cloned().or_else(from_file).unwrap_or_else(Self::default_server)
+    }
+
+    fn default_server() -> String {
+        let from_environment = std::env::var(BOOTSTRAP_VARIABLE).ok().filter(|s| !s.trim().is_empty());
+        from_environment.unwrap_or_else(|| "localhost:9092".to_owned())
     }
 
     /// Sets the defaults of a tool, then the properties of the file, then those of the command line.
@@ -60,7 +70,7 @@ impl ConnectArgs {
     ) -> Result<(), ConfigError> {
         // Properties of the schema registry belong to another client.
         let mut set = |key: &str, value: &str| if Schemas::has(key) { Ok(()) } else { set(key, value) };
-        set("bootstrap.servers", &self.bootstrap_server())?;
+        set("bootstrap.servers", &Self::default_server())?;
         set("client.id", "ottla-cli")?;
         set("default.api.timeout.ms", PATIENCE_MS)?;
         if let Some(path) = &self.command_config {

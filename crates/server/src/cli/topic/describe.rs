@@ -32,7 +32,9 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     let mut first_error = None;
     for topic in admin.describe_topics(&args.topics).await? {
         if topic.error == ErrorCode::None {
-            described.push(report::topic(&admin, &topic, args.all_configs).await?);
+            let (topic, configs_error) = report::visible_topic(&admin, &topic, args.all_configs).await?;
+            described.push(topic);
+            first_error = first_error.or(configs_error);
         } else {
             let error = Error::broker(format!("topic {}", topic.name), topic.error.code(), None);
             first_error.get_or_insert(error);

@@ -60,7 +60,7 @@ async fn list(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Ans
 async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let name = arguments.required("topic");
     let view = report::view(&context.admin, &name).await?;
-    let topic = report::topic(&context.admin, &view, false).await?;
+    let (topic, configs_error) = report::visible_topic(&context.admin, &view, false).await?;
     let sizes = report::sizes(&context.admin, std::slice::from_ref(&view)).await;
     let size = |partition: i32| sizes.as_ref()?.get(&TopicPartition::new(name.as_str(), partition)).copied();
     let partitions: Vec<Value> = topic
@@ -75,6 +75,8 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
     let total = sizes.is_some().then(|| topic.partitions.iter().filter_map(|p| size(p.partition)).sum::<i64>());
     let answer = Answer::new(format!("The topic has {}.", count(partitions.len(), "partition")));
     let answer = if total.is_none() { answer.note("The user may not see the sizes of partitions.") } else { answer };
+    let answer =
+        if configs_error.is_some() { answer.note("The user may not see the properties of the topic.") } else { answer };
     Ok(answer
         .with("name", topic.name)
         .with("topic_id", topic.topic_id)
