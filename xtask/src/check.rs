@@ -9,9 +9,12 @@ use crate::shell::{BENCH, Cmd, has, root, target, timed};
 use crate::tidy;
 
 /// The Python files that have type annotations. Add every new file.
-const TYPED_PYTHON: [&str; 6] = [
+const TYPED_PYTHON: [&str; 9] = [
     "bench/lookup_partitions.py",
     "bench/paused_leader.py",
+    "compat/hosted/harness.py",
+    "compat/hosted/mocks.py",
+    "compat/hosted/services.py",
     "compat/python/calm_consumer.py",
     "compat/python/calm_producers.py",
     "compat/python/delay.py",
