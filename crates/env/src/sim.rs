@@ -20,6 +20,7 @@
 #![allow(clippy::disallowed_methods)]
 #![allow(unreachable_pub, reason = "`both` exports what `real` exports in release builds")]
 
+mod content;
 mod context;
 mod disk;
 mod executor;
@@ -40,6 +41,7 @@ pub(crate) mod task;
 mod thread;
 pub(crate) mod time;
 mod trace;
+mod usage;
 mod world;
 
 use std::collections::BTreeSet;
@@ -50,6 +52,7 @@ pub use faults::{DiskFaults, DiskOperation};
 pub use host::{Host, host};
 pub use network::Link;
 pub use trace::Trace;
+pub use usage::Usage;
 
 use context::Context;
 use world::World;
@@ -85,6 +88,23 @@ impl Sim {
     #[must_use]
     pub fn untraced(self) -> Self {
         self.world.state.lock().recorder.turn_off();
+        self
+    }
+
+    /// Creates a world for about a hundred hosts. All hosts share one clock, so polls and syncs take a hundredth of
+    /// their usual virtual time, as if the hosts ran in parallel. Equal parts of synced files are stored once.
+    #[must_use]
+    pub fn with_many_hosts(self) -> Self {
+        let mut state = self.world.state.lock();
+        (state.parallelism, state.shared_pages) = (100, Some(content::SharedPages::new()));
+        drop(state);
+        self
+    }
+
+    /// Attributes the increase of a counter, such as the allocated bytes, to the hosts: see [`Host::usage`].
+    #[must_use]
+    pub fn metered(self, counter: fn() -> u64) -> Self {
+        self.world.state.lock().meter = usage::Meter::new(counter, world::MAIN);
         self
     }
 

@@ -15,6 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::content::{Content, SharedPages};
 use super::faults::Faults;
 use super::rng::Rng;
 
@@ -49,9 +50,9 @@ pub(super) enum Node {
 
 #[derive(Debug, Default)]
 pub(super) struct FileNode {
-    pub(super) current: Vec<u8>,
+    pub(super) current: Content,
     pub(super) modified_ms: i64,
-    synced: Vec<u8>,
+    synced: Content,
     pending: Vec<Change>,
     /// A failed sync of the whole file system lost changes, and no sync of this file has reported it.
     pub(super) has_failed: bool,
@@ -61,6 +62,8 @@ pub(super) struct FileNode {
 pub(super) struct DirNode {
     pub(super) current: BTreeMap<String, NodeId>,
     synced: BTreeMap<String, NodeId>,
+    /// No entry has ever referred to a node above this one, in `current` and in `synced`.
+    highest: (NodeId, NodeId),
 }
 
 #[derive(Debug)]
@@ -78,6 +81,19 @@ struct NameChange {
     added: Option<(Name, NodeId)>,
     /// An ignored sync would have made this change durable.
     is_owed: bool,
+}
+
+/// The current or the synced entries of a directory, with their highest node.
+type Names<'a> = (&'a mut BTreeMap<String, NodeId>, &'a mut NodeId);
+
+impl DirNode {
+    fn current_names(&mut self) -> Names<'_> {
+        (&mut self.current, &mut self.highest.0)
+    }
+
+    fn synced_names(&mut self) -> Names<'_> {
+        (&mut self.synced, &mut self.highest.1)
+    }
 }
 
 impl NameChange {
@@ -109,13 +125,13 @@ impl FileNode {
 
     /// Writes to the current content. Fills a gap before `offset` with zeros.
     pub(super) fn write(&mut self, offset: usize, bytes: &[u8]) {
-        put(&mut self.current, offset, bytes);
+        self.current.write(offset, bytes);
         self.pending.push(Change::Write { offset, bytes: bytes.to_vec() });
     }
 
     /// Writes the next part of the last write; the device treats both as one write.
     pub(super) fn write_on(&mut self, offset: usize, bytes: &[u8]) {
-        put(&mut self.current, offset, bytes);
+        self.current.write(offset, bytes);
         match self.pending.last_mut() {
             Some(Change::Write { offset: start, bytes: before }) if *start + before.len() == offset => {
                 before.extend_from_slice(bytes);
@@ -140,14 +156,16 @@ impl FileNode {
     /// Replaces bytes from `at` on, on the medium and in the cache. The length stays the same.
     pub(super) fn rot_to(&mut self, at: usize, bytes: &[u8]) {
         for content in [&mut self.current, &mut self.synced] {
-            for (stored, byte) in content.iter_mut().skip(at).zip(bytes) {
-                *stored = *byte;
+            for (offset, byte) in (at..).zip(bytes) {
+                if let Some(stored) = content.get_mut(offset) {
+                    *stored = *byte;
+                }
             }
         }
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
-        self.current.resize(len, 0);
+        self.current.resize(len);
         self.pending.push(Change::Length(len));
     }
 
@@ -155,6 +173,11 @@ impl FileNode {
         for change in std::mem::take(&mut self.pending) {
             change.apply(&mut self.synced);
         }
+    }
+
+    pub(super) fn share(&mut self, shared: &mut SharedPages) {
+        self.current.share(shared);
+        self.synced.share(shared);
     }
 
     /// A sync that failed: each pending change has reached the disk or never will. Returns whether one was lost.
@@ -188,22 +211,22 @@ impl FileNode {
 }
 
 impl Change {
-    fn apply(&self, content: &mut Vec<u8>) {
+    fn apply(&self, content: &mut Content) {
         match self {
-            Self::Write { offset, bytes } => put(content, *offset, bytes),
-            Self::Length(len) => content.resize(*len, 0),
+            Self::Write { offset, bytes } => content.write(*offset, bytes),
+            Self::Length(len) => content.resize(*len),
         }
     }
 
     /// Applies some of the sectors of a write. A change of length is atomic.
-    fn apply_torn(&self, content: &mut Vec<u8>, rng: &mut Rng) {
+    fn apply_torn(&self, content: &mut Content, rng: &mut Rng) {
         let Self::Write { offset, bytes } = self else { return self.apply(content) };
         let sector = match rng.below(5) {
             0 | 1 => 512,
             2 | 3 => 4096,
             _ => {
                 // Apply the length from the journal without the bytes.
-                content.resize(content.len().max(offset + bytes.len()), 0);
+                content.resize(content.len().max(offset + bytes.len()));
                 return;
             }
         };
@@ -212,19 +235,11 @@ impl Change {
             let at = offset + done;
             let len = (sector - at % sector).min(bytes.len() - done);
             if rng.coin() {
-                put(content, at, &bytes[done..done + len]);
+                content.write(at, &bytes[done..done + len]);
             }
             done += len;
         }
     }
-}
-
-fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
-    let end = offset + bytes.len();
-    if content.len() < end {
-        content.resize(end, 0);
-    }
-    content[offset..end].copy_from_slice(bytes);
 }
 
 impl Disk {
@@ -280,7 +295,7 @@ impl Disk {
     }
 
     fn change_name(&mut self, change: NameChange) {
-        apply_names(&mut self.nodes, &change, |dir| &mut dir.current);
+        apply_names(&mut self.nodes, &change, DirNode::current_names);
         self.pending_names.push(change);
     }
 
@@ -296,7 +311,7 @@ impl Disk {
         let mut left = Vec::new();
         for change in std::mem::take(&mut self.pending_names) {
             if failed.as_mut().is_none_or(|rng| rng.coin()) {
-                apply_names(&mut self.nodes, &change, |dir| &mut dir.synced);
+                apply_names(&mut self.nodes, &change, DirNode::synced_names);
             } else {
                 left.push(change);
             }
@@ -318,7 +333,7 @@ impl Disk {
         }
         self.pending_names.reverse();
         for change in durable.iter().rev() {
-            apply_names(&mut self.nodes, change, |dir| &mut dir.synced);
+            apply_names(&mut self.nodes, change, DirNode::synced_names);
         }
     }
 
@@ -371,7 +386,7 @@ impl Disk {
                 _ => rng.coin(),
             };
             if kept {
-                apply_names(&mut self.nodes, change, |dir| &mut dir.synced);
+                apply_names(&mut self.nodes, change, DirNode::synced_names);
             }
         }
         for node in self.nodes.values_mut() {
@@ -399,18 +414,14 @@ impl Disk {
 
 /// Applies a change to the synced or the current names. A node has one name: the new one replaces an old one that
 /// remains because an earlier change was lost.
-fn apply_names(
-    nodes: &mut BTreeMap<NodeId, Node>,
-    change: &NameChange,
-    view: impl Fn(&mut DirNode) -> &mut BTreeMap<String, NodeId>,
-) {
-    let mut entries = |dir: NodeId, act: &mut dyn FnMut(&mut BTreeMap<String, NodeId>)| {
+fn apply_names(nodes: &mut BTreeMap<NodeId, Node>, change: &NameChange, view: impl Fn(&mut DirNode) -> Names<'_>) {
+    let mut entries = |dir: NodeId, act: &mut dyn FnMut(Names<'_>)| {
         if let Some(Node::Dir(dir)) = nodes.get_mut(&dir) {
             act(view(dir));
         }
     };
     if let Some((dir, name)) = &change.removed {
-        entries(*dir, &mut |names| {
+        entries(*dir, &mut |(names, _)| {
             // After a lost rename the name may refer to another node, which must stay.
             if change.added.as_ref().is_none_or(|(_, node)| names.get(name) == Some(node)) {
                 names.remove(name);
@@ -418,8 +429,11 @@ fn apply_names(
         });
     }
     if let Some(((dir, name), node)) = &change.added {
-        entries(*dir, &mut |names| {
-            names.retain(|_, other| other != node);
+        entries(*dir, &mut |(names, highest)| {
+            if *node <= *highest {
+                names.retain(|_, other| other != node);
+            }
+            *highest = (*highest).max(*node);
             names.insert(name.clone(), *node);
         });
     }

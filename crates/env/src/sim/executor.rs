@@ -3,7 +3,6 @@
 //! [`block_on`] is the main loop, and it nests: a task that blocks (for example to join a thread) runs the other tasks
 //! meanwhile. The future of a task is removed while it is polled, so that it is not polled twice.
 
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -32,13 +31,16 @@ impl std::fmt::Debug for Task {
     }
 }
 
-/// Tasks to run next. Separate from the state, since wakers are called from everywhere.
+/// Tasks to run next, ascending. Separate from the state, since wakers are called from everywhere.
 #[derive(Debug, Default)]
-pub(super) struct Ready(Mutex<BTreeSet<u64>>);
+pub(super) struct Ready(Mutex<Vec<u64>>);
 
 impl Ready {
     pub(super) fn push(&self, task: u64) {
-        self.0.lock().insert(task);
+        let mut ready = self.0.lock();
+        if let Err(at) = ready.binary_search(&task) {
+            ready.insert(at, task);
+        }
     }
 }
 
@@ -140,9 +142,7 @@ fn choose(world: &World) -> Option<u64> {
     if ready.is_empty() {
         return None;
     }
-    let chosen = *ready.iter().nth(state.rng.index(ready.len()))?;
-    ready.remove(&chosen);
-    Some(chosen)
+    Some(ready.remove(state.rng.index(ready.len())))
 }
 
 /// Virtual duration of a step, so that time passes even in a loop that never waits.
@@ -150,7 +150,7 @@ const STEP_NS: u64 = 1_000;
 
 fn poll_task(world: &Arc<World>, id: u64) {
     let waker = Waker::from(Arc::new(TaskWaker { task: id, ready: Arc::clone(&world.ready) }));
-    let (mut future, context, aborted) = {
+    let (mut future, context, aborted, caller) = {
         let state = &mut *world.state.lock();
         let Some(task) = state.tasks.get_mut(&id) else { return };
         let resumes_ns = state.hosts[task.host].paused_until_ns;
@@ -169,7 +169,9 @@ fn poll_task(world: &Arc<World>, id: u64) {
         assert!(state.steps < MAX_STEPS, "the run has taken {MAX_STEPS} steps; last was {name}");
         state.spend_ns(STEP_NS);
         state.note(format_args!("run {id} {name}"));
-        (future, context, aborted)
+        state.hosts[context.host].usage.polls += 1;
+        let caller = state.switch_to(context.host);
+        (future, context, aborted, caller)
     };
 
     let _entered = context.enter();
@@ -177,6 +179,7 @@ fn poll_task(world: &Arc<World>, id: u64) {
 
     let finished = {
         let state = &mut *world.state.lock();
+        state.switch_to(caller);
         let woken = state.woken_meanwhile.remove(&id);
         match state.tasks.get_mut(&id) {
             Some(task) if !done && !task.aborted => {
@@ -206,13 +209,16 @@ pub(super) fn end_everything(world: &Arc<World>) {
 }
 
 fn end_tasks(world: &Arc<World>, doomed: impl Fn(&Task) -> bool) {
+    // Tasks that destructors spawn get higher ids.
+    let mut from = 0;
     loop {
         let next = {
             let state = &mut *world.state.lock();
             // A task that is being polled is only marked as aborted.
             let alive = |task: &Task| task.future.is_some() || !task.aborted;
-            let next = state.tasks.iter().find(|(_, task)| alive(task) && doomed(task)).map(|(id, _)| *id);
+            let next = state.tasks.range(from..).find(|(_, task)| alive(task) && doomed(task)).map(|(id, _)| *id);
             next.and_then(|id| {
+                from = id;
                 let task = state.tasks.get_mut(&id)?;
                 task.aborted = true;
                 let context = Context { world: Arc::clone(world), host: task.host, life: task.life, baton: None };

@@ -154,11 +154,10 @@ impl File {
             if rots {
                 file.rot(start..start + len, rng);
             }
-            let content = &file.current;
             if short && len > 1 {
                 len = 1 + rng.index(len - 1);
             }
-            buf[..len].copy_from_slice(&content[start..start + len]);
+            file.current.read(start, &mut buf[..len]);
             Ok(len)
         })
     }
@@ -279,7 +278,11 @@ impl File {
             file.sync();
             Ok(())
         });
-        self.world.state.lock().spend_ns(fs::SYNC_NS);
+        let state = &mut *self.world.state.lock();
+        if let (Some(shared), Some(file)) = (&mut state.shared_pages, state.hosts[self.host].disk.file(self.node)) {
+            file.share(shared);
+        }
+        state.spend_ns(fs::SYNC_NS);
         result
     }
 

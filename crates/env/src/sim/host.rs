@@ -14,6 +14,7 @@ use super::context::Context;
 use super::disk::Disk;
 use super::faults::{DiskFaults, DiskOperation};
 use super::network::Link;
+use super::usage::Usage;
 use super::world::{State, World};
 use super::{executor, fs, task};
 use crate::task::JoinHandle;
@@ -32,6 +33,7 @@ pub(super) struct HostState {
     pub(super) frozen_until_ns: u64,
     /// SIGTERMs that [`crate::task::signal::terminate`] has not received yet.
     pub(super) terminations: Arc<Notify>,
+    pub(super) usage: Usage,
 }
 
 impl HostState {
@@ -44,6 +46,7 @@ impl HostState {
             paused_until_ns: 0,
             frozen_until_ns: 0,
             terminations: Arc::new(Notify::new()),
+            usage: Usage::default(),
         }
     }
 }
@@ -80,6 +83,12 @@ impl Host {
     #[must_use]
     pub fn address(&self) -> IpAddr {
         address_of(self.index)
+    }
+
+    /// What this host has done so far.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        self.world.state.lock().hosts[self.index].usage
     }
 
     /// Starts a task on this host, like [`crate::task::spawn`] on the current one.

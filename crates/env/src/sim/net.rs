@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::context::Context;
 use super::fs::File;
 use super::host::address_of;
-use super::network::{Refused, Waits};
+use super::network::{Refused, WINDOW, Waits};
 use super::time::sleep;
 use super::world::{State, World};
 use crate::net::LISTEN_BACKLOG;
@@ -260,10 +260,19 @@ impl TcpStream {
     /// # Errors
     /// `WouldBlock` if the socket buffer is full; `ConnectionReset`, `BrokenPipe`.
     pub fn try_write_vectored(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
-        let bytes: Vec<u8> = bufs.iter().flat_map(|buf| buf.iter().copied()).collect();
+        // One byte more than the window takes shows that the write is short.
+        let mut bytes = Vec::new();
+        for buf in bufs {
+            bytes.extend_from_slice(&buf[..buf.len().min(WINDOW + 1 - bytes.len())]);
+        }
         let (sent, wakers) = {
             let state = &mut *self.world.state.lock();
             let outcome = state.network.write(self.connection, self.side, &bytes, state.now_ns, &mut state.rng);
+            if let (Ok((sent, _)), Some(end)) = (&outcome, state.network.end(self.connection, self.side)) {
+                let usage = &mut state.hosts[end.host].usage;
+                usage.messages += u64::from(*sent == bytes.len());
+                usage.sent_bytes += *sent as u64;
+            }
             state.note(format_args!("send {} {}", self.connection, summary(&outcome)));
             outcome.map_err(to_error)?
         };

@@ -27,7 +27,7 @@ impl Default for Link {
 }
 
 /// Maximum bytes in flight per direction.
-const WINDOW: usize = 64 * 1024;
+pub(super) const WINDOW: usize = 64 * 1024;
 
 /// First port for listeners without a fixed one.
 const FIRST_FREE_PORT: u16 = 40_000;

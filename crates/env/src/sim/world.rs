@@ -12,12 +12,14 @@ use std::task::Waker;
 
 use parking_lot::Mutex;
 
+use super::content::SharedPages;
 use super::executor::{Ready, Task};
 use super::host::HostState;
 use super::meanwhile::Meanwhile;
 use super::network::Network;
 use super::rng::Rng;
 use super::trace::{Recorder, Trace};
+use super::usage::Meter;
 
 /// Index of the host that scenarios run on.
 pub(super) const MAIN: usize = 0;
@@ -57,6 +59,11 @@ pub(super) struct State {
     dir_syncs: BTreeSet<(&'static str, u32)>,
     /// Action during a file sync.
     pub(super) meanwhile: Meanwhile,
+    /// Divides the virtual time that polls and syncs take.
+    pub(super) parallelism: u64,
+    /// `None` if files share no pages.
+    pub(super) shared_pages: Option<SharedPages>,
+    pub(super) meter: Meter,
 }
 
 impl World {
@@ -76,6 +83,9 @@ impl World {
             lost_panics: Vec::new(),
             dir_syncs: BTreeSet::new(),
             meanwhile: Meanwhile::default(),
+            parallelism: 1,
+            shared_pages: None,
+            meter: Meter::new(|| 0, MAIN),
         };
         Arc::new(Self {
             seed,
@@ -143,7 +153,14 @@ impl State {
 
     /// Advances the clock by the duration of a blocking call: between `at_least` and twice as much.
     pub(super) fn spend_ns(&mut self, at_least: u64) {
-        self.now_ns += at_least + self.rng.below(at_least.max(1));
+        self.now_ns += (at_least + self.rng.below(at_least.max(1))) / self.parallelism;
+    }
+
+    /// Lets the meter count for another host. Returns the previous one.
+    pub(super) fn switch_to(&mut self, host: usize) -> usize {
+        let (previous, increase) = self.meter.switch_to(host);
+        self.hosts[previous].usage.metered += increase;
+        previous
     }
 
     pub(super) fn wall_clock_ms(&self) -> i64 {
