@@ -157,6 +157,7 @@ impl<K: Ord + Clone, V: Clone> ChunkedMap<K, V> {
         entries.insert(at, (key, value));
         if entries.len() > CHUNK_MAX {
             let upper = entries.split_off(CHUNK_MAX / 2);
+            entries.shrink_to_fit();
             chunks.insert(chunk + 1, Arc::new(upper));
         }
         self.len += 1;

@@ -51,6 +51,13 @@ impl MetadataDelta {
         Self::between(base, MetadataImage::default())
     }
 
+    /// The delta from the empty image to `image`.
+    pub(crate) fn of_whole(image: &MetadataImage) -> Self {
+        let mut delta = Self::between(Arc::default(), image.clone());
+        delta.finish_snapshot();
+        delta
+    }
+
     fn between(base: Arc<MetadataImage>, next: MetadataImage) -> Self {
         Self {
             base,

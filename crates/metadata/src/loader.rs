@@ -164,11 +164,7 @@ impl MetadataLoader {
         let mut state = self.state.lock();
         let image = self.view.current();
         if !image.is_empty() {
-            let mut delta = MetadataDelta::for_snapshot(Arc::new(MetadataImage::default()));
-            for record in image.to_records() {
-                delta.replay(&record).expect("the records that an image writes make an image");
-            }
-            publisher.publish(&delta, &image);
+            publisher.publish(&MetadataDelta::of_whole(&image), &image);
         }
         state.publishers.push(publisher);
     }
