@@ -1,6 +1,7 @@
 //! The partitions that this broker hosts. Kafka class: `ReplicaManager`.
 //!
-//! A lookup takes no lock: a metadata change replaces the whole map.
+//! A lookup takes no lock: a change of topics or replicas replaces the whole map. Changes of leader or ISR leave it as
+//! it is.
 //!
 //! * `metadata.rs` creates, updates and deletes replicas when the metadata changes.
 //! * `directories.rs` moves replicas between log directories and takes those of a failed directory offline.
@@ -58,8 +59,6 @@ enum HostedPartition {
         is_new: bool,
         cause: Arc<str>,
     },
-    /// This broker has no replica.
-    None,
 }
 
 impl HostedPartition {
@@ -75,20 +74,18 @@ impl HostedPartition {
 #[derive(Debug, Default, Clone)]
 struct Topic {
     name: Arc<str>,
+    /// The number of partitions on all brokers.
+    partition_count: usize,
+    /// The partitions with a replica on this broker.
     partitions: BTreeMap<i32, HostedPartition>,
 }
 
 impl Topic {
-    /// Whether this broker has a replica, online or offline.
-    fn has_replica(&self, index: i32) -> bool {
-        !matches!(self.partitions.get(&index), Some(HostedPartition::None) | None)
-    }
-
     /// The number of partitions that are retried, and the cause of the first.
     fn retrying(&self) -> Option<(usize, Arc<str>)> {
         let mut causes = self.partitions.values().filter_map(|hosted| match hosted {
             HostedPartition::Retrying { cause, .. } => Some(cause),
-            HostedPartition::Online(_) | HostedPartition::Offline | HostedPartition::None => None,
+            HostedPartition::Online(_) | HostedPartition::Offline => None,
         });
         let first = Arc::clone(causes.next()?);
         Some((1 + causes.count(), first))
@@ -218,14 +215,14 @@ impl ReplicaManager {
         match topic.partitions.get(&index) {
             Some(HostedPartition::Online(partition)) => Ok(Arc::clone(partition)),
             Some(HostedPartition::Offline | HostedPartition::Retrying { .. }) => Err(Missing::Offline),
-            Some(HostedPartition::None) => Err(Missing::NotReplica),
+            None if usize::try_from(index).is_ok_and(|index| index < topic.partition_count) => Err(Missing::NotReplica),
             None => Err(Missing::UnknownPartition),
         }
     }
 
     /// The number of partitions of a topic, on all brokers.
     pub(crate) fn partition_count(&self, topic: &str) -> usize {
-        self.topics.load().by_name.get(topic).map_or(0, |topic| topic.partitions.len())
+        self.topics.load().by_name.get(topic).map_or(0, |topic| topic.partition_count)
     }
 
     /// The name of a topic id.

@@ -3,6 +3,8 @@
 //! Add the manager as a publisher only after this node has caught up with the metadata. The manager renames every log
 //! to `-stray` whose partition is missing from the first image. An incomplete image would make strays of valid logs.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -23,24 +25,56 @@ use crate::topic_log_config::log_config;
 /// Opened logs of partitions that are about to come online, by topic id and partition.
 pub(super) type Opened = HashMap<(Uuid, i32), Result<Arc<Log>, StorageError>>;
 
+/// A topic, and those of its partitions that need an update.
+pub(super) type Changed<'a> = (&'a TopicImage, &'a BTreeSet<i32>);
+
+/// What remains to be done when the updated topics are visible.
+#[derive(Default)]
+struct Updated {
+    online: Vec<Arc<Partition>>,
+    removed: Vec<(Arc<str>, i32)>,
+}
+
 impl ReplicaManager {
-    fn update_topic(&self, topic: &TopicImage, previous: Option<&Topic>, opened: &mut Opened, is_first: bool) -> Topic {
-        let update = |(index, registration): (&i32, &PartitionRegistration)| {
+    /// Updates the changed partitions of a topic. Returns the topic if it must replace `previous`.
+    fn update_topic(
+        &self,
+        (topic, indexes): Changed<'_>,
+        previous: Option<&Topic>,
+        opened: &mut Opened,
+        is_first: bool,
+        done: &mut Updated,
+    ) -> Option<Topic> {
+        let new = || Cow::Owned(Topic { name: Arc::clone(&topic.name), ..Topic::default() });
+        let mut updated = previous.map_or_else(new, Cow::Borrowed);
+        if updated.partition_count != topic.partitions.len() {
+            updated.to_mut().partition_count = topic.partitions.len();
+        }
+        for index in indexes {
             let before = previous.and_then(|t| t.partitions.get(index));
-            (*index, self.update_partition(topic, *index, registration, before, opened, is_first))
-        };
-        let updated =
-            Topic { name: Arc::clone(&topic.name), partitions: topic.partitions.iter().map(update).collect() };
+            if let Some(registration) = topic.partitions.get(index).filter(|r| r.has_replica(self.config.node_id)) {
+                let hosted = self.update_partition(topic, *index, registration, before, opened, is_first);
+                done.online.extend(hosted.online().map(Arc::clone));
+                if !matches!((before, &hosted), (Some(HostedPartition::Online(_)), HostedPartition::Online(_))) {
+                    updated.to_mut().partitions.insert(*index, hosted);
+                }
+            } else if let Some(before) = before {
+                before.online().inspect(|partition| partition.retire());
+                updated.to_mut().partitions.remove(index);
+                done.removed.push((Arc::clone(&topic.name), *index));
+            }
+        }
+        let Cow::Owned(updated) = updated else { return None };
         if let Some((partitions, cause)) = updated.retrying()
             && previous.and_then(Topic::retrying).is_none()
         {
             tracing::warn!(topic = %topic.name, partitions, %cause,
                 "partitions are offline until the log directory has space or file descriptors again; retrying");
         }
-        updated
+        Some(updated)
     }
 
-    /// Gives a partition the role of its registration. Creates the replica if this broker has none yet.
+    /// Gives a replica of this broker the role of its registration. Creates the replica if it is not online.
     pub(super) fn update_partition(
         &self,
         topic: &TopicImage,
@@ -52,10 +86,6 @@ impl ReplicaManager {
     ) -> HostedPartition {
         let is_new = is_new(before, is_first);
         let before = before.and_then(HostedPartition::online);
-        if !registration.replicas.contains(&self.config.node_id) {
-            before.inspect(|partition| partition.retire());
-            return HostedPartition::None;
-        }
         let outcome = match before {
             Some(partition) => partition.assign(registration).map(|()| Arc::clone(partition)),
             None => self.create_partition(topic, index, registration, opened.remove(&(topic.id, index))),
@@ -99,24 +129,23 @@ impl ReplicaManager {
         Ok(partition)
     }
 
-    /// Opens or creates the logs of this broker's replicas among `changed`, all at once. `is_wanted` selects partitions
-    /// by their present state.
+    /// Opens or creates the logs of this broker's replicas among `changed` that are not online, all at once.
     pub(super) fn open_logs(
         &self,
         image: &MetadataImage,
-        changed: &[&Arc<TopicImage>],
+        changed: &[Changed<'_>],
         topics: &Topics,
         is_first: bool,
-        is_wanted: fn(Option<&HostedPartition>) -> bool,
     ) -> Opened {
         let (mut partitions, mut wanted) = (Vec::new(), Vec::new());
-        for topic in changed {
+        for (topic, indexes) in changed {
             let previous = topics.by_id.get(&topic.id);
             let mut config = None;
-            for (index, registration) in topic.partitions.iter() {
+            for index in *indexes {
+                let registration = topic.partitions.get(index);
+                let Some(directory) = registration.and_then(|r| r.directory_of(self.config.node_id)) else { continue };
                 let before = previous.and_then(|t| t.partitions.get(index));
-                let Some(directory) = registration.directory_of(self.config.node_id) else { continue };
-                if !is_wanted(before) {
+                if before.and_then(HostedPartition::online).is_some() {
                     continue;
                 }
                 let config = config.get_or_insert_with(|| Arc::new(log_config(&self.config, image, &topic.name)));
@@ -139,8 +168,7 @@ impl ReplicaManager {
         let mut replicas = Vec::new();
         for topic in topics {
             topic.partitions.values().filter_map(HostedPartition::online).for_each(|partition| partition.retire());
-            let indexes = topic.partitions.keys().copied().filter(|index| topic.has_replica(*index));
-            replicas.extend(indexes.map(|index| (Arc::clone(&topic.name), index)));
+            replicas.extend(topic.partitions.keys().map(|index| (Arc::clone(&topic.name), *index)));
         }
         self.delete_logs(&replicas);
     }
@@ -162,35 +190,32 @@ impl ReplicaManager {
 
     fn apply(&self, changes: &TopicsDelta, image: &MetadataImage, is_first: bool) {
         let _one_at_a_time = self.changing.lock();
-        let mut topics = Topics::clone(&self.topics.load());
-        let deleted: Vec<_> = changes.deleted.keys().filter_map(|id| topics.by_id.remove(id)).collect();
+        // `make_mut` copies the maps at the first change.
+        let mut topics = self.topics.load_full();
+        let deleted: Vec<_> =
+            changes.deleted.keys().filter_map(|id| Arc::make_mut(&mut topics).by_id.remove(id)).collect();
         if !deleted.is_empty() {
             for topic in &deleted {
-                topics.by_name.remove(&topic.name);
+                Arc::make_mut(&mut topics).by_name.remove(&topic.name);
             }
             // Delete first: the same delta may contain a new topic with the old name.
-            self.topics.store(Arc::new(topics.clone()));
+            self.topics.store(Arc::clone(&topics));
             self.delete_topics(&deleted);
         }
-        let changed: Vec<&Arc<TopicImage>> = changes.changed.keys().filter_map(|id| image.topics.by_id(*id)).collect();
-        let is_not_open = |hosted: Option<&HostedPartition>| hosted.and_then(HostedPartition::online).is_none();
-        let mut opened = self.open_logs(image, &changed, &topics, is_first, is_not_open);
-        let (mut removed, mut online) = (Vec::new(), Vec::new());
-        for changed in changed {
-            let previous = topics.by_id.get(&changed.id).map(|t| &**t);
-            let topic = self.update_topic(changed, previous, &mut opened, is_first);
-            let is_removed = |index: &i32| {
-                previous.is_some_and(|previous| previous.has_replica(*index)) && !topic.has_replica(*index)
-            };
-            set_schema_rules(image, &topic);
-            let gone = topic.partitions.keys().copied().filter(is_removed);
-            removed.extend(gone.map(|index| (Arc::clone(&topic.name), index)));
-            online.extend(topic.partitions.values().filter_map(HostedPartition::online).map(Arc::clone));
-            topics.insert(changed.id, topic);
+        let changed: Vec<Changed<'_>> =
+            changes.changed.iter().filter_map(|(id, indexes)| Some((&**image.topics.by_id(*id)?, indexes))).collect();
+        let mut opened = self.open_logs(image, &changed, &topics, is_first);
+        let mut done = Updated::default();
+        for (topic, indexes) in changed {
+            let previous = topics.by_id.get(&topic.id).map(|t| &**t);
+            if let Some(updated) = self.update_topic((topic, indexes), previous, &mut opened, is_first, &mut done) {
+                set_schema_rules(image, &updated);
+                Arc::make_mut(&mut topics).insert(topic.id, updated);
+            }
         }
-        self.topics.store(Arc::new(topics));
-        self.fetchers.follow(&online);
-        self.delete_logs(&removed);
+        self.topics.store(topics);
+        self.fetchers.follow(&done.online);
+        self.delete_logs(&done.removed);
     }
 
     fn reconfigure(&self, image: &MetadataImage, name: &str) {
@@ -220,7 +245,7 @@ fn is_new(before: Option<&HostedPartition>, is_first: bool) -> bool {
     match before {
         Some(HostedPartition::Retrying { is_new, .. }) => *is_new,
         Some(HostedPartition::Online(_) | HostedPartition::Offline) => false,
-        Some(HostedPartition::None) | None => !is_first,
+        None => !is_first,
     }
 }
 

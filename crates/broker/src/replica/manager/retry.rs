@@ -2,12 +2,13 @@
 //! return KAFKA_STORAGE_ERROR, as partitions of a failed log directory do. Apache Kafka takes the whole directory
 //! offline instead.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_metadata::image::{MetadataImage, TopicImage};
+use ottla_metadata::image::MetadataImage;
 
-use super::metadata::set_schema_rules;
-use super::{HostedPartition, ReplicaManager, Topic, Topics};
+use super::metadata::{Changed, set_schema_rules};
+use super::{ReplicaManager, Topic, Topics};
 
 impl ReplicaManager {
     /// Resolves when a partition has started to wait for space or file descriptors since the last call.
@@ -21,13 +22,17 @@ impl ReplicaManager {
         let _one_at_a_time = self.changing.lock();
         let image = image();
         let mut topics = Topics::clone(&self.topics.load());
-        let ids = topics.by_id.iter().filter(|(_, topic)| topic.retrying().is_some()).map(|(id, _)| *id);
+        let retrying = |topic: &Topic| -> BTreeSet<i32> {
+            topic.partitions.iter().filter(|(_, hosted)| hosted.is_retrying()).map(|(index, _)| *index).collect()
+        };
+        let indexes = topics.by_id.iter().map(|(id, topic)| (*id, retrying(topic)));
+        let indexes: Vec<_> = indexes.filter(|(_, indexes)| !indexes.is_empty()).collect();
         // The image lacks deleted topics; the next publication removes them here.
-        let waiting: Vec<&Arc<TopicImage>> = ids.filter_map(|id| image.topics.by_id(id)).collect();
-        let is_retrying = |hosted: Option<&HostedPartition>| hosted.is_some_and(HostedPartition::is_retrying);
-        let mut opened = self.open_logs(&image, &waiting, &topics, false, is_retrying);
+        let waiting: Vec<Changed<'_>> =
+            indexes.iter().filter_map(|(id, indexes)| Some((&**image.topics.by_id(*id)?, indexes))).collect();
+        let mut opened = self.open_logs(&image, &waiting, &topics, false);
         let mut online = Vec::new();
-        for of_image in waiting {
+        for (of_image, _) in waiting {
             let Some(mut topic) = topics.by_id.get(&of_image.id).map(|topic| Topic::clone(topic)) else { continue };
             for (index, hosted) in topic.partitions.iter_mut().filter(|(_, hosted)| hosted.is_retrying()) {
                 let registration = of_image.partitions.get(index);
