@@ -11,6 +11,7 @@ use ottla_metadata::{MetadataDelta, MetadataImage, MetadataRecord};
 use ottla_security::sasl::delegation_token::TokenKey;
 
 use crate::batches::{BatchPlace, encode_records};
+use crate::broker_partitions::BrokerPartitions;
 use crate::decision::RECORDS_PER_REQUEST_MAX;
 use crate::token_hmacs::TokenHmacs;
 use crate::topic_names::TopicNames;
@@ -32,11 +33,12 @@ pub(crate) enum PrepareError {
     TooLarge(usize),
 }
 
-/// The image of the decided state, with what finds its topics and delegation tokens.
+/// The image of the decided state, with what finds its topics, partitions and delegation tokens.
 #[derive(Debug)]
 pub(crate) struct DecidedState {
     pub(crate) image: Arc<MetadataImage>,
     pub(crate) names: TopicNames,
+    pub(crate) broker_partitions: BrokerPartitions,
     pub(crate) token_hmacs: TokenHmacs,
 }
 
@@ -57,7 +59,12 @@ pub(crate) struct Prepared {
 impl DecidedState {
     /// The state that equals the committed image.
     pub(crate) fn of(image: Arc<MetadataImage>, token_key: Option<TokenKey>) -> Self {
-        Self { names: TopicNames::of(&image), token_hmacs: TokenHmacs::of(&image, token_key), image }
+        Self {
+            names: TopicNames::of(&image),
+            broker_partitions: BrokerPartitions::of(&image),
+            token_hmacs: TokenHmacs::of(&image, token_key),
+            image,
+        }
     }
 
     /// Replays and encodes records without changing this state. The records of one request are one batch. A broker that
@@ -83,6 +90,7 @@ impl DecidedState {
     /// Takes over prepared records, and returns their batches for the append.
     pub(crate) fn adopt(&mut self, prepared: Prepared, records: &[MetadataRecord]) -> Vec<PreparedBatch> {
         self.names.replay(&self.image, records);
+        self.broker_partitions.replay(&self.image, &prepared.image, records);
         self.token_hmacs.replay(records);
         self.image = prepared.image;
         prepared.batches

@@ -10,6 +10,7 @@ use ottla_protocol::error_code::ErrorCode;
 use ottla_protocol::message::Message;
 use ottla_protocol::writer::{EncodeError, Writer};
 
+use crate::broker_partitions::BrokerPartitions;
 use crate::mutation_quota::MutationQuota;
 use crate::options::ControllerOptions;
 use crate::raft::RaftCore;
@@ -27,6 +28,8 @@ pub(crate) struct View<'a> {
     pub(crate) image: &'a MetadataImage,
     /// Names of the topics in `image`.
     pub(crate) names: &'a TopicNames,
+    /// The partitions of each broker in `image`.
+    pub(crate) broker_partitions: &'a BrokerPartitions,
     /// HMACs of the delegation tokens in `image`.
     pub(crate) token_hmacs: &'a TokenHmacs,
     /// Sessions of the brokers. They are not in the log.

@@ -182,7 +182,7 @@ impl EventLoop {
             failover,
             check_failures_at_ms: None,
             incarnation_id: Uuid::custom_from_random_bytes(random::bytes16()),
-            decided: DecidedState::of(loader.current(), None),
+            decided: DecidedState::of(Arc::default(), None),
             snapshots: SnapshotSchedule::new(interval_ms, after_bytes, end_offset, time::monotonic_ms()),
             expire_tokens_at_ms: None,
             elections: ElectionSchedule::default(),
@@ -433,6 +433,7 @@ impl EventLoop {
         View {
             image: &self.decided.image,
             names: &self.decided.names,
+            broker_partitions: &self.decided.broker_partitions,
             token_hmacs: &self.decided.token_hmacs,
             sessions: &self.sessions,
             options: &self.options,

@@ -157,8 +157,16 @@ fn lost_replicas(view: &View<'_>, partition: &PartitionRegistration) -> Vec<i32>
     partition.replicas.iter().copied().filter(|id| is_lost(id)).collect()
 }
 
-/// Collects the changes of all partitions. It visits every partition, which is acceptable because brokers change state
-/// rarely.
+/// Collects the changes of the partitions of a broker.
+fn for_partitions_of(
+    view: &View<'_>,
+    broker: i32,
+    mut visit: impl FnMut(&TopicImage, i32, &PartitionRegistration) -> Option<MetadataRecord>,
+) -> Vec<MetadataRecord> {
+    view.broker_partitions.get(view.image, broker).filter_map(|(t, id, p)| visit(t, id, p)).collect()
+}
+
+/// Collects the changes of all partitions of the cluster.
 fn for_each_partition(
     view: &View<'_>,
     mut visit: impl FnMut(&TopicImage, i32, &PartitionRegistration) -> Option<MetadataRecord>,
@@ -188,7 +196,7 @@ pub(crate) fn without_brokers(
     election: Option<Election>,
 ) -> Vec<MetadataRecord> {
     let others = |id: i32| !gone.contains(&id) && may_lead(view, id);
-    for_each_partition(view, |topic, id, partition| {
+    for_partitions_of(view, broker, |topic, id, partition| {
         if partition.leader != broker && !partition.isr.contains(&broker) {
             return None;
         }
@@ -202,7 +210,7 @@ pub(crate) fn without_brokers(
 /// Elects leaders of the offline partitions that have a replica on `broker`, which becomes active.
 pub(crate) fn broker_back(view: &View<'_>, broker: i32) -> Vec<MetadataRecord> {
     let with_it = |id: i32| id == broker || may_lead(view, id);
-    for_each_partition(view, |topic, id, partition| {
+    for_partitions_of(view, broker, |topic, id, partition| {
         if partition.leader >= 0 || !partition.has_replica(broker) {
             return None;
         }
@@ -213,7 +221,7 @@ pub(crate) fn broker_back(view: &View<'_>, broker: i32) -> Vec<MetadataRecord> {
 /// Removes a broker from every ISR and ELR after an unclean shutdown: it may have lost acknowledged records.
 pub(crate) fn broker_stopped_uncleanly(view: &View<'_>, broker: i32) -> Vec<MetadataRecord> {
     let others = |id: i32| id != broker && may_lead(view, id);
-    for_each_partition(view, |topic, id, partition| {
+    for_partitions_of(view, broker, |topic, id, partition| {
         if !partition.isr.contains(&broker) && !partition.elr.contains(&broker) {
             return None;
         }
@@ -230,7 +238,7 @@ pub(crate) fn broker_stopped_uncleanly(view: &View<'_>, broker: i32) -> Vec<Meta
 /// A partition without another replica keeps it: nobody has more records.
 pub(crate) fn broker_is_outdated(view: &View<'_>, broker: i32) -> Vec<MetadataRecord> {
     let others = |id: i32| id != broker && may_lead(view, id);
-    for_each_partition(view, |topic, id, partition| {
+    for_partitions_of(view, broker, |topic, id, partition| {
         if !is_counted(partition, broker) {
             return None;
         }
@@ -290,7 +298,7 @@ pub(crate) fn is_counted(partition: &PartitionRegistration, broker: i32) -> bool
 /// Removes the replicas in offline log directories of a broker from their ISRs.
 pub(crate) fn directories_offline(view: &View<'_>, broker: i32, offline: &[Uuid]) -> Vec<MetadataRecord> {
     let others = |id: i32| id != broker && may_lead(view, id);
-    for_each_partition(view, |topic, id, partition| {
+    for_partitions_of(view, broker, |topic, id, partition| {
         let lost = partition.directory_of(broker).is_some_and(|d| offline.contains(&d));
         if !lost || (partition.leader != broker && !partition.isr.contains(&broker)) {
             return None;
@@ -303,7 +311,7 @@ pub(crate) fn directories_offline(view: &View<'_>, broker: i32, offline: &[Uuid]
 
 /// Whether a broker leads any partition.
 pub(crate) fn leads_any(view: &View<'_>, broker: i32) -> bool {
-    view.image.topics.iter().any(|t| t.partitions.values().any(|p| p.leader == broker))
+    view.broker_partitions.get(view.image, broker).any(|(_, _, partition)| partition.leader == broker)
 }
 
 /// Adds partitions to topics. Each topic succeeds or fails by itself.

@@ -23,6 +23,9 @@ const ELECTIONS_MAX: usize = 1000;
 pub(crate) struct ElectionSchedule {
     preferred_at_ms: Option<i64>,
     unclean_at_ms: Option<i64>,
+    /// The topics at which the checks continue after [`ELECTIONS_MAX`] elections; empty for the first topic.
+    preferred_from: String,
+    unclean_from: String,
 }
 
 impl ElectionSchedule {
@@ -31,12 +34,14 @@ impl ElectionSchedule {
         Self {
             preferred_at_ms: options.leader_imbalance_check_ms.map(|interval| now_ms.saturating_add(interval)),
             unclean_at_ms: Some(now_ms.saturating_add(options.unclean_election_check_ms)),
+            ..Self::default()
         }
     }
 
     /// Makes the check for unclean elections due.
     pub(crate) fn check_unclean(&mut self, now_ms: i64) {
         self.unclean_at_ms = Some(now_ms);
+        self.unclean_from.clear();
     }
 
     /// Time of the next check.
@@ -48,13 +53,13 @@ impl ElectionSchedule {
     pub(crate) fn elect(&mut self, view: &View<'_>) -> Vec<MetadataRecord> {
         let options = view.options;
         if self.preferred_at_ms.take_if(|at_ms| *at_ms <= view.now_ms).is_some() {
-            let records = preferred(view);
+            let records = preferred(view, &mut self.preferred_from);
             self.preferred_at_ms = options.leader_imbalance_check_ms.map(|interval| next(view, &records, interval));
             // The state does not have these records yet, and an unclean election may concern the same partitions.
             return records;
         }
         if self.unclean_at_ms.take_if(|at_ms| *at_ms <= view.now_ms).is_some() {
-            let records = unclean(view);
+            let records = unclean(view, &mut self.unclean_from);
             self.unclean_at_ms = Some(next(view, &records, options.unclean_election_check_ms));
             return records;
         }
@@ -67,38 +72,44 @@ fn next(view: &View<'_>, records: &[MetadataRecord], interval_ms: i64) -> i64 {
 }
 
 /// Elects the preferred replicas that could lead and do not.
-fn preferred(view: &View<'_>) -> Vec<MetadataRecord> {
+fn preferred(view: &View<'_>, from: &mut String) -> Vec<MetadataRecord> {
     let is_due = |_: &TopicImage, partition: &PartitionRegistration| {
         let preferred = partition.replicas.first().filter(|id| **id != partition.leader);
         preferred.is_some_and(|id| partition.isr.contains(id) && may_lead(view, *id))
     };
-    elect(view, Election::Preferred, is_due)
+    elect(view, from, Election::Preferred, is_due)
 }
 
 /// Elects leaders of partitions without one, even if they may lack committed records.
-fn unclean(view: &View<'_>) -> Vec<MetadataRecord> {
+fn unclean(view: &View<'_>, from: &mut String) -> Vec<MetadataRecord> {
     let is_due = |topic: &TopicImage, partition: &PartitionRegistration| {
         partition.leader == NO_LEADER && may_elect_uncleanly(view, topic, partition)
     };
-    elect(view, Election::Unclean, is_due)
+    elect(view, from, Election::Unclean, is_due)
 }
 
 fn elect(
     view: &View<'_>,
+    from: &mut String,
     election: Election,
     is_due: impl Fn(&TopicImage, &PartitionRegistration) -> bool,
 ) -> Vec<MetadataRecord> {
     let alive = |id: i32| may_lead(view, id);
-    let topics = view.image.topics.iter();
+    let (first, mut last) = (std::mem::take(from), "");
+    let topics = view.image.topics.iter_from(&first);
     let partitions =
         topics.flat_map(|topic| topic.partitions.iter().map(move |(id, partition)| (topic, *id, partition)));
     let records =
         partitions.filter(|(topic, _, partition)| is_due(topic, partition)).filter_map(|(topic, id, partition)| {
             let mut change = change(view, topic, id, partition, &alive);
             change.election = election;
+            last = &topic.name;
             change.build().map(MetadataRecord::from)
         });
     let records: Vec<_> = records.take(ELECTIONS_MAX).collect();
+    if records.len() == ELECTIONS_MAX {
+        last.clone_into(from);
+    }
     if !records.is_empty() {
         let partitions = records.len();
         match election {

@@ -10,6 +10,7 @@ use ottla_protocol::ids::Uuid;
 use ottla_protocol::message::Message;
 use ottla_protocol::reader::Reader;
 
+use crate::broker_partitions::BrokerPartitions;
 use crate::decision::{Decision, View};
 use crate::features;
 use crate::mutation_quota::{Client, MutationQuotas};
@@ -22,6 +23,7 @@ use crate::topic_names::TopicNames;
 pub(crate) struct Cluster {
     pub(crate) image: Arc<MetadataImage>,
     pub(crate) names: TopicNames,
+    pub(crate) broker_partitions: BrokerPartitions,
     pub(crate) token_hmacs: TokenHmacs,
     pub(crate) sessions: Sessions,
     pub(crate) options: ControllerOptions,
@@ -44,6 +46,7 @@ impl Cluster {
         let mut cluster = Self {
             image: Arc::default(),
             names: TopicNames::default(),
+            broker_partitions: BrokerPartitions::default(),
             token_hmacs: TokenHmacs::default(),
             sessions: Sessions::new(9000),
             options,
@@ -68,6 +71,7 @@ impl Cluster {
         View {
             image: &self.image,
             names: &self.names,
+            broker_partitions: &self.broker_partitions,
             token_hmacs: &self.token_hmacs,
             sessions: &self.sessions,
             options: &self.options,
@@ -116,6 +120,7 @@ impl Cluster {
         let mut delta = MetadataDelta::new(Arc::clone(&self.image));
         records.iter().for_each(|r| delta.replay(r).expect("what is decided fits the state"));
         self.names.replay(&self.image, records);
+        self.broker_partitions.replay(&self.image, delta.next(), records);
         self.token_hmacs.replay(records);
         self.image = Arc::new(delta.apply(self.image.offset + records.len() as i64, 1));
         self.mutation_quotas.update(&self.image.client_quotas);

@@ -95,7 +95,10 @@ impl Progress {
             voter.fetched(offset, leader_end, now_ms);
             return true;
         }
-        self.observers.retain(|_, o| o.last_fetch_ms + OBSERVER_SESSION_TIMEOUT_MS > now_ms);
+        let is_recent = |o: &ReplicaProgress| o.last_fetch_ms + OBSERVER_SESSION_TIMEOUT_MS > now_ms;
+        if !self.observers.get(&key).is_some_and(is_recent) {
+            self.observers.retain(|_, o| is_recent(o));
+        }
         if self.observers.len() < OBSERVERS_MAX || self.observers.contains_key(&key) {
             let observer = self.observers.entry(key).or_insert_with(|| ReplicaProgress::new(key));
             observer.fetched(offset, leader_end, now_ms);
