@@ -1,13 +1,11 @@
 //! What a row must not exceed: ratios to the floor, to Apache Kafka, to another row of the same broker, or a figure.
 
 use crate::results::{Results, Row};
-use crate::spread::median;
-use crate::workload::Workload;
+use crate::rows::WORKLOADS;
+use crate::spread::{median, number, quantity};
+use crate::steady::SUSTAINED;
+use crate::workload::{Shape, Workload};
 
-/// The brokers in the order of columns and bars.
-pub const BROKERS: [&str; 5] = ["floor", "Ottla", "Kafka", "Kafka, tuned", "Tansu"];
-/// Those that our loader can load.
-pub const LOADED: [&str; 4] = ["floor", "Ottla", "Kafka", "Kafka, tuned"];
 /// Those that are Apache Kafka.
 const KAFKAS: [&str; 2] = ["Kafka", "Kafka, tuned"];
 
@@ -63,11 +61,21 @@ pub const fn throughput(floors: f64) -> Bounds {
     Bounds { throughput: Some(floors), ..NONE }
 }
 
-/// Ottla in Kafkas: against the one that costs less.
+/// The configuration of Apache Kafka with the lower figure, if any was measured.
+pub fn better_kafka(row: &Row) -> Option<&'static str> {
+    let medians = KAFKAS.into_iter().filter_map(|name| Some((median(row.values(name, |run| run.figure))?, name)));
+    medians.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, name)| name)
+}
+
+/// Ottla's figure divided by that of [`better_kafka`], in each round.
 pub fn in_kafkas(row: &Row) -> Vec<f64> {
-    let medians = KAFKAS.iter().filter_map(|name| Some((median(row.values(name, |run| run.figure))?, name)));
-    let cheaper = medians.min_by(|a, b| a.0.total_cmp(&b.0));
-    cheaper.map_or(Vec::new(), |(_, name)| row.ratios(name, |run| run.figure))
+    better_kafka(row).map_or(Vec::new(), |name| row.ratios(name, |run| run.figure))
+}
+
+/// Whether a broker did not sustain the rate of a steady load.
+pub fn is_overloaded(workload: &Workload, row: &Row, broker: &str) -> bool {
+    let Shape::Steady { load, .. } = workload.shape else { return false };
+    median(row.values(broker, |run| run.per_second)).is_some_and(|rate| rate < SUSTAINED * load.records_per_second())
 }
 
 /// A broker's figures in the median of its own in the row that the bound names, if both were measured, and on one
@@ -82,54 +90,38 @@ pub fn in_row(workload: &Workload, results: &Results, broker: &str) -> Vec<f64> 
     ratios.filter(|ratio| ratio.is_finite()).collect()
 }
 
-/// A sentence for each bound that the row exceeds.
-pub fn exceeded(workload: &Workload, results: &Results) -> Vec<String> {
+/// The targets that Ottla misses in a row. Every steady load must be sustained, and leave the cluster undisturbed.
+pub fn missed(workload: &Workload, results: &Results) -> Vec<String> {
     let Some(row) = results.rows.get(workload.name) else { return Vec::new() };
     let bounds = &workload.bounds;
     let (other, times) = bounds.row.unzip();
-    let in_other = format!("× {}", other.unwrap_or_default());
-    let checks = [
-        (workload.unit(), bounds.figure, median(row.values("Ottla", |run| run.figure))),
-        ("floors", bounds.floors, median(row.ratios("floor", |run| run.figure))),
-        ("Kafkas", bounds.kafkas, median(in_kafkas(row))),
-        (&in_other, times, median(in_row(workload, results, "Ottla"))),
-    ];
-    let over = checks.iter().filter_map(|(unit, bound, value)| Some((unit, (*bound)?, (*value)?)));
-    let mut told: Vec<String> = over
-        .filter(|(_, bound, value)| value > bound)
-        .map(|(unit, bound, value)| format!("{}: {value:.2} {unit}, the bound is {bound:.3}", workload.name))
-        .collect();
-    let is_elsewhere = |other: &&str| results.rows.get(*other).is_some_and(|other| other.machine != row.machine);
-    if let Some(other) = other.filter(is_elsewhere) {
-        told.push(format!("{}: {other}, with which it is compared, is of another machine", workload.name));
-    }
+    let title = WORKLOADS.iter().find(|workload| Some(workload.name) == other).map_or("", |other| other.title);
+    let (_, unit) = workload.unit().split_once(", ").unwrap_or_default();
+    let at_most = |bound: Option<f64>, unit: &str, values| {
+        let bound = bound?;
+        (median(values)? > bound).then(|| format!("at most {}", quantity(bound, unit)))
+    };
     let throughput = median(row.ratios("floor", |run| run.per_second));
-    if let (Some(least), Some(throughput)) = (bounds.throughput, throughput)
-        && throughput < least
-    {
-        told.push(format!("{}: {throughput:.2} of the floor's throughput, the least is {least}", workload.name));
-    }
-    told
-}
-
-/// The bounds of a row as the report has them.
-pub fn text(bounds: &Bounds) -> String {
-    let (other, times) = bounds.row.unzip();
-    let of_row = other.map_or(String::new(), |other| format!(" × {other}"));
-    let all = [(" F", bounds.floors), (" K", bounds.kafkas), ("", bounds.figure), (of_row.as_str(), times)];
-    let stated = all.iter().filter_map(|(unit, bound)| {
-        let bound = format!("{:.3}", (*bound)?);
-        Some(format!("{}{unit}", bound.trim_end_matches('0').trim_end_matches('.')))
-    });
-    let throughput = bounds.throughput.map(|least| format!("≥ {least} F's throughput"));
-    let stated: Vec<_> = stated.chain(throughput).collect();
-    if stated.is_empty() { "–".to_owned() } else { stated.join(", ") }
+    let too_slow = bounds.throughput.filter(|least| throughput.is_some_and(|ratio| ratio < *least));
+    let is_elsewhere =
+        other.and_then(|other| results.rows.get(other)).is_some_and(|other| other.machine != row.machine);
+    let is_disrupted = row.values("Ottla", |run| run.disruptions as f64).iter().any(|count| *count > 0.0);
+    let missed = [
+        at_most(bounds.figure, unit, row.values("Ottla", |run| run.figure)),
+        at_most(bounds.floors, "× the floor", row.ratios("floor", |run| run.figure)),
+        at_most(bounds.kafkas, "× Apache Kafka", in_kafkas(row)),
+        at_most(times, &format!("× \"{title}\""), in_row(workload, results, "Ottla")),
+        too_slow.map(|least| format!("at least {} × the floor's throughput", number(least))),
+        is_elsewhere.then(|| format!("the same machine as \"{title}\"")),
+        is_overloaded(workload, row, "Ottla").then(|| "the offered rate".to_owned()),
+        is_disrupted.then(|| "no fencing, leader or ISR change".to_owned()),
+    ];
+    missed.into_iter().flatten().collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows::WORKLOADS;
 
     /// Figures of the rounds by broker.
     type Figures<'a> = [(&'a str, &'a [f64])];
@@ -165,11 +157,11 @@ mod tests {
             ])
         };
         assert_eq!(in_row(workload("w2-10k"), &of(&[120.0, 130.0, 900.0]), "Ottla"), [1.2, 1.3, 9.0]);
-        assert!(exceeded(workload("w2-10k"), &of(&[120.0, 130.0, 900.0])).is_empty(), "the bound itself is allowed");
-        let told = exceeded(workload("w2-10k"), &of(&[120.0, 131.0, 900.0]));
-        assert_eq!(told, ["w2-10k: 1.31 × w2-16, the bound is 1.300"]);
+        assert!(missed(workload("w2-10k"), &of(&[120.0, 130.0, 900.0])).is_empty(), "the bound itself is allowed");
+        let told = missed(workload("w2-10k"), &of(&[120.0, 131.0, 900.0]));
+        assert_eq!(told, ["at most 1.3 × \"49 MB/s to 16 partitions\""]);
         let alone = results(&[("w2-10k", &[("Ottla", &[9.0])])]);
-        assert!(exceeded(workload("w2-10k"), &alone).is_empty(), "nothing to hold it against");
+        assert!(missed(workload("w2-10k"), &alone).is_empty(), "nothing to hold it against");
     }
 
     #[test]
@@ -178,37 +170,38 @@ mod tests {
             "w3-rtt-p50",
             &[("floor", &[10.0]), ("Ottla", &[16.0]), ("Kafka", &[30.0]), ("Kafka, tuned", &[40.0])],
         )]);
-        assert_eq!(
-            exceeded(workload("w3-rtt-p50"), &results),
-            ["w3-rtt-p50: 1.60 floors, the bound is 1.500", "w3-rtt-p50: 0.53 Kafkas, the bound is 0.500"]
-        );
+        assert_eq!(missed(workload("w3-rtt-p50"), &results), ["at most 1.5 × the floor", "at most 0.5 × Apache Kafka"]);
     }
 
     #[test]
     fn rows_of_two_machines_are_not_compared() {
         let mut results = results(&[("w2-16", &[("Ottla", &[1.0])]), ("w2-10k", &[("Ottla", &[9.0])])]);
-        assert_eq!(exceeded(workload("w2-10k"), &results).len(), 1);
+        assert_eq!(missed(workload("w2-10k"), &results).len(), 1);
         results.rows.get_mut("w2-16").unwrap().machine.push_str(", another one");
         assert!(in_row(workload("w2-10k"), &results, "Ottla").is_empty());
-        let told = exceeded(workload("w2-10k"), &results);
-        assert_eq!(told, ["w2-10k: w2-16, with which it is compared, is of another machine"]);
+        let told = missed(workload("w2-10k"), &results);
+        assert_eq!(told, ["the same machine as \"49 MB/s to 16 partitions\""]);
     }
 
     #[test]
     fn too_little_throughput_is_told() {
         let mut results = results(&[("w1-100kb", &[("floor", &[1.0]), ("Ottla", &[1.0])])]);
-        assert!(exceeded(workload("w1-100kb"), &results).is_empty());
+        assert!(missed(workload("w1-100kb"), &results).is_empty());
         let rounds = &mut results.rows.get_mut("w1-100kb").unwrap().rounds;
         rounds[0].get_mut("Ottla").unwrap().per_second = 0.5;
-        let told = exceeded(workload("w1-100kb"), &results);
-        assert_eq!(told, ["w1-100kb: 0.50 of the floor's throughput, the least is 0.9"]);
-        assert_eq!(text(&workload("w1-100kb").bounds), "≥ 0.9 F's throughput");
+        let told = missed(workload("w1-100kb"), &results);
+        assert_eq!(told, ["at least 0.85 × the floor's throughput"]);
     }
 
     #[test]
-    fn bounds_are_told_without_noughts() {
-        assert_eq!(text(&NONE), "–");
-        assert_eq!(text(&against("w2-16", 1.3)), "1.3 × w2-16");
-        assert_eq!(text(&floors_and_kafkas(2.0, 0.25)), "2 F, 0.25 K");
+    fn a_steady_load_must_be_sustained_without_disruptions() {
+        let of = |per_second, disruptions| {
+            let mut results = results(&[("ten-replicated-rate", &[("Ottla", &[per_second])])]);
+            let run = results.rows.get_mut("ten-replicated-rate").unwrap().rounds[0].get_mut("Ottla").unwrap();
+            (run.per_second, run.disruptions) = (per_second, disruptions);
+            missed(workload("ten-replicated-rate"), &results)
+        };
+        assert!(of(999_000.0, 0).is_empty());
+        assert_eq!(of(980_000.0, 1), ["the offered rate", "no fencing, leader or ISR change"]);
     }
 }

@@ -18,10 +18,12 @@ use crate::workload::Shape;
 pub const FIRST_PORT: u16 = 19_777;
 /// Where a kind of broker listens, above the first port; the controller of Ottla and of Kafka is one above.
 const PORTS: [u16; 3] = [0, 10, 20];
-/// Where the nodes of a cluster listen, above the first port, each with its controller one above.
-const NODE_PORTS: [u16; 3] = [30, 32, 34];
+/// Where the first node of a cluster listens, above the first port. Each node takes two ports.
+const NODE_PORTS: u16 = 30;
+/// Most nodes of a cluster that are also controllers.
+const VOTERS: usize = 3;
 /// Above the first port, the first one that the harness does not use.
-pub const PORTS_END: u16 = 36;
+pub const PORTS_END: u16 = 50;
 /// Where the one listens that is awake.
 static PORT: AtomicU16 = AtomicU16::new(FIRST_PORT);
 const START_PATIENCE: Duration = Duration::from_secs(300);
@@ -51,8 +53,8 @@ pub struct Kind {
     pub name: &'static str,
     what: What,
     port: u16,
-    /// Of the nodes of a cluster.
-    node_ports: [u16; 3],
+    /// Of the first node of a cluster.
+    node_port: u16,
 }
 
 enum What {
@@ -97,7 +99,7 @@ pub fn cargo_build(args: &[&str], root: &Path) -> Result<()> {
 
 impl Kind {
     fn new(name: &'static str, what: What, first_port: u16, number: usize) -> Self {
-        Self { name, what, port: first_port + PORTS[number], node_ports: NODE_PORTS.map(|port| first_port + port) }
+        Self { name, what, port: first_port + PORTS[number], node_port: first_port + NODE_PORTS }
     }
 
     /// Builds the floor broker.
@@ -180,7 +182,7 @@ impl Kind {
             What::Tansu(_) => shape.is_for_tansu(),
             What::Ottla(_) => true,
             // Three heaps of the tuned one are more than a small machine has.
-            What::Kafka { more, .. } => more.is_empty() || !matches!(shape, Shape::Trio(_)),
+            What::Kafka { more, .. } => more.is_empty() || !matches!(shape, Shape::Trio(_) | Shape::Steady { .. }),
         }
     }
 
@@ -203,8 +205,9 @@ impl Kind {
     }
 
     /// Fresh directories for the nodes of a cluster.
-    pub fn homes(&self, more: &[&str]) -> Result<Vec<Home<'_>>> {
-        (0..self.node_ports.len()).map(|node| self.home_of(node, &self.node_ports, more)).collect()
+    pub fn homes(&self, nodes: usize) -> Result<Vec<Home<'_>>> {
+        let ports: Vec<u16> = (self.node_port..).step_by(2).take(nodes).collect();
+        (0..nodes).map(|node| self.home_of(node, &ports, &[])).collect()
     }
 
     fn home_of(&self, node: usize, ports: &[u16], more: &[&str]) -> Result<Home<'_>> {
@@ -350,12 +353,17 @@ impl Drop for Home<'_> {
 
 /// A node with Kafka's defaults and a single partition, of a cluster whose nodes listen at these ports.
 fn properties_of(directory: &Path, node: usize, ports: &[u16]) -> String {
-    let (port, replicas) = (ports[node], ports.len());
+    let (port, replicas) = (ports[node], ports.len().min(VOTERS));
     let (controller, in_sync) = (port + 1, replicas.div_ceil(2));
-    let voters: Vec<_> = (1..).zip(ports).map(|(id, port)| format!("{id}@127.0.0.1:{}", port + 1)).collect();
+    let (role, listener) = if node < VOTERS {
+        (",controller", format!(",CONTROLLER://127.0.0.1:{controller}"))
+    } else {
+        ("", String::new())
+    };
+    let voters: Vec<_> = (1..=VOTERS).zip(ports).map(|(id, port)| format!("{id}@127.0.0.1:{}", port + 1)).collect();
     format!(
-        "process.roles=broker,controller\nnode.id={}\nlog.dirs={}\nnum.partitions=1\n\
-         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
+        "process.roles=broker{role}\nnode.id={}\nlog.dirs={}\nnum.partitions=1\n\
+         listeners=PLAINTEXT://127.0.0.1:{port}{listener}\n\
          advertised.listeners=PLAINTEXT://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\n\
          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
          controller.quorum.voters={}\nmin.insync.replicas={in_sync}\noffsets.topic.replication.factor={replicas}\n\

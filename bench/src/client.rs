@@ -5,10 +5,12 @@
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::broker::{port, second_port};
+use crate::loader::Latencies;
 use crate::target;
 
 /// What the workloads do not need of librdkafka: then it needs no libraries of the system but those of zstd and
@@ -47,6 +49,16 @@ pub struct Load {
     pub milliseconds: u64,
     /// Percentiles 50, 99 and 99.9 in microseconds; 0 of a generator that tells none.
     pub latency_us: [f64; 3],
+    /// The mean of the same latencies.
+    pub mean_us: f64,
+}
+
+impl Load {
+    /// A load whose latencies were measured.
+    pub fn timed(messages: u64, duration: Duration, latencies: &Latencies) -> Self {
+        let milliseconds = duration.as_millis() as u64;
+        Self { messages, milliseconds, latency_us: latencies.microseconds(), mean_us: latencies.mean_us() }
+    }
 }
 
 impl Client {

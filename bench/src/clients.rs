@@ -68,7 +68,7 @@ impl Work {
             Self::Transactions { .. } => "time, µs/record",
             Self::Commits { .. } => "time, µs/commit",
             Self::Rebalance { .. } => "time, ms",
-            Self::IdleGroups { .. } => "resident, MiB more than without groups",
+            Self::IdleGroups { .. } => "resident memory added, MiB",
             Self::Logins { .. } => "broker CPU, ns/login",
         }
     }

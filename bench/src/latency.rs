@@ -12,12 +12,13 @@ use anyhow::Result;
 
 use crate::bounds::in_kafkas;
 use crate::broker::Kind;
+use crate::cluster::Cluster;
 use crate::loader::topics::{self, Delays, Rate, Topic};
 use crate::results::{Results, Row};
 use crate::rounds::{self, Round};
 use crate::run::Run;
 use crate::spread::{cell, median};
-use crate::trio::{NODES, Trio};
+use crate::trio::NODES;
 use crate::wire::Replicas;
 use crate::{Options, machine};
 
@@ -62,7 +63,7 @@ impl Case {
     }
 
     /// Creates the topics that are missing, and loads them.
-    fn run(self, trio: &mut Trio<'_>, uncounted_s: f64, counted_s: f64) -> Result<Delays> {
+    fn run(self, trio: &mut Cluster<'_>, uncounted_s: f64, counted_s: f64) -> Result<Delays> {
         let mut connected = Vec::new();
         for topic in 0..self.topics {
             let name = format!("replicas-{}-{topic}", self.replicas);
@@ -105,7 +106,7 @@ pub fn measure(root: &Path, options: &Options, results: &mut Results) -> Result<
 /// Runs all cases on one cluster.
 fn add_runs(round: &mut Round, kind: &Kind, scale: f64) -> Result<()> {
     machine::sync()?;
-    let mut trio = Trio::start(kind)?;
+    let mut trio = Cluster::start(kind, NODES)?;
     for rate in RATES.into_iter().filter(|_| kind.has_compiler()) {
         Case { topics: NODES, replicas: NODES, rate }.run(&mut trio, WARM_UP_S * scale, 0.0)?;
     }
@@ -144,7 +145,7 @@ pub fn report(text: &mut String, results: &Results) {
          p50 / p99 / p99.9 in milliseconds from the moment a record was due, medians of {} rounds of {COUNTED_S} s.\n\
          Records have 1 KB and `acks=all`. Each topic has one partition, one producer and one consumer; the rate is that of all together.\n\
          The bound of both ratios is {BOUND}. Written by `cargo xtask bench {NAME}`: {}, commit {}, on {}, which runs all nodes and the loader.\n\n\
-         | topics | replicas | records a second | in a batch | publish: Ottla | Kafka | **p99 in Kafkas** | end to end: Ottla | Kafka | **p99 in Kafkas** |\n\
+         | topics | replicas | records a second | in a batch | publish: Ottla | Kafka | **p99, Ottla ÷ Kafka** | end to end: Ottla | Kafka | **p99, Ottla ÷ Kafka** |\n\
          |---|---|---|---|---|---|---|---|---|---|\n",
         any.rounds.len(),
         any.date,

@@ -8,11 +8,13 @@
 //! producer.rs     a connection that sends                            consumer.rs      one that reads
 //! link.rs         a socket that never waits                          poller.rs        what waits for all of them
 //! latencies.rs    percentiles                                        topics.rs        a fixed rate over many topics
+//! fleet.rs        many producers at a fixed rate to many brokers
 //! ```
 //! One thread, so that on two cores the broker has the other one. It neither compresses nor looks at records: what it
 //! sends was made before, and of what it reads only the batches' headers are looked at.
 
 mod consumer;
+mod fleet;
 mod latencies;
 mod link;
 mod open_loop;
@@ -23,6 +25,7 @@ mod round_trips;
 mod schedule;
 pub mod topics;
 
+pub use fleet::{Fleet, Traffic};
 pub use latencies::Latencies;
 pub use open_loop::{OpenLoop, Running};
 pub use requests::{RECORDS, VALUE_BYTES};

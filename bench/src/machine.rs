@@ -146,7 +146,7 @@ pub fn today() -> Result<String> {
 pub fn commit(root: &Path) -> String {
     let git = |args: &[&str]| Command::new("git").args(args).current_dir(root).output();
     let Ok(described) = git(&["describe", "--always", "--abbrev=10"]) else { return "unknown".to_owned() };
-    let results = ["RESULTS.md", "results.json", "results.svg", "summary.svg"].map(|name| format!(":!bench/{name}"));
+    let results = ["RESULTS.md", "results.json", "summary.svg"].map(|name| format!(":!bench/{name}"));
     let args = ["diff", "--quiet", "HEAD", "--", "."].into_iter().chain(results.iter().map(String::as_str));
     let is_clean = git(&args.collect::<Vec<_>>()).is_ok_and(|output| output.status.success());
     let commit = String::from_utf8_lossy(&described.stdout).trim().to_owned();

@@ -12,13 +12,14 @@
 //! clients.rs    transactions, groups, logins                           encrypted.rs          TLS
 //! stage.rs      large directories   wire.rs, answers.rs, batch.rs    a little of Kafka's protocol
 //! trio.rs       clusters of three  streams.rs  Kafka Streams and SQL   latency.rs, rounds.rs  fixed rates over many topics
-//! results.rs    results.json        report.rs, spread.rs, plot.rs    RESULTS.md, results.svg
+//! results.rs    results.json        report.rs, spread.rs, plot.rs    RESULTS.md, summary.svg
+//! cluster.rs    several nodes       steady.rs   a cluster under a fixed rate
 //! ```
 //!
 //! The figure is broker CPU (user and system, by the process's own clock) per message, as the ratio of a round's runs:
 //! wall-clock throughput on a small machine measures the client. Rounds in which the hypervisor took more than
 //! [`MAX_STOLEN_PERCENT`] are repeated. Each row is written to `bench/results.json` as soon as it is complete, and
-//! `bench/RESULTS.md` and `bench/results.svg` from that file.
+//! `bench/RESULTS.md` and `bench/summary.svg` from that file.
 #![allow(clippy::disallowed_methods, reason = "a tool beside the product: it starts processes and reads clocks")]
 
 mod answers;
@@ -27,6 +28,7 @@ mod bounds;
 mod broker;
 mod client;
 mod clients;
+mod cluster;
 mod compaction;
 mod device;
 mod encrypted;
@@ -44,6 +46,7 @@ mod rows;
 mod run;
 mod spread;
 mod stage;
+mod steady;
 mod streams;
 mod trio;
 mod wire;
@@ -52,13 +55,15 @@ mod workload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Error, Result, bail, ensure};
 
 use broker::Kind;
 use client::Client;
 use results::{Results, Row};
 use rows::WORKLOADS;
-use workload::Workload;
+use run::Run;
+use steady::Steady;
+use workload::{Shape, Workload};
 
 /// Rounds in which more CPU time than this was stolen do not count.
 const MAX_STOLEN_PERCENT: f64 = 5.0;
@@ -66,16 +71,22 @@ const MAX_STOLEN_PERCENT: f64 = 5.0;
 /// Brokers that a run can do without.
 const LEFT_OUT: [&str; 4] = ["floor", "kafka", "ottla", "tansu"];
 
+/// Selects the rows of the first table on the command line.
+const HEADLINE: &str = "headline";
+
 const HELP: &str = "\
-cargo xtask bench [WORKLOAD...] [--rounds N] [--scale FRACTION] [--without BROKER]... [--port PORT] [--print]
+cargo xtask bench [WORKLOAD...] [--rounds N] [--scale FRACTION] [--without BROKER]... [--port PORT] [--build TEXT] [--print]
 
   WORKLOAD           a row's name or the beginning of it: w1, w1-1kb, trio; all without one.
+                     headline: the first table of the report, beside the floor and Apache Kafka as shipped
+                     report: measures nothing, and writes the report from results.json
                      sql: Kafka Streams in Java, ottla-streams and SQL; names of its workloads may follow: sql filter q0
                      latency: publish and end-to-end latency of three nodes, with 1, 3 and 100 topics
   --rounds N         rounds of each workload (5)
   --scale FRACTION   of the messages of a full run (1), to try the harness; implies --print
-  --without BROKER   leaves one out: kafka, whose warm-up takes a minute a run, tansu, floor, ottla; implies --print
-  --port PORT        the first of 36 ports on 127.0.0.1 that the brokers use (19777)
+  --without BROKER   leaves one out: kafka, whose warm-up is slow, tansu, floor, ottla; implies --print
+  --port PORT        the first of 50 ports on 127.0.0.1 that the brokers use (19777)
+  --build TEXT       describes the binary in OTTLA_BIN, if it is not a build of this checkout
   --print            prints the results instead of writing them to bench/";
 
 struct Options {
@@ -84,10 +95,21 @@ struct Options {
     scale: f64,
     without: Vec<String>,
     port: u16,
+    build: Option<String>,
     print: bool,
 }
 
 impl Options {
+    fn names(&self, name: &str) -> bool {
+        self.only.iter().any(|other| other == name)
+    }
+
+    fn selects(&self, workload: &Workload) -> bool {
+        self.only.is_empty()
+            || self.only.iter().any(|name| workload.name.starts_with(name.as_str()))
+            || (self.names(HEADLINE) && rows::is_in_headline_run(workload))
+    }
+
     fn with(&self, broker: &str) -> bool {
         !self.without.iter().any(|other| other == broker)
     }
@@ -99,21 +121,19 @@ fn main() -> Result<()> {
         return Ok(());
     };
     let root = root();
-    if options.only.iter().any(|name| name == streams::NAME) {
+    if options.names("report") {
+        return write(&root, &results::read(&root)?);
+    }
+    if options.names(streams::NAME) {
         return section(&root, &options, streams::measure, streams::report).map(drop);
     }
-    if options.only.iter().any(|name| name == latency::NAME) {
+    if options.names(latency::NAME) {
         let _quiet = (options.scale >= 1.0).then(|| (machine::Cubic::set(), machine::WarmMemory::touch()));
         let over = latency::exceeded(&section(&root, &options, latency::measure, latency::report)?);
         ensure!(over.is_empty(), "not as it should be: {}", over.join("; "));
         return Ok(());
     }
-    let chosen: Vec<&Workload> = WORKLOADS
-        .iter()
-        .filter(|workload| {
-            options.only.is_empty() || options.only.iter().any(|name| workload.name.starts_with(name.as_str()))
-        })
-        .collect();
+    let chosen: Vec<&Workload> = WORKLOADS.iter().filter(|workload| options.selects(workload)).collect();
     ensure!(!chosen.is_empty(), "there is no such workload\n{HELP}");
     let client = Client::new(&root);
     let mut kinds = Vec::new();
@@ -124,9 +144,11 @@ fn main() -> Result<()> {
         kinds.push(Kind::build_ottla(&root, options.port)?);
     }
     if options.with("kafka") {
-        kinds.extend(Kind::kafkas(&root, options.port)?);
+        let [shipped, tuned] = Kind::kafkas(&root, options.port)?;
+        kinds.push(shipped);
+        kinds.extend((!options.names(HEADLINE)).then_some(tuned));
     }
-    if options.with("tansu") {
+    if options.with("tansu") && !options.names(HEADLINE) {
         kinds.push(Kind::tansu(&root, options.port)?);
     }
     let mut results = if options.print { Results::default() } else { results::read(&root)? };
@@ -141,17 +163,18 @@ fn main() -> Result<()> {
         let same = measured.iter().find(|other| workload.shape.is_measured_with(&other.shape));
         let row = match same.and_then(|other| results.rows.get(other.name)) {
             Some(row) => row.showing(&workload.shape),
-            None => match measure(workload, &kinds, &client, &options, &root)? {
-                Ok(row) => row,
-                Err(disturbed) => {
-                    over.push(disturbed);
+            None => match measure(workload, &kinds, &client, &options, &root) {
+                Ok(row) => Row { commit: options.build.clone().unwrap_or(row.commit), ..row },
+                Err(cause) => {
+                    over.push(format!("{} was not measured, and keeps its former result: {cause:#}", workload.name));
                     continue;
                 }
             },
         };
         measured.push(workload);
         results.rows.insert(workload.name.to_owned(), row);
-        over.extend(bounds::exceeded(workload, &results));
+        let missed = bounds::missed(workload, &results);
+        over.extend(missed.iter().map(|target| format!("{} misses its target: {target}", workload.name)));
         if !options.print {
             write(&root, &results)?;
         }
@@ -181,15 +204,10 @@ fn section(
 
 fn write(root: &Path, results: &Results) -> Result<()> {
     results::write(root, results)?;
-    let notes =
-        "\n[Notes](NOTES.md): the profile behind each row that is over its bound, and what was tried without gain.\n";
     // `bench/lookups.py` writes this part.
     let lookups = std::fs::read_to_string(root.join("bench/lookups.md")).unwrap_or_default();
-    let text = format!("{}\n{lookups}", report::text(results, notes));
-    std::fs::write(root.join("bench/RESULTS.md"), text)?;
-    std::fs::write(root.join("bench/results.svg"), report::picture(results, |_| true))?;
-    let is_in_summary = |workload: &Workload| rows::SUMMARY.contains(&workload.name);
-    Ok(std::fs::write(root.join("bench/summary.svg"), report::picture(results, is_in_summary))?)
+    std::fs::write(root.join("bench/RESULTS.md"), report::text(results, &lookups))?;
+    Ok(std::fs::write(root.join("bench/summary.svg"), report::picture(results))?)
 }
 
 fn parse(args: impl Iterator<Item = String>) -> Result<Option<Options>> {
@@ -199,6 +217,7 @@ fn parse(args: impl Iterator<Item = String>) -> Result<Option<Options>> {
         scale: 1.0,
         without: Vec::new(),
         port: broker::FIRST_PORT,
+        build: None,
         print: false,
     };
     let mut args = args;
@@ -225,6 +244,7 @@ fn parse(args: impl Iterator<Item = String>) -> Result<Option<Options>> {
                     broker::PORTS_END
                 );
             }
+            "--build" => options.build = Some(value()?),
             "--print" => options.print = true,
             "--help" => return Ok(None),
             name if !name.starts_with('-') => options.only.push(name.to_owned()),
@@ -235,19 +255,15 @@ fn parse(args: impl Iterator<Item = String>) -> Result<Option<Options>> {
     Ok(Some(options))
 }
 
-/// Runs a workload until as many rounds as are wanted were undisturbed, of at most twice as many; a sentence if there
-/// were fewer.
-fn measure(
-    workload: &Workload,
-    kinds: &[Kind],
-    client: &Client,
-    options: &Options,
-    root: &Path,
-) -> Result<Result<Row, String>> {
+/// Runs a workload until as many rounds as are wanted were undisturbed, of at most twice as many.
+fn measure(workload: &Workload, kinds: &[Kind], client: &Client, options: &Options, root: &Path) -> Result<Row> {
     let name = workload.name;
     // Apache Kafka takes minutes of a row, and many rows are about Ottla alone.
     let is_beside_kafka = workload.bounds.kafkas.is_some() || workload.shape.is_beside_kafka();
     let kinds = kinds.iter().filter(|kind| kind.can(&workload.shape) && (!kind.has_compiler() || is_beside_kafka));
+    if let Shape::Steady { load, .. } = &workload.shape {
+        return measure_steady(workload, load, &Vec::from_iter(kinds), options, root);
+    }
     // A resident set does not depend on the time that the broker had.
     let max_stolen = if workload.unit().starts_with("resident") { f64::INFINITY } else { MAX_STOLEN_PERCENT };
     let mut stages = BTreeMap::new();
@@ -263,8 +279,30 @@ fn measure(
         }
         Ok([(name.to_owned(), runs)].into())
     })?;
-    let row = rows.and_then(|mut rows| rows.remove(name).ok_or_else(|| "no round ran".to_owned()));
-    Ok(row.map_err(|why| format!("{name}: {why}, and the former row stays")))
+    rows.map_err(Error::msg)?.remove(name).context("no round ran")
+}
+
+/// Runs all rounds of one broker, then those of the next. If Apache Kafka fails, the row has its rounds until then.
+/// Stolen time is recorded, but repeats nothing: the writes of these loads cause it themselves.
+fn measure_steady(workload: &Workload, load: &Steady, kinds: &[&Kind], options: &Options, root: &Path) -> Result<Row> {
+    let (before, stolen) = (machine::Machine::look(), process::CpuTimes::now()?);
+    let mut rounds = vec![BTreeMap::new(); options.rounds];
+    for kind in kinds {
+        let mut runs = Vec::new();
+        let outcome = load.run(kind, options.rounds, options.scale, |run| {
+            let run = Run { figure: workload.shape.figure(&run), ..run };
+            println!("{:10} {:12} {run}", workload.name, kind.name);
+            runs.push(run);
+        });
+        match outcome {
+            Err(cause) if kind.ottla().is_none() => println!("{:10} {:12} failed: {cause:#}", workload.name, kind.name),
+            outcome => outcome?,
+        }
+        for (round, run) in rounds.iter_mut().zip(runs) {
+            round.insert(kind.name.to_owned(), run);
+        }
+    }
+    Ok(Row { rounds, ..rounds::empty_row(root, before, stolen.stolen_percent_since()?)? })
 }
 
 /// The directory of built programs, which the environment may have moved.
@@ -274,6 +312,6 @@ fn target(root: &Path) -> PathBuf {
 
 /// The repository: the directory above this package.
 fn root() -> PathBuf {
-    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
-    own.parent().unwrap_or(own).to_owned()
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
+    own.parent().unwrap_or(&own).to_owned()
 }

@@ -1,70 +1,55 @@
-//! Horizontal bars as SVG, one group a row, each group to its own scale; readable on light and dark pages.
+//! Pairs of horizontal bars as SVG, in two columns. Each pair has its own linear scale.
 
 use std::fmt::Write as _;
 
-const WIDTH: f64 = 860.0;
-const LEFT: f64 = 110.0;
-const RIGHT: f64 = 90.0;
-const BAR: f64 = 16.0;
-const GAP: f64 = 4.0;
-const TITLE: f64 = 26.0;
+/// Width and height of a pair with its title.
+const CELL: (usize, usize) = (440, 58);
+const MARGIN: usize = 10;
+/// Width of the names before the bars.
+const NAMES: usize = 40;
+const LONGEST_BAR: f64 = 200.0;
+const LINE: usize = 15;
+const COLOURS: [&str; 2] = ["#d9480f", "#868e96"];
 
 /// One bar.
 pub struct Bar<'a> {
-    /// What stands before it.
+    /// The text before it.
     pub name: &'a str,
-    /// Its length, and the number behind it.
+    /// Its length.
     pub value: f64,
+    /// The text after it.
+    pub label: String,
 }
 
-/// Draws the groups below each other.
-pub fn svg(groups: &[(String, Vec<Bar<'_>>)]) -> String {
-    let height: f64 = groups.iter().map(|(_, bars)| TITLE + bars.len() as f64 * (BAR + GAP) + 10.0).sum::<f64>() + 10.0;
+/// Draws the pairs with their titles, column by column.
+pub fn svg(pairs: &[(&str, [Bar<'_>; 2])]) -> String {
+    let rows = pairs.len().div_ceil(2);
     let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\" font-size=\"12\">\n\
-         <rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n"
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {} {}\" font-family=\"sans-serif\" font-size=\"11\">\n\
+         <rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n",
+        2 * CELL.0 + MARGIN,
+        rows * CELL.1 + MARGIN,
     );
-    let mut y = 10.0;
-    for (title, bars) in groups {
-        let _ = writeln!(svg, "<text x=\"10\" y=\"{:.0}\" font-weight=\"bold\">{}</text>", y + 14.0, escaped(title));
-        y += TITLE;
+    for (n, (title, bars)) in pairs.iter().enumerate() {
+        let (x, mut y) = (MARGIN + n / rows * CELL.0, 2 * MARGIN + n % rows * CELL.1);
+        let _ = writeln!(svg, "<text x=\"{x}\" y=\"{}\" font-weight=\"bold\">{}</text>", y - 2, escaped(title));
         let longest = bars.iter().map(|bar| bar.value).fold(f64::MIN_POSITIVE, f64::max);
-        for bar in bars {
-            let length = (WIDTH - LEFT - RIGHT) * bar.value.max(0.0) / longest;
+        for (bar, colour) in bars.iter().zip(COLOURS) {
+            y += LINE;
+            let (left, length) = (x + NAMES, (LONGEST_BAR * bar.value / longest).max(1.0));
             let _ = writeln!(
                 svg,
-                "<text x=\"{:.0}\" y=\"{:.0}\" text-anchor=\"end\">{}</text><rect x=\"{LEFT}\" y=\"{y:.0}\" width=\"{length:.1}\" \
-                 height=\"{BAR}\" fill=\"{}\"/><text x=\"{:.1}\" y=\"{:.0}\">{}</text>",
-                LEFT - 8.0,
-                y + 12.0,
+                "<text x=\"{x}\" y=\"{y}\">{}</text>\
+                 <rect x=\"{left}\" y=\"{}\" width=\"{length:.1}\" height=\"12\" fill=\"{colour}\"/>\
+                 <text x=\"{:.1}\" y=\"{y}\">{}</text>",
                 escaped(bar.name),
-                colour(bar.name),
-                LEFT + length + 6.0,
-                y + 12.0,
-                number(bar.value),
+                y - 10,
+                left as f64 + length + 5.0,
+                escaped(&bar.label),
             );
-            y += BAR + GAP;
         }
-        y += 10.0;
     }
-    svg.push_str("</svg>\n");
-    svg
-}
-
-fn colour(name: &str) -> &'static str {
-    match name {
-        "Ottla" => "#d9480f",
-        "floor" => "#adb5bd",
-        _ => "#495057",
-    }
-}
-
-fn number(value: f64) -> String {
-    match value.abs() {
-        ..1.0 => format!("{value:.2}"),
-        ..10.0 => format!("{value:.1}"),
-        _ => format!("{value:.0}"),
-    }
+    svg + "</svg>\n"
 }
 
 fn escaped(text: &str) -> String {
@@ -77,9 +62,8 @@ mod tests {
 
     #[test]
     fn the_longest_bar_fills_the_width_and_names_are_escaped() {
-        let text =
-            svg(&[("a < b".to_owned(), vec![Bar { name: "Ottla", value: 2.0 }, Bar { name: "Kafka", value: 8.0 }])]);
+        let text = svg(&[("a < b", [2.0, 8.0].map(|value| Bar { name: "x", value, label: String::new() }))]);
         assert!(text.contains("a &lt; b"), "{text}");
-        assert!(text.contains("width=\"660.0\"") && text.contains("width=\"165.0\""), "{text}");
+        assert!(text.contains("width=\"200.0\"") && text.contains("width=\"50.0\""), "{text}");
     }
 }

@@ -1,152 +1,183 @@
-//! The results in words, tables and one picture.
+//! Writes `RESULTS.md` and its plot. Each figure appears in one table; all raw values are in `results.json`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use crate::bounds::{self, BROKERS, LOADED, in_kafkas, in_row};
+use crate::bounds::{self, better_kafka};
 use crate::plot::{self, Bar};
 use crate::results::{Results, Row};
-use crate::rows::WORKLOADS;
+use crate::rows::{HEADLINE, WORKLOADS};
 use crate::run::Run;
-use crate::spread::{cell, median};
-use crate::workload::Workload;
-use crate::{MAX_STOLEN_PERCENT, latency, streams};
+use crate::spread::{cell, median, number, quantity};
+use crate::workload::{Figure, Shape, Workload};
+use crate::{latency, streams};
 
-/// The whole report, in Markdown.
-pub fn text(results: &Results, notes: &str) -> String {
-    let mut text = String::from(
-        "# Results\n\nWritten by `cargo xtask bench` from `results.json`. Run after run in alternating order; each figure is the \
-         median of the rounds with\nthe smallest and the largest. Ratios are taken within a round, so that they survive a machine \
-         whose speed drifts. The floor\n(`bench/floor`) is the least that a broker can do for the same client; Kafka is Apache Kafka \
-         4.4.0, as shipped and tuned for two cores,\nand the ratio is to the cheaper one; Tansu is 0.6.0, which keeps the records in \
-         memory. Throughput on few cores is the client's, and stands here only to show that it did not break\ndown.\n\n![Ottla beside the floor and Apache Kafka](results.svg)\n\n",
+/// A workload that was measured.
+#[derive(Clone, Copy)]
+struct Line<'a> {
+    workload: &'static Workload,
+    row: &'a Row,
+    results: &'a Results,
+}
+
+impl<'a> Line<'a> {
+    fn all(results: &'a Results) -> impl Iterator<Item = Self> {
+        WORKLOADS
+            .iter()
+            .filter_map(move |workload| Some(Self { workload, row: results.rows.get(workload.name)?, results }))
+    }
+
+    /// The lines of the first table, with their short titles.
+    fn headline(results: &'a Results) -> impl Iterator<Item = (Self, &'static str)> {
+        let find = |name| Self::all(results).find(|line| line.workload.name == name && line.kafka().is_some());
+        HEADLINE.into_iter().filter_map(move |(name, short)| Some((find(name)?, short)))
+    }
+
+    fn kafka(self) -> Option<&'static str> {
+        better_kafka(self.row)
+    }
+
+    fn median(self, broker: &str, value: fn(&Run) -> f64) -> Option<f64> {
+        median(self.row.values(broker, value))
+    }
+
+    /// The name of the figure, and its unit.
+    fn measure(self) -> (&'static str, &'static str) {
+        self.workload.unit().split_once(", ").unwrap_or_default()
+    }
+
+    /// A broker's figure with its unit.
+    fn figure(self, broker: &str) -> Option<String> {
+        let note = if bounds::is_overloaded(self.workload, self.row, broker) { " (overloaded)" } else { "" };
+        Some(format!("{}{note}", quantity(self.median(broker, |run| run.figure)?, self.measure().1)))
+    }
+
+    /// The cells for the workload, the measure, and Ottla's figure.
+    fn own(self) -> Option<String> {
+        let run = letter(runs(self.results).iter().position(|run| *run == run_of(self.row))?);
+        Some(format!("{} <sup>{run}</sup> | {} | **{}**", self.workload.title, self.measure().0, self.figure("Ottla")?))
+    }
+
+    fn beside_kafka(self) -> Option<String> {
+        Some(format!("{} | {}", self.own()?, self.figure(self.kafka()?)?))
+    }
+
+    fn beside_floor(self) -> Option<String> {
+        let (measure, ratios) = match self.workload.bounds.throughput {
+            Some(_) => ("throughput", self.row.ratios("floor", |run| run.per_second)),
+            None => (self.measure().0, self.row.ratios("floor", |run| run.figure)),
+        };
+        (!ratios.is_empty()).then(|| format!("{} | {measure} | {}", self.workload.title, cell(ratios)))
+    }
+
+    fn under_load(self, broker: &str) -> Option<String> {
+        let Shape::Steady { shows: Figure::Rate, .. } = self.workload.shape else { return None };
+        Some(format!(
+            "{} | {broker} | {} | {:.2} | {:.2} | {}",
+            self.workload.title,
+            quantity(self.median(broker, |run| run.latency_us[1])?, "µs"),
+            self.median(broker, Run::broker_cores)?,
+            self.median(broker, |run| run.loader_cores)?,
+            number(self.row.values(broker, |run| run.disruptions as f64).iter().sum()),
+        ))
+    }
+
+    fn missed(self) -> Option<String> {
+        let missed = bounds::missed(self.workload, self.results);
+        (!missed.is_empty()).then(|| format!("{} | {} | {}", self.workload.title, self.measure().0, missed.join("; ")))
+    }
+}
+
+/// The whole report, in Markdown. `lookups` is its last section.
+pub fn text(results: &Results, lookups: &str) -> String {
+    let (mut text, lines) = (String::from("# Results\n"), || Line::all(results));
+    table(
+        &mut text,
+        "Ottla beside Apache Kafka 4.4.0, with `acks=all`. All brokers and the load generator share one machine with two cores.\n\
+         Figures are medians; letters name the [runs](#runs), and the [notes](NOTES.md) describe the method.",
+        "workload | measure | Ottla | Apache Kafka",
+        Line::headline(results).filter_map(|(line, _)| line.beside_kafka()),
     );
-    figures(&mut text, results);
-    against_rows(&mut text, results);
-    latencies(&mut text, results);
+    text.push_str("\n![The table as a bar chart](summary.svg)\n");
+    table(
+        &mut text,
+        "## Ten brokers and 5,000 connections\n\n\
+         \"Overloaded\" means that the brokers did not sustain the offered rate; latencies then grow with the length of a run.\n\
+         Ten JVMs on two cores are far below Apache Kafka's recommended hardware, and do not show what it does on ten machines.\n\
+         Latencies exclude the [time to fill a batch](NOTES.md#fixed-rates).",
+        "workload | broker | p99 latency | cores used by brokers | by the load generator | fencings, leader and ISR changes",
+        lines().flat_map(|line| ["Ottla", "Kafka"].map(|broker| line.under_load(broker))).flatten(),
+    );
+    let others = lines().filter(|line| HEADLINE.iter().all(|(name, _)| *name != line.workload.name));
+    table(
+        &mut text,
+        "## More workloads\n\nRatios are taken within each round; the brackets have the smallest and the largest.",
+        "workload | measure | Ottla | Apache Kafka | Ottla ÷ Kafka",
+        others.filter_map(|line| Some(format!("{} | {}", line.beside_kafka()?, cell(bounds::in_kafkas(line.row))))),
+    );
+    let alone = lines().filter(|line| line.kafka().is_none());
+    table(&mut text, "## Measured without Apache Kafka", "workload | measure | Ottla", alone.filter_map(Line::own));
+    table(
+        &mut text,
+        "## Distance from the floor\n\n\
+         The floor (`bench/floor`) is a minimal broker: it checks a batch's checksum, appends it and responds.",
+        "workload | measure | Ottla ÷ floor",
+        lines().filter_map(Line::beside_floor),
+    );
+    table(
+        &mut text,
+        "## Missed targets\n\n`bench/src/rows.rs` has all targets, and the notes have [profiles](NOTES.md#profiles).",
+        "workload | measure | target",
+        lines().filter_map(Line::missed),
+    );
     latency::report(&mut text, results);
     streams::report(&mut text, results);
-    what_else(&mut text, results);
-    let runs = || results.rows.values().flat_map(|row| row.rounds.iter().flat_map(|round| round.values()));
-    let gap = runs().map(|run| run.longest_gap_us).max().unwrap_or(0);
-    let named = machines(results).into_iter().enumerate().map(|(n, machine)| format!("{}: {machine}", letter(n)));
-    let _ = write!(
-        text,
-        "\nMachines: {}.\n\nOttla is built with link-time optimization, as for packages, unless the directory of another binary follows the commit:\n\"(release)\" is the build without it.\nacks=all if nothing else is said; rdkafka_performance is that of librdkafka 2.12.1; our loader (`bench/src/loader.rs`) has a fixed rate or \
-         one request in\nflight, if not more are named, and its latencies count from when a request was due. CPU is user and \
-         system time by the process's clock. Rounds with more\nthan {MAX_STOLEN_PERCENT} % stolen time are repeated, but for those that measure memory; a spinning thread was kept waiting for \
-         {gap} us at most in the seconds before the runs.\n{notes}",
-        named.collect::<Vec<_>>().join("; "),
+    let described =
+        |(n, (date, build, machine, rounds))| format!("{} | {date} | {build} | {machine} | {rounds}", letter(n));
+    table(
+        &mut text,
+        "## Runs\n\n`cargo xtask bench` writes this page from `results.json`, which has every round.\n\
+         A build marked \"release\" lacks the link-time optimization of the packages.",
+        "run | date | build of Ottla | machine | rounds",
+        runs(results).into_iter().enumerate().map(described),
     );
-    text
+    format!("{text}\n{lookups}")
 }
 
-/// Each once.
-fn machines(results: &Results) -> BTreeSet<&str> {
-    results.rows.values().map(|row| row.machine.as_str()).collect()
-}
-
-fn letter(machine: usize) -> char {
-    char::from_digit(machine as u32 + 10, 36).unwrap_or('?').to_ascii_uppercase()
-}
-
-/// The rows' own figures.
-fn figures(text: &mut String, results: &Results) {
-    text.push_str(
-        "| workload | loaded by | unit | floor | Ottla | Kafka | Kafka, tuned | Tansu | **in floors** | **in Kafkas** | bounds |\n",
-    );
-    text.push_str("|---|---|---|---|---|---|---|---|---|---|---|\n");
-    for (workload, row) in rows(results) {
-        let _ = write!(text, "| {} | {} | {} ", workload.title, workload.loader(), workload.unit());
-        for broker in BROKERS {
-            let _ = write!(text, "| {} ", cell(row.values(broker, |run| run.figure)));
-        }
-        let _ = writeln!(
-            text,
-            "| **{}** | **{}** | {} |",
-            cell(row.ratios("floor", |run| run.figure)),
-            cell(in_kafkas(row)),
-            bounds::text(&workload.bounds),
-        );
+/// Appends a table with its introduction, unless it has no lines.
+fn table(text: &mut String, introduction: &str, header: &str, lines: impl Iterator<Item = String>) {
+    let lines: Vec<String> = lines.collect();
+    if !lines.is_empty() {
+        let rule = "---|".repeat(header.split('|').count());
+        let _ = writeln!(text, "\n{introduction}\n\n| {header} |\n|{rule}\n| {} |", lines.join(" |\n| "));
     }
 }
 
-/// Rows that are bounded by others: each broker's figures in the median of its own in the other row.
-fn against_rows(text: &mut String, results: &Results) {
-    text.push_str("\n## Rows beside rows\n\n| workload | in | floor | **Ottla** | Kafka | Kafka, tuned | bound |\n");
-    text.push_str("|---|---|---|---|---|---|---|\n");
-    for (workload, _) in rows(results) {
-        let Some((other, times)) = workload.bounds.row else { continue };
-        let [floor, ottla, kafka, tuned] = LOADED.map(|broker| cell(in_row(workload, results, broker)));
-        let _ = writeln!(text, "| {} | {other} | {floor} | **{ottla}** | {kafka} | {tuned} | {times} |", workload.name);
-    }
+/// Date, build, machine and number of rounds.
+type Origin<'a> = (&'a str, &'a str, &'a str, usize);
+
+fn run_of(row: &Row) -> Origin<'_> {
+    (&row.date, &row.commit, &row.machine, row.rounds.len())
 }
 
-/// Percentiles of the rows that tell any.
-fn latencies(text: &mut String, results: &Results) {
-    text.push_str("\n## Latencies\n\np50 / p99 / p99.9 in microseconds, medians of the rounds.\n\n");
-    text.push_str("| workload | floor | Ottla | Kafka | Kafka, tuned |\n|---|---|---|---|---|\n");
-    let percentiles: [fn(&Run) -> f64; 3] = [|run| run.latency_us[0], |run| run.latency_us[1], |run| run.latency_us[2]];
-    for (workload, row) in rows(results) {
-        let cells = LOADED.map(|broker| {
-            let medians = percentiles.map(|percentile| median(row.values(broker, percentile)).filter(|us| *us > 0.0));
-            let told: Vec<_> = medians.iter().flatten().map(|us| format!("{us:.0}")).collect();
-            if told.is_empty() { "–".to_owned() } else { told.join(" / ") }
-        });
-        if cells.iter().any(|cell| cell != "–") {
-            let _ = writeln!(text, "| {} | {} |", workload.name, cells.join(" | "));
-        }
-    }
+/// The distinct runs, the latest date first.
+fn runs(results: &Results) -> Vec<Origin<'_>> {
+    results.rows.values().map(run_of).collect::<BTreeSet<_>>().into_iter().rev().collect()
 }
 
-fn what_else(text: &mut String, results: &Results) {
-    text.push_str("\n## What else was seen\n\n");
-    text.push_str("| workload | throughput, in floors | peak RSS, MiB: Ottla, Kafka | switches per 1000 messages: floor, Ottla, Kafka | written bytes per message: Ottla, Kafka | broker CPU, ns/message: Ottla, Kafka | MiB read: Ottla, Kafka | rounds | when, machine, commit, load, most stolen |\n");
-    text.push_str("|---|---|---|---|---|---|---|---|---|\n");
-    let machines = machines(results);
-    for (workload, row) in rows(results) {
-        let of = |broker, value: fn(&Run) -> f64| cell(row.values(broker, value));
-        let _ = writeln!(
-            text,
-            "| {} | {} | {}, {} | {}, {}, {} | {}, {} | {}, {} | {}, {} | {} | {}, {}, {}, {}→{}, {} |",
-            workload.name,
-            cell(row.ratios("floor", |run| run.per_second)),
-            of("Ottla", |run| run.peak_mib),
-            of("Kafka", |run| run.peak_mib),
-            of("floor", |run| run.switches),
-            of("Ottla", |run| run.switches),
-            of("Kafka", |run| run.switches),
-            of("Ottla", |run| run.written),
-            of("Kafka", |run| run.written),
-            of("Ottla", |run| run.cpu_ns),
-            of("Kafka", |run| run.cpu_ns),
-            of("Ottla", |run| run.read_mib),
-            of("Kafka", |run| run.read_mib),
-            row.rounds.len(),
-            row.date,
-            letter(machines.iter().position(|machine| *machine == row.machine).unwrap_or_default()),
-            row.commit,
-            row.load[0],
-            row.load[1],
-            row.stolen_percent.map_or("–".to_owned(), |percent| format!("{percent:.1} %")),
-        );
-    }
+fn letter(n: usize) -> String {
+    char::from(b'a' + (n % 26) as u8).to_string().repeat(n / 26 + 1)
 }
 
-/// The picture of the rows that are wanted: the medians of each one's figure as bars.
-pub fn picture(results: &Results, is_wanted: impl Fn(&Workload) -> bool) -> String {
-    let groups = rows(results).filter(|(workload, _)| is_wanted(workload)).map(|(workload, row)| {
-        let bars = BROKERS.iter().filter_map(|name| {
-            let value = median(row.values(name, |run| run.figure))?;
-            Some(Bar { name, value })
-        });
-        (format!("{} ({})", workload.title, workload.unit()), bars.collect())
+/// The first table as a bar chart.
+pub fn picture(results: &Results) -> String {
+    let groups = Line::headline(results).filter_map(|(line, short)| {
+        let bar = |name, broker| {
+            Some(Bar { name, value: line.median(broker, |run| run.figure)?, label: line.figure(broker)? })
+        };
+        Some((short, [bar("Ottla", "Ottla")?, bar("Kafka", line.kafka()?)?]))
     });
     plot::svg(&groups.collect::<Vec<_>>())
-}
-
-fn rows(results: &Results) -> impl Iterator<Item = (&'static Workload, &Row)> {
-    WORKLOADS.iter().filter_map(|workload| Some((workload, results.rows.get(workload.name)?)))
 }
 
 #[cfg(test)]
@@ -155,15 +186,15 @@ mod tests {
     use crate::results;
 
     #[test]
-    fn what_was_measured_before_is_still_told() {
+    fn every_recorded_figure_appears_once_without_internal_names_or_empty_cells() {
         let results = results::read(&crate::root()).unwrap();
-        assert!(!results.rows.is_empty(), "bench/results.json holds the rows of the last runs");
-        let (text, picture) = (text(&results, ""), picture(&results, |_| true));
-        for name in results.rows.keys() {
-            let workload =
-                WORKLOADS.iter().find(|workload| workload.name == name).expect("a row keeps its name for ever");
-            assert!(text.contains(&format!("| {} |", workload.title)), "{} is not in the report", workload.name);
-            assert!(picture.contains(workload.title), "{} is not in the picture", workload.name);
+        let text = text(&results, "");
+        assert_eq!(Line::all(&results).count(), results.rows.len(), "every row has a workload");
+        for line in Line::all(&results) {
+            let name = line.workload.name;
+            assert_eq!(text.matches(&format!("| {} |", line.own().unwrap())).count(), 1, "{name}");
+            assert!(!text.contains(name), "{name}");
         }
+        assert!(!text.contains("| – |") && !text.contains("|  |"), "{text}");
     }
 }

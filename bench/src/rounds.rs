@@ -54,16 +54,23 @@ pub fn undisturbed(
     if rounds.len() < wanted {
         return Ok(Err(format!("of {} rounds only {} were undisturbed", wanted * 2, rounds.len())));
     }
-    let (date, commit) = (machine::today()?, machine::commit(root));
-    let load = [before.load, Machine::look().load];
+    let empty = empty_row(root, before, most_stolen)?;
     let row = |workload: &String| Row {
-        date: date.clone(),
-        commit: commit.clone(),
-        machine: before.what.clone(),
-        load: load.clone(),
-        stolen_percent: Some(most_stolen),
         rounds: rounds.iter().filter_map(|round| round.get(workload)).cloned().collect(),
+        ..empty.clone()
     };
     let measured: BTreeSet<&String> = rounds.iter().flat_map(BTreeMap::keys).collect();
     Ok(Ok(measured.into_iter().map(|workload| (workload.clone(), row(workload))).collect()))
+}
+
+/// A row without rounds, for a measurement that ends now.
+pub fn empty_row(root: &Path, before: Machine, stolen_percent: f64) -> Result<Row> {
+    Ok(Row {
+        date: machine::today()?,
+        commit: machine::commit(root),
+        machine: before.what,
+        load: [before.load, Machine::look().load],
+        stolen_percent: Some(stolen_percent),
+        rounds: Vec::new(),
+    })
 }

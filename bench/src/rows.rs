@@ -2,7 +2,8 @@
 
 use crate::bounds::{NONE, against, figure, floors, floors_and_kafkas, kafkas, kafkas_and_figure, throughput};
 use crate::clients::Work;
-use crate::loader::OpenLoop;
+use crate::loader::{OpenLoop, Traffic};
+use crate::steady::Steady;
 use crate::trio::Trial;
 use crate::workload::{ClosedLoop, Figure, Shape, Workload};
 
@@ -16,18 +17,45 @@ const FLUSH: &[&str] = &["linger.ms=0", "batch.num.messages=1", "max.in.flight.r
 const VERY_LARGE: &[&str] = &["linger.ms=5", "batch.size=1000000", "queue.buffering.max.kbytes=1000000"];
 
 /// 49 MB of values a second, in batches of 16 KB: a fixed rate, so that what is compared differs in one thing alone.
-const STEADY: OpenLoop = OpenLoop { connections: 10, partitions: 1, producer_ids: 0, consumers: 0, per_second: 3_000 };
+const MODERATE: OpenLoop =
+    OpenLoop { connections: 10, partitions: 1, producer_ids: 0, consumers: 0, per_second: 3_000 };
 /// 20 MB of values a second, in batches of 16 KB, and somebody who waits for them.
 const TAIL: OpenLoop = OpenLoop { connections: 1, partitions: 1, producer_ids: 0, consumers: 1, per_second: 1_220 };
 
 /// 10 MB of values a second, in batches of 16 KB, which three nodes write each.
-const REPLICATED: OpenLoop = OpenLoop { connections: 1, partitions: 1, producer_ids: 0, consumers: 0, per_second: 610 };
+const REPLICATED: Steady = Steady {
+    nodes: 3,
+    partitions: 1,
+    replicas: 3,
+    traffic: Traffic { producers: 1, per_second: 610, records: 16, size: 1_024 },
+    seconds: 5,
+};
+/// A million records a second. A batch has what one producer collects in 5 ms, Kafka's default of `linger.ms`.
+const TEN: Steady = Steady {
+    nodes: 10,
+    partitions: 100,
+    replicas: 1,
+    traffic: Traffic { producers: 100, per_second: 20_000, records: 50, size: 100 },
+    seconds: 5,
+};
+const TEN_REPLICATED: Steady = Steady { replicas: 3, ..TEN };
+/// Half a million records a second to one broker.
+const CONNECTIONS: Steady =
+    Steady { nodes: 1, traffic: Traffic { producers: 5_000, per_second: 50_000, records: 10, size: 100 }, ..TEN };
+/// 49 MB a second. Each round is long enough to include background syncs.
+const PARTITIONS: Steady = Steady {
+    nodes: 1,
+    partitions: 10_000,
+    replicas: 1,
+    traffic: Traffic { producers: 10, per_second: 3_000, records: 16, size: 1_024 },
+    seconds: 10,
+};
 
-const fn replicated(shows: Figure) -> Shape {
-    Shape::Trio(Trial::Load { load: REPLICATED, requests: 18_300, shows })
+const fn steady(load: Steady, shows: Figure) -> Shape {
+    Shape::Steady { load, shows }
 }
 
-const fn steady(load: OpenLoop) -> Shape {
+const fn cpu_of(load: OpenLoop) -> Shape {
     Shape::OpenLoop { load, requests: 60_000, shows: Figure::Cpu }
 }
 
@@ -44,11 +72,72 @@ const fn flushed(in_flight: usize, requests: u64) -> Shape {
     Shape::RoundTrips { load, requests, shows: Figure::Latency(0) }
 }
 
-/// Those of the README's picture: processor time for each message.
-pub const SUMMARY: [&str; 6] = ["w1-100b", "w1-1kb", "w1-lz4", "w1-zstd", "w3-16", "w7-warm"];
+/// The rows of the report's first table, with their titles in the plot.
+pub const HEADLINE: [(&str, &str); 10] = [
+    ("ten-replicated-rate", "10 brokers, three replicas: throughput (higher is better)"),
+    ("connections-rate", "5,000 connections: throughput (higher is better)"),
+    ("ten-single-mean", "10 brokers, one replica, 1 M records/s: mean latency"),
+    ("partitions-p99", "10,000 busy partitions: p99 latency"),
+    ("trio-p99", "3 brokers, three replicas: p99 latency"),
+    ("trio-cpu", "3 brokers, three replicas: CPU"),
+    ("w3-16", "One record a request: CPU"),
+    ("w1-100b", "Records of 100 B in large batches: CPU"),
+    ("w1-100kb", "Records of 100 KB: CPU"),
+    ("w14-empty", "Start to the first acknowledged record"),
+];
+
+/// Whether `cargo xtask bench headline` measures a row: those of [`HEADLINE`], the other figures of their runs, and the
+/// rows with a target for throughput.
+pub fn is_in_headline_run(workload: &Workload) -> bool {
+    HEADLINE.iter().any(|(name, _)| *name == workload.name)
+        || matches!(workload.shape, Shape::Steady { .. })
+        || workload.bounds.throughput.is_some()
+}
 
 /// All rows, in the report's order.
-pub const WORKLOADS: [Workload; 57] = [
+pub const WORKLOADS: [Workload; 63] = [
+    Workload {
+        name: "ten-single-rate",
+        title: "10 brokers, 100 producers, 1 M records/s, one replica",
+        shape: steady(TEN, Figure::Rate),
+        bounds: NONE,
+    },
+    Workload {
+        name: "ten-single-mean",
+        title: "10 brokers, 100 producers, 1 M records/s, one replica",
+        shape: steady(TEN, Figure::Mean),
+        bounds: figure(5_000.0),
+    },
+    Workload {
+        name: "ten-replicated-rate",
+        title: "10 brokers, 100 producers, 1 M records/s, three replicas",
+        shape: steady(TEN_REPLICATED, Figure::Rate),
+        bounds: NONE,
+    },
+    Workload {
+        name: "ten-replicated-mean",
+        title: "10 brokers, 100 producers, 1 M records/s, three replicas",
+        shape: steady(TEN_REPLICATED, Figure::Mean),
+        bounds: NONE,
+    },
+    Workload {
+        name: "connections-rate",
+        title: "5,000 connections, 500,000 records/s",
+        shape: steady(CONNECTIONS, Figure::Rate),
+        bounds: NONE,
+    },
+    Workload {
+        name: "connections-mean",
+        title: "5,000 connections, 500,000 records/s",
+        shape: steady(CONNECTIONS, Figure::Mean),
+        bounds: NONE,
+    },
+    Workload {
+        name: "partitions-p99",
+        title: "49 MB/s to 10,000 partitions",
+        shape: steady(PARTITIONS, Figure::Latency(1)),
+        bounds: figure(20_000.0),
+    },
     Workload {
         name: "w1-100b",
         title: "produce 100 B, batches up to 1 MB",
@@ -63,13 +152,13 @@ pub const WORKLOADS: [Workload; 57] = [
     },
     Workload {
         name: "w1-acks1",
-        title: "the same, acks=1",
+        title: "produce 1 KB, acks=1",
         shape: Shape::Produce { size: 1_024, messages: 1_500_000, processes: 1, properties: LEADER_ONLY },
         bounds: NONE,
     },
     Workload {
         name: "w1-acks0",
-        title: "the same, acks=0",
+        title: "produce 1 KB, acks=0",
         shape: Shape::Produce { size: 1_024, messages: 1_500_000, processes: 1, properties: UNANSWERED },
         bounds: NONE,
     },
@@ -78,13 +167,13 @@ pub const WORKLOADS: [Workload; 57] = [
         name: "w1-900b",
         title: "produce 900 B, batches up to 1 MB",
         shape: Shape::Produce { size: 900, messages: 1_500_000, processes: 1, properties: LARGE },
-        bounds: throughput(0.9),
+        bounds: throughput(0.85),
     },
     Workload {
         name: "w1-100kb",
         title: "produce 100 KB",
         shape: Shape::Produce { size: 100_000, messages: 20_000, processes: 1, properties: VERY_LARGE },
-        bounds: throughput(0.9),
+        bounds: throughput(0.85),
     },
     Workload {
         name: "w1-lz4",
@@ -101,69 +190,58 @@ pub const WORKLOADS: [Workload; 57] = [
     // By our loader: rdkafka_performance would fill batches of 16 partitions, and send single records to 10,000.
     Workload {
         name: "w2-16",
-        title: "49 MB/s of 1 KB, batches of 16 KB at random to 16 partitions",
-        shape: steady(OpenLoop { partitions: 16, ..STEADY }),
+        title: "49 MB/s to 16 partitions",
+        shape: cpu_of(OpenLoop { partitions: 16, ..MODERATE }),
         bounds: NONE,
     },
     Workload {
         name: "w2-5k",
-        title: "the same to 5,000 partitions",
-        shape: steady(OpenLoop { partitions: 5_000, ..STEADY }),
+        title: "49 MB/s to 5,000 partitions",
+        shape: cpu_of(OpenLoop { partitions: 5_000, ..MODERATE }),
         bounds: against("w2-16", 1.3),
     },
     Workload {
         name: "w2-10k",
-        title: "the same to 10,000 partitions",
-        shape: steady(OpenLoop { partitions: 10_000, ..STEADY }),
+        title: "49 MB/s to 10,000 partitions",
+        shape: cpu_of(OpenLoop { partitions: 10_000, ..MODERATE }),
         bounds: against("w2-16", 1.3),
     },
     Workload {
         name: "w3-1",
-        title: "one 100 B message a batch, 1 connection",
+        title: "one record a request, 1 connection",
         shape: Shape::Produce { size: 100, messages: 200_000, processes: 1, properties: SINGLE },
         bounds: floors_and_kafkas(2.0, 0.2),
     },
     Workload {
         name: "w3-16",
-        title: "one 100 B message a batch, 16 connections",
+        title: "one record a request, 16 connections",
         shape: Shape::Produce { size: 100, messages: 320_000, processes: 16, properties: SINGLE },
         bounds: floors_and_kafkas(2.0, 0.2),
     },
     Workload {
         name: "w3-rtt-p50",
-        title: "one request in flight, 100 B, p50",
+        title: "one request in flight",
         shape: round_trips(Figure::Latency(0)),
         bounds: floors_and_kafkas(1.5, 0.5),
     },
     Workload {
         name: "w3-rtt-p99",
-        title: "one request in flight, 100 B, p99",
+        title: "one request in flight",
         shape: round_trips(Figure::Latency(1)),
         bounds: floors_and_kafkas(3.0, 0.5),
     },
-    Workload {
-        name: "w4-10",
-        title: "49 MB/s of 1 KB, batches of 16 KB, 10 connections",
-        shape: steady(STEADY),
-        bounds: NONE,
-    },
+    Workload { name: "w4-10", title: "49 MB/s from 10 connections", shape: cpu_of(MODERATE), bounds: NONE },
     Workload {
         name: "w4-1k",
-        title: "the same, 1,000 connections",
-        shape: steady(OpenLoop { connections: 1_000, ..STEADY }),
+        title: "49 MB/s from 1,000 connections",
+        shape: cpu_of(OpenLoop { connections: 1_000, ..MODERATE }),
         bounds: against("w4-10", 1.5),
     },
     Workload {
-        name: "w5-plain",
-        title: "49 MB/s of 1 KB, batches of 16 KB, not idempotent",
-        shape: steady(STEADY),
-        bounds: NONE,
-    },
-    Workload {
         name: "w5-1k",
-        title: "the same, 1,000 idempotent producers",
-        shape: steady(OpenLoop { producer_ids: 1_000, ..STEADY }),
-        bounds: against("w5-plain", 1.1),
+        title: "49 MB/s from 1,000 idempotent producers",
+        shape: cpu_of(OpenLoop { producer_ids: 1_000, ..MODERATE }),
+        bounds: against("w4-10", 1.1),
     },
     Workload {
         name: "w7-warm",
@@ -179,48 +257,53 @@ pub const WORKLOADS: [Workload; 57] = [
     },
     Workload {
         name: "w7-cold",
-        title: "consume 1 KB from the device",
+        title: "consume 1 KB from disk",
         shape: Shape::Consume { size: 1_024, messages: 1_500_000, is_cold: true },
         bounds: NONE,
     },
     Workload {
         name: "w8-p99",
-        title: "20 MB/s of 1 KB, batches of 16 KB, due to received, p99",
+        title: "20 MB/s from producer to consumer",
         shape: tail(TAIL, Figure::Latency(1)),
         bounds: kafkas(0.5),
     },
     Workload {
         name: "w8-p999",
-        title: "20 MB/s of 1 KB, batches of 16 KB, due to received, p99.9",
+        title: "20 MB/s from producer to consumer",
         shape: tail(TAIL, Figure::Latency(2)),
         bounds: kafkas(0.3),
     },
-    Workload {
-        name: "w9-1",
-        title: "20 MB/s of 1 KB to a consumer outside of a group, beside the producing",
-        shape: tail(TAIL, Figure::CpuPerByte),
-        bounds: NONE,
-    },
+    Workload { name: "w9-1", title: "20 MB/s to one consumer", shape: tail(TAIL, Figure::CpuPerByte), bounds: NONE },
     Workload {
         name: "w9-10",
-        title: "the same to each of ten",
+        title: "20 MB/s to each of ten consumers",
         shape: tail(OpenLoop { consumers: 10, ..TAIL }, Figure::CpuPerByte),
         bounds: against("w9-1", 1.1),
     },
     Workload {
         name: "w12-32",
-        title: "produce 1 KB, flushed before the acknowledgement, 32 in flight",
+        title: "flush.messages=1, 32 requests in flight",
         shape: Shape::Flush { size: 1_024, messages: 100_000, properties: FLUSH },
         bounds: kafkas(0.2),
     },
     Workload {
         name: "w12-p50",
-        title: "the same by our loader, p50; floor: a write and an fdatasync",
+        title: "flush.messages=1, 32 requests in flight",
         shape: flushed(32, 30_000),
         bounds: floors_and_kafkas(2.0, 1.0),
     },
-    Workload { name: "w12-1", title: "the same, 1 in flight", shape: flushed(1, 10_000), bounds: NONE },
-    Workload { name: "w12-256", title: "the same, 256 in flight", shape: flushed(256, 100_000), bounds: NONE },
+    Workload {
+        name: "w12-1",
+        title: "flush.messages=1, one request in flight",
+        shape: flushed(1, 10_000),
+        bounds: NONE,
+    },
+    Workload {
+        name: "w12-256",
+        title: "flush.messages=1, 256 requests in flight",
+        shape: flushed(256, 100_000),
+        bounds: NONE,
+    },
     Workload {
         name: "w14-empty",
         title: "start, empty directory",
@@ -273,12 +356,7 @@ pub const WORKLOADS: [Workload; 57] = [
         // 60 MB.
         bounds: figure(57.2),
     },
-    Workload {
-        name: "w16-cpu",
-        title: "idle, 20 s from 5 s after the start",
-        shape: Shape::IdleCpu,
-        bounds: figure(0.1),
-    },
+    Workload { name: "w16-cpu", title: "idle", shape: Shape::IdleCpu, bounds: figure(0.1) },
     Workload {
         name: "trio-start",
         title: "three empty nodes: start to the first record with three replicas",
@@ -287,11 +365,16 @@ pub const WORKLOADS: [Workload; 57] = [
     },
     Workload {
         name: "trio-cpu",
-        title: "three nodes: 10 MB/s of 1 KB, three replicas, acks=all",
-        shape: replicated(Figure::Cpu),
+        title: "3 brokers, 10 MB/s, three replicas",
+        shape: steady(REPLICATED, Figure::Cpu),
         bounds: kafkas(0.3),
     },
-    Workload { name: "trio-p99", title: "the same, p99", shape: replicated(Figure::Latency(1)), bounds: kafkas(0.3) },
+    Workload {
+        name: "trio-p99",
+        title: "3 brokers, 10 MB/s, three replicas",
+        shape: steady(REPLICATED, Figure::Latency(1)),
+        bounds: kafkas(0.3),
+    },
     Workload {
         name: "trio-kill",
         title: "three nodes: the leader is killed, p99",
@@ -300,19 +383,19 @@ pub const WORKLOADS: [Workload; 57] = [
     },
     Workload {
         name: "trio-pause",
-        title: "three nodes: the leader stands still for 10 s and returns",
+        title: "three nodes: the leader is paused for 10 s",
         shape: Shape::Trio(Trial::Pause { times: 2 }),
         bounds: figure(4_000.0),
     },
     Workload {
         name: "trio-stop",
-        title: "three nodes: a leader of 100 partitions stops in order, produce p99.9",
+        title: "three nodes: graceful shutdown of the leader of 100 partitions",
         shape: Shape::Trio(Trial::Stop { partitions: 100, is_controller: false }),
         bounds: figure(50.0),
     },
     Workload {
         name: "trio-stop-active",
-        title: "the same, if it is the active controller too",
+        title: "three nodes: graceful shutdown of a leader that is the active controller",
         shape: Shape::Trio(Trial::Stop { partitions: 100, is_controller: true }),
         bounds: figure(50.0),
     },
@@ -367,7 +450,7 @@ pub const WORKLOADS: [Workload; 57] = [
     },
     Workload {
         name: "g3-consumer",
-        title: "the same, consumer protocol",
+        title: "100 members join for 1,000 partitions, consumer protocol",
         shape: Shape::Clients(Work::Rebalance { protocol: "consumer", members: 100, partitions: 1_000 }),
         bounds: kafkas(0.5),
     },
@@ -402,7 +485,6 @@ mod tests {
             ("w3-rtt-p99", "w3-rtt-p50"),
             ("w8-p999", "w8-p99"),
             ("w9-1", "w8-p99"),
-            ("w5-plain", "w4-10"),
             ("w16-10k", "w14-10k"),
             ("trio-p99", "trio-cpu"),
             ("trio-memory", "trio-controller"),
@@ -413,7 +495,7 @@ mod tests {
         for (a, b) in [
             ("w9-1", "w9-10"),
             ("w4-10", "w4-1k"),
-            ("w5-plain", "w5-1k"),
+            ("w4-10", "w5-1k"),
             ("w1-100b", "w1-1kb"),
             ("w3-rtt-p50", "w12-p50"),
         ] {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 
 use crate::broker::{Broker, Home, Kind};
@@ -20,7 +20,7 @@ const WARM_UP: u64 = 100;
 const LEAST_WARM_UP: u64 = 1_000;
 /// A broker with a compiler is warmed up with so many messages, or for so long.
 const COMPILER_MESSAGES: u64 = 3_000_000;
-const COMPILER_TIME: Duration = Duration::from_secs(60);
+const COMPILER_TIME: Duration = Duration::from_secs(30);
 const COMPILER_SLICE: u64 = 20;
 /// Every batch is on the device before it is acknowledged.
 const FLUSHED: &[&str] = &["log.flush.interval.messages=1"];
@@ -52,14 +52,34 @@ pub struct Run {
     /// The same until a consumer has the record, where `latency_us` ends with its acknowledgement.
     #[serde(default, skip_serializing_if = "is_unmeasured")]
     pub end_to_end_us: [f64; 3],
+    /// The mean of the latencies in `latency_us`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub mean_us: f64,
+    /// CPU time of the load generator divided by the duration, under a steady load.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub loader_cores: f64,
+    /// Fencings and changes of a leader or an ISR under a steady load. The first round includes the warm-up.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub disruptions: u64,
     /// MiB that are resident beyond those of an empty node, where many partitions are opened.
     #[serde(default)]
     pub added_mib: f64,
     /// MiB of the resident set of the largest of three nodes when they were left alone for a while.
     #[serde(default)]
     pub resident_mib: f64,
-    /// The longest time that a spinning thread did not run, in the second before, in microseconds.
+    /// The longest time that a spinning thread did not run, just before the run, in microseconds.
     pub longest_gap_us: u64,
+}
+
+impl Run {
+    /// CPU time of all brokers divided by the duration.
+    pub fn broker_cores(&self) -> f64 {
+        self.cpu_ns * self.per_second / 1e9
+    }
+}
+
+fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn is_unmeasured(percentiles: &[f64; 3]) -> bool {
@@ -73,6 +93,10 @@ impl fmt::Display for Run {
             "{:9.2} {:9.0} msg/s {:6.1} MiB {:7.1} switches/1000 msg, longest gap {} us",
             self.figure, self.per_second, self.peak_mib, self.switches, self.longest_gap_us
         )?;
+        if self.loader_cores > 0.0 {
+            write!(f, ", cores: brokers {:.2}, loader {:.2}", self.broker_cores(), self.loader_cores)?;
+            write!(f, ", {} disruptions, mean {:.0} us", self.disruptions, self.mean_us)?;
+        }
         match self.latency_us {
             [0.0, ..] => Ok(()),
             [p50, p99, p999] => write!(f, ", p50 {p50:.0} us, p99 {p99:.0} us, p99.9 {p999:.0} us"),
@@ -111,7 +135,7 @@ pub fn run<'a>(
         _ => {}
     }
     machine::sync()?;
-    let longest_gap_us = process::longest_gap(Duration::from_secs(1));
+    let longest_gap_us = process::longest_gap(Duration::from_millis(250));
     let run = match &workload.shape {
         Shape::Produce { size, messages, processes, properties } => {
             let (broker, is_new) = stage::broker(kind, &[], stage)?;
@@ -152,6 +176,7 @@ pub fn run<'a>(
             stage::write_and_kill(&home, client, scaled(*bytes))?;
             started(&home, TOPIC, 1)?.0
         }
+        Shape::Steady { .. } => bail!("the rounds of a steady load run together"),
         Shape::Trio(trial) => trio::run(kind, trial, scale)?,
         Shape::Compact { records, .. } => {
             compaction::run(stage.as_ref().context("a stage was set")?, scaled(*records))?
@@ -283,7 +308,7 @@ pub fn measured(broker: &mut Broker, load: impl FnOnce(&mut Broker) -> Result<Lo
 /// What a load has cost processes that had used so much before it.
 pub fn cost(ids: &[u32], before: &Usage, load: &Load) -> Result<Run> {
     let after = Usage::of(ids)?;
-    let messages = load.messages as f64;
+    let messages = load.messages.max(1) as f64;
     let cpu_ns = after.cpu.saturating_sub(before.cpu).as_nanos() as f64 / messages;
     let (mut peak_mib, mut read_mib) = (0.0_f64, 0.0);
     for id in ids {
@@ -295,6 +320,7 @@ pub fn cost(ids: &[u32], before: &Usage, load: &Load) -> Result<Run> {
         cpu_ns,
         per_second: messages * 1_000.0 / load.milliseconds.max(1) as f64,
         latency_us: load.latency_us,
+        mean_us: load.mean_us,
         peak_mib,
         switches: after.switches.saturating_sub(before.switches) as f64 * 1_000.0 / messages,
         written: after.written.saturating_sub(before.written) as f64 / messages,

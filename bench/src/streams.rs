@@ -1,6 +1,7 @@
 //! Kafka Streams in Java, `ottla-streams` and SQL on the same topics, with one thread each.
 //! `crates/streams/examples/streams_compare` runs them; a round is a run of all three on a fresh broker of Ottla.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,7 +13,7 @@ use crate::broker::{self, Kind};
 use crate::results::Results;
 use crate::rounds::{self, Round};
 use crate::run::Run;
-use crate::spread::{cell, median};
+use crate::spread::{median, number};
 use crate::{Options, machine, target};
 
 /// Name of the measurement on the command line. Names of workloads may follow.
@@ -27,19 +28,19 @@ const ENGINES: [(&str, &str); 3] = [("java", "Kafka Streams"), ("rust", "ottla-s
 
 /// The workloads in the order of the report, with what they are and the records a second that both of ours must reach.
 const WORKLOADS: [(&str, &str, Option<f64>); 13] = [
-    ("filter", "nine of ten records go on", Some(500_000.0)),
+    ("filter", "filter that keeps nine of ten records", Some(500_000.0)),
     ("count", "count by key, 10,000 keys", Some(250_000.0)),
     ("windows", "count in windows of ten seconds", Some(200_000.0)),
     ("join", "stream-table join", Some(250_000.0)),
-    ("q0", "Nexmark: all bids", None),
-    ("q1", "bids in euros", None),
-    ("q2", "bids for some auctions", None),
-    ("q3", "who sells a category in some states", None),
-    ("q4", "average price of each category", None),
-    ("q5", "most bids of an auction in ten seconds", None),
-    ("q6", "average price of each seller", None),
-    ("q7", "highest bid of ten seconds", None),
-    ("q8", "new persons who open an auction within ten seconds", None),
+    ("q0", "Nexmark q0: all bids", None),
+    ("q1", "Nexmark q1: bids in euros", None),
+    ("q2", "Nexmark q2: bids for some auctions", None),
+    ("q3", "Nexmark q3: who sells a category in some states", None),
+    ("q4", "Nexmark q4: average price of each category", None),
+    ("q5", "Nexmark q5: most bids of an auction in ten seconds", None),
+    ("q6", "Nexmark q6: average price of each seller", None),
+    ("q7", "Nexmark q7: highest bid of ten seconds", None),
+    ("q8", "Nexmark q8: new persons who open an auction within ten seconds", None),
 ];
 
 /// A line of the example.
@@ -126,33 +127,26 @@ pub fn report(text: &mut String, results: &Results) {
     if results.streams.is_empty() {
         return;
     }
-    let names = ENGINES.map(|(_, name)| name).join(" · ");
+    let runs = results.streams.values().map(|row| format!("{}, commit {}", row.date, row.commit));
     let _ = write!(
         text,
-        "\n## Streams and SQL\n\nRecords a second that one thread processes, at least once, with a commit a second and each update of a \
-         table written.\nWritten by `cargo xtask bench {NAME}`; the broker is Ottla's, on the same two cores.\n\
-         The first four workloads have {RECORDS} records, those of Nexmark {EVENTS} events.\n\n\
-         | workload | | {} | {} | {} | must, both of ours | CPU, µs/record: {names} | MiB: {names} | rounds | when, commit, most stolen |\n\
-         |---|---|---|---|---|---|---|---|---|---|\n",
-        ENGINES[0].1, ENGINES[1].1, ENGINES[2].1,
+        "\n## Streams and SQL\n\nRecords a second that one thread processes ([method](NOTES.md#streams-and-sql)).\n\
+         The first four workloads have {} records, those of Nexmark {} events.\n\
+         Written by `cargo xtask bench {NAME}`: {}.\n\n| workload | {} |\n|---|---|---|---|\n",
+        number(RECORDS),
+        number(EVENTS),
+        Vec::from_iter(runs.collect::<BTreeSet<_>>()).join("; "),
+        ENGINES.map(|(_, name)| name).join(" | "),
     );
     for (name, what, must) in WORKLOADS {
         let Some(row) = results.streams.get(name) else { continue };
-        let [java, rust, sql] = ENGINES.map(|(engine, _)| cell(row.values(engine, |run| run.per_second)));
-        let medians = |value: fn(&Run) -> f64, digits: usize| {
-            let median = |(engine, _)| median(row.values(engine, value));
-            ENGINES.map(|engine| median(engine).map_or("–".to_owned(), |value| format!("{value:.digits$}"))).join(" · ")
-        };
-        let _ = writeln!(
-            text,
-            "| {name} | {what} | {java} | **{rust}** | **{sql}** | {} | {} | {} | {} | {}, {}, {:.1} % |",
-            must.map_or("–".to_owned(), |must| format!("{must:.0}")),
-            medians(|run| run.cpu_ns / 1_000.0, 1),
-            medians(|run| run.peak_mib, 0),
-            row.rounds.len(),
-            row.date,
-            row.commit,
-            row.stolen_percent.unwrap_or_default(),
-        );
+        let cells = ENGINES.map(|(engine, _)| match (median(row.values(engine, |run| run.per_second)), must) {
+            (Some(rate), Some(must)) if engine != "java" && rate < must => {
+                format!("{} (target: {})", number(rate), number(must))
+            }
+            (Some(rate), _) => number(rate),
+            (None, _) => "not measured".to_owned(),
+        });
+        let _ = writeln!(text, "| {what} | {} |", cells.join(" | "));
     }
 }

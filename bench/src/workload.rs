@@ -4,11 +4,12 @@ use crate::bounds::Bounds;
 use crate::clients::Work;
 use crate::loader::{OpenLoop, VALUE_BYTES};
 use crate::run::Run;
+use crate::steady::Steady;
 use crate::trio::Trial;
 
 /// One row.
 pub struct Workload {
-    /// As the command line, `results.json` and the report say it.
+    /// As the command line and `results.json` say it.
     pub name: &'static str,
     /// What it is.
     pub title: &'static str,
@@ -78,6 +79,13 @@ pub enum Shape {
     Killed {
         /// Bytes of one partition's log.
         bytes: u64,
+    },
+    /// A cluster under a fixed rate.
+    Steady {
+        /// Cluster and rate.
+        load: Steady,
+        /// What is shown.
+        shows: Figure,
     },
     /// Three nodes.
     Trio(Trial),
@@ -152,6 +160,10 @@ pub enum Figure {
     CpuPerByte,
     /// A percentile of the latency, by its index: 50, 99, 99.9.
     Latency(usize),
+    /// The mean latency.
+    Mean,
+    /// Acknowledged records a second.
+    Rate,
 }
 
 impl Shape {
@@ -174,6 +186,7 @@ impl Shape {
             | Self::Recovery { .. }
             | Self::Killed { .. }
             | Self::Trio(_)
+            | Self::Steady { .. }
             | Self::Compact { .. }
             | Self::IdleConnections { .. }
             | Self::IdleMany { .. } => false,
@@ -191,6 +204,7 @@ impl Shape {
     /// three replicas take it many minutes.
     pub fn is_beside_kafka(&self) -> bool {
         matches!(self, Self::Trio(trial) if !trial.has_many_partitions())
+            || matches!(self, Self::Steady { .. } | Self::Produce { .. })
     }
 
     /// Whether one run has the figures of both.
@@ -202,6 +216,7 @@ impl Shape {
             (Self::RoundTrips { load: a, requests: m, .. }, Self::RoundTrips { load: b, requests: n, .. }) => {
                 (a, m) == (b, n)
             }
+            (Self::Steady { load: a, .. }, Self::Steady { load: b, .. }) => a == b,
             (Self::Trio(a), Self::Trio(b)) => a.is_measured_with(b),
             // Not the other way round: a run keeps the one figure that it was made for, and what was added to the
             // memory beside it.
@@ -214,13 +229,15 @@ impl Shape {
     pub fn figure(&self, run: &Run) -> f64 {
         let (shows, consumers) = match self {
             Self::OpenLoop { shows, load, .. } => (shows, load.consumers),
-            Self::RoundTrips { shows, .. } => (shows, 0),
+            Self::RoundTrips { shows, .. } | Self::Steady { shows, .. } => (shows, 0),
             Self::IdleMany { .. } => return run.added_mib,
             Self::Trio(trial) => return trial.figure(run),
             _ => return run.figure,
         };
         match shows {
             Figure::Cpu => run.cpu_ns,
+            Figure::Mean => run.mean_us,
+            Figure::Rate => run.per_second,
             Figure::CpuPerByte => run.consumers_ns / (f64::from(consumers) * VALUE_BYTES as f64),
             Figure::Latency(percentile) => run.latency_us.get(*percentile).copied().unwrap_or_default(),
         }
@@ -228,42 +245,32 @@ impl Shape {
 }
 
 impl Workload {
-    /// The figure that the row is about.
+    /// The name of the figure and its unit, separated by a comma.
     pub fn unit(&self) -> &'static str {
         match self.shape {
-            Shape::OpenLoop { shows, .. } | Shape::RoundTrips { shows, .. } => match shows {
-                Figure::Cpu => "broker CPU, ns/message",
-                Figure::CpuPerByte => "broker CPU, ns/byte delivered",
-                Figure::Latency(_) => "latency, µs",
-            },
-            Shape::Produce { .. } | Shape::Consume { .. } | Shape::Encrypted { .. } => "broker CPU, ns/message",
+            Shape::OpenLoop { shows, .. } | Shape::RoundTrips { shows, .. } | Shape::Steady { shows, .. } => {
+                match shows {
+                    Figure::Cpu => "broker CPU, ns/record",
+                    Figure::CpuPerByte => "broker CPU, ns/byte delivered",
+                    Figure::Latency(0) => "median latency, µs",
+                    Figure::Latency(1) => "p99 latency, µs",
+                    Figure::Latency(_) => "p99.9 latency, µs",
+                    Figure::Mean => "mean latency, µs",
+                    Figure::Rate => "throughput, records/s",
+                }
+            }
+            Shape::Produce { .. } | Shape::Consume { .. } | Shape::Encrypted { .. } => "broker CPU, ns/record",
             Shape::Clients(work) => work.unit(),
-            Shape::Flush { .. } => "time, µs/message",
+            Shape::Flush { .. } => "time, µs/record",
             Shape::Start | Shape::StartMany { .. } | Shape::Recovery { .. } | Shape::Killed { .. } => {
                 "first acknowledged record, ms"
             }
             Shape::Trio(ref trial) => trial.unit(),
             Shape::Compact { .. } => "compaction, ms/MB of log",
-            Shape::Idle | Shape::IdleAfter { .. } => "resident, MiB",
-            Shape::IdleMany { .. } => "resident, MiB more than when empty",
-            Shape::IdleConnections { .. } => "resident, MiB more than without connections",
+            Shape::Idle | Shape::IdleAfter { .. } => "resident memory, MiB",
+            Shape::IdleMany { .. } => "resident memory added, MiB",
+            Shape::IdleConnections { .. } => "resident memory added, MiB",
             Shape::IdleCpu => "CPU, % of a core",
-        }
-    }
-
-    /// What loads the broker.
-    pub fn loader(&self) -> &'static str {
-        match self.shape {
-            Shape::Produce { .. }
-            | Shape::Flush { .. }
-            | Shape::Consume { .. }
-            | Shape::Encrypted { .. }
-            | Shape::IdleAfter { .. } => "rdkafka_performance",
-            Shape::Clients(_) => "our client",
-            Shape::OpenLoop { .. } | Shape::RoundTrips { .. } | Shape::IdleConnections { .. } => "our loader",
-            Shape::Start | Shape::StartMany { .. } | Shape::Recovery { .. } | Shape::Killed { .. } => "our probe",
-            Shape::Trio(ref trial) => trial.loader(),
-            Shape::Compact { .. } | Shape::Idle | Shape::IdleCpu | Shape::IdleMany { .. } => "–",
         }
     }
 }

@@ -13,12 +13,13 @@ const PERCENT: [f64; 3] = [50.0, 99.0, 99.9];
 pub struct Latencies {
     buckets: Vec<u64>,
     count: u64,
+    sum: Duration,
 }
 
 impl Latencies {
     /// None yet.
     pub fn new() -> Self {
-        Self { buckets: vec![0; BUCKETS], count: 0 }
+        Self { buckets: vec![0; BUCKETS], count: 0, sum: Duration::ZERO }
     }
 
     /// One more.
@@ -26,6 +27,12 @@ impl Latencies {
         let nanoseconds = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         self.buckets[bucket(nanoseconds)] += 1;
         self.count += 1;
+        self.sum += latency;
+    }
+
+    /// The mean in microseconds; 0 if there was nothing.
+    pub fn mean_us(&self) -> f64 {
+        self.sum.as_secs_f64() * 1e6 / self.count.max(1) as f64
     }
 
     /// The percentiles 50, 99 and 99.9 in microseconds; 0 if there was nothing.
@@ -82,6 +89,7 @@ mod tests {
         for (told, exact) in latencies.microseconds().into_iter().zip([50_000.0, 99_000.0, 99_900.0]) {
             assert!((told / exact - 1.0_f64).abs() <= 0.004, "{told} for {exact}");
         }
+        assert!((latencies.mean_us() - 50_000.5).abs() < 0.001);
         let mut few = Latencies::new();
         [5, 1, 3].into_iter().for_each(|n| few.add(Duration::from_nanos(n)));
         assert_eq!((few.percentile(50.0), few.percentile(99.9)), (3.0, 5.0));

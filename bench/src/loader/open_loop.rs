@@ -110,11 +110,7 @@ impl Running {
             self.poller.wait(next_due, &mut self.ready)?;
             self.serve(&mut lap)?;
         }
-        Ok(Load {
-            messages: requests * u64::from(RECORDS),
-            milliseconds: began.elapsed().as_millis() as u64,
-            latency_us: lap.latencies.microseconds(),
-        })
+        Ok(Load::timed(requests * u64::from(RECORDS), began.elapsed(), &lap.latencies))
     }
 
     /// Tells when the next request will be due, if one will.

@@ -41,9 +41,10 @@ impl Poller {
     /// Waits for sockets until a moment, and gives the numbers of those that woke it.
     pub fn wait(&mut self, until: Option<Instant>, ready: &mut Vec<usize>) -> Result<()> {
         ready.clear();
-        self.set_alarm(until)?;
-        let events = self.epoll.wait(&mut self.events, PATIENCE_MS)?;
-        ensure!(events > 0, "the broker was silent for {} s", PATIENCE_MS / 1_000);
+        let is_due = until.is_some_and(|until| until <= Instant::now());
+        self.set_alarm(until.filter(|_| !is_due))?;
+        let events = self.epoll.wait(&mut self.events, if is_due { 0 } else { PATIENCE_MS })?;
+        ensure!(is_due || events > 0, "the broker was silent for {} s", PATIENCE_MS / 1_000);
         let sockets = self.events.iter().take(events).map(EpollEvent::data).filter(|number| *number != TIMER);
         ready.extend(sockets.map(|number| number as usize));
         Ok(())

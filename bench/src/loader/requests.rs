@@ -31,10 +31,15 @@ impl Requests {
         Self { frame, batch_at, records, partitions, producers, writer: BatchWriter::new() }
     }
 
+    /// The partition of the n-th request.
+    pub fn partition(&self, n: u64) -> u32 {
+        (scattered(n) % u64::from(self.partitions)) as u32
+    }
+
     /// The n-th one.
     pub fn write(&mut self, n: u64) -> &[u8] {
         self.frame[CORRELATION].copy_from_slice(&correlation(n).to_be_bytes());
-        let partition = (scattered(n) % u64::from(self.partitions)) as u32;
+        let partition = self.partition(n);
         self.frame[self.batch_at - 8..self.batch_at - 4].copy_from_slice(&partition.to_be_bytes());
         let producers = self.producers.len() as u64;
         if let Some(producer) = n.checked_rem(producers).and_then(|index| self.producers.get(index as usize)) {

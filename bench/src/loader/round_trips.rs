@@ -52,15 +52,12 @@ impl RoundTrips {
             self.link.receive(|answer| {
                 let (n, sent) = in_flight.pop_front().context("an answer that nobody asked for")?;
                 latencies.add(sent.elapsed());
-                producer::check(answer, n)
+                ensure!(producer::is_acknowledged(answer, n)?, "a batch was not acknowledged");
+                Ok(())
             })?;
             let silent = in_flight.front().map_or(Duration::ZERO, |(_, sent)| sent.elapsed());
             ensure!(silent < PATIENCE, "the broker was silent for {PATIENCE:?}");
         }
-        Ok(Load {
-            messages: requests,
-            milliseconds: began.elapsed().as_millis() as u64,
-            latency_us: latencies.microseconds(),
-        })
+        Ok(Load::timed(requests, began.elapsed(), &latencies))
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use parking_lot::Mutex;
 
-use super::cluster::node_of;
+use crate::cluster::node_of;
 use crate::wire::Connection;
 
 /// A node that does not answer for so long is left for another one.

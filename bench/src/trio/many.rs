@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use super::cluster::{NODES, Trio};
+use super::NODES;
 use crate::broker::Kind;
+use crate::cluster::Cluster;
 use crate::process;
 use crate::run::Run;
 use crate::wire::Replicas;
@@ -19,14 +20,14 @@ const PATIENCE: Duration = Duration::from_secs(600);
 
 /// Each node leads a third of the partitions, which have one record each.
 pub fn run(kind: &Kind, partitions: u32) -> Result<Run> {
-    let mut trio = Trio::start(kind)?;
+    let mut trio = Cluster::start(kind, NODES)?;
     println!("{}: making {partitions} partitions with three replicas", kind.name);
     for leader in 0..NODES {
         let topic = format!("many-{leader}");
         let id = |n: usize| ((leader + n) % NODES + 1) as i32;
         let count = partitions / NODES as u32 + u32::from((leader as u32) < partitions % NODES as u32);
         trio.create(&topic, count, Replicas::On(&[id(0), id(1), id(2)]))?;
-        trio.wait_until_in_sync(&topic)?;
+        trio.wait_until_in_sync(&topic, NODES)?;
         fill(&trio, leader, &topic, count)?;
     }
     std::thread::sleep(REST);
@@ -43,7 +44,7 @@ pub fn run(kind: &Kind, partitions: u32) -> Result<Run> {
 }
 
 /// Sends one record to each partition.
-fn fill(trio: &Trio<'_>, leader: usize, topic: &str, partitions: u32) -> Result<()> {
+fn fill(trio: &Cluster<'_>, leader: usize, topic: &str, partitions: u32) -> Result<()> {
     let began = Instant::now();
     for first in (0..partitions).step_by(SLICE as usize) {
         let slice = first..(first + SLICE).min(partitions);

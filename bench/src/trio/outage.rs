@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::cluster::{NODES, Trio};
+use super::NODES;
 use super::failover::{Leaders, Producer};
 use crate::broker::Kind;
+use crate::cluster::Cluster;
 use crate::loader::Latencies;
 use crate::run::Run;
 use crate::stage::TOPIC;
@@ -91,14 +92,18 @@ pub fn pause(kind: &Kind, times: u32) -> Result<Run> {
 }
 
 /// The longest times without an acknowledgement, one of each outage, in microseconds.
-fn longest_gaps(kind: &Kind, times: u32, outage: impl Fn(&mut Trio<'_>, usize, &Seen) -> Result<u64>) -> Result<Run> {
-    let mut trio = Trio::start(kind)?;
+fn longest_gaps(
+    kind: &Kind,
+    times: u32,
+    outage: impl Fn(&mut Cluster<'_>, usize, &Seen) -> Result<u64>,
+) -> Result<Run> {
+    let mut trio = Cluster::start(kind, NODES)?;
     trio.create(TOPIC, 1, Replicas::On(&[1, 2, 3]))?;
     let (leaders, seen) = (Leaders::new(trio.ports(), TOPIC), Seen::default());
     let gaps = std::thread::scope(|scope| {
         let producer = scope.spawn(|| seen.watch(&leaders));
         let one = |_| {
-            trio.wait_until_in_sync(TOPIC)?;
+            trio.wait_until_in_sync(TOPIC, NODES)?;
             let leader = trio.wait_for_leader(TOPIC)?;
             seen.goes_on()?;
             seen.longest_us.store(0, Ordering::Relaxed);
@@ -117,12 +122,12 @@ fn longest_gaps(kind: &Kind, times: u32, outage: impl Fn(&mut Trio<'_>, usize, &
 
 /// A broker that leads all partitions of a topic stops in order; the latencies of their producers.
 pub fn stop(kind: &Kind, partitions: u32, is_controller: bool, scale: f64) -> Result<Run> {
-    let mut trio = Trio::start(kind)?;
+    let mut trio = Cluster::start(kind, NODES)?;
     let controller = trio.active_controller()?;
     let leader = if is_controller { controller } else { (controller + 1) % NODES };
     let id = |n: usize| ((leader + n) % NODES + 1) as i32;
     trio.create(TOPIC, partitions, Replicas::On(&[id(0), id(1), id(2)]))?;
-    trio.wait_until_in_sync(TOPIC)?;
+    trio.wait_until_in_sync(TOPIC, NODES)?;
     let leaders = Leaders::new(trio.ports(), TOPIC);
     let warm_up = if kind.has_compiler() { (f64::from(WARM_UP) * scale) as u32 } else { 0 };
     produce(&leaders, partitions, warm_up.max(1), || Ok(()))?;

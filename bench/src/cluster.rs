@@ -1,4 +1,4 @@
-//! Three processes on directories of their own, and what is asked of them.
+//! The nodes of a cluster: processes on directories of their own, and what is asked of them.
 
 use std::time::{Duration, Instant};
 
@@ -7,10 +7,8 @@ use anyhow::{Context, Result, ensure};
 use crate::broker::{Broker, Home, Kind};
 use crate::wire::{Connection, Replicas, TOPIC_ALREADY_EXISTS};
 
-/// Nodes of a cluster.
-pub const NODES: usize = 3;
 /// For whatever a cluster is asked to do.
-const PATIENCE: Duration = Duration::from_secs(600);
+const PATIENCE: Duration = Duration::from_secs(120);
 /// For the answer to one request: a node may hold it for a controller that is gone.
 const ANSWER: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(1);
@@ -19,28 +17,28 @@ const LOOK: Duration = Duration::from_millis(50);
 /// With this topic the nodes show that all of them are there.
 const FIRST: &str = "first";
 
-/// Three nodes, by numbers from 0; their ids are one more.
-pub struct Trio<'a> {
+/// Nodes, by numbers from 0; their ids are one more.
+pub struct Cluster<'a> {
     /// The running ones. Before the directories: they end first.
     brokers: Vec<Option<Broker>>,
     homes: Vec<Home<'a>>,
     first_record: Duration,
 }
 
-impl<'a> Trio<'a> {
-    /// Starts three nodes at once on empty directories, and waits until a record with three replicas is acknowledged.
-    pub fn start(kind: &'a Kind) -> Result<Self> {
-        let homes = kind.homes(&[])?;
+impl<'a> Cluster<'a> {
+    /// Starts nodes on empty directories, and waits until a record with a replica on each is acknowledged.
+    pub fn start(kind: &'a Kind, nodes: usize) -> Result<Self> {
+        let homes = kind.homes(nodes)?;
         let began = Instant::now();
         let brokers = homes.iter().map(|home| home.spawn().map(Some)).collect::<Result<_>>()?;
-        let mut trio = Self { brokers, homes, first_record: Duration::ZERO };
-        for (home, broker) in trio.homes.iter().zip(&mut trio.brokers) {
+        let mut cluster = Self { brokers, homes, first_record: Duration::ZERO };
+        for (home, broker) in cluster.homes.iter().zip(&mut cluster.brokers) {
             home.wait_for(broker.as_mut().context("it was started")?)?;
         }
-        trio.create(FIRST, 1, Replicas::Any(3))?;
-        trio.wait_for_record(FIRST)?;
-        trio.first_record = began.elapsed();
-        Ok(trio)
+        cluster.create(FIRST, 1, Replicas::Any(nodes as i16))?;
+        cluster.wait_for_record(FIRST)?;
+        cluster.first_record = began.elapsed();
+        Ok(cluster)
     }
 
     /// Time from the start of the processes to the first acknowledged record.
@@ -77,7 +75,7 @@ impl<'a> Trio<'a> {
     fn ask_any<T>(&mut self, pause: Duration, question: impl Fn(&mut Connection) -> Result<Option<T>>) -> Result<T> {
         let began = Instant::now();
         loop {
-            for node in (0..NODES).filter(|node| self.brokers[*node].is_some()) {
+            for node in (0..self.homes.len()).filter(|node| self.brokers[*node].is_some()) {
                 if let Ok(Some(answer)) = self.ask(node).and_then(|mut connection| question(&mut connection)) {
                     return Ok(answer);
                 }
@@ -97,12 +95,30 @@ impl<'a> Trio<'a> {
     }
 
     /// Waits until every partition of a topic has all its replicas in sync.
-    pub fn wait_until_in_sync(&mut self, topic: &str) -> Result<()> {
+    pub fn wait_until_in_sync(&mut self, topic: &str, replicas: usize) -> Result<()> {
         self.ask_any(LOOK, |connection| {
             let found = connection.partitions(topic)?;
-            let is_whole = !found.is_empty() && found.iter().all(|p| p.leader.is_some() && p.in_sync == NODES);
+            let is_whole = !found.is_empty() && found.iter().all(|p| p.leader.is_some() && p.in_sync == replicas);
             Ok(is_whole.then_some(()))
         })
+    }
+
+    /// Waits until no broker is fenced, so that a new topic gets leaders on all of them.
+    pub fn wait_for_all_brokers(&mut self) -> Result<()> {
+        self.wait_until_in_sync(FIRST, self.homes.len())
+    }
+
+    /// The node that leads each partition of a topic.
+    pub fn leaders(&mut self, topic: &str) -> Result<Vec<usize>> {
+        self.ask_any(LOOK, |connection| {
+            let leaders: Option<Vec<_>> = connection.partitions(topic)?.iter().map(|p| node_of(p.leader?)).collect();
+            Ok(leaders.filter(|leaders| !leaders.is_empty()))
+        })
+    }
+
+    /// The directory of a node.
+    pub fn home(&self, node: usize) -> &Home<'a> {
+        &self.homes[node]
     }
 
     /// The node that leads the first partition of a topic.
@@ -113,7 +129,7 @@ impl<'a> Trio<'a> {
     /// Sends a record to the first partition of a topic until it is acknowledged, and returns the leader.
     pub fn wait_for_record(&mut self, topic: &str) -> Result<usize> {
         let (began, leader) = (Instant::now(), self.wait_for_leader(topic)?);
-        while !self.ask(leader)?.produce(topic, 0..1)? {
+        while !self.ask(leader)?.produce(topic, 0..1).unwrap_or(false) {
             ensure!(began.elapsed() < PATIENCE, "no record is acknowledged within {PATIENCE:?}");
             std::thread::sleep(RETRY);
         }
@@ -151,5 +167,5 @@ impl<'a> Trio<'a> {
 
 /// The number of a node by its id.
 pub fn node_of(id: i32) -> Option<usize> {
-    usize::try_from(id).ok()?.checked_sub(1).filter(|node| *node < NODES)
+    usize::try_from(id).ok()?.checked_sub(1)
 }
