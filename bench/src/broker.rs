@@ -225,6 +225,7 @@ impl Kind {
         std::fs::write(home.properties(), properties)?;
         if matches!(self.what, What::Kafka { .. }) {
             let mut format = self.java();
+            format.arg("-XX:TieredStopAtLevel=1");
             format.args(["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c"]).arg(home.properties());
             ensure!(format.output()?.status.success(), "Kafka could not format its directory");
         }

@@ -8,7 +8,7 @@ use crate::broker::{Broker, Home, Kind};
 use crate::wire::{Connection, Replicas, TOPIC_ALREADY_EXISTS};
 
 /// For whatever a cluster is asked to do.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_secs(180);
 /// For the answer to one request: a node may hold it for a controller that is gone.
 const ANSWER: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_millis(1);

@@ -93,8 +93,9 @@ pub fn text(results: &Results, lookups: &str) -> String {
     let (mut text, lines) = (String::from("# Results\n"), || Line::all(results));
     table(
         &mut text,
-        "Ottla beside Apache Kafka 4.4.0, with `acks=all`. All brokers and the load generator share one machine with two cores.\n\
-         Figures are medians; letters name the [runs](#runs), and the [notes](NOTES.md) describe the method.",
+        "Ottla beside Apache Kafka 4.4.0. All brokers and the load generator share one machine with two cores.\n\
+         Figures are medians. Latencies exclude the time to fill a batch; \"overloaded\" brokers did not sustain the offered rate.\n\
+         Letters name the [runs](#runs), and the [notes](NOTES.md) describe the method.",
         "workload | measure | Ottla | Apache Kafka",
         Line::headline(results).filter_map(|(line, _)| line.beside_kafka()),
     );
@@ -102,9 +103,9 @@ pub fn text(results: &Results, lookups: &str) -> String {
     table(
         &mut text,
         "## Ten brokers and 5,000 connections\n\n\
-         \"Overloaded\" means that the brokers did not sustain the offered rate; latencies then grow with the length of a run.\n\
+         The latencies of overloaded brokers grow with the length of a run.\n\
          Ten JVMs on two cores are far below Apache Kafka's recommended hardware, and do not show what it does on ten machines.\n\
-         Latencies exclude the [time to fill a batch](NOTES.md#fixed-rates).",
+         The notes list [producers, partitions and batches](NOTES.md#fixed-rates).",
         "workload | broker | p99 latency | cores used by brokers | by the load generator | fencings, leader and ISR changes",
         lines().flat_map(|line| ["Ottla", "Kafka"].map(|broker| line.under_load(broker))).flatten(),
     );

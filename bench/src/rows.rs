@@ -29,16 +29,24 @@ const REPLICATED: Steady = Steady {
     replicas: 3,
     traffic: Traffic { producers: 1, per_second: 610, records: 16, size: 1_024 },
     seconds: 5,
+    is_beside_kafka: true,
 };
-/// A million records a second. A batch has what one producer collects in 5 ms, Kafka's default of `linger.ms`.
+/// A million records a second. The batches fill Kafka's default `batch.size` of 16 KB.
 const TEN: Steady = Steady {
     nodes: 10,
     partitions: 100,
     replicas: 1,
-    traffic: Traffic { producers: 100, per_second: 20_000, records: 50, size: 100 },
+    traffic: Traffic { producers: 100, per_second: 6_900, records: 145, size: 100 },
     seconds: 5,
+    is_beside_kafka: true,
 };
 const TEN_REPLICATED: Steady = Steady { replicas: 3, ..TEN };
+/// A batch has what one producer collects in 5 ms, Kafka's default of `linger.ms`.
+const TEN_SMALL_BATCHES: Steady = Steady {
+    traffic: Traffic { per_second: 20_000, records: 50, ..TEN.traffic },
+    is_beside_kafka: false,
+    ..TEN_REPLICATED
+};
 /// Half a million records a second to one broker.
 const CONNECTIONS: Steady =
     Steady { nodes: 1, traffic: Traffic { producers: 5_000, per_second: 50_000, records: 10, size: 100 }, ..TEN };
@@ -49,6 +57,7 @@ const PARTITIONS: Steady = Steady {
     replicas: 1,
     traffic: Traffic { producers: 10, per_second: 3_000, records: 16, size: 1_024 },
     seconds: 10,
+    is_beside_kafka: true,
 };
 
 const fn steady(load: Steady, shows: Figure) -> Shape {
@@ -95,29 +104,35 @@ pub fn is_in_headline_run(workload: &Workload) -> bool {
 }
 
 /// All rows, in the report's order.
-pub const WORKLOADS: [Workload; 63] = [
+pub const WORKLOADS: [Workload; 64] = [
     Workload {
         name: "ten-single-rate",
-        title: "10 brokers, 100 producers, 1 M records/s, one replica",
+        title: "10 brokers, 1 M records/s, one replica, 16 KB batches",
         shape: steady(TEN, Figure::Rate),
         bounds: NONE,
     },
     Workload {
         name: "ten-single-mean",
-        title: "10 brokers, 100 producers, 1 M records/s, one replica",
+        title: "10 brokers, 1 M records/s, one replica, 16 KB batches",
         shape: steady(TEN, Figure::Mean),
         bounds: figure(5_000.0),
     },
     Workload {
         name: "ten-replicated-rate",
-        title: "10 brokers, 100 producers, 1 M records/s, three replicas",
+        title: "10 brokers, 1 M records/s, three replicas, 16 KB batches",
         shape: steady(TEN_REPLICATED, Figure::Rate),
         bounds: NONE,
     },
     Workload {
         name: "ten-replicated-mean",
-        title: "10 brokers, 100 producers, 1 M records/s, three replicas",
+        title: "10 brokers, 1 M records/s, three replicas, 16 KB batches",
         shape: steady(TEN_REPLICATED, Figure::Mean),
+        bounds: NONE,
+    },
+    Workload {
+        name: "ten-small-batches",
+        title: "10 brokers, 1 M records/s, three replicas, 5 KB batches",
+        shape: steady(TEN_SMALL_BATCHES, Figure::Rate),
         bounds: NONE,
     },
     Workload {

@@ -23,7 +23,7 @@ pub const SUSTAINED: f64 = 0.99;
 /// Load before the first round, which creates files and fills caches.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// The same for a JVM.
-const JVM_WARM_UP: Duration = Duration::from_secs(25);
+const JVM_WARM_UP: Duration = Duration::from_secs(15);
 /// Least requests a second of a warm-up: a JVM compiles a method after a number of calls.
 const WARM_UP_RATE: u64 = 2_500;
 
@@ -40,6 +40,8 @@ pub struct Steady {
     pub traffic: Traffic,
     /// Duration of a round.
     pub seconds: u64,
+    /// Whether Apache Kafka is measured too.
+    pub is_beside_kafka: bool,
 }
 
 impl Steady {

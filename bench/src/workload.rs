@@ -204,7 +204,7 @@ impl Shape {
     /// three replicas take it many minutes.
     pub fn is_beside_kafka(&self) -> bool {
         matches!(self, Self::Trio(trial) if !trial.has_many_partitions())
-            || matches!(self, Self::Steady { .. } | Self::Produce { .. })
+            || matches!(self, Self::Steady { load: Steady { is_beside_kafka: true, .. }, .. } | Self::Produce { .. })
     }
 
     /// Whether one run has the figures of both.
