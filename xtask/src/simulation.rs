@@ -6,6 +6,7 @@
 //!   sim NAME SEED [BUG]           one run of one, with what happens in it; with a planted bug if one is named, or without the syncs
 //!                                 of a directory that one place asks for: file:line
 //!   sim NAME --many N [FIRST]     N seeds of one, built for release
+//!   sim large                     100 brokers with 200,000 partitions, beside a tenth of that
 //!   sim planted [NAME]            the search for every planted bug, in storage, coordinator and cluster, or in one of them
 //! ```
 
@@ -23,6 +24,9 @@ const DEEP_STORAGE_SEEDS: &str = "10000";
 /// The test that needs the tree with planted bugs, and the simulations that have one.
 pub(crate) const PLANTED_TEST: &str = "every_planted_bug_is_found";
 const PLANTED_IN: [&str; 3] = ["storage", "coordinator", "cluster"];
+
+/// The test of 100 brokers. It needs an optimized build, and too much memory to run beside other deep tests.
+pub(crate) const LARGE_TEST: &str = "a_hundred_brokers_cost_no_more_than_their_work";
 
 /// In how many parts the deep tests search each. Only the cluster takes long enough to be shared.
 const SHARES: [(&str, usize); 3] = [("storage", 1), ("coordinator", 1), ("cluster", 8)];
@@ -74,6 +78,7 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     match words[..] {
         [] => alone(|count| all(count, None)),
+        ["large"] => large(),
         ["planted"] => alone(|count| search(count, &PLANTED_IN, "1/1")),
         ["planted", name] => alone(|count| search(count, &[name], "1/1")),
         [seed] if is_number(seed) => alone(|count| all(count, Some(seed))),
@@ -83,6 +88,12 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
         [name, seed, bug] => replay(name, seed, Some(bug)),
         _ => bail!("unknown form of `sim`; `cargo xtask` lists them"),
     }
+}
+
+fn large() -> Result<()> {
+    Cmd::cargo(["test", "--profile", "sim", "-p", "ottla-node", "--no-default-features", "--test", "sim_scale"])
+        .args(["--", "--ignored", "--nocapture", LARGE_TEST])
+        .run()
 }
 
 fn is_number(word: &str) -> bool {

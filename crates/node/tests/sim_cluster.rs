@@ -82,6 +82,8 @@ mod pipelined;
 mod plain;
 #[path = "sim_cluster/planted.rs"]
 mod planted;
+#[path = "sim_cluster/process.rs"]
+mod process;
 #[path = "sim_cluster/quorum.rs"]
 mod quorum;
 #[path = "../../broker/tests/support/remote_store.rs"]

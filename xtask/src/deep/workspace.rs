@@ -12,7 +12,7 @@ use crate::binaries::{self, Job};
 use crate::compat::deep_tests;
 use crate::prepare::Prepared;
 use crate::shell::Cmd;
-use crate::simulation::PLANTED_TEST;
+use crate::simulation::{LARGE_TEST, PLANTED_TEST};
 use crate::suites::Build;
 use crate::test_build::Binary;
 
@@ -109,12 +109,12 @@ fn ignored(list: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The ignored tests of each module. The search for planted bugs has parts of its own, and so have tests that are
-/// `compat` verbs.
+/// `compat` verbs. Only `sim large` runs the largest simulation.
 fn by_module(list: &str) -> BTreeMap<&str, Vec<&str>> {
     let mut modules: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for test in ignored(list) {
         let (module, name) = test.rsplit_once("::").unwrap_or(("", test));
-        if name != PLANTED_TEST && !deep_tests::has(name) {
+        if ![PLANTED_TEST, LARGE_TEST].contains(&name) && !deep_tests::has(name) {
             modules.entry(module).or_default().push(test);
         }
     }

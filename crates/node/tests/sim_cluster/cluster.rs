@@ -1,22 +1,19 @@
 //! Three brokers on three simulated hosts, and three voters in their processes or one on a host of its own.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Admin, ClientConfig};
-use ottla_controller::format::{self, FormatOptions, QuorumKind};
 use ottla_env::sim::{Host, Link, host};
-use ottla_env::task::JoinHandle;
-use ottla_env::{fs, random, time};
-use ottla_metadata::config::{BrokerConfig, Settings};
-use ottla_node::Node;
+use ottla_env::{fs, time};
+use ottla_metadata::config::BrokerConfig;
 use ottla_remote_log::RemoteStorageManager;
-use tokio::sync::Notify;
+
+pub(crate) use crate::process::{DATA, parse};
+use crate::process::{Process, format, process};
 
 pub(crate) const NODES: usize = 3;
-const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
-pub(crate) const DATA: &str = "/data";
+
 /// A second log directory, of the scenarios that need one.
 pub(crate) const MORE: &str = "/more";
 pub(crate) const CUT: Link = Link { min_latency_ns: 0, max_latency_ns: 0, cut: true };
@@ -44,11 +41,6 @@ pub(crate) struct Cluster {
     /// Further lines of the brokers' configuration.
     properties: &'static str,
     remote_storage: Option<Arc<dyn RemoteStorageManager>>,
-}
-
-struct Process {
-    stopping: Arc<Notify>,
-    ended: JoinHandle<()>,
 }
 
 impl Cluster {
@@ -106,10 +98,7 @@ impl Cluster {
     /// Stops a node in order.
     pub(crate) async fn stop(&mut self, node: usize) {
         if let Some(process) = self.processes[node].take() {
-            process.stopping.notify_one();
-            process.ended.await.expect("the node stops");
-            // The process exits.
-            self.hosts[node].kill();
+            process.stop(&self.hosts[node]).await;
         }
     }
 
@@ -119,9 +108,7 @@ impl Cluster {
         let stops = nodes.map(async |((process, host), position)| {
             let process = process.take().expect("the node runs");
             time::sleep(pause * position).await;
-            process.stopping.notify_one();
-            process.ended.await.expect("the node stops");
-            host.kill();
+            process.stop(host).await;
         });
         futures_util::future::join_all(stops).await;
     }
@@ -245,27 +232,6 @@ pub(crate) fn start_node(name: &str, config: BrokerConfig) -> Host {
     host
 }
 
-/// Runs a node on a host.
-fn process(host: &Host, config: BrokerConfig, remote_storage: Option<Arc<dyn RemoteStorageManager>>) -> Process {
-    let stopping = Arc::new(Notify::new());
-    let (config, stop) = (Arc::new(config), Arc::clone(&stopping));
-    let ended = host.spawn("node", async move {
-        let mut running = tokio::select! {
-            biased;
-            // A process does not wait for a start that cannot finish.
-            () = stop.notified() => return,
-            started = Node::start_with(&config, CLUSTER_ID, remote_storage) => started.expect("a formatted node starts"),
-        };
-        tokio::select! {
-            biased;
-            () = stop.notified() => {}
-            cause = running.failed() => panic!("node {} failed: {cause}", config.node_id),
-        }
-        running.stop().await.expect("a clean stop");
-    });
-    Process { stopping, ended }
-}
-
 fn config(node: usize, voters: Voters, properties: &str) -> BrokerConfig {
     let id = node + 1;
     let (roles, controller) = match voters {
@@ -296,27 +262,4 @@ fn quorum(voters: Voters) -> String {
         Voters::Combined => (1..=NODES).map(|n| format!("{n}@node-{n}:9093")).collect::<Vec<_>>().join(","),
         Voters::Apart => format!("{}@controller:9093", NODES + 1),
     }
-}
-
-pub(crate) fn parse(own: &str) -> BrokerConfig {
-    let log_dirs = if own.contains("log.dirs=") { String::new() } else { format!("log.dirs={DATA}\n") };
-    let text = format!("{own}controller.listener.names=CONTROLLER\n{log_dirs}");
-    let mut settings = Settings::empty();
-    settings.add_file("server.properties", text.as_bytes()).expect("properties");
-    BrokerConfig::from_settings(&settings).expect("a valid configuration").0
-}
-
-fn format(config: &BrokerConfig) {
-    let options = FormatOptions {
-        cluster_id: CLUSTER_ID.to_owned(),
-        node_id: config.node_id,
-        log_dirs: config.log_dirs.iter().map(PathBuf::from).collect(),
-        metadata_log_dir: PathBuf::from(DATA),
-        quorum: QuorumKind::Static,
-        release_version: None,
-        features: Default::default(),
-        scram: Vec::new(),
-        ignore_formatted: true,
-    };
-    format::format(&options, time::wall_clock_ms(), &mut random::bytes16).expect("formatted");
 }
