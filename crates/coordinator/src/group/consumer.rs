@@ -178,6 +178,16 @@ impl ConsumerGroup {
     /// Undoes a write that was not appended.
     pub(crate) fn undo(&mut self, write: WriteId) {
         self.state.undo(write);
+        self.recheck_topics();
+    }
+
+    /// Undoes the changes that are in no write.
+    pub(crate) fn discard_unwritten(&mut self) {
+        self.state.discard_unwritten();
+        self.recheck_topics();
+    }
+
+    fn recheck_topics(&mut self) {
         self.topics_checked_at = None;
         self.regexes_resolved_at = None;
     }

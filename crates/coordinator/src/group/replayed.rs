@@ -65,6 +65,11 @@ impl<S: Replay> Replayed<S> {
     /// Undoes a write that was not appended: replays the others on the committed state.
     pub(crate) fn undo(&mut self, write: WriteId) {
         self.pending.retain(|(id, _)| *id != write);
+        self.discard_unwritten();
+    }
+
+    /// Undoes the changes that are in no write.
+    pub(crate) fn discard_unwritten(&mut self) {
         self.latest = self.committed.clone();
         for (_, changes) in &self.pending {
             changes.iter().for_each(|change| self.latest.apply(change));

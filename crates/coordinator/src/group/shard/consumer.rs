@@ -180,6 +180,9 @@ impl GroupShard {
         classic.state_since_ms = Some(cx.now.wall_ms);
         tracing::debug!(group = id, "only classic members remain: becomes a classic group");
         group.cancel_timers(cx);
+        // The classic group has the changes of this request. The tombstones, and the group that a failed write
+        // restores, must match the log.
+        group.discard_unwritten();
         let group_id = group.id().clone();
         let records: Vec<Record> =
             group.deletion_records().chain([Record::Group(group_id.clone(), Some(classic))]).collect();
@@ -196,7 +199,6 @@ impl GroupShard {
         let id: Arc<str> = if is_new { new_member_id(&request) } else { request.member_id.clone() }.into();
         let (image, mut changes) = (cx.config.metadata.current(), Vec::new());
         let response = group.classic_join(&id, request, &image, &mut changes, cx);
-        write(group, Vec::new(), changes, OnCommit::Nothing, cx);
         let mut response = response.unwrap_or_else(|error| JoinResponse::error("", error));
         // A static member may have replaced the last member of the consumer protocol.
         let (group_id, is_stable) = (group.id().clone(), group.is_stable());
@@ -211,6 +213,8 @@ impl GroupShard {
                     .start(&format!("member {id} joined, and all members use the classic protocol"), cx.now);
                 group.prepare_rebalance(cx);
             }
+        } else if let Some(Group::Consumer(group)) = self.groups.get_mut(&group_id) {
+            write(group, Vec::new(), changes, OnCommit::Nothing, cx);
         }
         cx.reply(token, GroupResponse::Join(response));
     }
