@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_metadata::config::dynamic::CORDONED_SINCE;
 use ottla_metadata::image::{PartitionRegistration, TopicImage};
 use ottla_metadata::records::{MetadataRecord, PartitionChangeRecord, PartitionRecord};
 use ottla_protocol::error_code::ErrorCode;
@@ -32,7 +31,7 @@ pub(crate) fn place_new(
         rack: b.rack.clone(),
         fenced: !b.is_active(),
     };
-    let brokers = view.image.cluster.brokers.values().filter(|b| !is_cordoned(view, b.id));
+    let brokers = view.image.cluster.brokers.values().filter(|b| !b.is_cordoned());
     let brokers: Vec<UsableBroker> = brokers.map(|b| usable(b)).collect();
     place(&brokers, first, partitions, replication_factor, view.random_u64())
         .map_err(|e| Refusal::new(ErrorCode::InvalidReplicationFactor, e.to_string()))
@@ -77,20 +76,10 @@ pub(crate) fn new_partition(
     })
 }
 
-/// Whether all log directories of a broker are cordoned (KIP-1066). `*` and an empty list apply at once. Paths apply
-/// when the broker has reported their directory ids.
-fn is_cordoned(view: &View<'_>, id: i32) -> bool {
-    let configured = view.image.configs.broker(Some(id)).and_then(|values| values.get("cordoned.log.dirs"));
-    match configured.map(|list| list.trim()) {
-        Some("*") => view.image.features.metadata_version() >= CORDONED_SINCE,
-        Some("") => false,
-        _ => view.image.cluster.broker(id).is_some_and(|broker| broker.is_cordoned()),
-    }
-}
-
 /// Checks that each of the brokers has a log directory that accepts new replicas.
 pub(crate) fn check_not_cordoned(view: &View<'_>, brokers: &[i32]) -> Result<(), Refusal> {
-    let Some(id) = brokers.iter().find(|id| is_cordoned(view, **id)) else { return Ok(()) };
+    let is_cordoned = |id: &&i32| view.image.cluster.broker(**id).is_some_and(|broker| broker.is_cordoned());
+    let Some(id) = brokers.iter().find(is_cordoned) else { return Ok(()) };
     let message =
         format!("The manual partition assignment includes broker {id}, but all its log directories are cordoned.");
     Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message))

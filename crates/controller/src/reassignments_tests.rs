@@ -1,4 +1,4 @@
-use ottla_metadata::records::{ConfigRecord, PartitionRecord, TopicRecord};
+use ottla_metadata::records::{PartitionRecord, TopicRecord};
 use ottla_protocol::ids::Uuid;
 use ottla_protocol::messages::alter_partition_reassignments_request::ReassignableTopic;
 use ottla_protocol::messages::alter_partition_request as isr_q;
@@ -220,15 +220,4 @@ fn a_cordoned_broker_keeps_its_replicas_and_gets_no_new_ones() {
     assert_eq!(reassign(&mut cluster, 0, Some(&[3, 2, 1]), true), 0);
     let created = crate::partitions::new_partition(&cluster.view(&|| [0; 16]), TOPIC, 1, vec![1, 4]);
     assert_eq!(created.err().map(|refusal| refusal.error), Some(refused));
-}
-
-#[test]
-fn a_whole_broker_is_cordoned_before_its_next_heartbeat() {
-    let mut cluster = cluster();
-    for (value, code) in [("*", ErrorCode::InvalidReplicaAssignment), ("", ErrorCode::None)] {
-        let (name, value) = ("cordoned.log.dirs".into(), Some(value.into()));
-        cluster
-            .apply(&[ConfigRecord { resource_type: configs::BROKER, resource_name: "4".into(), name, value }.into()]);
-        assert_eq!(reassign(&mut cluster, 0, Some(&[1, 2, 4]), true), code.code());
-    }
 }
