@@ -15,6 +15,7 @@
 //! * On a controller listener, Fetch reads the metadata log and is forwarded to the controller. It needs ClusterAction
 //!   on the cluster, else CLUSTER_AUTHORIZATION_FAILED.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -163,7 +164,7 @@ fn answer(
     result: FetchResult,
     reader: Reader,
 ) -> Result<HandlerResult, CloseReason> {
-    let image = cx.broker.image();
+    let image = LazyCell::new(|| cx.broker.image());
     let is_follower = matches!(reader, Reader::Follower { .. });
     if is_follower {
         delayed::record_throttled(cx, &plan.partitions, &result);
@@ -205,7 +206,11 @@ fn answer(
             }),
         }
     }
-    let addresses = if cx.version >= 16 { node_endpoints::addresses(cx, &image, &leaders) } else { Vec::new() };
+    let addresses = if cx.version >= 16 && !leaders.is_empty() {
+        node_endpoints::addresses(cx, &image, &leaders)
+    } else {
+        Vec::new()
+    };
     let node_endpoints = addresses
         .into_iter()
         .map(|a| NodeEndpoint { node_id: a.id, host: a.host, port: a.port, rack: a.rack, ..NodeEndpoint::default() })

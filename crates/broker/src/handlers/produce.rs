@@ -23,6 +23,7 @@ mod order;
 mod schemas;
 mod transaction;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -474,7 +475,7 @@ fn answer_naming(
     outcomes: &[Outcome],
     least: NamesLeader,
 ) -> Result<HandlerResult, CloseReason> {
-    let image = cx.broker.image();
+    let image = LazyCell::new(|| cx.broker.image());
     let mut leaders = BTreeSet::new();
     let mut responses: Vec<TopicProduceResponse<'_>> = plan
         .topics
@@ -485,7 +486,9 @@ fn answer_naming(
         let Some(topic) = responses.get_mut(partition.topic) else { continue };
         let mut current_leader = LeaderIdAndEpoch::default();
         let code = if outcome.names_leader >= least { ErrorCode::NotLeaderOrFollower } else { outcome.code };
-        if let Some((id, epoch)) = node_endpoints::current_leader(&image, topic.name, partition.index, code) {
+        if !code.is_none()
+            && let Some((id, epoch)) = node_endpoints::current_leader(&image, topic.name, partition.index, code)
+        {
             current_leader = LeaderIdAndEpoch { leader_id: id, leader_epoch: epoch, ..current_leader };
             leaders.insert(id);
         }
@@ -501,7 +504,11 @@ fn answer_naming(
             ..PartitionProduceResponse::default()
         });
     }
-    let addresses = if cx.version >= 10 { node_endpoints::addresses(cx, &image, &leaders) } else { Vec::new() };
+    let addresses = if cx.version >= 10 && !leaders.is_empty() {
+        node_endpoints::addresses(cx, &image, &leaders)
+    } else {
+        Vec::new()
+    };
     let node_endpoints = addresses
         .into_iter()
         .map(|a| NodeEndpoint { node_id: a.id, host: a.host, port: a.port, rack: a.rack, ..NodeEndpoint::default() })

@@ -29,7 +29,7 @@ use ottla_metadata::config::listeners::Listener;
 use ottla_protocol::api::ApiKey;
 use ottla_security::Transport;
 
-use super::in_flight::{End, InFlight, MAX_UNSENT, drive_pending, poll_pending, refused};
+use super::in_flight::{Backlog, End, InFlight, drive_pending, poll_pending, refused};
 use super::read_buffer::ReadBuffer;
 use super::reaper::{ConnectionState, Phase};
 use super::send::send;
@@ -42,11 +42,6 @@ use crate::security::sasl_session::Identity;
 use crate::security::{Authentication, Principal};
 use crate::server_context::ServerContext;
 
-/// Most requests of a connection without a response. The connection reads no further until one is answered.
-const MAX_IN_FLIGHT: usize = 64;
-/// Most fetches of a connection that wait for records. Each append wakes all that wait for the partition, and clients
-/// send one at a time.
-const MAX_WAITING_FETCHES: usize = 4;
 /// Largest frame that is copied out of the read buffer.
 const SMALL_FRAME: usize = 4 << 10;
 /// Space reserved for a read between frames.
@@ -196,8 +191,9 @@ impl Connection {
     /// Waits until the client sent bytes or closed its side, or the first response is ready.
     async fn wait(&mut self) -> Result<(), End> {
         let idle_limit = self.idle_limit.filter(|_| self.half_read.is_none());
+        let backlog = Backlog::of(&self.in_flight);
         self.state.enter(match (&self.half_read, self.in_flight.is_empty()) {
-            (_, false) if self.is_full() || self.info.has_stream_ended() => Phase::Full,
+            (_, false) if backlog.is_full() || self.info.has_stream_ended() => Phase::Full,
             (None, false) if self.in_flight.iter().all(InFlight::is_repeatable) => Phase::Fetching,
             (_, false) => Phase::Working,
             (Some(_), _) => Phase::Reading,
@@ -209,7 +205,7 @@ impl Connection {
             let Some(limit) = idle_limit else { return self.read().await };
             return time::timeout(limit, self.read()).await.unwrap_or(Err(End::LostCoordinator));
         }
-        let may_read = !self.is_at_end && self.may_handle();
+        let may_read = !self.is_at_end && self.may_handle(backlog);
         let state = (!may_read && self.half_read.is_some()).then(|| Arc::clone(&self.state));
         let _paused = state.as_ref().map(|state| state.pause_frame_deadline());
         let mut in_flight = std::mem::take(&mut self.in_flight);
@@ -239,19 +235,11 @@ impl Connection {
         Err(End::Closed)
     }
 
-    /// Whether the client has as many requests in flight as it may have. The connection reads no further then.
-    fn is_full(&self) -> bool {
-        let waiting_fetches = || self.in_flight.iter().filter(|slot| slot.is_waiting_fetch()).count();
-        self.in_flight.len() >= MAX_IN_FLIGHT
-            || (self.in_flight.len() >= MAX_WAITING_FETCHES && waiting_fetches() >= MAX_WAITING_FETCHES)
-    }
-
     /// Whether the connection may handle another request: the requests in flight are within the limits, and none of
     /// them is exclusive or closes the connection.
-    fn may_handle(&self) -> bool {
+    fn may_handle(&self, backlog: Backlog) -> bool {
         let Some(last) = self.in_flight.back() else { return true };
-        let unsent = || self.in_flight.iter().map(InFlight::unsent_bytes).sum::<usize>();
-        !self.is_full() && !self.is_exclusive && !matches!(last, InFlight::End(_)) && unsent() < MAX_UNSENT
+        backlog.has_room() && !self.is_exclusive && !matches!(last, InFlight::End(_))
     }
 
     async fn read(&mut self) -> Result<(), End> {
@@ -312,15 +300,19 @@ impl Connection {
         }
     }
 
-    /// Handles every complete frame in the buffer, within [`MAX_IN_FLIGHT`].
+    /// Handles every complete frame in the buffer, within the limits of [`Backlog`].
     fn handle_frames(&mut self) {
-        while self.may_handle() {
+        let mut backlog = Backlog::of(&self.in_flight);
+        while self.may_handle(backlog) {
             let answer = match self.frame_size() {
                 Ok(Some(size)) => self.handle_frame(size),
                 Ok(None) => break,
                 Err(end) => Some(InFlight::End(end)),
             };
-            self.in_flight.extend(answer);
+            if let Some(answer) = answer {
+                backlog = backlog.with(&answer);
+                self.in_flight.push_back(answer);
+            }
         }
         self.buffer.permit.shrink_to(self.buffer.bytes.capacity());
     }

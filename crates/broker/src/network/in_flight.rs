@@ -12,7 +12,12 @@ use crate::dispatch::Request;
 use crate::request_times::Stopwatch;
 
 /// Bytes of responses that a connection collects before it sends them. Above it, later requests wait.
-pub(super) const MAX_UNSENT: usize = 1 << 20;
+const MAX_UNSENT: usize = 1 << 20;
+/// Most requests of a connection without a response. The connection reads no further until one is answered.
+const MAX_IN_FLIGHT: usize = 64;
+/// Most fetches of a connection that wait for records. Each append wakes all that wait for the partition, and clients
+/// send one at a time.
+const MAX_WAITING_FETCHES: usize = 4;
 
 /// Why a connection ends.
 #[derive(Debug, thiserror::Error)]
@@ -71,6 +76,38 @@ impl InFlight {
             Self::Ready(response, _) => response.bytes.len(),
             Self::Pending { .. } | Self::Nothing { .. } | Self::End(_) => 0,
         }
+    }
+}
+
+/// Totals of the requests in flight, so that a pipelined request is admitted without a scan of the earlier ones.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Backlog {
+    requests: usize,
+    waiting_fetches: usize,
+    unsent_bytes: usize,
+}
+
+impl Backlog {
+    pub(super) fn of(in_flight: &VecDeque<InFlight>) -> Self {
+        in_flight.iter().fold(Self::default(), Self::with)
+    }
+
+    pub(super) fn with(self, request: &InFlight) -> Self {
+        Self {
+            requests: self.requests + 1,
+            waiting_fetches: self.waiting_fetches + usize::from(request.is_waiting_fetch()),
+            unsent_bytes: self.unsent_bytes + request.unsent_bytes(),
+        }
+    }
+
+    /// Whether the client has as many requests in flight as it may have. The connection reads no further then.
+    pub(super) fn is_full(self) -> bool {
+        self.requests >= MAX_IN_FLIGHT || self.waiting_fetches >= MAX_WAITING_FETCHES
+    }
+
+    /// Whether all limits allow another request.
+    pub(super) fn has_room(self) -> bool {
+        !self.is_full() && self.unsent_bytes < MAX_UNSENT
     }
 }
 

@@ -48,13 +48,13 @@ pub(super) async fn send(transport: &Transport, state: &ConnectionState, respons
         send_bytes(transport, state, &[&only.bytes]).await?;
         return transport.flush().await;
     }
-    if responses.iter().all(|response| response.holes.is_empty()) {
-        send_parts(transport, state, responses, 0).await?;
-        return transport.flush().await;
-    }
     let len: usize = responses.iter().flat_map(parts).map(|part| part.len()).sum();
     let sent = if len <= AT_ONCE { send_at_once(transport, responses)? } else { 0 };
     if sent == len {
+        return transport.flush().await;
+    }
+    if responses.iter().all(|response| response.holes.is_empty()) {
+        send_parts(transport, state, responses, sent).await?;
         return transport.flush().await;
     }
     // Merges the few bytes between record sets with the records. Otherwise each piece is a packet that wakes the
