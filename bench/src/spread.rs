@@ -11,7 +11,8 @@ struct Spread {
 impl Spread {
     fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
-        Some(Self { median: *values.get(values.len() / 2)?, min: *values.first()?, max: *values.last()? })
+        let median = values.get(values.len() / 2)?.midpoint(values[(values.len() - 1) / 2]);
+        Some(Self { median, min: *values.first()?, max: *values.last()? })
     }
 
     fn text(self) -> String {
@@ -30,7 +31,7 @@ pub fn cell(values: Vec<f64>) -> String {
     Spread::of(values).map_or("–".to_owned(), Spread::text)
 }
 
-/// The middle one, if there is any.
+/// The median, if there is any value.
 pub fn median(values: Vec<f64>) -> Option<f64> {
     Spread::of(values).map(|spread| spread.median)
 }
@@ -70,7 +71,7 @@ mod tests {
     fn small_figures_have_more_digits() {
         assert_eq!(cell(vec![0.09, 0.05, 0.01]), "0.050 (0.010–0.090)");
         assert_eq!(cell(vec![1.234]), "1.23 (1.23–1.23)");
-        assert_eq!(cell(vec![300.4, 100.0]), "300 (100–300)");
+        assert_eq!(cell(vec![300.4, 100.0]), "200 (100–300)");
         assert_eq!(cell(vec![-0.5]), "-0.50 (-0.50–-0.50)");
         assert_eq!(cell(Vec::new()), "–");
     }
