@@ -103,7 +103,7 @@ impl SecurityConfig {
             self.check_class(property, &["IAMClientCallbackHandler", IAM_BEARER_HANDLER])?;
         }
         let jaas = self.login_module(module)?;
-        if jaas.as_ref().is_some_and(|jaas| jaas.simple_module() != module) {
+        if jaas.as_ref().is_none_or(|jaas| jaas.simple_module() != module) {
             return conflict(format!("`sasl.jaas.config`: this mechanism needs {module}"));
         }
         MskLogin::new(jaas.as_ref(), is_bearer)
