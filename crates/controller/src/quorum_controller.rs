@@ -17,7 +17,7 @@ use crate::error::ControllerError;
 use crate::event_loop::{ActiveController, EventLoop, Inputs, Outputs};
 use crate::failover::{Failover, KeepaliveSender};
 use crate::forwarder::Forwarder;
-use crate::load_task::load_task;
+use crate::load_task::{Loaded, load_task};
 use crate::membership::Membership;
 use crate::mutation_quota::Client;
 use crate::options::{ControllerOptions, QuorumOptions};
@@ -57,6 +57,7 @@ pub struct QuorumController {
     caught_up: watch::Receiver<bool>,
     active: watch::Receiver<ActiveController>,
     status: watch::Receiver<QuorumStatus>,
+    loaded: watch::Receiver<Loaded>,
     /// How long this node's event loop took to answer, in microseconds.
     answer_times: Histogram,
     forwarder: Forwarder,
@@ -145,8 +146,9 @@ impl QuorumController {
         let event_loop = EventLoop::new(options, driver, loader, Arc::clone(&failover), outputs);
         let loading = publishers.enter(|| task::spawn("metadata-loader", load_task.run()));
         let sender = Arc::clone(&keepalives);
+        let inputs = Inputs { commands: received, reports, loaded: loaded.clone() };
         task::spawn("controller", async move {
-            let result = event_loop.run(Inputs { commands: received, reports, loaded }).await;
+            let result = event_loop.run(inputs).await;
             sender.stop();
             // Wait for the loader: nothing is published after the controller has ended. The event loop already reported
             // a panic of the loader.
@@ -164,6 +166,7 @@ impl QuorumController {
             caught_up,
             active,
             status,
+            loaded,
             answer_times,
             forwarder,
             heartbeat_timeout_ms,
@@ -193,6 +196,14 @@ impl QuorumController {
     #[must_use]
     pub fn status(&self) -> QuorumStatus {
         *self.status.borrow()
+    }
+
+    /// Offset of the last metadata record that all publishers of this node have applied; -1 if there is none, or if the
+    /// loader has failed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_applied_offset(&self) -> i64 {
+        self.loaded.borrow().as_ref().map_or(-1, |progress| progress.offset - 1)
     }
 
     /// How long this node's event loop took to answer requests, in microseconds.
@@ -394,6 +405,7 @@ impl ControllerChannel for QuorumController {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::load_task::LoadProgress;
 
     #[test]
     fn a_large_request_counts_until_it_is_handled_even_if_its_caller_has_gone() {
@@ -410,6 +422,7 @@ mod tests {
                 caught_up: watch::channel(false).1,
                 active: watch::channel(ActiveController::Local).1,
                 status: watch::channel(QuorumStatus::default()).1,
+                loaded: watch::channel(Ok(LoadProgress { offset: 0, bytes: 0 })).1,
                 answer_times: Histogram::default(),
                 forwarder: Forwarder::new(1, None, Workers::current()),
                 controller_listeners: Vec::new(),

@@ -28,7 +28,7 @@ pub(crate) fn process(idle: f64, out: &mut Exposition) {
     out.metric("process_max_fds", Kind::Gauge, "Most open file descriptors.").plain(process::descriptor_limit());
 }
 
-/// Kafka's `raft-metrics`.
+/// Kafka's `raft-metrics`, and how far the node has applied the metadata log.
 pub(crate) fn quorum(controller: &QuorumController, out: &mut Exposition) {
     let status = controller.status();
     let state = Labels::new(&[("current_state", &status.state())]);
@@ -47,6 +47,11 @@ pub(crate) fn quorum(controller: &QuorumController, out: &mut Exposition) {
             status.high_watermark.unwrap_or(-1),
         ),
         ("kafka_server_raftmetrics_log_end_offset", "Log end offset.", status.log_end_offset),
+        (
+            "kafka_server_brokermetadatametrics_last_applied_record_offset",
+            "Offset of the last metadata record that this node has applied.",
+            controller.last_applied_offset(),
+        ),
     ] {
         out.metric(name, Kind::Gauge, help).plain(value);
     }

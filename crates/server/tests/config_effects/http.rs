@@ -62,6 +62,13 @@ fn http_listener() {
         ] {
             eventually(line, async || get(http, "/metrics").await.body.lines().any(|other| other == line)).await;
         }
+        eventually("all committed metadata is applied", async || {
+            let body = get(http, "/metrics").await.body;
+            let value = |name| body.lines().find_map(|line| line.strip_prefix(name)?.parse::<i64>().ok()).unwrap();
+            value("kafka_server_brokermetadatametrics_last_applied_record_offset ") + 1
+                == value("kafka_server_raftmetrics_high_watermark ")
+        })
+        .await;
         has_over_http2(http, "/metrics", "# TYPE ").await;
         has_over_http2(http, "/", "<title>Ottla").await;
     });
