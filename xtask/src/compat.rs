@@ -12,6 +12,8 @@ mod copiers;
 pub(crate) mod deep_tests;
 mod driver;
 mod exchange;
+mod hosted;
+mod kafka_tests;
 mod kerberos;
 mod late_ends;
 mod librdkafka;
@@ -82,11 +84,7 @@ impl Options {
             match arg.as_str() {
                 "--full" => options.full = true,
                 "--write" => options.write = true,
-                "--peer" => match args.next().map(String::as_str) {
-                    Some("kafka") => options.peer = Peer::Kafka,
-                    Some("ottla") => options.peer = Peer::default(),
-                    other => bail!("--peer is kafka or ottla, not {other:?}"),
-                },
+                "--peer" => options.peer = Peer::parse(args.next().map(String::as_str))?,
                 flag if flag.starts_with('-') => bail!("no flag {flag}"),
                 client => options.clients.push(client.to_owned()),
             }
@@ -108,6 +106,9 @@ impl Options {
             let is_one = |name: &String| is_number(name) || parts.iter().any(|part| name.starts_with(part));
             !self.clients.is_empty() && self.clients.iter().all(is_one)
         };
+        if only(&[hosted::NAME]) {
+            return Prepared::default();
+        }
         if only(&NEED_KAFKA_ALONE) {
             return prepare::kafka_alone(&root());
         }
@@ -220,6 +221,9 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
     if let Some(outcome) = deep_tests::verb(args) {
         return outcome;
     }
+    if let Some(at) = args.iter().position(|arg| arg == kafka_tests::NAME) {
+        return kafka_tests::verb(&[&args[..at], &args[at + 1..]].concat());
+    }
     let options = Options::parse(args)?;
     let prepared = options.prepare();
     prepared.lacking.iter().for_each(|lack| println!("lacking: {lack}"));
@@ -250,7 +254,7 @@ fn run_dir() -> PathBuf {
 /// What has brokers of its own.
 type Alone = fn(&mut Count, &Options, &Prepared, &Path) -> Result<()>;
 
-const ALONE: [(&str, Alone); 19] = [
+const ALONE: [(&str, Alone); 21] = [
     (rolling::NAME, |count, options, prepared, dir| {
         if options.peer != Peer::Kafka {
             count.outcome(rolling::NAME, rolling::run(prepared, dir));
@@ -300,6 +304,8 @@ const ALONE: [(&str, Alone); 19] = [
     (connectors::DEBEZIUM, |count, options, prepared, dir| {
         connectors::run(count, options.peer, prepared, dir, &driver::of_debezium(prepared, options.peer.build()))
     }),
+    (hosted::NAME, |count, options, _, _| hosted::run(count, options.peer)),
+    (kafka_tests::NAME, |count, options, _, _| kafka_tests::run_all(count, options.peer)),
     (librdkafka::NAME, |count, options, prepared, dir| {
         librdkafka::run(count, options.peer, prepared, dir, &options.numbers())
     }),

@@ -72,6 +72,7 @@ cargo xtask VERB
   soak [ROUNDS [CRATE...]]
                       the quick tests 50 times on busy cores: a test whose outcome depends on luck fails here
   sim [SEED]          everything that is simulated: one thread, virtual time, faults; SEED replays one run
+  sim large           100 brokers with 200,000 partitions, beside a tenth of that; needs 13 GB of memory
   sim planted [NAME]  searches for every planted bug, of storage, coordinator or cluster
   sim NAME SEED [BUG] one run of one simulation (storage, ...), told step by step, with a planted bug if one is named
   sim NAME --many N [FIRST]
@@ -94,10 +95,13 @@ cargo xtask VERB
   compat librdkafka [NUMBER...] | security | programs | late-end-txn | txn-versions | streams-failover
                       librdkafka's own tests; TLS and SASL; monitors, Flink, Spark and ClickHouse; EndTxn requests that come late;
                       transactions with all versions of their requests
+  compat kafka-tests [--peer kafka] [--resume] [--jobs N] [CLASS[.METHOD]...]
+                      Apache Kafka's own integration tests; --resume runs only what has failed or has not finished
   compat sql | streams-java
                       the same SELECT as a push, a pull and a persistent query; applications of Kafka Streams in Java and in
                       Rust that write the same, and take over each other's state
   compat stores       connectors and tiered storage against ClickHouse, OpenSearch, SeaweedFS and Azurite
+  compat hosted       client configurations of Confluent Cloud, Amazon MSK and Azure Event Hubs, against mocks
   compat debezium     records of Debezium's connectors and of Ottla's, from the same databases
   semver              public items of the crates, compared with those of the last release
   fuzz [TARGET [SECONDS]]

@@ -271,6 +271,30 @@ pub(crate) fn kafka_alone(root: &Path) -> Prepared {
     prepared
 }
 
+/// The directories with the jars of Apache Kafka's tests, and with the classes of their adapter.
+pub(crate) fn kafka_tests(root: &Path) -> Result<(PathBuf, PathBuf)> {
+    require(&["java", "javac", "mvn", "/usr/sbin/krb5kdc", "/usr/sbin/kadmin.local"])?;
+    let kafka = shell::target().join("kafka");
+    let jars = kafka::jars(root, &kafka, "tests")?;
+    let adapter = kafka::test_adapter(root, &kafka, &jars)?;
+    Ok((jars, adapter))
+}
+
+/// The directory with the Java clients of hosted services.
+pub(crate) fn hosted(root: &Path) -> Result<PathBuf> {
+    require(&["java", "javac", "mvn", "python3", "openssl", "ip"])?;
+    kafka::jars(root, &shell::target().join("kafka"), "hosted")
+}
+
+/// Installs programs, and fails if one is still missing.
+fn require(needed: &[&str]) -> Result<()> {
+    let mut lacking = Vec::new();
+    let wanted: Vec<_> = programs::ALL.iter().copied().filter(|(program, ..)| needed.contains(program)).collect();
+    programs::install(&wanted, &mut lacking);
+    anyhow::ensure!(lacking.is_empty(), "lacking: {}", lacking.join("; "));
+    Ok(())
+}
+
 /// Apache Kafka, its tools and Kafka Streams.
 pub(crate) fn java_alone(root: &Path) -> Prepared {
     let mut prepared = kafka_alone(root);

@@ -31,6 +31,15 @@ pub(super) enum Peer {
 }
 
 impl Peer {
+    /// Parses the value of `--peer`.
+    pub(super) fn parse(name: Option<&str>) -> Result<Self> {
+        match name {
+            Some("kafka") => Ok(Self::Kafka),
+            Some("ottla") => Ok(Self::default()),
+            other => bail!("--peer is kafka or ottla, not {other:?}"),
+        }
+    }
+
     /// The build whose command line a driver gets beside the broker.
     pub(super) fn build(self) -> Build {
         if let Self::Ottla(build) = self { build } else { Build::default() }

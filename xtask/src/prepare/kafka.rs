@@ -26,6 +26,20 @@ pub(super) fn jars(root: &Path, kafka: &Path, part: &str) -> Result<PathBuf> {
     })
 }
 
+/// Compiles `compat/kafka-tests` into `kafka/test-adapter`, unless its sources are unchanged.
+pub(super) fn test_adapter(root: &Path, kafka: &Path, jars: &Path) -> Result<PathBuf> {
+    let files = std::fs::read_dir(root.join("compat/kafka-tests"))?.flatten().map(|file| file.path());
+    let mut sources: Vec<PathBuf> = files.filter(|file| file.extension().is_some_and(|end| end == "java")).collect();
+    sources.sort();
+    let pom = root.join("compat/kafka-peer/tests.xml");
+    let version: String = sources.iter().chain([&pom]).map(std::fs::read_to_string).collect::<Result<_, _>>()?;
+    let dir = kafka.join("test-adapter");
+    once(&dir, &version, || {
+        let javac = Cmd::new("javac").args(["-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-cp"]);
+        javac.args([jars.join("*")]).args(["-d"]).args([&dir]).args(&sources).run()
+    })
+}
+
 /// Unpacks every message, metadata-record and coordinator-record definition of the server's jars into
 /// `kafka/definitions`.
 pub(super) fn definitions(server: &Path, kafka: &Path) -> Result<PathBuf> {
