@@ -162,10 +162,12 @@ class Logins(unittest.TestCase):
         sent_by_ottla(PRIVATE_PROVIDER | {"https.ca.location": "private.pem"})
         for client in [PRIVATE_PROVIDER, with_options(OAUTH, 'ssl.truststore.location="private.pem"')]:
             self.assertIn("UnknownIssuer", ottla("topic list", client, succeeds=False))
-        # The client gets a token from the public provider, and logs in to a broker with a private certificate.
+        # With a private trust store for brokers, the public provider is trusted only on request.
         mocks.serve(9099, mocks.Proxy, "private")
         mocks.login_failures += ["the token arrived"]
         private_broker = OAUTH | {"bootstrap.servers": "localhost:9099", "ssl.truststore.location": "private.pem"}
+        self.assertIn("UnknownIssuer", ottla("topic list", private_broker, succeeds=False))
+        private_broker["https.ca.location"] = "probe"
         self.assertIn("the token arrived", ottla("topic list", private_broker, succeeds=False))
 
     def test_unsupported_settings_are_refused_by_name(self) -> None:
@@ -232,9 +234,10 @@ class Programs(unittest.TestCase):
                 ("cloud.identity", mirror("denied", IAM_BEARER, API_KEY)),
                 ("cloud.identity", mirror("denied", ENTRA | azure, API_KEY)),
                 ("cloud.identity", override({JAAS: "OAuthBearerLoginModule required;"})),
+                ("cloud.identity", override({"sasl.oauthbearer.scope": "other"})),
                 ("cloud.identity", override({"bootstrap.servers": "localhost:9092"})),
-                ("allowed.paths", override({"sasl.oauthbearer.assertion.file": "pod.jwt"})),
-                ("allowed.paths", override({JAAS: with_options(OAUTH, "ssl.keystore.location=private.key")[JAAS]})),
+                ("allowed.paths", mirror("denied", OAUTH | {"sasl.oauthbearer.assertion.file": "pod.jwt"}, API_KEY)),
+                ("allowed.paths", mirror("denied", with_options(OAUTH, "ssl.keystore.location=private.key"), API_KEY)),
                 ("allowed.urls", mirror("denied", OAUTH, API_KEY)),
             ]:
                 status, response = http("/connectors/denied/config", connector)

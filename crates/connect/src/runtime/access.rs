@@ -91,3 +91,26 @@ impl Guard for TaskGuard {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overrides_cannot_redirect_a_workload_identity() {
+        for (name, value, is_allowed) in [
+            ("bootstrap.servers", "other:9093", false),
+            ("sasl.oauthbearer.scope", "other/.default", false),
+            ("sasl.jaas.config", "OAuthBearerLoginModule required clientId=other;", false),
+            ("linger.ms", "5", true),
+        ] {
+            let config = Config([(format!("producer.override.{name}"), value.to_owned())].into());
+            let mut worker = WorkerConfig::default();
+            assert_eq!(check_cloud_identity(&worker, &config), Ok(()));
+            worker.set("sasl.oauthbearer.assertion.file", "pod.jwt").unwrap();
+            assert_eq!(check_cloud_identity(&worker, &config).is_ok(), is_allowed, "{name}");
+            worker.set("connector.cloud.identity.enable", "true").unwrap();
+            assert_eq!(check_cloud_identity(&worker, &config), Ok(()));
+        }
+    }
+}

@@ -208,19 +208,6 @@ impl SslConfig {
         self.client_with(verifier, self.certified_key()?)
     }
 
-    /// As [`Self::client`], but also trusts the system's certificates, and therefore always verifies the host name.
-    #[doc(hidden)]
-    pub fn client_with_system_roots(&self) -> Result<Arc<ClientConfig>, SslError> {
-        let provider = self.provider()?;
-        let mut trust = self.trust(&provider)?;
-        if self.trust_store != StoreConfig::default()
-            && let Ok(system) = Self::default().trust(&provider)
-        {
-            Arc::make_mut(&mut trust.roots).add_parsable_certificates(system.certificates);
-        }
-        self.client_with(ServerVerifier { trust, checks_host: true, own: None }, self.certified_key()?)
-    }
-
     /// The configuration of a client that encrypts its connections, and does not verify the server. For protocols whose
     /// users expect that.
     ///

@@ -31,14 +31,14 @@ fn conflict<T>(cause: String) -> Result<T, ConfigError> {
 
 impl SecurityConfig {
     /// Whether a property, with any prefix, selects an AWS or Azure identity of the machine. `is_inherited` says that
-    /// the client has such an identity already: a login module without options then selects the default one.
+    /// the client has such an identity already: any OAUTHBEARER setting can then change the token that it obtains.
     #[doc(hidden)]
     #[must_use]
     pub fn selects_cloud_identity(name: &str, value: &str, is_inherited: bool) -> bool {
         if name.ends_with("sasl.jaas.config") {
             return JaasConfig::parse(value).map_or(is_inherited, |jaas| match jaas.simple_module() {
                 IAM_MODULE => true,
-                "OAuthBearerLoginModule" => is_inherited && jaas.option("clientId").is_none(),
+                "OAuthBearerLoginModule" => is_inherited,
                 _ => false,
             });
         }
@@ -47,7 +47,15 @@ impl SecurityConfig {
             || name.ends_with(LOGIN_HANDLER) && has(IAM_BEARER_HANDLER)
             || name.ends_with(METADATA_TYPE) && has("azure_imds")
             || name.ends_with(METADATA_QUERY)
-            || is_inherited && name.ends_with(URL)
+            || is_inherited && name.contains("sasl.oauthbearer.")
+    }
+
+    /// Whether a property, with any prefix, gives a client an identity of the machine. An assertion file counts,
+    /// because Azure workload identity uses one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gives_cloud_identity(name: &str, value: &str) -> bool {
+        Self::selects_cloud_identity(name, value, false) || name.ends_with(ASSERTION_FILE) && !value.is_empty()
     }
 
     /// The files that a property, with any prefix, names for requests to the token endpoint.
@@ -208,8 +216,8 @@ impl SecurityConfig {
         self.client_tls()
     }
 
-    /// TLS for the token endpoint. Without settings of its own, the system's certificates are trusted, as in Kafka, and
-    /// the trust store for brokers, on which existing configurations rely.
+    /// TLS for the token endpoint. Without settings of its own, it uses the stores for brokers, on which existing
+    /// configurations rely to restrict who receives their secret. The host name is then always verified.
     #[cfg(feature = "tls")]
     fn provider_tls(&self, options: &BTreeMap<&str, &str>) -> Result<Arc<TlsClientConfig>, ConfigError> {
         let mut own = SslConfig::read(|name| options.get(name).map(|value| (*value).to_owned()));
@@ -218,7 +226,7 @@ impl SecurityConfig {
             location.filter(|path| *path != "probe").map(str::to_owned).or(own.trust_store.location);
         own.trust_store.certificates = self.get("https.ca.pem").map(Secret::from).or(own.trust_store.certificates);
         let tls = if own == SslConfig::default() && location.is_none() {
-            self.ssl()?.client_with_system_roots()
+            SslConfig { checks_host: true, ..self.ssl()? }.client()
         } else {
             own.client()
         };

@@ -158,7 +158,7 @@ impl WorkerConfig {
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
         let value = value.trim();
         let Some(name) = name_in_use(&[UNSERVED, HttpConfig::UNSERVED], name, value)? else { return Ok(()) };
-        self.has_cloud_identity |= SecurityConfig::selects_cloud_identity(name, value, false);
+        self.has_cloud_identity |= SecurityConfig::gives_cloud_identity(name, value);
         urls::add_own(&mut self.own_urls, name, value);
         if CONVERTERS.iter().any(|converter| name.starts_with(converter)) {
             self.converters.0.insert(name.to_owned(), value.to_owned());
