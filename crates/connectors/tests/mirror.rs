@@ -313,7 +313,7 @@ fn heartbeats_have_a_topic_of_their_own() {
 }
 
 #[test]
-fn a_source_that_does_not_answer_fails_a_connector_without_tasks() {
+fn a_source_that_does_not_answer_fails_no_connector_or_task() {
     Runtime::new(2).unwrap().block_on(async {
         let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -325,9 +325,12 @@ fn a_source_that_does_not_answer_fails_a_connector_without_tasks() {
             ("admin.timeout.ms", "100"),
         ];
         let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        let mut connector = Mirror::Source.connector(config).unwrap();
-        let error = connector.task_configs(1).await.unwrap_err().to_string();
-        assert!(error.starts_with("the source cluster"), "{error}");
+        for plugin in [Mirror::Source, Mirror::Checkpoint] {
+            let mut connector = plugin.connector(config.clone()).unwrap();
+            assert_eq!(connector.task_configs(1).await, Ok(Vec::new()));
+        }
+        let mut task = Mirror::Checkpoint.source_task(config, Arc::new(Stored(None))).unwrap();
+        assert_eq!(task.poll().await, Ok(Vec::new()));
         closing.abort();
     });
 }

@@ -12,6 +12,7 @@ use ottla_env::time::{self, Instant};
 use ottla_schemas::json::Json;
 
 use super::data;
+use super::failure::{Failure, ignore_transient};
 use super::filter::Filter;
 use super::groups::{TASK_GROUPS, readable_offsets};
 use super::properties as p;
@@ -60,7 +61,7 @@ impl CheckpointTask {
     }
 
     /// Connects, and reads the checkpoints of earlier tasks.
-    async fn clients(&mut self) -> Result<(Admin, Admin), DataError> {
+    async fn clients(&mut self) -> Result<(Admin, Admin), Failure> {
         if let Some(clients) = &self.clients {
             return Ok(clients.clone());
         }
@@ -85,7 +86,7 @@ impl CheckpointTask {
     }
 
     /// Reads the new pairs of offsets.
-    async fn read_pairs(&mut self, source: &Admin, target: &Admin) -> Result<(), DataError> {
+    async fn read_pairs(&mut self, source: &Admin, target: &Admin) -> Result<(), Failure> {
         if self.syncs.is_none() {
             let (side, topic) = self.settings.offset_syncs()?;
             let admin = if side == Side::Source { source } else { target };
@@ -104,7 +105,7 @@ impl CheckpointTask {
     }
 
     /// The checkpoints that are new since the last call.
-    async fn checkpoints(&mut self) -> Result<Vec<SourceRecord>, DataError> {
+    async fn checkpoints(&mut self) -> Result<Vec<SourceRecord>, Failure> {
         let (source, target) = self.clients().await?;
         self.read_pairs(&source, &target).await?;
         let mut found = Vec::new();
@@ -162,7 +163,7 @@ impl CheckpointTask {
     }
 
     /// Commits the translated offsets of groups without members in the target.
-    async fn sync_groups(&mut self) -> Result<(), DataError> {
+    async fn sync_groups(&mut self) -> Result<(), Failure> {
         let (_, target) = self.clients().await?;
         for (group, checkpoints) in self.groups.iter().filter(|(_, checkpoints)| !checkpoints.is_empty()) {
             if let Err(e) = sync_group(&target, group, checkpoints).await {
@@ -208,7 +209,7 @@ impl SourceTask for CheckpointTask {
                 let outcome = self.checkpoints().await;
                 self.emit.ended(&outcome, "translating the offsets of groups");
                 // A task that has never read an offset sync probably lacks a permission, and must not look healthy.
-                return if self.pairs.is_empty() { outcome } else { Ok(outcome.unwrap_or_default()) };
+                return if self.pairs.is_empty() { ignore_transient(outcome) } else { Ok(outcome.unwrap_or_default()) };
             }
             if self.sync.is_due() {
                 let outcome = self.sync_groups().await;

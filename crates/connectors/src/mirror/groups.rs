@@ -9,9 +9,10 @@ use ottla_connect_api::connector::Connector;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
+use super::failure::{Failure, ignore_transient};
 use super::filter::Filter;
 use super::properties as p;
-use super::settings::{Job, Settings, Side, failed};
+use super::settings::{Job, Settings, Side};
 use super::source_connector::TASK_INDEX;
 use super::topics;
 use crate::selection::try_filter;
@@ -48,7 +49,7 @@ impl CheckpointConnector {
         Ok(self.settings.config.boolean(&p::ENABLED)? && self.settings.config.boolean(&p::EMIT_CHECKPOINTS)?)
     }
 
-    async fn source(&mut self) -> Result<Admin, DataError> {
+    async fn source(&mut self) -> Result<Admin, Failure> {
         if let Some(source) = &self.source {
             return Ok(source.clone());
         }
@@ -62,10 +63,10 @@ impl CheckpointConnector {
     }
 
     /// Looks for new groups; `true` if the tasks must be divided again.
-    async fn refresh_groups(&mut self) -> Result<bool, DataError> {
+    async fn refresh_groups(&mut self) -> Result<bool, Failure> {
         let source = self.source().await?;
         let mut wanted = BTreeSet::new();
-        for group in source.list_groups().await.map_err(|e| failed(Side::Source, e))? {
+        for group in source.list_groups().await.map_err(|e| Failure::of(Side::Source, &e))? {
             // A group that only has offsets has no protocol type.
             let is_consumers = matches!(group.protocol_type.as_str(), "consumer" | "");
             if !is_consumers || !self.groups.selects(&group.id)? {
@@ -99,13 +100,13 @@ impl CheckpointConnector {
 pub(super) async fn readable_offsets(
     source: &Admin,
     group: &str,
-) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, DataError> {
+) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Failure> {
     match source.group_offsets(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
             tracing::warn!(group, %error, "the offsets of a group are not replicated");
             Ok(BTreeMap::new())
         }
-        offsets => offsets.map_err(|e| failed(Side::Source, e)),
+        offsets => offsets.map_err(|e| Failure::of(Side::Source, &e)),
     }
 }
 
@@ -118,7 +119,7 @@ impl Connector for CheckpointConnector {
             if self.known.is_empty() {
                 let outcome = self.refresh_groups().await;
                 self.refresh.ended(&outcome, "looking for groups");
-                outcome?;
+                ignore_transient(outcome)?;
             }
             let groups: Vec<&str> = self.known.iter().map(String::as_str).collect();
             let tasks = max.min(groups.len());
@@ -137,7 +138,7 @@ impl Connector for CheckpointConnector {
                 let outcome = self.refresh_groups().await;
                 self.refresh.ended(&outcome, "looking for groups");
                 // Without tasks, `task_configs` reports the failure in the status of the connector.
-                if outcome.unwrap_or(self.known.is_empty()) {
+                if ignore_transient(outcome).unwrap_or(self.known.is_empty()) {
                     return;
                 }
             }

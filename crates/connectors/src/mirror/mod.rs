@@ -10,6 +10,7 @@
 //! source.
 
 mod checkpoints;
+mod failure;
 mod filter;
 mod groups;
 mod heartbeat;

@@ -9,6 +9,7 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
 use ottla_env::time::{self, Instant};
 
+use super::failure::Failure;
 use super::policy::Policy;
 use super::properties as p;
 use crate::login::PATIENCE;
@@ -76,12 +77,12 @@ impl Settings {
     }
 
     /// An admin client of a cluster.
-    pub(super) async fn admin(&self, side: Side, role: &str) -> Result<Admin, DataError> {
+    pub(super) async fn admin(&self, side: Side, role: &str) -> Result<Admin, Failure> {
         let mut config = ClientConfig::default();
         self.apply(side, role, "admin.", |name, value| config.set(name, value))?;
         let timeout = u64::try_from(self.config.long(&p::ADMIN_TIMEOUT)?).unwrap_or_default();
         config.default_api_timeout = Duration::from_millis(timeout);
-        Admin::connect(&config).await.map_err(|e| failed(side, e))
+        Admin::connect(&config).await.map_err(|e| Failure::of(side, &e))
     }
 
     /// Why a cluster refuses the login of the connector. `None` if it takes it or is out of reach.
@@ -175,10 +176,10 @@ impl Job {
     }
 
     /// Plans the next run. A job that failed runs again soon.
-    pub(super) fn ended<T>(&mut self, outcome: &Result<T, DataError>, what: &str) {
+    pub(super) fn ended<T>(&mut self, outcome: &Result<T, Failure>, what: &str) {
         let mut wait = self.interval;
-        if let Err(e) = outcome {
-            tracing::warn!("{what} failed: {e}");
+        if let Err(Failure { cause, .. }) = outcome {
+            tracing::warn!("{what} failed: {cause}");
             wait = Some(wait.map_or(RETRY, |wait| wait.min(RETRY)));
         }
         self.due = wait.map(|wait| Instant::now() + wait);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use ottla_client::{Consumer, ConsumerRecord, Delivery, Error, Producer, ProducerRecord, TopicPartition};
+use ottla_client::{Consumer, ConsumerRecord, Delivery, Error, ErrorCode, Producer, ProducerRecord, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{self, OffsetReader, SourceKey, SourceRecord};
 use ottla_connect_api::data::Record;
@@ -237,6 +237,9 @@ async fn or_later<T>(outcome: Result<T, Error>) -> Result<Option<T>, DataError> 
             tracing::warn!("the source cluster cannot be read: {e}");
             time::sleep(PAUSE).await;
             Ok(None)
+        }
+        Err(e) if e.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            Err(failed(Side::Source, format!("{e}. Grant Read on the topic, or add it to topics.exclude")))
         }
         outcome => outcome.map(Some).map_err(|e| failed(Side::Source, e)),
     }

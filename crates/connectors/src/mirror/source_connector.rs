@@ -11,6 +11,7 @@ use ottla_connect_api::connector::Connector;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
+use super::failure::{Failure, ignore_transient};
 use super::filter::Filter;
 use super::properties as p;
 use super::settings::{Job, Settings, Side, failed};
@@ -64,7 +65,7 @@ impl SourceConnector {
         Ok(is_replicated.then(|| policy.remote(&self.settings.source, topic)))
     }
 
-    async fn clients(&mut self) -> Result<(Admin, Admin), DataError> {
+    async fn clients(&mut self) -> Result<(Admin, Admin), Failure> {
         if let Some(clients) = &self.clients {
             return Ok(clients.clone());
         }
@@ -76,14 +77,14 @@ impl SourceConnector {
             let replicas = self.settings.config.int(&p::SYNCS_REPLICATION_FACTOR)?;
             let advice = "Create it, or select the other cluster with offset-syncs.topic.location";
             let created = topics::create_compacted(admin, side, &topic, replicas).await;
-            created.map_err(|e| DataError::new(format!("{e}. {advice}")))?;
+            created.map_err(|e| Failure { cause: DataError::new(format!("{}. {advice}", e.cause)), ..e })?;
         }
         self.clients = Some((source.clone(), target.clone()));
         Ok((source, target))
     }
 
     /// Looks for new topics and partitions; `true` if the tasks must be divided again.
-    async fn refresh_topics(&mut self) -> Result<bool, DataError> {
+    async fn refresh_topics(&mut self) -> Result<bool, Failure> {
         let (source, target) = self.clients().await?;
         let mut selected = Vec::new();
         for (topic, partitions) in topics::list(&source, Side::Source).await? {
@@ -98,7 +99,7 @@ impl SourceConnector {
                     Err(e) if e.is_unsupported_or_denied() => {
                         denied.insert(remote.clone(), failed(Side::Source, format!("{e}. {WITHOUT_CONFIGS}")));
                     }
-                    Err(e) => return Err(failed(Side::Source, e)),
+                    Err(e) => return Err(Failure::of(Side::Source, &e)),
                 },
                 Some(count) if count < partitions => drop(grown.insert(remote.clone(), *partitions)),
                 Some(_) => {}
@@ -151,7 +152,7 @@ impl SourceConnector {
         })
     }
 
-    async fn sync_configs(&mut self) -> Result<(), DataError> {
+    async fn sync_configs(&mut self) -> Result<(), Failure> {
         let (source, target) = self.clients().await?;
         for topic in self.known.keys() {
             let Some(remote) = self.remote(topic)? else { continue };
@@ -162,7 +163,7 @@ impl SourceConnector {
                 tracing::warn!(topic, %error, "the properties of a topic cannot be replicated");
                 continue;
             }
-            let changes = self.rules.changes(&entries.map_err(|e| failed(Side::Source, e))?)?;
+            let changes = self.rules.changes(&entries.map_err(|e| Failure::of(Side::Source, &e))?)?;
             if let Err(e) = target.alter_configs(&ConfigResource::Topic(remote.clone()), &changes, false).await {
                 tracing::warn!("the properties of topic {remote} cannot be replicated: {e}");
             }
@@ -170,7 +171,7 @@ impl SourceConnector {
         Ok(())
     }
 
-    async fn sync_acls(&mut self) -> Result<(), DataError> {
+    async fn sync_acls(&mut self) -> Result<(), Failure> {
         let (source, target) = self.clients().await?;
         let of_topics = AclFilter {
             resource_type: ResourceType::Topic.code(),
@@ -205,9 +206,9 @@ impl SourceConnector {
         let mut is_changed = false;
         if self.refresh.is_due() {
             let outcome = self.refresh_topics().await;
-            // Without tasks, `task_configs` reports the failure in the status of the connector.
-            is_changed = *outcome.as_ref().unwrap_or(&self.known.is_empty());
             self.refresh.ended(&outcome, "looking for topics");
+            // Without tasks, `task_configs` reports the failure in the status of the connector.
+            is_changed = ignore_transient(outcome).unwrap_or(self.known.is_empty());
         }
         if self.configs.is_due() {
             let outcome = self.sync_configs().await;
@@ -230,7 +231,7 @@ impl Connector for SourceConnector {
             if self.known.is_empty() {
                 let outcome = self.refresh_topics().await;
                 self.refresh.ended(&outcome, "looking for topics");
-                outcome?;
+                ignore_transient(outcome)?;
             }
             Ok(divide(&self.known, max).iter().enumerate().map(|(index, part)| self.task(index, part)).collect())
         })
@@ -264,9 +265,9 @@ impl SourceConnector {
 }
 
 /// A cluster that lacks or denies ACL requests is asked again at the normal interval, not after a short retry delay.
-fn acls_failed(side: Side, error: &Error) -> Result<(), DataError> {
+fn acls_failed(side: Side, error: &Error) -> Result<(), Failure> {
     if !error.is_unsupported_or_denied() {
-        return Err(failed(side, error));
+        return Err(Failure::of(side, error));
     }
     tracing::warn!(?side, %error, "ACLs are not replicated; sync.topic.acls.enabled=false ends the attempts");
     Ok(())
@@ -274,11 +275,7 @@ fn acls_failed(side: Side, error: &Error) -> Result<(), DataError> {
 
 /// Creates copies of topics and adds partitions to others. Returns the topics for which the target denies it. After
 /// other errors, the producer of a task may still create the topic.
-async fn create(
-    target: &Admin,
-    missing: &[NewTopic],
-    grown: &Partitions,
-) -> Result<Vec<(String, DataError)>, DataError> {
+async fn create(target: &Admin, missing: &[NewTopic], grown: &Partitions) -> Result<Vec<(String, DataError)>, Failure> {
     let mut refused = Vec::new();
     if !missing.is_empty() {
         refused.extend(refusals(target.create_topics(missing, false).await, missing.iter().map(|topic| &topic.name))?);
@@ -301,11 +298,11 @@ async fn create(
 fn refusals<'t, T>(
     response: Result<BTreeMap<String, Result<T, Error>>, Error>,
     topics: impl Iterator<Item = &'t String>,
-) -> Result<Vec<(String, Error)>, DataError> {
+) -> Result<Vec<(String, Error)>, Failure> {
     match response {
         Ok(outcomes) => Ok(outcomes.into_iter().filter_map(|(topic, outcome)| Some((topic, outcome.err()?))).collect()),
         Err(e) if e.is_unsupported_or_denied() => Ok(topics.map(|topic| (topic.clone(), e.clone())).collect()),
-        Err(e) => Err(failed(Side::Target, e)),
+        Err(e) => Err(Failure::of(Side::Target, &e)),
     }
 }
 
