@@ -136,7 +136,11 @@ fn a_planned_failover_loses_no_records() {
         })
         .await;
         sentinel.run(&["SENTINEL", "FAILOVER", "main"]);
-        eventually("the replica is promoted", async || replica.run(&["ROLE"])[0] == "master").await;
+        // Sentinel disconnects the clients of the replica that it promotes.
+        eventually("the replica is promoted", async || {
+            replica.client(&["ROLE"]).is_some_and(|role| role[0] == "master")
+        })
+        .await;
         sink.put(records(&["s"], 2..10)).await.unwrap();
         assert_eq!(replica.run(&["XLEN", "s"]), ["10"]);
     });

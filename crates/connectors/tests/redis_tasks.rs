@@ -64,7 +64,7 @@ fn the_scan_ends_while_keys_keep_changing() {
         })
         .await;
 
-        redis.run(&["CONFIG", "SET", "notify-keyspace-events", "Kx"]);
+        redis.run(&["CONFIG", "SET", "notify-keyspace-events", "AE"]);
         let refused = poll(&mut *source(&RedisKeysSource, &with_access(&[], &redis.access()), None)).await.unwrap_err();
         assert!(refused.0.contains("notify-keyspace-events"), "{refused}");
     });
@@ -77,20 +77,21 @@ fn binary_data_fails_the_task_or_is_skipped() {
         let script = r"redis.call('XADD', 's', '1-0', 'a', '\255'); redis.call('XADD', 's', '2-0', 'a', 'b');
                        redis.call('MSET', 'k1', '\255', 'k\255', 'b', 'k2', 'b')";
         redis.run(&["EVAL", script, "0"]);
-        let cases: [(&dyn Plugin, _, _, _); 2] = [
-            (&RedisStreamSource, ("redis.stream.name", "s"), "2-0", Some("s")),
-            (&RedisKeysSource, ("redis.keys.pattern", "k*"), "k2", None),
-        ];
-        for (plugin, own, valid, stream) in cases {
-            let task = |tolerance| {
-                source(plugin, &with_access(&[own, ("errors.tolerance", tolerance)], &redis.access()), None)
-            };
-            let mut strict = task("none");
-            let refused = poll(&mut *strict).await.unwrap_err();
-            assert!(refused.0.contains("not valid UTF-8") && strict.needs_user(), "{refused}");
-            let [record] = <[_; 1]>::try_from(poll(&mut *task("all")).await.unwrap()).unwrap();
-            assert_eq!(record.record.key.value, Value::String(valid.to_owned()));
-            assert_eq!(record.source_offset.get("stream").and_then(|name| name.as_str()), stream);
-        }
+        let task = |plugin: &dyn Plugin, own: &[(&str, &str)]| source(plugin, &with_access(own, &redis.access()), None);
+        let stream = ("redis.stream.name", "s");
+        let mut strict = task(&RedisStreamSource, &[stream]);
+        let refused = poll(&mut *strict).await.unwrap_err();
+        assert!(refused.0.contains("not valid UTF-8") && strict.needs_user(), "{refused}");
+        let entries = poll(&mut *task(&RedisStreamSource, &[stream, ("errors.tolerance", "all")])).await.unwrap();
+        let offset = ["offset", "stream", "database"].map(|name| entries[0].source_offset[name].as_str());
+        assert_eq!(offset, ["2-0", "s", "1"].map(Some));
+
+        let mut keys = task(&RedisKeysSource, &[("redis.keys.pattern", "k*")]);
+        let [scanned] = <[_; 1]>::try_from(poll(&mut *keys).await.unwrap()).unwrap();
+        assert_eq!(scanned.record.key.value, Value::String("k2".to_owned()));
+        redis.run(&["SETBIT", "k3", "0", "1"]);
+        redis.run(&["DEL", "k2"]);
+        let [deleted] = <[_; 1]>::try_from(poll(&mut *keys).await.unwrap()).unwrap();
+        assert_eq!((deleted.record.key.value, deleted.record.value.value), (scanned.record.key.value, Value::Null));
     });
 }

@@ -42,6 +42,13 @@ const CASES: &[[&str; 5]] = &[
         "redis.stream.name=a",
         "redis.stream.name=b",
     ],
+    [
+        "RedisStreamSource",
+        "redis.stream.name=a",
+        r#"[{},{"stream":"a","database":"0"}]"#,
+        "redis.uri=redis://localhost/0",
+        "redis.uri=redis://localhost/1",
+    ],
     ["S3Source", "s3.bucket.name=a format.class=JsonFormat", r#"[{},{"location":"a/topics"}]"#, "", "topics.dir=b"],
     ["FileStreamSource", "topic=a", r#"[{"filename":"Cargo.toml"},{}]"#, "file=src/lib.rs", "file=./Cargo.toml"],
 ];

@@ -26,8 +26,8 @@ use crate::database::DatabaseError;
 const MAX_CHANGED: usize = 100_000;
 /// The classes of `notify-keyspace-events` for strings, lists, sets, hashes, sorted sets, streams and module types.
 const TYPE_CLASSES: &str = "$lshztd";
-/// The classes for expired and evicted keys.
-const REMOVAL_CLASSES: &str = "xe";
+/// The classes for deleted, expired and evicted keys.
+const REMOVAL_CLASSES: &str = "gxe";
 
 /// Changed keys, each once and oldest first, so that keys that change all the time do not starve the others.
 #[derive(Default)]
@@ -56,7 +56,7 @@ struct Reader {
 
 /// Reads keys until the worker wants no more.
 pub(super) async fn run(settings: KeysSettings, output: Output) -> Result<(), DataError> {
-    let values = Values::new(settings.topic.clone(), settings.is_tolerant);
+    let values = Values::new(settings.topic.clone());
     reconnect(Reader { settings, values, output, changed: Changed::default() }).await
 }
 
@@ -69,12 +69,12 @@ fn key(notification: Option<Msg>) -> Result<Option<Key>, DatabaseError> {
     Ok(end.and_then(|end| channel.get(end + 2..)).map(<[u8]>::to_vec))
 }
 
-/// The classes that a value of `notify-keyspace-events` lacks. Fails if it reports no writes or no deletes.
+/// The classes that a value of `notify-keyspace-events` lacks. Fails if it disables keyspace notifications.
 fn missing_classes(events: &str) -> Result<String, DatabaseError> {
     let has = |class: char| events.contains(['A', class]);
-    if !events.contains('K') || !has('g') || !TYPE_CLASSES.chars().any(has) {
+    if !events.contains('K') {
         return Err(DatabaseError::lasting(format!(
-            "the server does not report both writes and deletes of keys: set notify-keyspace-events to KEA instead of '{events}'"
+            "the server does not report changes of keys: set notify-keyspace-events to KEA instead of '{events}'"
         )));
     }
     Ok(TYPE_CLASSES.chars().chain(REMOVAL_CLASSES.chars()).filter(|class| !has(*class)).collect())
@@ -153,12 +153,7 @@ impl Reader {
         if keys.is_empty() {
             return Ok(());
         }
-        let records = self.values.records(connection, keys).await;
-        if records.as_ref().is_err_and(|error| !error.is_passing) {
-            // Each automatic restart would publish the keys before this one again.
-            self.output.need_user();
-        }
-        for record in records? {
+        for record in self.values.records(connection, keys).await? {
             // Nothing can be read from a position on.
             self.output.push_with(record, SourceKey::new(), 0).await?;
         }
@@ -181,9 +176,10 @@ mod tests {
 
     #[test]
     fn each_class_of_events_needs_its_letter() {
-        for events in ["", "AE", "Kx", "K$", "Kg"] {
+        for events in ["", "AE"] {
             assert!(missing_classes(events).is_err(), "{events}");
         }
+        assert_eq!(missing_classes("K$").unwrap(), "lshztdgxe");
         assert_eq!(missing_classes("AKE").unwrap(), "");
         assert_eq!(missing_classes("g$hxK").unwrap(), "lsztde");
     }

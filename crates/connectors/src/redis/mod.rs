@@ -104,7 +104,10 @@ impl Plugin for RedisStreamSource {
             resume: "restore redis.stream.name",
             reset: "a new consumer group starts at redis.stream.offset, and unread entries of the old stream are left out",
         };
-        advice.check(&StreamSettings::new(task)?.stream, renamed::names(stored, stream::NAME))
+        let settings = StreamSettings::new(task)?;
+        advice.check(&settings.stream, renamed::names(stored, stream::NAME))?;
+        let advice = Renamed { resume: "restore the number of the database", ..advice };
+        advice.check(&settings.access.database.to_string(), renamed::names(stored, stream::DATABASE))
     }
 
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {

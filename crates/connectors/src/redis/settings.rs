@@ -185,8 +185,6 @@ pub(super) struct KeysSettings {
     pub(super) batch_size: usize,
     /// Whether all keys are read before those that change.
     pub(super) has_snapshot: bool,
-    /// Whether data that is not UTF-8 is skipped.
-    pub(super) is_tolerant: bool,
 }
 
 impl KeysSettings {
@@ -197,7 +195,6 @@ impl KeysSettings {
             pattern: config.string(&keys::PATTERN)?,
             batch_size: usize::try_from(config.int(&keys::BATCH_SIZE)?).unwrap_or(1),
             has_snapshot: config.string(&keys::MODE)?.eq_ignore_ascii_case("live"),
-            is_tolerant: is_tolerant(config),
         })
     }
 }

@@ -28,6 +28,8 @@ use crate::database::DatabaseError;
 const OFFSET: &str = "offset";
 /// The field of stored offsets with the name of the stream. The Java connector does not write it.
 pub(super) const NAME: &str = "stream";
+/// The field of stored offsets with the number of the database. The Java connector does not write it.
+pub(super) const DATABASE: &str = "database";
 
 /// An entry of a stream. Without fields, it was deleted before it was acknowledged.
 #[derive(Debug, PartialEq, Eq)]
@@ -150,7 +152,8 @@ impl Reader {
     }
 
     async fn push(&mut self, Entry { id, fields, bytes, is_text }: Entry) -> Result<(), End> {
-        let position = [(OFFSET, &id), (NAME, &self.settings.stream)];
+        let database = self.settings.access.database.to_string();
+        let position = [(OFFSET, &id), (NAME, &self.settings.stream), (DATABASE, &database)];
         let position: SourceKey = position.map(|(name, value)| (name.to_owned(), Json::String(value.clone()))).into();
         if self.settings.waits_for_topic {
             self.under_way.push_back(id.clone());

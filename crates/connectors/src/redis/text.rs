@@ -1,4 +1,4 @@
-//! Redis stores bytes, and the records of its sources have strings. Data that is not UTF-8 is refused.
+//! Redis stores bytes, and the records of its sources have strings. Data that is not UTF-8 is skipped or refused.
 
 use super::connection::Reply;
 use crate::database::DatabaseError;
@@ -12,10 +12,15 @@ pub(super) fn is_text(reply: &Reply) -> bool {
     }
 }
 
-/// Fails for a key or stream entry that is not UTF-8. With `errors.tolerance=all` it logs that the caller skips it.
+/// Logs that the caller skips a key or stream entry that is not UTF-8.
+pub(super) fn log_binary(item: &str) {
+    tracing::error!(item, "skipped Redis data that is not valid UTF-8");
+}
+
+/// Fails for a stream entry that is not UTF-8. With `errors.tolerance=all` it logs that the caller skips it.
 pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), DatabaseError> {
     if is_tolerant {
-        tracing::error!(item, "skipped Redis data that is not valid UTF-8");
+        log_binary(item);
         return Ok(());
     }
     Err(DatabaseError::lasting(format!(

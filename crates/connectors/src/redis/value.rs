@@ -6,7 +6,7 @@ use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_env::time;
 
 use super::connection::{Connection, Reply, command, error, refusal};
-use super::text::{is_text, refuse_binary};
+use super::text::{is_text, log_binary};
 use crate::database::DatabaseError;
 
 /// A key in Redis.
@@ -19,7 +19,6 @@ const FIELDS: [&str; 9] = ["key", "ttl", "type", "hash", "string", "json", "list
 #[derive(Debug)]
 pub(super) struct Values {
     topic: String,
-    is_tolerant: bool,
     text: Arc<Schema>,
     value: Arc<Schema>,
 }
@@ -77,7 +76,7 @@ fn value(field: &str, reply: &Reply) -> Option<Value> {
 }
 
 impl Values {
-    pub(super) fn new(topic: String, is_tolerant: bool) -> Self {
+    pub(super) fn new(topic: String) -> Self {
         let text = || Arc::new(Schema::new(Type::String));
         let list = || Schema::new(Type::Array(text()));
         let schema = |name: &str| match name {
@@ -90,7 +89,7 @@ impl Values {
         };
         let fields = FIELDS.map(|name| Field { name: name.to_owned(), schema: Arc::new(schema(name)) });
         let value = Schema::new(Type::Struct(fields.into())).named("com.redis.kafka.connect.keys.Value");
-        Self { topic, is_tolerant, text: text(), value: Arc::new(value) }
+        Self { topic, text: text(), value: Arc::new(value) }
     }
 
     /// Reads keys, and makes a record of each. One that is gone has no value.
@@ -123,7 +122,8 @@ impl Values {
         for ((key, (ttl, kind)), query) in keys.iter().zip(heads).zip(queries) {
             let reply = query.and_then(|_| replies.next());
             let (Ok(name), true) = (str::from_utf8(key), reply.as_ref().is_none_or(is_text)) else {
-                refuse_binary(&format!("key {}", key.escape_ascii()), self.is_tolerant)?;
+                // A failed task would lose the notifications of all other keys.
+                log_binary(&format!("key {}", key.escape_ascii()));
                 continue;
             };
             let mut found = None;

@@ -131,7 +131,7 @@ impl Redis {
     }
 
     /// The same; `None` after an error.
-    fn client(&self, words: &[&str]) -> Option<Vec<String>> {
+    pub(crate) fn client(&self, words: &[&str]) -> Option<Vec<String>> {
         let output = Command::new("redis-cli")
             .args(["--tls", "--cacert"])
             .arg(self.directory.path().join("cert.pem"))
