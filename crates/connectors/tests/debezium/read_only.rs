@@ -140,7 +140,10 @@ async fn snapshots(mut capture: Capture, schema: &str, run: Run) {
 
 /// Starts PostgreSQL and a task whose user cannot read the excluded columns.
 async fn postgres() -> Option<(Capture, Run)> {
-    let postgres = Postgres::start().await?;
+    Some(capture_of(Arc::new(Postgres::start().await?)).await)
+}
+
+async fn capture_of(postgres: Arc<Postgres>) -> (Capture, Run) {
     let access = postgres.debezium();
     let run: Run = Arc::new(move |sql| postgres.run(sql));
     create_tables(&run, r#""My.Table""#);
@@ -149,7 +152,7 @@ async fn postgres() -> Option<(Capture, Run)> {
            GRANT SELECT ON items TO reader; GRANT SELECT (id) ON ready TO reader;
            GRANT SELECT (id, version, part) ON "My.Table" TO reader; CREATE PUBLICATION dbz_publication FOR ALL TABLES"#,
     );
-    Some((Capture::start(&PostgresSource, access).await, run))
+    (Capture::start(&PostgresSource, access).await, run)
 }
 
 async fn mysql(make: Make) -> Option<(Capture, Run)> {
@@ -230,5 +233,32 @@ fn a_chunk_waits_for_a_semi_synchronous_commit_of_mariadb() {
         run("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, GLOBAL rpl_semi_sync_master_timeout = 100000,
              GLOBAL rpl_semi_sync_master_enabled = ON");
         invisible_commit(capture, "shop.items", &run, "SET GLOBAL rpl_semi_sync_master_enabled = OFF").await;
+    });
+}
+
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn a_chunk_does_not_wait_for_another_database() {
+    let wait_for = |rows: &str| {
+        format!(
+            "SET statement_timeout = '60s';
+             DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM {rows}) LOOP PERFORM pg_sleep(0.02); END LOOP; END $$"
+        )
+    };
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(postgres) = Postgres::start().await.map(Arc::new) else { return };
+        let (mut capture, run) = capture_of(Arc::clone(&postgres)).await;
+        run("UPDATE items SET version = 1 WHERE id = 0");
+        capture.until(|capture| capture.versions.contains_key(&0)).await;
+        let hold = format!("SELECT txid_current(); {}", wait_for("pg_roles WHERE rolname = 'released'"));
+        let other = task::blocking("writer", move || postgres.run_in("template1", &hold));
+        let read = async {
+            run(&wait_for("pg_locks WHERE locktype = 'transactionid'"));
+            capture.restart().await;
+            capture.snapshot("public.items", "id < 10");
+            capture.until(|capture| capture.reads == 10).await;
+            run("CREATE ROLE released");
+        };
+        tokio::join!(other, read);
     });
 }

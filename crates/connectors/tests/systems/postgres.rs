@@ -111,9 +111,13 @@ impl Postgres {
 
     /// Runs SQL statements.
     pub(crate) fn run(&self, statements: &str) {
+        self.run_in("postgres", statements);
+    }
+
+    pub(crate) fn run_in(&self, database: &str, statements: &str) {
         let mut psql = Command::new(programs().unwrap().join("psql"));
         psql.env("PGPASSWORD", PASSWORD).args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-U", "shop"]);
-        let output = psql.args(["-v", "ON_ERROR_STOP=1", "-c", statements, "postgres"]).output().unwrap();
+        let output = psql.args(["-v", "ON_ERROR_STOP=1", "-c", statements, database]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 

@@ -16,7 +16,11 @@ pub(super) struct Streamed(VecDeque<u64>);
 impl Streamed {
     /// Starts with all running transactions, because an earlier connection may have delivered any of them.
     pub(super) async fn at_start(session: &mut Session) -> Result<Self, DatabaseError> {
-        running(session).await.map(Self)
+        let xids = running(session).await?;
+        if !xids.is_empty() {
+            tracing::info!(?xids, "read-only incremental snapshots will wait until these transactions have ended");
+        }
+        Ok(Self(xids))
     }
 
     pub(super) fn add(&mut self, xid: u64) {
@@ -37,8 +41,14 @@ impl Streamed {
 }
 
 /// The transactions that queries do not see yet. Each releases the lock on its own id after it has become visible.
+/// Those of other databases are left out. Prepared ones count, because the stream may have delivered their commit.
 async fn running(session: &mut Session) -> Result<VecDeque<u64>, DatabaseError> {
-    let rows = session.rows("SELECT transactionid FROM pg_catalog.pg_locks WHERE locktype = 'transactionid'").await?;
+    let sql = "SELECT transactionid FROM pg_catalog.pg_locks l WHERE locktype = 'transactionid' \
+               AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_stat_activity a \
+                               WHERE a.pid = l.pid AND a.datname <> current_database()) \
+               AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_prepared_xacts p \
+                               WHERE p.transaction = l.transactionid AND p.database <> current_database())";
+    let rows = session.rows(sql).await?;
     Ok(rows.iter().filter_map(|row| text(row, 0)?.parse().ok()).collect())
 }
 

@@ -53,8 +53,15 @@ pub(crate) const SERVERS: ConfigKey = key(
     Medium,
     "The brokers of that topic. Properties of the consumer begin with signal.consumer.",
 );
-pub(crate) const GROUP: ConfigKey =
-    key("signal.kafka.groupId", Text, Some("kafka-signal"), NotEmpty, Low, "The consumer group for that topic.");
+pub(crate) const GROUP: ConfigKey = key(
+    "signal.kafka.groupId",
+    Text,
+    Some(DEFAULT_GROUP),
+    NotEmpty,
+    Low,
+    "The consumer group for that topic. Connectors that share the topic each need their own.",
+);
+pub(super) const DEFAULT_GROUP: &str = "kafka-signal";
 /// The beginning of the consumer's properties.
 pub(crate) const CONSUMER: &str = "signal.consumer.";
 pub(crate) const CHUNK_SIZE: ConfigKey = key(

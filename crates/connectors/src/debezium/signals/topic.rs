@@ -76,6 +76,14 @@ impl SignalTopic {
                 }
                 (again, place.sent) = (0, record.offset + 1);
                 if record.key.as_deref() != Some(self.key.as_bytes()) {
+                    if self.consumer.group_id.as_deref() == Some(p::DEFAULT_GROUP) {
+                        tracing::warn!(
+                            topic = &*self.partition.topic,
+                            offset = record.offset,
+                            "skipped a signal for another connector, which can miss it unless each connector has its \
+                             own signal.kafka.groupId"
+                        );
+                    }
                     continue;
                 }
                 let line = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default());
