@@ -125,6 +125,9 @@ impl Form {
         let range = match self {
             Self::Date => 0..(DAY << 16),
             Self::DateTime => 0..(SECOND << 32),
+            // The server counts in 64 bits.
+            Self::DateTime64(8) => -719_162 * DAY..(10 << 63),
+            Self::DateTime64(9..) => -(1 << 63)..(1 << 63),
             // The years 1 to 9999.
             Self::Date32 | Self::DateTime64(_) => -719_162 * DAY..2_932_897 * DAY,
             _ => i128::MIN..i128::MAX,
@@ -164,6 +167,8 @@ mod tests {
         for (kind, number) in [("DateTime", 1_766_448_000_000), ("Date", -1), ("DateTime64(0)", i64::MAX)] {
             assert!(text(kind, None, number).unwrap_err().0.contains("out of range"), "{kind}");
         }
+        assert!(text("DateTime64(9)", Some(&micros), i64::MAX / 1000).unwrap().starts_with("2262-04-11"));
+        assert!(text("DateTime64(9)", Some(&micros), i64::MAX / 1000 + 1).is_err());
     }
 
     #[test]

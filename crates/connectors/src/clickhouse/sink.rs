@@ -58,6 +58,8 @@ pub(super) struct ClickHouseTask {
     partitions: BTreeMap<Place, Partition>,
     /// Partitions of which the group has committed a record.
     committed: BTreeSet<Place>,
+    /// Partitions of which the task has received a record, including those without a table.
+    received: BTreeSet<Place>,
     columns: BTreeMap<TableName, Arc<Columns>>,
     errant: Vec<(u64, DataError)>,
     /// The number of the next record.
@@ -96,6 +98,7 @@ impl ClickHouseTask {
             settings,
             partitions: BTreeMap::new(),
             committed: BTreeSet::new(),
+            received: BTreeSet::new(),
             columns: BTreeMap::new(),
             errant: Vec::new(),
             next: 0,
@@ -282,6 +285,7 @@ impl SinkTask for ClickHouseTask {
             }
             for (place, records) in of_partitions {
                 self.take(&place, records).await?;
+                self.received.insert(place);
                 if !self.errant.is_empty() && !self.settings.is_tolerant {
                     break;
                 }
@@ -313,7 +317,7 @@ impl SinkTask for ClickHouseTask {
     }
 
     fn needs_group_offset(&self, topic: &str, partition: i32) -> bool {
-        !self.partitions.contains_key(&(topic.to_owned(), partition))
+        !self.received.contains(&(topic.to_owned(), partition))
     }
 
     fn group_offsets(&mut self, offsets: Offsets) -> Work<'_, Result<(), DataError>> {
@@ -333,6 +337,7 @@ impl SinkTask for ClickHouseTask {
         for place in partitions {
             self.partitions.remove(place);
             self.committed.remove(place);
+            self.received.remove(place);
         }
         Box::pin(async {})
     }

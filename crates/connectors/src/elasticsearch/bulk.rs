@@ -6,9 +6,11 @@ use std::sync::Arc;
 use ottla_connect_api::DataError;
 use ottla_env::time;
 use ottla_http::Method;
+use parking_lot::Mutex;
 use serde_json::Value as Json;
 
 use super::access::Client;
+use super::conflicts::Conflicts;
 use super::operation::Operation;
 use super::settings::{OnRefusal, Settings};
 use super::verdict::{Verdict, verdicts};
@@ -27,6 +29,7 @@ pub(super) type Numbered = (u64, Operation);
 pub(super) async fn write(
     client: Arc<Client>,
     settings: Arc<Settings>,
+    conflicts: Arc<Mutex<Conflicts>>,
     batch: Vec<Numbered>,
 ) -> Result<Vec<(u64, DataError)>, DataError> {
     let mut refused = Vec::new();
@@ -69,8 +72,12 @@ pub(super) async fn write(
                     continue;
                 }
                 Verdict::Conflict(cause) if settings.on_conflict == OnRefusal::Report => {
-                    let hint = "behavior.on.version.conflict=ignore keeps the stored document and discards the record";
+                    let hint = "behavior.on.version.conflict=warn keeps the stored document and discards the record";
                     (OnRefusal::Report, format!("{cause}; {hint}"))
+                }
+                Verdict::Conflict(cause) if settings.on_conflict == OnRefusal::Warn => {
+                    conflicts.lock().warn(&cause);
+                    continue;
                 }
                 Verdict::Conflict(cause) => (settings.on_conflict, cause),
                 Verdict::Malformed(cause) => (settings.on_malformed, cause),

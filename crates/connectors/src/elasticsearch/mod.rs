@@ -10,6 +10,7 @@
 
 mod access;
 mod bulk;
+mod conflicts;
 mod document;
 mod index;
 mod mapping;

@@ -258,7 +258,7 @@ pub(super) const OPENSEARCH_MALFORMED: ConfigKey = ConfigKey { valid: OneOf(ON_R
 pub(super) const CONFLICTS: ConfigKey = key(
     "behavior.on.version.conflict",
     Text,
-    Some("ignore"),
+    Some("warn"),
     OneOf(ON_REFUSAL),
     Low,
     "What happens when the nodes have a newer version of a document, as after records are read again. The Java connector's default is fail.",

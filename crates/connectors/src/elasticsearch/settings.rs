@@ -298,7 +298,7 @@ fn elasticsearch(config: &Config) -> Result<Settings, InvalidConfig> {
         target,
         on_invalid: on_invalid(config)?,
         on_malformed,
-        on_conflict: OnRefusal::Ignore,
+        on_conflict: OnRefusal::Warn,
     })
 }
 

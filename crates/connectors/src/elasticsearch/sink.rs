@@ -15,9 +15,11 @@ use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::task::{self, JoinHandle};
 use ottla_env::time::{self, Instant};
+use parking_lot::Mutex;
 
 use super::access::Client;
 use super::bulk::{Numbered, refuse, write};
+use super::conflicts::Conflicts;
 use super::index::Indexes;
 use super::operation::operation;
 use super::settings::{OnRefusal, Settings};
@@ -32,6 +34,7 @@ pub(super) struct ElasticsearchTask {
     client: Arc<Client>,
     json: JsonConverter,
     indexes: Indexes,
+    conflicts: Arc<Mutex<Conflicts>>,
     /// Operations of the next request.
     waiting: Vec<Numbered>,
     waiting_bytes: usize,
@@ -67,6 +70,7 @@ impl ElasticsearchTask {
             settings: Arc::new(settings),
             json: JsonConverter::new(&json)?,
             indexes: Indexes::default(),
+            conflicts: Arc::default(),
             waiting: Vec::new(),
             waiting_bytes: 0,
             waiting_since: Instant::now(),
@@ -123,7 +127,7 @@ impl ElasticsearchTask {
         }
         self.waiting_bytes = 0;
         let batch = std::mem::take(&mut self.waiting);
-        let request = write(Arc::clone(&self.client), Arc::clone(&self.settings), batch);
+        let request = write(Arc::clone(&self.client), Arc::clone(&self.settings), Arc::clone(&self.conflicts), batch);
         self.flights.push_back(Flight { first, records, outcome: task::spawn("elasticsearch bulk", request) });
         Ok(())
     }

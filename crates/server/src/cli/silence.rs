@@ -102,8 +102,8 @@ async fn of_partitions(
     match unread {
         Some((tp, offset)) => Some(format!(
             "waiting for the record of {tp} at offset {offset}, which exists but does not arrive: it may be larger than \
-             receive.message.max.bytes ({limit}; raise it with -X), or belong to a transaction that is not finished \
-             (--read-uncommitted)"
+             receive.message.max.bytes ({limit}; raise it with -X), belong to a transaction that is not finished \
+             (--read-uncommitted), or be in remote storage that the broker cannot read (see its log)"
         )),
         None => (!has_read).then(|| "waiting for new records; end with Ctrl-C".to_owned()),
     }

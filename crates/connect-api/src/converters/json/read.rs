@@ -130,9 +130,9 @@ fn schemaless(node: &Node<'_>) -> Result<Value, DataError> {
         Node::Null => Value::Null,
         Node::Bool(value) => Value::Boolean(*value),
         Node::Number(text) if text.contains(['.', 'e', 'E']) => Value::Float64(text.parse().unwrap_or(f64::NAN)),
-        Node::Number(text) => {
-            Value::Int64(text.parse().map_err(|_| DataError::new(format!("{text} has more than 64 bits")))?)
-        }
+        Node::Number(text) => Value::Int64(
+            text.parse().map_err(|_| DataError::new(format!("{text} is out of range for a signed 64-bit integer")))?,
+        ),
         Node::String(text) => Value::String(text.clone().into_owned()),
         Node::Array(elements) => Value::Array(elements.iter().map(schemaless).collect::<Result<_, _>>()?),
         Node::Object(members) => {

@@ -63,6 +63,29 @@ pub(super) struct ObjectSourceTask {
     reader: Option<FileReader>,
     /// When to look for new files.
     look_at: Instant,
+    /// The latest modification time in earlier listings, in milliseconds of the store's clock.
+    newest_ms: Option<i64>,
+}
+
+/// New files of a listing that the task does not read: one example for each cause.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Skipped {
+    unrecognized: Option<String>,
+    late: Option<String>,
+}
+
+impl Skipped {
+    fn warn(self) {
+        if let Some(example) = self.unrecognized {
+            tracing::warn!(
+                example,
+                "skipped files whose names do not match format.class, s3.compression.type and file.delim"
+            );
+        }
+        if let Some(example) = self.late {
+            tracing::warn!(example, "skipped files that were written after a file with a higher offset was read");
+        }
+    }
 }
 
 fn number(number: impl Into<serde_json::Number>) -> Json {
@@ -91,6 +114,7 @@ impl ObjectSourceTask {
             files: BTreeSet::new(),
             reader: None,
             look_at: Instant::now(),
+            newest_ms: None,
         })
     }
 
@@ -107,23 +131,34 @@ impl ObjectSourceTask {
     }
 
     /// Finds files that are not read yet.
-    async fn look(&mut self) -> Result<(), DataError> {
+    async fn look(&mut self) -> Result<Skipped, DataError> {
+        let (mut skipped, mut newest_ms) = (Skipped::default(), self.newest_ms);
         let extension = self.settings.format.extension();
         let root = Path::parse(&self.settings.topics_dir).map_err(|error| DataError::new(error.to_string()))?;
         let mut listed = self.store.list(Some(&root).filter(|root| !root.is_root()));
         while let Some(found) = listed.next().await {
             let found = found.map_err(|error| DataError::new(format!("the files cannot be listed: {error}")))?;
+            let modified_ms = Some(found.last_modified.timestamp_millis());
+            newest_ms = newest_ms.max(modified_ms);
+            // Empty objects include the markers of directories.
+            let is_new = modified_ms > self.newest_ms && found.size > 0;
             let Settings { topics_dir, file_delim, .. } = &self.settings;
-            let file = StoredFile::parse(found.location, found.size, topics_dir, file_delim, &extension);
+            let file = StoredFile::parse(found.location.clone(), found.size, topics_dir, file_delim, &extension);
+            if is_new && file.is_none() {
+                skipped.unrecognized = Some(found.location.to_string());
+            }
             let Some(file) = file.filter(|file| self.settings.has(file.partition)) else { continue };
             if self.position(&file).await?.is_none_or(|position| file.offset >= position.offset) {
                 self.files.insert(file);
+            } else if is_new && self.newest_ms.is_some() {
+                skipped.late = Some(found.location.to_string());
             }
             if self.files.len() > MAX_FILES {
                 self.files.pop_last();
             }
         }
-        Ok(())
+        self.newest_ms = newest_ms;
+        Ok(skipped)
     }
 
     /// Opens the next file, if there is one.
@@ -194,7 +229,7 @@ impl SourceTask for ObjectSourceTask {
                 }
                 if self.files.is_empty() {
                     time::sleep_until(self.look_at).await;
-                    self.look().await?;
+                    self.look().await?.warn();
                     self.look_at = Instant::now() + self.settings.poll_interval;
                 }
                 self.open_next().await?;

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::super::ObjectSource;
 use super::super::sink::tests::{record, row, row_schema, task};
-use super::{ObjectSourceTask, Settings};
+use super::{ObjectSourceTask, Settings, Skipped};
 
 /// The offsets that a worker has stored.
 #[derive(Debug, Default)]
@@ -112,4 +112,26 @@ fn damaged_files_are_errors() {
         });
         assert!(error.0.contains(name), "{error}");
     }
+}
+
+#[test]
+fn skipped_files_are_reported_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    let write = |name: &str| ottla_env::fs::write_atomically(root.join(name), "{}\n").unwrap();
+    let (late, unrecognized) = ("topics/y/y+0+0.json", "topics/y/export.json");
+    Runtime::new(2).unwrap().block_on(async {
+        ottla_env::fs::create_dir_all(root.join("topics/y")).unwrap();
+        write("topics/y/y+0+10.json");
+        let mut task = source(root, &[("format.class", "JsonFormat")], Arc::default());
+        read(&mut task, 1).await;
+        assert_eq!(task.read().await.unwrap(), []);
+        // The file system may give all files the same time.
+        task.newest_ms = task.newest_ms.map(|ms| ms - 1);
+        write(late);
+        write(unrecognized);
+        let skipped = task.look().await.unwrap();
+        assert_eq!((skipped.late.as_deref(), skipped.unrecognized.as_deref()), (Some(late), Some(unrecognized)));
+        assert_eq!(task.look().await.unwrap(), Skipped::default());
+    });
 }
