@@ -92,7 +92,7 @@ impl Sim {
     }
 
     /// Creates a world for about a hundred hosts. All hosts share one clock, so polls and syncs take a hundredth of
-    /// their usual virtual time, as if the hosts ran in parallel. Equal parts of synced files are stored once.
+    /// their usual virtual time. Equal parts of synced files are stored once. A process has 65,536 file descriptors.
     #[must_use]
     pub fn with_many_hosts(self) -> Self {
         let mut state = self.world.state.lock();

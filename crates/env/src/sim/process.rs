@@ -1,9 +1,9 @@
-//! Limits of a simulated process: few file descriptors, so that every run meets the limit.
+//! Limits of a simulated process: few file descriptors, so that every run of a small cluster meets the limit.
 
 use super::context::Context;
 
 pub(crate) fn descriptor_limit() -> u64 {
-    64
+    if Context::current().world.state.lock().parallelism > 1 { 65_536 } else { 64 }
 }
 
 /// A simulated process uses nothing of its own.
