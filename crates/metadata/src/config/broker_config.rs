@@ -13,8 +13,9 @@ use crate::config::reader::Reader;
 use crate::config::roles::Roles;
 use crate::config::settings::{Setting, Settings};
 
-/// Most worker threads of a node that sets no number. All of them share one I/O driver.
-const DEFAULT_WORKERS_MAX: usize = 64;
+/// Most worker threads of a node that sets no number: the I/O threads of Apache Kafka. Each can hold a zstd window of
+/// 128 MiB that no memory pool counts, so more workers could exhaust a small container on a large host.
+const DEFAULT_WORKERS_MAX: usize = 8;
 
 /// The kind of quorum for a new directory. A formatted directory keeps its kind.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -54,7 +54,7 @@ fn worker_threads_follow_the_cpus_within_explicit_settings() {
         let (config, _) = BrokerConfig::from_settings(&with(&file, &[])).unwrap();
         [1, 8, 32, 192].map(|cpus| config.worker_threads(cpus))
     };
-    assert_eq!(workers(""), [3, 8, 32, 64]);
+    assert_eq!(workers(""), [3, 8, 8, 8]);
     assert_eq!(workers("num.network.threads=3\nnum.io.threads=8"), [3, 8, 11, 11]);
     assert_eq!(workers("num.io.threads=16"), [3, 8, 19, 19]);
     assert_eq!(workers("num.network.threads=2"), [2; 4]);

@@ -23,7 +23,7 @@ rows! {
         "Security protocol between brokers if `inter.broker.listener.name` is not set.";
     "num.network.threads": Int = "3" where AtLeast(1), High, ClusterWide,
         yes("server::config_effects::network_threads"),
-        "Threads that read requests, handle them and send responses. If neither this nor `num.io.threads` is set, there is one for each CPU, from 3 to 64.";
+        "Threads that read requests, handle them and send responses. If neither this nor `num.io.threads` is set, there is one for each CPU, from 3 to 8.";
     "num.io.threads": Int = "8" where AtLeast(1), High, ClusterWide,
         yes("server::config_effects::network_threads"),
         "If set at startup, adds threads to those of `num.network.threads`, as far as there are CPUs for them. A dynamic value has no effect.";
