@@ -122,9 +122,11 @@ fn fetch(
         return refused(cx, ErrorCode::GroupAuthorizationFailed, asked);
     }
     let may_describe = |name: &str| cx.authorized(Operation::Describe, Resource::Topic(name));
+    // Each topic is authorized once: offsets are matched to topics by position, and an ACL can change meanwhile.
+    let is_allowed: Vec<bool> = asked.iter().flatten().map(|a| a.name.as_deref().is_some_and(may_describe)).collect();
     let wanted: OffsetFetchTopics = asked.as_ref().map(|asked| {
-        let known = asked.iter().filter_map(|a| Some((a.name.clone()?, a.partitions.clone())));
-        known.filter(|(name, _)| may_describe(name)).collect()
+        let allowed = asked.iter().zip(&is_allowed).filter(|(_, is_allowed)| **is_allowed);
+        allowed.filter_map(|(a, _)| Some((a.name.clone()?, a.partitions.clone()))).collect()
     });
     let slot = cx.broker.groups.slot_of(group);
     let read = slot.and_then(|slot| {
@@ -139,7 +141,7 @@ fn fetch(
     };
     let fetched = fetched.into_iter().map(|topic| without_earlier_topic(image, topic)).collect();
     let topics = match asked {
-        Some(asked) => merge(asked, fetched, may_describe),
+        Some(asked) => merge(asked, fetched, is_allowed),
         None => fetched.into_iter().filter(|t| may_describe(&t.name)).filter_map(|t| with_id(cx, image, t)).collect(),
     };
     OfGroup { code: ErrorCode::None, topics }
@@ -165,15 +167,15 @@ fn with_id(cx: &BrokerRequest, image: &MetadataImage, topic: FetchedTopic) -> Op
 }
 
 /// Merges fetched offsets and errors. As in Kafka, topics with an error follow the others.
-fn merge(asked: Vec<Asked>, fetched: Vec<FetchedTopic>, may_describe: impl Fn(&str) -> bool) -> Vec<Answered> {
+fn merge(asked: Vec<Asked>, fetched: Vec<FetchedTopic>, is_allowed: Vec<bool>) -> Vec<Answered> {
     let (allowed, failed): (Vec<_>, Vec<_>) =
-        asked.into_iter().partition(|a| a.name.as_deref().is_some_and(&may_describe));
-    let found = allowed.into_iter().zip(fetched).map(|(a, topic)| Answered {
+        asked.into_iter().zip(is_allowed).partition(|(_, is_allowed)| *is_allowed);
+    let found = allowed.into_iter().zip(fetched).map(|((a, _), topic)| Answered {
         name: topic.name,
         id: a.id,
         partitions: topic.partitions,
     });
-    let failed = failed.into_iter().map(|a| match a.name {
+    let failed = failed.into_iter().map(|(a, _)| match a.name {
         Some(_) => a.failed(ErrorCode::TopicAuthorizationFailed),
         None => a.failed(ErrorCode::UnknownTopicId),
     });
