@@ -217,12 +217,12 @@ fn a_classic_member_syncs_while_the_next_assignment_is_delayed() {
 /// A classic member with a subscription replaces the only member, which has the consumer protocol and reads `t`.
 fn replace_static_member(topic: &str, write_error: Option<ErrorCode>) -> (Driver, JoinResponse) {
     let mut config = Topics::new(&[("t", 4), ("u", 1)]).config();
-    config.consumer.assignment_interval_ms.value = 1_000;
+    config.consumer.assignment_interval_ms.value = 0;
     let mut driver = Driver::new(config);
     driver.consumer_heartbeat(ConsumerHeartbeatRequest { instance_id: Some("i".into()), ..joining("n", &["t"]) });
     let mut request = driver.join_request("");
     request.group_instance_id = Some("i".into());
-    request.protocols = vec![protocol("range", &subscription(&[topic]))];
+    request.protocols = ["range", "sticky"].map(|name| protocol(name, &subscription(&[topic]))).into();
     driver.refuse = write_error;
     let token = driver.send(GroupRequest::Join(request));
     driver.refuse = None;
@@ -243,4 +243,13 @@ fn a_group_becomes_classic_when_a_static_member_replaces_its_last_consumer_membe
     let (mut driver, joined) = replace_static_member("t", Some(ErrorCode::NotEnoughReplicas));
     assert_eq!((joined.error, group_type(&driver)), (ErrorCode::CoordinatorNotAvailable, "consumer"));
     assert_eq!(driver.consumer_heartbeat(beat("n", 2)).error, ErrorCode::None);
+}
+
+#[test]
+fn members_keep_all_their_protocols_in_a_downgrade() {
+    let (mut driver, _) = replace_static_member("t", None);
+    let mut request = driver.join_request("");
+    request.protocols = vec![protocol("sticky", &subscription(&["t"]))];
+    let token = driver.send(GroupRequest::Join(request));
+    assert_eq!(driver.joined(token).error, ErrorCode::MemberIdRequired);
 }

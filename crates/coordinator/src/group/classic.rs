@@ -225,6 +225,15 @@ impl ClassicGroup {
         if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UnknownMemberId) }
     }
 
+    /// Replaces the protocols that a member supports.
+    pub(crate) fn set_protocols(&mut self, member_id: &str, protocols: Vec<Protocol>) {
+        let Some(mut member) = self.members.remove(member_id) else { return };
+        self.discount_protocols(&member);
+        member.protocols = protocols;
+        self.count_protocols(&member);
+        self.members.insert(member.id.clone(), member);
+    }
+
     fn count_protocols(&mut self, member: &Member) {
         for name in member.protocol_names() {
             *self.supported.entry(name.to_owned()).or_default() += 1;

@@ -33,7 +33,9 @@ impl ConsumerGroup {
         changes: &mut Vec<Change>,
         cx: &mut Context<'_>,
     ) -> Result<JoinResponse, ErrorCode> {
-        if !cx.config.consumer.is_upgrade_enabled && !cx.config.consumer.is_downgrade_enabled {
+        // A member that joined before migration was disabled may stay: the error is fatal for a consumer.
+        let is_admitted = self.latest().members.get(id).is_some_and(|member| member.metadata.classic.is_some());
+        if !is_admitted && !cx.config.consumer.is_upgrade_enabled && !cx.config.consumer.is_downgrade_enabled {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let is_new = request.member_id.is_empty();

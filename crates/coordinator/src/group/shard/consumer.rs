@@ -179,6 +179,10 @@ impl GroupShard {
         let mut classic = group.to_classic(leaving, image)?;
         classic.state_since_ms = Some(cx.now.wall_ms);
         tracing::debug!(group = id, "only classic members remain: becomes a classic group");
+        let members = group.latest().members.iter();
+        let protocols: Vec<_> = members
+            .filter_map(|(id, member)| Some((id.clone(), member.metadata.classic.as_ref()?.protocols.clone())))
+            .collect();
         group.cancel_timers(cx);
         // The classic group has the changes of this request. The tombstones, and the group that a failed write
         // restores, must match the log.
@@ -188,6 +192,10 @@ impl GroupShard {
             group.deletion_records().chain([Record::Group(group_id.clone(), Some(classic))]).collect();
         self.write(&records, OnCommit::Nothing, cx);
         let Some(Group::Classic(group)) = self.groups.get_mut(&group_id) else { return None };
+        // The record has only the selected protocol, and a new member may support only one of the others.
+        for (member_id, protocols) in protocols {
+            group.set_protocols(&member_id, protocols);
+        }
         group.loaded(cx);
         Some(&mut **group)
     }
@@ -198,10 +206,11 @@ impl GroupShard {
         let (is_new, is_static) = (request.member_id.is_empty(), request.group_instance_id.is_some());
         let id: Arc<str> = if is_new { new_member_id(&request) } else { request.member_id.clone() }.into();
         let (image, mut changes) = (cx.config.metadata.current(), Vec::new());
+        let epoch = group.latest().epoch;
         let response = group.classic_join(&id, request, &image, &mut changes, cx);
         let mut response = response.unwrap_or_else(|error| JoinResponse::error("", error));
         // A static member may have replaced the last member of the consumer protocol.
-        let (group_id, is_stable) = (group.id().clone(), group.is_stable());
+        let (group_id, is_stable) = (group.id().clone(), group.is_stable() && group.latest().epoch == epoch);
         if is_static
             && response.error.is_none()
             && let Some(group) = self.downgrade(&group_id, &[], &image, cx)
