@@ -110,13 +110,10 @@ impl ClassicGroup {
     /// Replaces the protocols and timeouts of a member, and parks its JoinGroup.
     pub(super) fn update_member(&mut self, request: JoinRequest, token: Token, cx: &mut Context<'_>) {
         let member_id = request.member_id;
-        if let Some(mut member) = self.members.remove(member_id.as_str()) {
-            self.discount_protocols(&member);
-            member.protocols = request.protocols;
+        self.set_protocols(&member_id, request.protocols);
+        if let Some(member) = self.members.get_mut(member_id.as_str()) {
             member.session_timeout_ms = request.session_timeout_ms;
             member.rebalance_timeout_ms = request.rebalance_timeout_ms;
-            self.count_protocols(&member);
-            self.members.insert(member.id.clone(), member);
             self.await_join(&member_id, token, cx);
         }
     }
