@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::support::{Node, config, eventually, send, with_node};
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
+use crate::systems::sinks::{RestWorker, produce_all};
 
 /// What one connector has written, the other one reads the same in every time zone.
 const ZONE: (&str, &str) = ("db.timezone", "Asia/Tokyo");
@@ -159,6 +160,36 @@ fn values_of_all_types_go_through_a_table_of_postgresql() {
         let url = postgres.url();
         let access = [&[("connection.url", url.as_str()), ZONE], &postgres.login()[..]].concat();
         orders_go_through_a_table(&node, &access, query, &fields, &orders).await;
+    });
+}
+
+/// A connection caches 200 statements. Each record has its own set of columns, and therefore its own statement.
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn every_row_is_written_when_statements_outnumber_the_cache() {
+    with_node(|node| async move {
+        let Some(postgres) = Postgres::start().await else { return };
+        let columns: String = (0..450).map(|id| format!(", c{id} int")).collect();
+        postgres.run(&format!("CREATE TABLE orders (id int PRIMARY KEY{columns})"));
+        let records = (0..900).map(|id| {
+            let column = format!("c{}", id % 450);
+            let fields = json!([{ "field": "id", "type": "int32" }, { "field": column, "type": "int32" }]);
+            (id.to_string(), order(&fields, &json!({ "id": id, column: 1 })))
+        });
+        produce_all(&node.bootstrap(), "orders", records).await;
+        let url = postgres.url();
+        let sink = [
+            ("connector.class", "JdbcSink"),
+            ("topics", "orders"),
+            ("connection.url", url.as_str()),
+            ("value.converter", JSON),
+            ("value.converter.schemas.enable", "true"),
+        ];
+        let worker = RestWorker::start(&node).await;
+        worker.put("sink", &sink, &postgres.login()).await;
+        worker.commits("sink", 900).await;
+        worker.stop().await;
+        postgres.run("DO $$ BEGIN ASSERT (SELECT count(*) FROM orders) = 900, 'rows are missing'; END $$");
     });
 }
 

@@ -28,8 +28,6 @@ const MAX_PREPARED: usize = 200;
 /// Days and microseconds from the Unix epoch to that of PostgreSQL, 1 January 2000.
 const EPOCH_DAYS: i32 = 10_957;
 const EPOCH_US: i64 = 946_684_800_000_000;
-/// The transaction has failed already.
-const IN_FAILED_TRANSACTION: &str = "25P02";
 /// Parameters of a URL that have an effect.
 const PARAMETERS: [&str; 9] =
     ["user", "password", "ssl", "sslmode", "sslrootcert", "sslcert", "sslkey", "currentSchema", "ApplicationName"];
@@ -104,40 +102,36 @@ impl Postgres {
     }
 
     async fn write_all(&mut self, writes: &[Write], first: usize) -> Result<(), WriteError> {
+        let failed = |place, cause: Error| WriteError { place: Some(place), cause: cause.into() };
         for (chunk, start) in writes.chunks(PIPELINE).zip((first..).step_by(PIPELINE)) {
+            // Each write holds its statement, because the cache can evict it while the next ones are prepared.
+            let mut statements = Vec::with_capacity(chunk.len());
             for (write, place) in chunk.iter().zip(start..) {
-                self.prepare(&write.sql)
-                    .await
-                    .map_err(|cause| WriteError { place: Some(place), cause: cause.into() })?;
+                statements.push(self.prepare(&write.sql).await.map_err(|cause| failed(place, cause))?);
             }
             // The statements are sent in order without waiting for each other.
-            let sent = chunk.iter().map(|write| async {
-                match self.prepared.get(&write.sql) {
-                    Some(statement) => {
-                        let cells = self.clock.write(&write.cells, true);
-                        self.client.execute_raw(statement, cells.iter()).await.map(drop)
-                    }
-                    None => Ok(()),
-                }
+            let sent = chunk.iter().zip(&statements).map(|(write, statement)| async {
+                let cells = self.clock.write(&write.cells, true);
+                self.client.execute_raw(statement, cells.iter()).await
             });
-            let failed = join_all(sent).await.into_iter().zip(start..).find_map(|(outcome, place)| {
-                let error = outcome.err().filter(|error| !is_consequence(error))?;
-                Some(WriteError { place: Some(place), cause: error.into() })
-            });
-            failed.map_or(Ok(()), Err)?;
+            // The first error is the cause. The later ones only say that the transaction has failed.
+            for (outcome, place) in join_all(sent).await.into_iter().zip(start..) {
+                outcome.map_err(|cause| failed(place, cause))?;
+            }
         }
         Ok(())
     }
 
-    async fn prepare(&mut self, sql: &Arc<str>) -> Result<(), Error> {
-        if !self.prepared.contains_key(sql) {
-            if self.prepared.len() >= MAX_PREPARED {
-                self.prepared.clear();
-            }
-            let statement = self.client.prepare(sql).await?;
-            self.prepared.insert(Arc::clone(sql), statement);
+    async fn prepare(&mut self, sql: &Arc<str>) -> Result<Statement, Error> {
+        if let Some(statement) = self.prepared.get(sql) {
+            return Ok(statement.clone());
         }
-        Ok(())
+        if self.prepared.len() >= MAX_PREPARED {
+            self.prepared.clear();
+        }
+        let statement = self.client.prepare(sql).await?;
+        self.prepared.insert(Arc::clone(sql), statement.clone());
+        Ok(statement)
     }
 
     /// Runs a query. Its rows arrive as they are taken.
@@ -185,11 +179,6 @@ impl Postgres {
         let declared = |row: &Row| Ok(((row.try_get(0)?, row.try_get(1)?), (row.try_get(2)?, row.try_get(3)?)));
         rows.iter().map(declared).collect()
     }
-}
-
-/// Whether a statement has failed only because one before it has.
-fn is_consequence(error: &Error) -> bool {
-    error.code().is_some_and(|code| code.code() == IN_FAILED_TRANSACTION)
 }
 
 /// Whether a parameter of a connection has an effect.

@@ -34,7 +34,7 @@ pub(super) use settings::Settings;
 use stored::StoredFile;
 
 /// Files that the task remembers until it reads them.
-const MAX_FILES: usize = 10_000;
+const MAX_FILES: usize = if cfg!(test) { 3 } else { 10_000 };
 
 const DIRECTORY: &str = "directory";
 const PARTITION: &str = "partition";
@@ -97,6 +97,11 @@ fn source_partition(directory: &str, partition: i32) -> SourceKey {
 }
 
 impl Position {
+    /// The position after the last record of a file.
+    fn end_of(file: &StoredFile) -> Self {
+        Self { offset: file.offset, records: u64::MAX }
+    }
+
     fn read(offset: &SourceKey) -> Option<Self> {
         let number = |name: &str| if let Json::Number(number) = offset.get(name)? { number.as_i64() } else { None };
         Some(Self { offset: number(OFFSET)?, records: u64::try_from(number(RECORDS)?).ok()? })
@@ -148,9 +153,10 @@ impl ObjectSourceTask {
                 skipped.unrecognized = Some(found.location.to_string());
             }
             let Some(file) = file.filter(|file| self.settings.has(file.partition)) else { continue };
-            if self.position(&file).await?.is_none_or(|position| file.offset >= position.offset) {
+            let (position, end) = (self.position(&file).await?, Some(Position::end_of(&file)));
+            if position < end {
                 self.files.insert(file);
-            } else if is_new && self.newest_ms.is_some() {
+            } else if position > end && is_new && self.newest_ms.is_some() {
                 skipped.late = Some(found.location.to_string());
             }
             if self.files.len() > MAX_FILES {
@@ -184,8 +190,7 @@ impl ObjectSourceTask {
             .map(|(number, value)| source_record(&self.settings.location, file, number, value))
             .collect::<Vec<_>>();
         if records.is_empty() {
-            let end = Position { offset: file.offset, records: u64::MAX };
-            self.positions.insert((file.directory.clone(), file.partition), Some(end));
+            self.positions.insert((file.directory.clone(), file.partition), Some(Position::end_of(file)));
             self.reader = None;
         }
         Ok(records)
@@ -230,7 +235,10 @@ impl SourceTask for ObjectSourceTask {
                 if self.files.is_empty() {
                     time::sleep_until(self.look_at).await;
                     self.look().await?.warn();
-                    self.look_at = Instant::now() + self.settings.poll_interval;
+                    // A full list may have omitted files, so the next listing does not wait.
+                    if self.files.len() < MAX_FILES {
+                        self.look_at = Instant::now() + self.settings.poll_interval;
+                    }
                 }
                 self.open_next().await?;
             }

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::super::ObjectSource;
 use super::super::sink::tests::{record, row, row_schema, task};
-use super::{ObjectSourceTask, Settings, Skipped};
+use super::{MAX_FILES, ObjectSourceTask, Settings, Skipped};
 
 /// The offsets that a worker has stored.
 #[derive(Debug, Default)]
@@ -93,6 +93,26 @@ fn files_are_read_back_into_their_partitions() {
             assert_eq!(read(&mut next, 3).await.len(), 3, "new files are found");
         });
     }
+}
+
+#[test]
+fn more_directories_than_a_listing_holds_are_read_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let (root, count) = (directory.path(), 3 * MAX_FILES + 1);
+    for hour in 0..count {
+        let path = root.join(format!("topics/a/hour={hour}"));
+        ottla_env::fs::create_dir_all(&path).unwrap();
+        ottla_env::fs::write_atomically(path.join(format!("a+0+{hour}.json")), "{}\n").unwrap();
+    }
+    let properties = [("format.class", "JsonFormat"), ("s3.poll.interval.ms", "3600000")];
+    Runtime::new(2).unwrap().block_on(async {
+        let all = read(&mut source(root, &properties, Arc::default()), count).await;
+        for (hour, record) in all.iter().enumerate() {
+            assert_eq!(record.source_partition["directory"].as_str(), Some(&*format!("a/hour={hour}")));
+        }
+        let (stored, rest) = all.split_at(2 * MAX_FILES);
+        assert_eq!(read(&mut source(root, &properties, Stored::of(stored)), rest.len()).await, rest);
+    });
 }
 
 #[test]
