@@ -119,6 +119,13 @@ groups:
         annotations:
           summary: "the clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off from Prometheus"
           runbook: docs/operate/alerts.md#kafkaclock
+      - alert: KafkaAuditLog
+        expr: ottla_audit_log_failing > 0 or increase(ottla_audit_dropped_events_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot record all audit events"
+          runbook: docs/operate/alerts.md#kafkaauditlog
       - alert: KafkaLinkBehind
         expr: max by (job, link) (ottla_link_lag_seconds) > 300
         for: 5m

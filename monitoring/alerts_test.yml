@@ -128,3 +128,17 @@ tests:
             exp_annotations:
               summary: "link move has stopped topics or errors"
               runbook: "docs/operate/alerts.md#kafkalinkdegraded"
+  - name: audit log
+    interval: 1m
+    input_series:
+      - {series: 'ottla_audit_log_failing{instance="a"}', values: '0x4 1x10'}
+      - {series: 'ottla_audit_dropped_events_total{instance="b"}', values: '7x15'}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: KafkaAuditLog}
+      - eval_time: 8m
+        alertname: KafkaAuditLog
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a cannot record all audit events"
+              runbook: "docs/operate/alerts.md#kafkaauditlog"

@@ -8,7 +8,7 @@ use ottla_env::collections::HashMap;
 use ottla_env::log_limit::LogLimit;
 use ottla_env::time;
 use ottla_metadata::config::{BrokerConfig, replication_defaults};
-use ottla_metadata::controller_channel::RequestOrigin;
+use ottla_metadata::controller_channel::{ControllerChannel, RequestOrigin};
 use ottla_metadata::image::{ConfigsImage, NO_LEADER};
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
@@ -76,6 +76,16 @@ impl AutoTopicCreationManager {
         origin: RequestOrigin,
         names: impl IntoIterator<Item = &'a str>,
     ) -> BTreeMap<&'a str, ErrorCode> {
+        self.create_through(&*self.context.controller, origin, names).await
+    }
+
+    /// As [`Self::create`], through another channel to the controller.
+    pub(crate) async fn create_through<'a>(
+        &self,
+        channel: &dyn ControllerChannel,
+        origin: RequestOrigin,
+        names: impl IntoIterator<Item = &'a str>,
+    ) -> BTreeMap<&'a str, ErrorCode> {
         let now_ms = time::monotonic_ms();
         let known_error = |name: &str| match ottla_metadata::topic_name::check(name) {
             Ok(()) => self.failed.get(name, now_ms),
@@ -85,7 +95,7 @@ impl AutoTopicCreationManager {
             names.into_iter().map(|name| (name, known_error(name).unwrap_or(ErrorCode::None))).collect();
         let to_create: Vec<&str> = codes.iter().filter(|(_, code)| code.is_none()).map(|(name, _)| *name).collect();
         for names in to_create.chunks(TOPICS_PER_REQUEST) {
-            for (name, code) in names.iter().zip(request(&self.context, origin.clone(), names).await) {
+            for (name, code) in names.iter().zip(request(&self.context, channel, origin.clone(), names).await) {
                 if !code.is_none() {
                     self.failed.add(name, code, now_ms);
                 }
@@ -105,7 +115,9 @@ impl AutoTopicCreationManager {
             ("message.timestamp.type", "CreateTime".to_owned()),
         ];
         let own = OwnSettings { configs, ..OwnSettings::of_any_topic(&self.context.config) };
-        let requested = request_with(&self.context, self.context.request_origin(), &[name], &[own]).await;
+        let requested =
+            request_with(&self.context, &*self.context.controller, self.context.request_origin(), &[name], &[own])
+                .await;
         let code = requested.first().copied().unwrap_or(ErrorCode::UnknownServerError);
         if code.is_none() {
             self.wait_for_leaders(&[name]).await;
@@ -147,14 +159,20 @@ impl AutoTopicCreationManager {
 }
 
 /// Sends CreateTopics to the controller and returns an error code for each name.
-async fn request(context: &BrokerContext, origin: RequestOrigin, names: &[&str]) -> Vec<ErrorCode> {
+async fn request(
+    context: &BrokerContext,
+    channel: &dyn ControllerChannel,
+    origin: RequestOrigin,
+    names: &[&str],
+) -> Vec<ErrorCode> {
     let own: Vec<OwnSettings> =
         names.iter().map(|name| OwnSettings::of(&context.config, &context.image().configs, name)).collect();
-    request_with(context, origin, names, &own).await
+    request_with(context, channel, origin, names, &own).await
 }
 
 async fn request_with(
     context: &BrokerContext,
+    channel: &dyn ControllerChannel,
     origin: RequestOrigin,
     names: &[&str],
     own: &[OwnSettings],
@@ -162,7 +180,7 @@ async fn request_with(
     let factor = replication_defaults::factor(&context.config, &context.image().configs);
     let topics = names.iter().zip(own).map(|(name, own)| topic(name, own, factor)).collect();
     let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, ..CreateTopicsRequest::default() };
-    let body = match context.ask_controller(origin, ApiKey::CreateTopics, VERSION, &request).await {
+    let body = match forward::send(channel, origin, ApiKey::CreateTopics, VERSION, &request).await {
         Ok(body) => body,
         Err(cause) => {
             tracing::warn!(topics = ?names.first(), count = names.len(), %cause,

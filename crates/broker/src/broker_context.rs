@@ -30,7 +30,7 @@ pub struct BrokerContext {
     /// Connections to other brokers.
     pub(crate) peers: Peers,
     metadata: MetadataView,
-    controller: Arc<dyn ControllerChannel>,
+    pub(crate) controller: Arc<dyn ControllerChannel>,
     /// Epoch of this broker's registration; -1 before it.
     epoch: AtomicI64,
 }

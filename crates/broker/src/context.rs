@@ -7,6 +7,7 @@
 //!                                                                             Nothing  acks=0
 //! ```
 
+mod authorization;
 mod close_reason;
 mod connection_info;
 mod forward;
@@ -15,9 +16,9 @@ mod response;
 use std::fmt;
 use std::ops::{Deref, DerefMut, Range};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 
 use bytes::BytesMut;
-use ottla_env::log_limit::LogLimit;
 use ottla_env::memory::Permit;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
@@ -28,15 +29,12 @@ use ottla_protocol::writer::Writer;
 
 use crate::broker::Broker;
 use crate::quota::{QuotaKind, ThreadTime};
-use crate::security::authorizer::{Operation, Resource, ResourceType};
 use crate::server_context::ServerContext;
 pub use close_reason::CloseReason;
 pub use connection_info::ConnectionInfo;
+pub(crate) use connection_info::server_name;
 pub(crate) use response::hole_for;
 pub use response::{HandlerResult, LaterResponse, RecordSlice, Response};
-
-/// Lines about denied operations, by API.
-static DENIED: LogLimit = LogLimit::new();
 
 /// One request, with everything that its handler needs.
 pub struct RequestContext {
@@ -58,6 +56,8 @@ pub struct RequestContext {
     pub(crate) permit: Permit,
     /// Measures the request if clients have quotas.
     pub(crate) thread_time: Option<Arc<ThreadTime>>,
+    /// The number of operations that were denied.
+    pub(crate) denials: AtomicU32,
 }
 
 impl fmt::Debug for RequestContext {
@@ -92,37 +92,6 @@ impl RequestContext {
         // Ignore trailing bytes, as Kafka does: librdkafka from 2.11 on sends Metadata v13 for all topics with an array
         // count of four bytes instead of one, which leaves three bytes at the end.
         Ok(message)
-    }
-
-    /// Whether the connection's principal may do this. Logs a refusal.
-    #[must_use]
-    pub fn authorized(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        let is_allowed = self.permits(operation, resource);
-        if !is_allowed {
-            self.log_denied(operation, resource.kind(), resource.name());
-        }
-        is_allowed
-    }
-
-    /// As [`Self::authorized`], for a filter or a list of authorized operations: the client did not ask to do this.
-    #[must_use]
-    pub fn permits(&self, operation: Operation, resource: Resource<'_>) -> bool {
-        self.server.authorizer.allows(self.connection.requester(), operation, resource)
-    }
-
-    /// Whether the connection's principal may do this to at least one topic.
-    #[must_use]
-    pub fn permits_any_topic(&self, operation: Operation) -> bool {
-        self.server.authorizer.allows_any_topic(self.connection.requester(), operation)
-    }
-
-    #[cold]
-    fn log_denied(&self, operation: Operation, kind: ResourceType, name: &str) {
-        if let Some(suppressed) = DENIED.allow(self.api.name()) {
-            let (principal, address) = (&self.connection.principal, self.connection.peer.ip().to_canonical());
-            tracing::info!(event = "authorization_denied", %principal, host = %address, %operation, resource_type = %kind,
-                resource = name, api = self.api.name(), suppressed, "denied an operation");
-        }
     }
 
     /// The throttle time for the bytes that the client sent or received.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 
 use bytes::BytesMut;
 use ottla_env::memory::{Permit, Pool};
@@ -16,10 +17,10 @@ use tokio::sync::oneshot;
 
 use crate::broker::Broker;
 use crate::context::{CloseReason, ConnectionInfo, FromContext, HandlerResult, RequestContext};
-use crate::handlers;
 use crate::quota::RequestTimer;
 use crate::security::authorizer::{Operation, Permission, ResourceType};
 use crate::server_context::ServerContext;
+use crate::{audit, handlers};
 
 /// How a connection schedules the requests of an API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -287,9 +288,10 @@ pub(crate) fn handle(
         body_at: request.body_at,
         permit,
         thread_time: None,
+        denials: AtomicU32::new(0),
     };
     match server.large_requests.reservation(cx.api, cx.frame.len(), info.listener.is_controller) {
-        None => call_timed(cx),
+        None => call_audited(cx),
         Some((pool, bytes)) => Ok(call_with_memory(cx, pool, bytes)),
     }
 }
@@ -304,7 +306,7 @@ fn call_with_memory(cx: RequestContext, pool: Pool, bytes: usize) -> HandlerResu
             // The client has timed out, and the request could overwrite a later one.
             _ = client_gone => return Ok(HandlerResult::Nothing { mute_ms: 0 }),
         };
-        call_timed(cx)?.finished().await
+        call_audited(cx)?.finished().await
     };
     // In a separate task, so that a client that does not read its responses cannot block the queue.
     HandlerResult::Exclusive(Box::pin(async move {
@@ -314,6 +316,11 @@ fn call_with_memory(cx: RequestContext, pool: Pool, bytes: usize) -> HandlerResu
         let joined = if let Some(joined) = early { joined } else { handler.await };
         joined.unwrap_or_else(|error| resume_unwind(Box::new(error.to_string())))
     }))
+}
+
+#[inline]
+fn call_audited(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
+    if audit::is_change(cx.api) { audit::record(cx, call_timed) } else { call_timed(cx) }
 }
 
 #[inline]

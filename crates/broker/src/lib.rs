@@ -25,6 +25,7 @@
 //!
 //! The crate does not depend on the controller: it sends request bodies through `ottla_metadata::controller_channel`.
 
+mod audit;
 pub mod auto_topics;
 pub mod broker;
 pub mod broker_context;

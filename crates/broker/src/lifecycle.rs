@@ -182,6 +182,7 @@ async fn try_register(broker: &Broker, own: &OwnRegistration) -> Result<i64, Lif
         ..Registered::default()
     });
     let features = broker.server.features.iter().map(|f| (f.name, f.min, f.max)).chain([OTTLA_SUPPORTED]);
+    let features = features.chain(broker.server.security.reads_groups().then_some(crate::security::groups::FEATURE));
     let features = features.map(|(name, min_supported_version, max_supported_version)| Feature {
         name,
         min_supported_version,

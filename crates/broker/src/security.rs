@@ -3,6 +3,9 @@
 pub mod acl_index;
 pub mod authorizer;
 mod bearer;
+#[doc(hidden)]
+pub mod decision;
+pub(crate) mod groups;
 mod logins;
 pub mod node_security;
 mod reloading;
@@ -35,6 +38,13 @@ impl Principal {
     #[must_use]
     pub fn user(name: &str) -> Self {
         Self { kind: Arc::from("User"), name: Arc::from(name) }
+    }
+
+    /// The principal of a group in a token.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group(name: &str) -> Self {
+        Self { kind: Arc::from("Group"), name: Arc::from(name) }
     }
 }
 

@@ -4,6 +4,7 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use ottla_audit::AuditLog;
 use ottla_env::memory::Pool;
 use ottla_metadata::MetadataView;
 use ottla_metadata::config::{BrokerConfig, DynamicBrokerConfig};
@@ -83,6 +84,7 @@ pub struct ServerContext {
     pub quota: Arc<dyn Quota>,
     /// Memory budget for requests and responses.
     pub memory: Pool,
+    pub(crate) audit: AuditLog,
     pub(crate) large_requests: LargeRequests,
     /// Open connections.
     pub connections: Arc<Connections>,
@@ -108,6 +110,13 @@ impl ServerContext {
     /// Builds the context. [`Self::listen`] accepts connections.
     #[must_use]
     pub fn new(parts: Parts) -> Arc<Self> {
+        Self::with_audit_log(parts, AuditLog::default())
+    }
+
+    /// As [`Self::new`], with an audit log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_audit_log(parts: Parts, audit: AuditLog) -> Arc<Self> {
         let Parts { config, cluster_id, features, metadata, controller, security, authorizer, quota } = parts;
         let memory = usize::try_from(config.queued_max_request_bytes).unwrap_or(DEFAULT_MEMORY_BYTES);
         let memory = Pool::of_workers("requests", memory);
@@ -116,6 +125,7 @@ impl ServerContext {
         Arc::new(Self {
             large_requests: LargeRequests::new(&memory),
             memory,
+            audit,
             config,
             cluster_id,
             features,
@@ -132,6 +142,10 @@ impl ServerContext {
             balance_report: Mutex::default(),
             link_report: OnceLock::new(),
         })
+    }
+
+    pub(crate) fn has_authorizer(&self) -> bool {
+        !self.config.authorizer_class_name.is_empty()
     }
 
     /// The current metadata image.

@@ -30,8 +30,20 @@ pub trait Rights: Debug + Send + Sync + 'static {
     /// Whether the ACLs allow it.
     fn allows(&self, access: &Access<'_>) -> bool;
 
+    /// As [`Self::allows`], for a user whose token has groups.
+    #[doc(hidden)]
+    fn allows_member(&self, access: &Access<'_>, _groups: &[String]) -> bool {
+        self.allows(access)
+    }
+
     /// Logs an operation that was refused.
     fn log_denied(&self, access: &Access<'_>);
+
+    /// As [`Self::log_denied`], for a user whose token has groups.
+    #[doc(hidden)]
+    fn log_denied_member(&self, access: &Access<'_>, _groups: &[String]) {
+        self.log_denied(access);
+    }
 }
 
 /// The user for whom a server acts, or the server itself.
@@ -42,6 +54,7 @@ pub struct Actor(Option<User>);
 struct User {
     rights: Arc<dyn Rights>,
     name: Arc<str>,
+    groups: Arc<[String]>,
     address: IpAddr,
 }
 
@@ -59,9 +72,24 @@ impl Actor {
         let user = |(rights, (name, address)): (&Arc<dyn Rights>, (Option<&str>, IpAddr))| User {
             rights: Arc::clone(rights),
             name: name.unwrap_or(ANONYMOUS).into(),
+            groups: Arc::default(),
             address,
         };
         Self(rights.zip(client).map(user))
+    }
+
+    /// Sets the groups of the user.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_groups(self, groups: Arc<[String]>) -> Self {
+        Self(self.0.map(|user| User { groups, ..user }))
+    }
+
+    /// The groups of the user.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn groups(&self) -> &[String] {
+        self.0.as_ref().map_or(&[], |user| &user.groups)
     }
 
     /// The name of the user; `None` for the server itself.
@@ -89,11 +117,11 @@ impl Actor {
     }
 
     fn check(&self, operation: Operation, resource_type: ResourceType, resource: &str, is_logged: bool) -> bool {
-        let Some(User { rights, name, address }) = &self.0 else { return true };
+        let Some(User { rights, name, groups, address }) = &self.0 else { return true };
         let access = Access { user: name, address: *address, operation, resource_type, resource };
-        let is_allowed = rights.allows(&access);
+        let is_allowed = rights.allows_member(&access, groups);
         if !is_allowed && is_logged {
-            rights.log_denied(&access);
+            rights.log_denied_member(&access, groups);
         }
         is_allowed
     }

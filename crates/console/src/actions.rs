@@ -8,6 +8,7 @@
 //! ```
 
 mod action;
+mod audit;
 mod brokers;
 mod command;
 mod configs;
@@ -31,9 +32,12 @@ use std::sync::Arc;
 use serde_json::Value;
 
 pub use action::{Action, Effect, Need, Server, Work};
+#[doc(hidden)]
+pub use audit::search_audit_log;
 pub use command::command;
 
 pub(crate) use action::{CHECK_CONNECTOR, Given};
+pub(crate) use audit::{SEARCH_AUDIT_LOG, audited};
 pub(crate) use connectors::given_secrets;
 pub(crate) use sql::rows;
 
@@ -54,6 +58,7 @@ pub const ACTIONS: &[&[Action]] = &[
     connectors::ACTIONS,
     sql::ACTIONS,
     security::ACTIONS,
+    audit::ACTIONS,
     transactions::ACTIONS,
     letters::ACTIONS,
     delays::ACTIONS,

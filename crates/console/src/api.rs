@@ -6,17 +6,17 @@ mod records;
 use std::sync::Arc;
 
 use hyper::{Method, StatusCode};
-use ottla_http::{Incoming, Query, Reply, Request, header, header_text, json, read_body};
+use ottla_audit::{Kind, Outcome};
+use ottla_http::{ApiError as _, Auditor, Incoming, Query, Reply, Request, header, header_text, json, read_body};
 use serde_json::{Value, json};
 
-use crate::actions::{self, Action, Given, Server};
+use crate::actions::{self, Action, Effect, Given, Server};
 use crate::cluster::Cluster;
 use crate::clusters::Visitor;
 use crate::guard::Access;
 use crate::parameters::Arguments;
 use crate::reply::Fault;
 use crate::scope::Scope;
-use crate::user::User;
 
 /// Most bytes of a request's body: a record of the usual `max.message.bytes`, written as JSON.
 const MAX_BODY: usize = 4 << 20;
@@ -52,7 +52,9 @@ impl Api {
         }
         let (action, named) = self.find(method, path)?;
         let query = Query::parse(request.uri().query())?;
-        let user = User::of(&request);
+        let user = self.cluster.user(&request).await?;
+        let name = visitor.as_ref().map_or(user.name.as_deref(), |visitor| visitor.user()).map(str::to_owned);
+        let auditor = Auditor { log: self.cluster.node.audit_log(), user: name, ..Auditor::of(&request) };
         let scope = Arc::new(Scope::of(Arc::clone(&self.cluster), user, self.access, visitor.clone()));
         let body = if method == "POST" { Some(body(request).await?) } else { None };
         let given = match &body {
@@ -63,14 +65,24 @@ impl Api {
         };
         let arguments = action.arguments(&named, given);
         let written = body.as_deref().unwrap_or_default();
-        let Some(visitor) = visitor else { return act(&scope, action, path, &query, written, arguments?).await };
-        let secrets = actions::given_secrets(&scope, action, arguments.as_ref().ok()).await;
-        let (arguments, entry) = visitor.admit(action, arguments, secrets).await?;
-        let outcome = act(&scope, action, path, &query, written, arguments).await;
-        let failure = outcome.as_ref().err().map(ToString::to_string);
-        if let Some(entry) = entry {
-            visitor.end(entry, failure).await;
+        let audited = actions::audited(action, arguments.as_ref().ok());
+        let pending = auditor.begin((action.effect != Effect::Reads).then(|| audited.clone())).await;
+        let run = async {
+            let Some(visitor) = visitor else { return act(&scope, action, path, &query, written, arguments?).await };
+            let secrets = actions::given_secrets(&scope, action, arguments.as_ref().ok()).await;
+            let (arguments, entry) = visitor.admit(action, arguments, secrets).await?;
+            let outcome = act(&scope, action, path, &query, written, arguments).await;
+            let failure = outcome.as_ref().err().map(ToString::to_string);
+            if let Some(entry) = entry {
+                visitor.end(entry, failure).await;
+            }
+            outcome
+        };
+        let outcome = Box::pin(run).await;
+        if pending.is_none() && outcome.as_ref().is_err_and(|fault| fault.status() == StatusCode::FORBIDDEN) {
+            auditor.log.record(auditor.event(Kind::Denial, audited).with(Outcome::Denied, None));
         }
+        auditor.finish(pending, &outcome).await;
         outcome
     }
 

@@ -3,17 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use hyper::StatusCode;
 use ottla_client::config::ConfigError;
 use ottla_client::{Admin, ClientConfig};
-use ottla_http::Login;
+use ottla_http::{Incoming, Request, url_for_member};
 use ottla_records::{Decoder, Records, Schemas};
 use parking_lot::Mutex;
 
 use crate::history::History;
-use crate::node::{Entrance, Node};
+use crate::node::Node;
 use crate::reply::Fault;
-use crate::user::User;
+use crate::servers::ANONYMOUS;
+use crate::user::{Route, User};
 
 /// Timeout of an operation with all its retries. A user waits for it.
 const PATIENCE_MS: &str = "8000";
@@ -28,14 +28,13 @@ pub(crate) struct Cluster {
     pub(crate) history: Arc<Mutex<History>>,
     /// The oldest first.
     clients: Mutex<VecDeque<Client>>,
-    /// The schemas of records, with the address of their registry.
-    schemas: Mutex<Option<(String, Option<Arc<Schemas>>)>>,
 }
 
 /// The client of one user.
 struct Client {
-    entrance: Option<Entrance>,
-    login: Option<Login>,
+    route: Route,
+    /// The URL of the schema registry that decodes the records, with the identity of the user.
+    registry: Option<String>,
     records: Records,
 }
 
@@ -47,33 +46,33 @@ impl std::fmt::Debug for Cluster {
 
 impl Cluster {
     pub(crate) fn new(node: Arc<dyn Node>, history: Arc<Mutex<History>>) -> Self {
-        Self { node, history, clients: Mutex::default(), schemas: Mutex::default() }
+        Self { node, history, clients: Mutex::default() }
+    }
+
+    /// Identifies the user of a request. The cluster verifies a password that the console has not verified.
+    pub(crate) async fn user(&self, request: &Request<Incoming>) -> Result<User, Fault> {
+        let mut user = User::of(request, &*self.node).await;
+        if let (None, Some(claimed)) = (&user.name, user.claimed_name()) {
+            user.name = Some(claimed.to_owned());
+            self.admin(&user)?.cluster().any_broker().await?;
+        }
+        Ok(user)
     }
 
     /// Refuses users without a login if the page needs no request to a broker. The broker checks the password of a new
     /// connection. A user whom the console has checked needs no broker, which may not run yet, or may accept
     /// certificates only.
     pub(crate) async fn check_login(&self, user: &User) -> Result<(), Fault> {
-        if !user.is_known() && !self.node.admits_anybody() {
+        if user.name.is_none() && !self.node.admits_anybody() {
             self.admin(user)?.cluster().any_broker().await?;
         }
         Ok(())
     }
 
-    /// The name of a user, if the console or the cluster has checked it.
-    pub(crate) async fn checked_name(&self, user: &User) -> Result<Option<String>, Fault> {
-        if let Some(name) = user.name() {
-            return Ok(Some(name.to_owned()));
-        }
-        let has_logins = self.node.entrance().is_some_and(|entrance| entrance.mechanism.is_some());
-        match user.login().filter(|_| has_logins) {
-            Some(login) => {
-                self.admin(user)?.cluster().any_broker().await?;
-                Ok(Some(login.user.clone()))
-            }
-            None if self.node.admits_anybody() => Ok(None),
-            None => Err(Fault::login("log in as a Kafka user")),
-        }
+    /// The verified name of a user, or `ANONYMOUS` if the node admits such clients.
+    pub(crate) fn checked_name<'u>(&self, user: &'u User) -> Result<&'u str, Fault> {
+        let name = user.name.as_deref().or_else(|| self.node.admits_anybody().then_some(ANONYMOUS));
+        name.ok_or_else(|| Fault::login("log in as a Kafka user"))
     }
 
     /// The client of the cluster for a user.
@@ -81,52 +80,35 @@ impl Cluster {
         Ok(self.records(user)?.admin().clone())
     }
 
-    /// Decodes records with the schemas of the registry that the node knows.
-    fn decoder(&self) -> Decoder {
-        let Some(url) = self.node.schema_registry() else { return Decoder::default() };
-        let mut known = self.schemas.lock();
-        if known.as_ref().is_none_or(|(of, _)| *of != url) {
-            let schemas = Schemas::at(&url).inspect_err(|error| tracing::warn!(%error, "the console cannot use the schema registry; records are shown without schema decoding"));
-            *known = Some((url, schemas.ok().flatten().map(Arc::new)));
-        }
-        Decoder::new(known.as_ref().and_then(|(_, schemas)| schemas.clone()))
-    }
-
     /// The records that a user may read and write.
     pub(crate) fn records(&self, user: &User) -> Result<Records, Fault> {
-        let (entrance, login, config) = match self.node.client() {
-            Some(config) => (None, None, config),
-            None => self.config_of(user)?,
-        };
-        let decoder = self.decoder();
+        let (route, name) = (user.route()?, user.name.as_deref().unwrap_or(ANONYMOUS));
+        let as_user =
+            |url: String| if self.node.has_authorizer() { url_for_member(&url, name, &user.groups) } else { url };
+        let registry = self.node.schema_registry().map(as_user);
         let mut known = self.clients.lock();
-        if let Some(client) = known.iter().find(|client| client.entrance == entrance && client.login == login) {
-            // The node may have learned the address of its registry only now.
-            return Ok(client.records.clone().with_decoder(decoder));
+        if let Some(client) = known.iter().find(|client| client.route == *route && client.registry == registry) {
+            return Ok(client.records.clone());
         }
+        let config = match route {
+            Route::Listener(entrance, login) => entrance.client(login.as_ref()).map_err(invalid)?,
+            Route::Client(config) => ClientConfig::clone(config),
+        };
         let admin = Admin::with_cluster(ottla_client::Cluster::lazy(&patient(config)?)?);
-        let records = Records::new(&admin, decoder);
+        let records = Records::new(&admin, Decoder::new(registry.as_deref().and_then(schemas)));
         if known.len() == MAX_CLIENTS {
             known.pop_front();
         }
-        known.push_back(Client { entrance, login, records: records.clone() });
+        known.push_back(Client { route: route.clone(), registry, records: records.clone() });
         Ok(records)
     }
+}
 
-    /// The listener of the node, the login that it wants, and the properties of a client with both.
-    fn config_of(&self, user: &User) -> Result<(Option<Entrance>, Option<Login>, ClientConfig), Fault> {
-        let entrance = self.node.entrance().ok_or_else(|| {
-            let reason = "no Kafka listener is available to the console yet: it requires a listener on this node \
-                          that accepts passwords or unauthenticated clients, not only client certificates";
-            Fault::new(StatusCode::SERVICE_UNAVAILABLE, reason)
-        })?;
-        let login = user.login().filter(|login| entrance.mechanism.is_some() && login.is_complete());
-        if entrance.mechanism.is_some() && login.is_none() {
-            return Err(Fault::login("log in as a Kafka user"));
-        }
-        let config = entrance.client(login).map_err(invalid)?;
-        Ok((Some(entrance), login.cloned(), config))
-    }
+fn schemas(url: &str) -> Option<Arc<Schemas>> {
+    let schemas = Schemas::at(url).inspect_err(|error| {
+        tracing::warn!(%error, "the console cannot use the schema registry; records are shown without schema decoding");
+    });
+    schemas.ok().flatten().map(Arc::new)
 }
 
 fn invalid(error: ConfigError) -> Fault {

@@ -37,7 +37,7 @@ use crate::routes;
 use logins::{Logins, redirect};
 use roles::Person;
 
-pub(crate) use audit::without_secrets;
+pub(crate) use audit::{shown, without_secrets};
 pub use config::{ClusterConfig, ConsoleConfig};
 pub(crate) use visitor::Visitor;
 
@@ -65,8 +65,9 @@ pub async fn start_clusters(config: &ConsoleConfig, nodes: Vec<(String, Arc<dyn 
         let access = if is_read_only { Access::ReadOnly } else { Access::Full };
         (name, Api::new(Arc::new(Cluster::new(node, Arc::clone(&history))), access))
     };
+    let logs = nodes.iter().map(|(_, node)| node.audit_log()).collect();
     let all = nodes.into_iter().map(api).collect();
-    let logins = Arc::new(Logins::new(config)?);
+    let logins = Arc::new(Logins::new(config, logs)?);
     HttpServer::start("console", config.http.addresses().await?, Arc::new(Clusters { guard, all, logins })).await
 }
 

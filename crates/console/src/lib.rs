@@ -36,6 +36,8 @@ mod user;
 
 pub use clusters::{ClusterConfig, ConsoleConfig, start_clusters};
 pub use guard::Access;
+#[doc(hidden)]
+pub use node::Connecting;
 pub use node::{Check, ClientMetrics, Entrance, Figures, Node, Probe, Rebalance};
 pub use reply::Fault;
 pub use scope::Scope;

@@ -1,10 +1,12 @@
 //! [`Node`]: what the HTTP server reads from its node without a Kafka request.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 
+use ottla_audit::AuditLog;
 use ottla_client::ClientConfig;
 use ottla_client::config::{ConfigError, TlsConfig};
-use ottla_http::Login;
+use ottla_http::{Bearer, Login, User};
 use serde::Serialize;
 
 use crate::servers::Servers;
@@ -115,6 +117,9 @@ impl Entrance {
     }
 }
 
+/// The properties of a client that has the identity of a user, or the reason why there is none.
+pub type Connecting<'a> = Pin<Box<dyn Future<Output = Result<ClientConfig, String>> + Send + 'a>>;
+
 /// What the HTTP server reads from its node without a Kafka request. Calls run on the threads of the HTTP server
 /// and must not block for long.
 pub trait Node: Send + Sync + 'static {
@@ -130,6 +135,30 @@ pub trait Node: Send + Sync + 'static {
     fn figures(&self) -> Figures;
     /// The Kafka listener that the console uses, once the node serves clients.
     fn entrance(&self) -> Option<Entrance>;
+    /// The Kafka listener and the mechanism that verify the password of a user.
+    #[doc(hidden)]
+    fn entrance_of(&self, _user: &str) -> Option<Entrance> {
+        self.entrance().filter(|entrance| entrance.mechanism.is_some())
+    }
+
+    /// Whether the node enforces ACLs.
+    #[doc(hidden)]
+    fn has_authorizer(&self) -> bool {
+        false
+    }
+
+    /// Connects with the bearer token of a user, or else with a delegation token.
+    #[doc(hidden)]
+    fn connect_as<'a>(&'a self, _user: &'a User, _token: Option<&'a Bearer>) -> Connecting<'a> {
+        Box::pin(async { Err("the console does not run in a node".to_owned()) })
+    }
+
+    /// The audit log of the cluster.
+    #[doc(hidden)]
+    fn audit_log(&self) -> AuditLog {
+        AuditLog::default()
+    }
+
     /// The properties of the console's clients, if all users share one login. They precede [`Self::entrance`].
     fn client(&self) -> Option<ClientConfig> {
         None

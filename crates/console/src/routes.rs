@@ -57,6 +57,7 @@ const ASSETS: &[(&str, &str, &str)] = &[
     script!("topology.js"),
     script!("write.js"),
     script!("pages/acls.js"),
+    script!("pages/audit.js"),
     script!("pages/clients.js"),
     script!("pages/cluster.js"),
     script!("pages/configuration.js"),

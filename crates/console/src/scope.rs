@@ -30,7 +30,7 @@ pub struct Scope {
 #[derive(Debug)]
 enum Client {
     /// The clients of the console, one for each user.
-    Console(Arc<Cluster>, User),
+    Console(Arc<Cluster>, Box<User>),
     /// A client with the login of its user, and the servers beside its cluster.
     Own(Records, Box<Servers>),
 }
@@ -55,7 +55,7 @@ impl Scope {
     }
 
     pub(crate) fn of(cluster: Arc<Cluster>, user: User, access: Access, visitor: Option<Arc<Visitor>>) -> Self {
-        Self { client: Client::Console(cluster, user), access, visitor }
+        Self { client: Client::Console(cluster, Box::new(user)), access, visitor }
     }
 
     /// The user of a console for several clusters.
@@ -129,7 +129,7 @@ impl Scope {
         let Some(neighbour) = choose(self.servers()) else { return Ok(None) };
         let Client::Console(cluster, user) = &self.client else { return neighbour.asking(None).map(Some) };
         if neighbour.wants_name() {
-            return neighbour.asking(cluster.checked_name(user).await?.as_deref()).map(Some);
+            return neighbour.asking(Some((cluster.checked_name(user)?, &user.groups))).map(Some);
         }
         if !may(&cluster.admin(user)?, operation).await? {
             let url = neighbour.url();

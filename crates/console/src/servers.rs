@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, Request, Response, StatusCode, header};
-use ottla_http::{HttpClient, InvalidServer, ReceivedBody, url_for_user};
+use ottla_http::{HttpClient, InvalidServer, ReceivedBody, url_for_member};
 use serde_json::Value;
 
 use crate::reply::Fault;
 
 /// Kafka's name of a user without authentication.
-const ANONYMOUS: &str = "ANONYMOUS";
+pub(crate) const ANONYMOUS: &str = "ANONYMOUS";
 /// Time for a request with its response.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Time between two pieces of a response that comes row by row. Servers send an empty line while there is no row.
@@ -79,10 +79,11 @@ impl Neighbour {
     }
 
     /// Asks the server in the name of a user.
-    pub(crate) fn asking(&self, user: Option<&str>) -> Result<Asking, Fault> {
+    pub(crate) fn asking(&self, user: Option<(&str, &[String])>) -> Result<Asking, Fault> {
+        let (user, groups) = user.unwrap_or((ANONYMOUS, &[]));
         let client = match &self.way {
             Way::Other(client) => client.clone(),
-            Way::Own(own_url) => HttpClient::new(&url_for_user(own_url, user.unwrap_or(ANONYMOUS)), None)
+            Way::Own(own_url) => HttpClient::new(&url_for_member(own_url, user, groups), None)
                 .map_err(|error| Fault::invalid(error.to_string()))?,
         };
         Ok(Asking { url: self.url.clone(), client })

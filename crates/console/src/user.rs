@@ -1,36 +1,90 @@
-//! [`User`]: the user of a request to the console.
+//! [`User`]: the user of a request to the console, and the identity with which it reaches the cluster.
 
-use ottla_http::{Caller, Login, Request, header, header_text};
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use ottla_client::ClientConfig;
+use ottla_http::{Bearer, Caller, Groups, Login, Request, header, header_text};
+
+use crate::node::{Entrance, Node};
+use crate::reply::Fault;
 
 /// The user of a request to the console.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct User {
-    /// The name under which the console's own listener has let the user in, by a login or a certificate.
-    name: Option<String>,
-    /// User and password of the browser, which the cluster checks.
-    login: Option<Login>,
+    /// The verified name.
+    pub(crate) name: Option<String>,
+    pub(crate) groups: Arc<[String]>,
+    /// An error affects only the actions that send Kafka requests.
+    route: Result<Route, (StatusCode, String)>,
+}
+
+/// How the requests of a user reach the cluster.
+#[derive(Debug, Clone)]
+pub(crate) enum Route {
+    /// A listener of the node, with a password or without authentication.
+    Listener(Entrance, Option<Login>),
+    /// A token of the user, or the credentials of a standalone console.
+    Client(Box<ClientConfig>),
+}
+
+impl PartialEq for Route {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Listener(entrance, login), Self::Listener(other, of_other)) => {
+                entrance == other && login == of_other
+            }
+            (Self::Client(client), Self::Client(other)) => client.security == other.security,
+            _ => false,
+        }
+    }
 }
 
 impl User {
-    pub(crate) fn of<B>(request: &Request<B>) -> Self {
-        let name = match Caller::of(request) {
-            Caller::User(user) => Some(user.name),
-            Caller::Process | Caller::Anybody(_) => None,
+    /// Chooses the identity of a request. With an authorizer, a user who has logged in never gets another one.
+    pub(crate) async fn of<B: Sync>(request: &Request<B>, node: &dyn Node) -> Self {
+        let known = if let Caller::User(user) = Caller::of(request) { Some(user) } else { None };
+        let mut name = known.as_ref().map(|user| user.name.clone());
+        let token = request.extensions().get::<Bearer>();
+        let anonymous = node.entrance().filter(|entrance| entrance.mechanism.is_none());
+        // Without ACLs, a password may be meant for a user file or a proxy instead of the cluster.
+        let is_for_cluster =
+            node.has_authorizer() || anonymous.is_none() || known.as_ref().is_some_and(|user| user.password.is_some());
+        let login = header_text(request, header::AUTHORIZATION).and_then(Login::from_header);
+        let login = login.filter(|login| is_for_cluster && login.is_complete());
+        let route = if let Some(client) = node.client() {
+            Ok(Route::Client(Box::new(client)))
+        } else if let Some(entrance) = login.as_ref().and_then(|login| node.entrance_of(&login.user)) {
+            // A password takes precedence over a certificate.
+            name = name.filter(|name| login.as_ref().is_some_and(|login| login.user == *name));
+            Ok(Route::Listener(entrance, login))
+        } else if let Some(user) = known.filter(|_| token.is_some() || node.has_authorizer()) {
+            let refused = |cause| {
+                let message = format!("log in as a Kafka user: the console cannot connect as {}: {cause}", user.name);
+                (StatusCode::UNAUTHORIZED, message)
+            };
+            node.connect_as(&user, token).await.map(|client| Route::Client(Box::new(client))).map_err(refused)
+        } else {
+            anonymous.map(|entrance| Route::Listener(entrance, None)).ok_or_else(|| no_listener(node))
         };
-        Self { name, login: header_text(request, header::AUTHORIZATION).and_then(Login::from_header) }
+        Self { name, groups: Groups::of(request), route }
     }
 
-    /// Whether the console itself knows the user.
-    pub(crate) fn is_known(&self) -> bool {
-        self.name.is_some()
+    pub(crate) fn route(&self) -> Result<&Route, Fault> {
+        self.route.as_ref().map_err(|(status, message)| Fault::new(*status, message))
     }
 
-    /// The name that the console has checked.
-    pub(crate) fn name(&self) -> Option<&str> {
-        self.name.as_deref()
+    /// The name in a login that the cluster has to verify.
+    pub(crate) fn claimed_name(&self) -> Option<&str> {
+        if let Ok(Route::Listener(_, Some(login))) = &self.route { Some(&login.user) } else { None }
     }
+}
 
-    pub(crate) fn login(&self) -> Option<&Login> {
-        self.login.as_ref()
+fn no_listener(node: &dyn Node) -> (StatusCode, String) {
+    if node.entrance().is_some() {
+        return (StatusCode::UNAUTHORIZED, "log in as a Kafka user".to_owned());
     }
+    let reason = "no Kafka listener is available to the console yet: it requires a listener on this node \
+                  that accepts passwords or unauthenticated clients, not only client certificates";
+    (StatusCode::SERVICE_UNAVAILABLE, reason.to_owned())
 }

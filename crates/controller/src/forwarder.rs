@@ -11,6 +11,7 @@ use std::time::Duration;
 use ottla_client::ConnectionError;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_env::task::{self, Workers};
+use ottla_metadata::controller_channel::GROUPS_TAG;
 use ottla_metadata::controller_channel::{ChannelError, RequestOrigin};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::error_code::ErrorCode;
@@ -95,7 +96,7 @@ impl Forwarder {
     pub(crate) async fn forward(
         &self,
         endpoint: &Endpoint,
-        origin: &RequestOrigin,
+        (origin, groups): (&RequestOrigin, &[u8]),
         api_key: i16,
         version: i16,
         body: &[u8],
@@ -109,7 +110,7 @@ impl Forwarder {
             return forward_own(&connection, api, version, body, timeout).await;
         }
         let connection = self.connect(&self.client_requests, endpoint).await?;
-        forward_in_envelope(&connection, origin, api_key, version, body, timeout).await
+        forward_in_envelope(&connection, origin, groups, api_key, version, body, timeout).await
     }
 
     async fn connect(&self, slot: &Slot, endpoint: &Endpoint) -> Result<Connection, ChannelError> {
@@ -193,13 +194,14 @@ async fn forward_own(
 async fn forward_in_envelope(
     connection: &Connection,
     origin: &RequestOrigin,
+    groups: &[u8],
     api_key: i16,
     version: i16,
     body: &[u8],
     timeout: Duration,
 ) -> Result<Vec<u8>, ChannelError> {
     let request_data = embedded_request(origin, api_key, version, body).map_err(malformed)?;
-    let principal = principal_data(&origin.principal, origin.is_token).map_err(malformed)?;
+    let principal = principal_data(&origin.principal, origin.is_token, groups).map_err(malformed)?;
     let address = match origin.client_address.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)) {
         IpAddr::V4(address) => address.octets().to_vec(),
         IpAddr::V6(address) => address.octets().to_vec(),
@@ -241,11 +243,15 @@ fn embedded_request(origin: &RequestOrigin, api_key: i16, version: i16, body: &[
 }
 
 /// A principal such as `User:alice` as DefaultPrincipalData, which begins with its version.
-fn principal_data(principal: &str, token_authenticated: bool) -> Result<Vec<u8>, EncodeError> {
+fn principal_data(principal: &str, token_authenticated: bool, groups: &[u8]) -> Result<Vec<u8>, EncodeError> {
     let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
     let mut w = Writer::new();
     w.i16(0);
-    DefaultPrincipalData { type_: kind, name, token_authenticated, ..Default::default() }.encode(&mut w, 0)?;
+    let mut data = DefaultPrincipalData { type_: kind, name, token_authenticated, ..Default::default() };
+    if !groups.is_empty() {
+        let _ = data.unknown_tagged_fields.push(GROUPS_TAG, groups);
+    }
+    data.encode(&mut w, 0)?;
     Ok(w.into_bytes())
 }
 
@@ -284,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_principal_begins_with_its_version() {
-        let bytes = principal_data("User:alice", true).expect("encodes");
+        let bytes = principal_data("User:alice", true, &[]).expect("encodes");
         let decoded = DefaultPrincipalData::decode(&mut Reader::new(&bytes[2..]), 0).expect("decodes");
         assert_eq!((&bytes[..2], decoded.type_, decoded.name), (&[0, 0][..], "User", "alice"));
         assert!(decoded.token_authenticated);

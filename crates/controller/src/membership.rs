@@ -162,7 +162,7 @@ impl Membership {
         match active {
             ActiveController::Unknown => Err(ChannelError::NotController),
             ActiveController::Remote { endpoint, .. } => {
-                self.forwarder.forward(&endpoint, &origin, api.code(), version, &body, REQUEST_TIMEOUT).await
+                self.forwarder.forward(&endpoint, (&origin, &[]), api.code(), version, &body, REQUEST_TIMEOUT).await
             }
             ActiveController::Local => {
                 let (reply, answer) = oneshot::channel();

@@ -289,6 +289,7 @@ impl QuorumController {
     async fn ask_active(
         &self,
         origin: &RequestOrigin,
+        groups: &[u8],
         api_key: i16,
         version: i16,
         body: Vec<u8>,
@@ -323,7 +324,7 @@ impl QuorumController {
             };
             let answer = tokio::select! {
                 biased;
-                answer = self.forwarder.forward(&endpoint, origin, api_key, version, &body, left) => answer,
+                answer = self.forwarder.forward(&endpoint, (origin, groups), api_key, version, &body, left) => answer,
                 successor = active.wait_for(has_successor) => match successor {
                     Ok(_) => continue,
                     Err(_) => return Err(ChannelError::Stopping),
@@ -361,6 +362,17 @@ fn client(origin: &RequestOrigin) -> Option<Client> {
 
 impl ControllerChannel for QuorumController {
     fn request<'a>(&'a self, context: RequestOrigin, api_key: i16, version: i16, body: Vec<u8>) -> ChannelResponse<'a> {
+        self.request_with_groups(context, &[], api_key, version, body)
+    }
+
+    fn request_with_groups<'a>(
+        &'a self,
+        context: RequestOrigin,
+        groups: &'a [u8],
+        api_key: i16,
+        version: i16,
+        body: Vec<u8>,
+    ) -> ChannelResponse<'a> {
         Box::pin(async move {
             if self.is_local(&context, api_key) {
                 return self.ask_local(context, api_key, version, body).await;
@@ -368,7 +380,7 @@ impl ControllerChannel for QuorumController {
             if api_key == ApiKey::BrokerHeartbeat.code() {
                 self.keepalives.on_own_heartbeat(version, &body, &self.metadata.current());
             }
-            self.ask_active(&context, api_key, version, body).await
+            self.ask_active(&context, groups, api_key, version, body).await
         })
     }
 

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use hyper::{HeaderMap, StatusCode, header};
 use ottla_security::Secret;
 
-use crate::caller::{Caller, User};
+use crate::bearer::{Tokens, token_of};
+use crate::caller::{Caller, User, names_in};
 use crate::login::Login;
 use crate::logins::ValidLogins;
 use crate::reply::{Reply, json};
@@ -15,6 +16,8 @@ use crate::users::Password;
 
 /// The message of Confluent's servers to a client without a login.
 const UNAUTHORIZED: &str = "Unauthorized";
+const BASIC: &str = "Basic";
+const BEARER: &str = "Bearer";
 
 /// The users of a server.
 #[derive(Debug, Clone)]
@@ -22,7 +25,12 @@ pub(crate) struct Users {
     realm: String,
     /// Paths for everybody.
     open_paths: Vec<String>,
-    source: Source,
+    /// `None` if passwords are not accepted.
+    source: Option<Source>,
+    /// `None` if bearer tokens are not accepted.
+    pub(crate) tokens: Option<Arc<dyn Tokens>>,
+    /// A token needs one of these groups, unless the list is empty.
+    pub(crate) roles: Vec<String>,
     /// The message of the response to a client without a login.
     reason: String,
 }
@@ -42,16 +50,48 @@ pub(crate) enum Source {
 #[derive(Debug)]
 pub(crate) struct Refused {
     pub(crate) reply: Reply,
-    /// Whether the client has sent a wrong login.
-    pub(crate) is_wrong: bool,
+    /// `None` if the client has sent no credentials, or they could not be verified.
+    pub(crate) failure: Option<Failure>,
+}
+
+/// Credentials that were rejected.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) mechanism: &'static str,
+    /// The user, if it is known to exist. An unknown name may be a mistyped password.
+    pub(crate) user: Option<String>,
+    pub(crate) cause: String,
+}
+
+impl Failure {
+    pub(crate) fn of_password(user: Option<String>) -> Self {
+        Self { mechanism: BASIC, user, cause: "invalid username or password".to_owned() }
+    }
+}
+
+/// The sender of a request that the handler may process.
+#[derive(Debug)]
+pub(crate) struct Admitted {
+    pub(crate) caller: Caller,
+    /// How a client outside this process has authenticated this request.
+    pub(crate) mechanism: Option<&'static str>,
+    pub(crate) groups: Arc<[String]>,
+    pub(crate) token: Option<Secret>,
+}
+
+impl From<Caller> for Admitted {
+    fn from(caller: Caller) -> Self {
+        Self { caller, mechanism: None, groups: Arc::default(), token: None }
+    }
 }
 
 impl Source {
     /// The sender of a request with this login; `None` if it is wrong. The error says why no login can be checked now.
-    async fn find(&self, login: Login, address: IpAddr) -> Result<Option<Caller>, String> {
+    async fn find(&self, login: Login, address: IpAddr) -> Result<Option<Admitted>, String> {
         let (is_valid, is_checked) = match self {
             Self::Process(password) if *password == Secret::from(login.password.as_str()) => {
-                return Ok(Caller::of_process(&login.user, address));
+                let groups = names_in(&login.user).into_iter().flatten().skip(1).collect();
+                return Ok(Caller::of_process(&login.user, address).map(|caller| Admitted { groups, ..caller.into() }));
             }
             Self::Process(_) => (false, false),
             Self::File(passwords) => {
@@ -61,25 +101,37 @@ impl Source {
         };
         let Login { user: name, password } = login;
         let password = is_checked.then(|| Secret::from(password));
-        Ok(is_valid.then_some(Caller::User(User { name, address, password })))
+        Ok(is_valid
+            .then(|| Admitted { mechanism: Some(BASIC), ..Caller::User(User { name, address, password }).into() }))
+    }
+
+    fn knows(&self, user: &str) -> bool {
+        matches!(self, Self::File(passwords) if passwords.contains_key(user))
     }
 }
 
 impl Users {
     /// Users for all paths but the open ones.
-    pub(crate) fn new(realm: &str, open_paths: Vec<String>, source: Source) -> Self {
-        Self { realm: realm.to_owned(), open_paths, source, reason: UNAUTHORIZED.to_owned() }
+    pub(crate) fn new(realm: &str, open_paths: Vec<String>, source: Option<Source>) -> Self {
+        Self {
+            realm: realm.to_owned(),
+            open_paths,
+            source,
+            tokens: None,
+            roles: Vec::new(),
+            reason: UNAUTHORIZED.to_owned(),
+        }
     }
 
     /// The clients in this process, for every path.
     pub(crate) fn of_process(password: Secret) -> Self {
-        Self::new("", Vec::new(), Source::Process(password))
+        Self::new("", Vec::new(), Some(Source::Process(password)))
     }
 
     /// No user at all, for this reason.
     pub(crate) fn nobody(reason: &str) -> Self {
         let reason = format!("{UNAUTHORIZED}: {reason}");
-        Self { reason, ..Self::new("", Vec::new(), Source::File(BTreeMap::new())) }
+        Self { reason, ..Self::new("", Vec::new(), Some(Source::File(BTreeMap::new()))) }
     }
 
     /// Adds paths for everybody.
@@ -88,30 +140,46 @@ impl Users {
     }
 
     /// Finds the sender of a request.
-    pub(crate) async fn admit(&self, address: IpAddr, path: &str, headers: &HeaderMap) -> Result<Caller, Refused> {
+    pub(crate) async fn admit(&self, address: IpAddr, path: &str, headers: &HeaderMap) -> Result<Admitted, Refused> {
         let is_open = |open: &String| open.strip_suffix('*').map_or(path == open, |start| path.starts_with(start));
         if self.open_paths.iter().any(is_open) {
-            return Ok(Caller::Anybody(address));
+            return Ok(Caller::Anybody(address).into());
         }
-        let given = headers.get(header::AUTHORIZATION);
-        let login = given.and_then(|value| Login::from_header(value.to_str().ok()?));
-        let found = match login {
-            Some(login) => self.source.find(login, address).await,
-            None => Ok(None),
+        let refused = |failure| Refused { reply: self.challenge(), failure };
+        let given = headers.get(header::AUTHORIZATION).ok_or_else(|| refused(None))?.to_str().unwrap_or_default();
+        if let Some(token) = token_of(given) {
+            return self.admit_token(address, token).map_err(|failure| refused(Some(failure)));
+        }
+        let Some((source, login)) = self.source.as_ref().zip(Login::from_header(given)) else {
+            return Err(refused(Some(Failure::of_password(None))));
         };
-        match found {
-            Ok(Some(caller)) => Ok(caller),
-            Ok(None) => Err(Refused { reply: self.challenge(), is_wrong: given.is_some() }),
-            Err(cause) => Err(Refused { reply: refusal(StatusCode::SERVICE_UNAVAILABLE, &cause), is_wrong: false }),
+        let known = source.knows(&login.user).then(|| login.user.clone());
+        match source.find(login, address).await {
+            Ok(admitted) => admitted.ok_or_else(|| refused(Some(Failure::of_password(known)))),
+            Err(cause) => Err(Refused { reply: refusal(StatusCode::SERVICE_UNAVAILABLE, &cause), failure: None }),
         }
+    }
+
+    fn admit_token(&self, address: IpAddr, token: &str) -> Result<Admitted, Failure> {
+        let failure = |user, cause: &str| Failure { mechanism: BEARER, user, cause: cause.to_owned() };
+        let tokens =
+            self.tokens.as_ref().ok_or_else(|| failure(None, "authentication.method does not include BEARER"))?;
+        let (identity, groups) = tokens.verify(token).map_err(|error| failure(None, &error.to_string()))?;
+        if !self.roles.is_empty() && !self.roles.iter().any(|role| groups.contains(role)) {
+            return Err(failure(Some(identity.user), "the token has none of the groups in authentication.roles"));
+        }
+        let caller = Caller::User(User { name: identity.user, address, password: None });
+        Ok(Admitted { caller, mechanism: Some(BEARER), groups, token: Some(token.into()) })
     }
 
     /// Asks for a login.
     fn challenge(&self) -> Reply {
         let mut reply = refusal(StatusCode::UNAUTHORIZED, &self.reason);
         let realm: String = self.realm.chars().filter(|c| !"\"\\".contains(*c)).collect();
-        if let Ok(challenge) = header::HeaderValue::from_str(&format!("Basic realm=\"{realm}\"")) {
-            reply.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
+        for scheme in self.source.iter().map(|_| BASIC).chain(self.tokens.iter().map(|_| BEARER)) {
+            if let Ok(challenge) = header::HeaderValue::from_str(&format!("{scheme} realm=\"{realm}\"")) {
+                reply.headers_mut().append(header::WWW_AUTHENTICATE, challenge);
+            }
         }
         reply
     }

@@ -1,7 +1,6 @@
 //! [`Caller`]: who has sent a request. The server puts it into the extensions of the request before the handler gets
 //! it.
 
-use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv6Addr};
 
 use hyper::Request;
@@ -10,7 +9,7 @@ use ottla_security::Secret;
 /// The user of a client in this process that sends requests for itself.
 pub(crate) const OWN_USER: &str = "node";
 /// Begins the user of a client in this process that sends requests in the name of somebody else. The name follows in
-/// hexadecimal digits.
+/// hexadecimal digits, and then each group in the same form after a hyphen.
 const FOR_USER: &str = "user-";
 
 /// Who has sent a request.
@@ -58,23 +57,31 @@ impl Caller {
         if user == OWN_USER {
             return Some(Self::Process);
         }
-        let digits = user.strip_prefix(FOR_USER).filter(|digits| digits.len().is_multiple_of(2))?.as_bytes();
-        let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-        let name = digits.chunks(2).map(byte).collect::<Option<Vec<u8>>>()?;
-        Some(Self::User(User { name: String::from_utf8(name).ok()?, address, password: None }))
+        Some(Self::User(User { name: names_in(user)?.into_iter().next()?, address, password: None }))
     }
+}
+
+/// The user and the groups in a login that [`url_for_member`] has created.
+pub(crate) fn names_in(login: &str) -> Option<Vec<String>> {
+    let byte =
+        |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2)?, 16).ok();
+    let name = |digits: &str| String::from_utf8(digits.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?).ok();
+    login.strip_prefix(FOR_USER)?.split('-').map(name).collect()
 }
 
 /// The URL for requests to a server of this process in the name of a user. `own` is its
 /// [`own_url`](crate::HttpServer::own_url). A server that lets in everybody gets them without a name.
 #[must_use]
 pub fn url_for_user(own: &str, user: &str) -> String {
-    let mut login = format!("://{FOR_USER}");
-    for byte in user.bytes() {
-        // Writing to a string does not fail.
-        let _ = write!(login, "{byte:02x}");
-    }
-    own.replacen(&format!("://{OWN_USER}:"), &format!("{login}:"), 1)
+    url_for_member(own, user, &[])
+}
+
+/// As [`url_for_user`], for a user with groups.
+#[must_use]
+pub fn url_for_member(own: &str, user: &str, groups: &[String]) -> String {
+    let digits = |name: &str| name.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let names: Vec<String> = std::iter::once(user).chain(groups.iter().map(String::as_str)).map(digits).collect();
+    own.replacen(&format!("://{OWN_USER}:"), &format!("://{FOR_USER}{}:", names.join("-")), 1)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+use ottla_audit::AuditLog;
 use ottla_config::effect::{self, Effect};
 use ottla_config::{Row, Unserved};
 use ottla_security::Secret;
@@ -44,6 +45,9 @@ pub struct HttpConfig {
     internal: Option<Listener>,
     /// Who may send requests.
     pub authentication: Authentication,
+    /// The audit log of the server.
+    #[doc(hidden)]
+    pub audit: AuditLog,
     ssl: Properties,
     /// The `ssl.*` properties of the whole process.
     shared_ssl: Properties,
@@ -75,6 +79,7 @@ pub struct Sockets {
     pub(crate) has_own: bool,
     pub(crate) hosts: Hosts,
     pub(crate) budget: Arc<Budget>,
+    pub(crate) audit: AuditLog,
 }
 
 impl Sockets {
@@ -135,6 +140,7 @@ impl From<Vec<SocketAddr>> for Sockets {
             listeners: vec![(addresses, false)],
             tls: None,
             users: None,
+            audit: AuditLog::default(),
             has_own: false,
             hosts: Hosts::default(),
             budget: Budget::whole_process(),
@@ -179,6 +185,7 @@ impl HttpConfig {
             is_listed: false,
             internal: None,
             authentication: Authentication::default(),
+            audit: AuditLog::default(),
             ssl: Properties::new(),
             shared_ssl: Properties::new(),
             hosts: Hosts::default(),
@@ -283,6 +290,7 @@ impl HttpConfig {
             listeners,
             tls,
             users: self.authentication.users()?.map(Arc::new),
+            audit: self.audit.clone(),
             has_own: false,
             hosts: self.hosts.with(self.listeners().map(|listener| listener.host.clone())),
             budget: Budget::whole_process(),

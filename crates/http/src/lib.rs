@@ -21,6 +21,8 @@ mod admission;
 mod allowed_urls;
 mod answer;
 mod api;
+mod auditor;
+mod bearer;
 mod body;
 mod budget;
 mod caller;
@@ -55,8 +57,14 @@ mod websocket;
 pub use allowed_urls::{AllowedUrls, Target, is_own_machine};
 pub use answer::Answer;
 pub use api::{Api, ApiError, preflight, respond, respond_to_pages, status_of};
+#[doc(hidden)]
+pub use auditor::Auditor;
+#[doc(hidden)]
+pub use bearer::{Bearer, Groups, Tokens};
 pub use body::{BadRequest, Body, next_piece, read_body, read_body_within};
 pub use budget::{Budget, InUse};
+#[doc(hidden)]
+pub use caller::url_for_member;
 pub use caller::{Caller, User, url_for_user};
 pub use config::{HttpConfig, Sockets};
 pub use hosts::host_of;

@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::task::Poll;
 
+use ottla_audit::AuditLog;
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::random;
 use ottla_security::Secret;
@@ -26,6 +27,7 @@ pub struct Listening {
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) hosts: Hosts,
     pub(crate) budget: Arc<Budget>,
+    pub(crate) audit: AuditLog,
 }
 
 /// Where a server is reached.
@@ -75,7 +77,7 @@ impl Listening {
     /// # Errors
     /// When an address cannot be bound.
     pub async fn bind(listen: impl Into<Sockets>) -> io::Result<Self> {
-        let Sockets { listeners, tls, users, has_own, hosts, budget } = listen.into();
+        let Sockets { listeners, tls, users, has_own, hosts, budget, audit } = listen.into();
         let mut sockets = Vec::new();
         for (addresses, is_secure) in &listeners {
             sockets.push(Socket::bind(addresses, *is_secure, users.clone()).await?);
@@ -91,7 +93,7 @@ impl Listening {
             sockets.push(socket);
         }
         let addresses = Addresses { first: first.address, bound, own_url: own_url.into() };
-        Ok(Self { addresses, sockets, tls, hosts, budget })
+        Ok(Self { addresses, sockets, tls, hosts, budget, audit })
     }
 
     /// The address of the first listener.

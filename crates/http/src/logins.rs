@@ -11,6 +11,7 @@ use ottla_security::Secret;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use crate::bearer::Tokens;
 use crate::login::Login;
 
 /// A valid login is not checked again for this long.
@@ -27,6 +28,12 @@ pub type Checking<'l> = Pin<Box<dyn Future<Output = Result<bool, String>> + Send
 pub trait Logins: fmt::Debug + Send + Sync + 'static {
     /// Checks user and password.
     fn check<'l>(&'l self, login: &'l Login) -> Checking<'l>;
+
+    /// The verifier of bearer tokens, if the same system accepts them.
+    #[doc(hidden)]
+    fn tokens(self: Arc<Self>) -> Option<Arc<dyn Tokens>> {
+        None
+    }
 }
 
 /// Somebody who checks logins. It equals its clones only.

@@ -23,11 +23,18 @@ pub(crate) const ROWS: &[Row] = rows! {
     "ssl.endpoint.identification.algorithm": String = "https", Low, "`https` enables host name verification for requests between servers. An empty value disables it.";
     "ssl.enabled.protocols": List = "TLSv1.2,TLSv1.3", Low, "Enabled TLS versions.";
     "ssl.cipher.suites": List = "", Low, "Enabled cipher suites; empty for the library's default.";
-    "authentication.method": String = "NONE" where OneOf(&["NONE", "BASIC"]), High, "`BASIC` requires authentication for requests.";
+    "authentication.method": String = "NONE" where OneOf(&["NONE", "BASIC", "BEARER", "BASIC,BEARER", "BEARER,BASIC"]), High, "`BASIC` accepts passwords, and `BEARER` accepts tokens of an identity provider.";
     "authentication.realm": String = none, High, "Section of the login configuration that specifies the user file.";
-    "authentication.roles": List = "*", Medium, "A user must have one of these roles; `*` allows all users.";
+    "authentication.roles": List = "*", Medium, "A user must have one of these roles, or a token with one of these groups; `*` allows all users.";
     "authentication.skip.paths": List = "", Medium, "Paths that do not require authentication, such as `/metrics`.";
     "java.security.auth.login.config": String = none, High, "Path to the login configuration.";
+    "oauthbearer.jwks.endpoint.url": String = none, High, "URL of the keys of the identity provider. Required with `BEARER`.";
+    "oauthbearer.expected.issuer": String = none, High, "Issuer of accepted tokens. Required with `BEARER`.";
+    "oauthbearer.expected.audience": List = none, High, "A token must have one of these audiences. Required with `BEARER`.";
+    "oauthbearer.sub.claim.name": String = "sub", Low, "Name of the claim with the username.";
+    "oauthbearer.groups.claim.name": String = "groups", Low, "Name or path of the claim that `authentication.roles` is compared with.";
+    "oauthbearer.ssl.truststore.location": String = none, Low, "Path to the truststore for the identity provider. Defaults to the system's certificate authorities.";
+    "oauthbearer.ssl.truststore.password": Password = none, Low, "Password for that truststore.";
 };
 
 const JAVA_TLS: &str = "it is specific to Java's TLS implementation";

@@ -14,6 +14,7 @@ use hyper::rt::Executor;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Method, Request, StatusCode, header};
+use ottla_audit::{AuditLog, Outcome};
 use ottla_env::log_limit::LogLimit;
 use ottla_env::net::TcpStream;
 use ottla_env::share::Share;
@@ -24,7 +25,9 @@ use ottla_security::Transport;
 use ottla_security::http::HyperStream;
 use tokio::sync::{oneshot, watch};
 
-use crate::admission::{Refused, Users, refusal};
+use crate::admission::{Admitted, Failure, Refused, Users, refusal};
+use crate::auditor::Auditor;
+use crate::bearer::{Bearer, Groups};
 use crate::body::BODIES;
 use crate::budget::{Budget, Measured};
 use crate::caller::{Caller, User};
@@ -45,6 +48,8 @@ const HEALTHZ: &str = "/healthz";
 const METRICS: &str = "/metrics";
 /// How long a client waits after a wrong password, as with Kafka's `connection.failed.authentication.delay.ms`.
 const FAILED_LOGIN_DELAY: Duration = Duration::from_millis(100);
+/// The user in the audit log for requests that a node sends to its own servers.
+const PROCESS: &str = "(node)";
 /// Most bytes of a request's head.
 const MAX_HEAD: usize = 32 << 10;
 const MAX_HEAD_HTTP2: u32 = 32 << 10;
@@ -104,6 +109,7 @@ struct Shared<H> {
     /// Whether only this machine reaches the listener, without a login. It refuses names that a page can lead there.
     is_guarded: bool,
     budget: Arc<Budget>,
+    audit: AuditLog,
 }
 
 impl<H: Handler> Shared<H> {
@@ -115,7 +121,7 @@ impl<H: Handler> Shared<H> {
         client: Caller,
         request: &Request<Incoming>,
         place: &Place,
-    ) -> Result<Caller, Reply> {
+    ) -> Result<Admitted, Reply> {
         if place.is_spare() && !HEALTH.contains(&request.uri().path()) {
             let (_, limit) = self.budget.places.count();
             return Err(refusal(StatusCode::SERVICE_UNAVAILABLE, &format!("all {limit} connections are in use")));
@@ -131,12 +137,12 @@ impl<H: Handler> Shared<H> {
         if let Some(reply) = self.handler.preflight(request) {
             return Err(reply);
         }
-        let Some(users) = &self.users else { return Ok(client) };
+        let Some(users) = &self.users else { return Ok(client.into()) };
         match users.admit(peer.to_canonical(), request.uri().path(), request.headers()).await {
-            Ok(caller) => Ok(caller),
-            Err(Refused { reply, is_wrong }) => {
-                if is_wrong {
-                    self.login_failed(peer).await;
+            Ok(admitted) => Ok(admitted),
+            Err(Refused { reply, failure }) => {
+                if let Some(failure) = failure {
+                    self.login_failed(peer, failure).await;
                 }
                 Err(reply)
             }
@@ -158,13 +164,35 @@ impl<H: Handler> Shared<H> {
         Some(reply(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", out.into_text()))
     }
 
-    /// Counts a wrong password, and makes the next guess wait.
-    async fn login_failed(&self, peer: IpAddr) {
+    fn auditor(&self, address: IpAddr, user: Option<String>) -> Auditor {
+        Auditor { log: self.audit.clone(), server: H::NAME.unwrap_or("console"), user, address }
+    }
+
+    /// Counts the login of a request, and adds its sender to its extensions.
+    fn identify(&self, peer: IpAddr, admitted: Admitted, request: &mut Request<Incoming>) {
+        let Admitted { caller, mechanism, groups, token } = admitted;
+        let user = caller.client().map_or(Some(PROCESS), |(user, _)| user);
+        let auditor = self.auditor(peer, user.map(str::to_owned));
+        if let Some(mechanism) = mechanism {
+            auditor.login(mechanism, Outcome::Success);
+        }
+        let extensions = request.extensions_mut();
+        extensions.insert(caller);
+        extensions.insert(auditor);
+        extensions.insert(Groups(groups));
+        if let Some(token) = token {
+            extensions.insert(Bearer(token));
+        }
+    }
+
+    /// Counts invalid credentials, and makes the next guess wait.
+    async fn login_failed(&self, peer: IpAddr, Failure { mechanism, user, cause }: Failure) {
         static LINES: LogLimit = LogLimit::new();
         self.budget.failed_logins.fetch_add(1, Ordering::Relaxed);
         if let Some(suppressed) = LINES.allow("login") {
-            tracing::warn!(event = "http_login_failed", %peer, suppressed, "an HTTP client sent an invalid username or password");
+            tracing::warn!(event = "http_login_failed", %peer, mechanism, user, cause, suppressed, "an HTTP client failed to authenticate");
         }
+        self.auditor(peer, user).login(mechanism, Outcome::Denied);
         time::sleep(FAILED_LOGIN_DELAY).await;
     }
 }
@@ -285,12 +313,12 @@ impl HttpServer {
 
 /// Starts a task for each listener.
 fn accept_all<H: Handler>(listening: Listening, handler: &Arc<H>) -> Vec<JoinHandle<()>> {
-    let Listening { sockets, tls, hosts, budget, .. } = listening;
+    let Listening { sockets, tls, hosts, budget, audit, .. } = listening;
     let accept = |socket: Socket| {
         let tls = tls.clone().filter(|_| socket.bound.is_secure);
         let (handler, users, budget) = (Arc::clone(handler), socket.users.clone(), Arc::clone(&budget));
         let is_guarded = socket.bound.address.ip().is_loopback() && users.is_none() && handler.refuses_strange_hosts();
-        let shared = Shared { handler, users, hosts: hosts.clone(), is_guarded, budget };
+        let shared = Shared { handler, users, hosts: hosts.clone(), is_guarded, budget, audit: audit.clone() };
         task::spawn("http listener", accept(socket, tls, Arc::new(shared)))
     };
     let mut tasks: Vec<_> = sockets.into_iter().map(accept).collect();
@@ -328,15 +356,23 @@ async fn connection<H: Handler>(
         let address = peer.ip().to_canonical();
         let (transport, name) = match tls {
             Some(tls) => {
-                let transport = tls.accept(stream).await?;
+                let rejected = |error: &io::Error| {
+                    if error.kind() == io::ErrorKind::InvalidData {
+                        shared.auditor(address, None).login("TLS", Outcome::Denied);
+                    }
+                };
+                let transport = tls.accept(stream).await.inspect_err(rejected)?;
                 // A server with logins knows its users by them.
-                let name = if shared.users.is_none() { tls.user(&transport)? } else { None };
+                let name = if shared.users.is_none() { tls.user(&transport).inspect_err(rejected)? } else { None };
                 (transport, name)
             }
             None => (Transport::from(stream), None),
         };
         let client = match name {
-            Some(name) => Caller::User(User { name, address, password: None }),
+            Some(name) => {
+                shared.auditor(address, Some(name.clone())).login("TLS", Outcome::Success);
+                Caller::User(User { name, address, password: None })
+            }
             None => Caller::Anybody(address),
         };
         serve(HyperStream::new(transport), client, peer.ip(), shared, place).await
@@ -369,14 +405,14 @@ async fn serve<H: Handler>(
             let metrics = if admitted.is_ok() { shared.metrics(&request) } else { None };
             let reply = match (metrics, admitted) {
                 (Some(metrics), _) => metrics,
-                (None, Ok(caller)) => {
+                (None, Ok(admitted)) => {
                     let has_login = request.headers().contains_key(header::AUTHORIZATION);
-                    request.extensions_mut().insert(caller);
+                    shared.identify(peer, admitted, &mut request);
                     let handled = shared.handler.handle(peer, request);
                     let reply = BODIES.scope(shared.budget.bodies.clone(), handled).await;
                     // The console passes logins on to a Kafka listener.
                     if has_login && reply.status() == StatusCode::UNAUTHORIZED {
-                        shared.login_failed(peer).await;
+                        shared.login_failed(peer, Failure::of_password(None)).await;
                     }
                     reply
                 }

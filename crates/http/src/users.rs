@@ -17,7 +17,9 @@ use ottla_security::Secret;
 use ottla_security::sasl::jaas::JaasConfig;
 
 use crate::admission::{Source, Users};
+use crate::bearer::{PREFIX, Provider};
 use crate::logins::{Checker, Logins, ValidLogins};
+use crate::properties::ROWS;
 
 /// Begins the name of Kafka Connect's login module, whose users have no roles.
 const KAFKA: &str = "org.apache.kafka.";
@@ -27,6 +29,11 @@ const KAFKA: &str = "org.apache.kafka.";
 pub struct Authentication {
     /// `authentication.method=BASIC`.
     pub is_basic: bool,
+    /// Whether `authentication.method` includes `BEARER`.
+    #[doc(hidden)]
+    pub is_bearer: bool,
+    /// The `oauthbearer.*` properties, without that prefix.
+    provider: BTreeMap<String, Secret>,
     /// `authentication.realm`: the section of the login configuration.
     pub realm: String,
     /// `authentication.roles`: a user needs one of them. Empty or `*` for every user.
@@ -85,17 +92,23 @@ impl Authentication {
     pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<bool, &'static str> {
         match name {
             "authentication.method" => {
-                self.is_basic = match value.to_ascii_uppercase().as_str() {
-                    "BASIC" => true,
-                    "NONE" | "" => false,
-                    _ => return Err("NONE or BASIC"),
+                (self.is_basic, self.is_bearer) = match value.to_ascii_uppercase().replace(' ', "").as_str() {
+                    "BASIC" => (true, false),
+                    "BEARER" => (false, true),
+                    "BASIC,BEARER" | "BEARER,BASIC" => (true, true),
+                    "NONE" | "" => (false, false),
+                    _ => return Err("NONE, BASIC, BEARER or BASIC,BEARER"),
                 }
             }
             "authentication.realm" => value.clone_into(&mut self.realm),
             "authentication.roles" => self.roles = list(value),
             "authentication.skip.paths" => self.open_paths = list(value),
             "java.security.auth.login.config" => value.clone_into(&mut self.login_config),
-            _ => return Ok(false),
+            _ => match name.strip_prefix(PREFIX).filter(|_| ROWS.iter().any(|row| row.name == name)) {
+                Some(name) if value.is_empty() => drop(self.provider.remove(name)),
+                Some(name) => drop(self.provider.insert(name.to_owned(), value.into())),
+                None => return Ok(false),
+            },
         }
         Ok(true)
     }
@@ -113,19 +126,39 @@ impl Authentication {
 
     /// Reads the users; `None` for a server that takes requests of everybody.
     pub(crate) fn users(&self) -> io::Result<Option<Users>> {
-        if !self.is_basic {
-            return Ok(None);
+        if !self.is_bearer && self.provider.contains_key("jwks.endpoint.url") {
+            return Err(invalid(format!(
+                "{PREFIX}jwks.endpoint.url has no effect: add BEARER to authentication.method"
+            )));
         }
+        let source = self.is_basic.then(|| self.source()).transpose()?;
+        let mut users = Users::new(&self.realm, self.open_paths.clone(), source);
+        if self.is_bearer {
+            users.roles = self.required_roles().to_vec();
+            users.tokens = Some(match self.checker.clone().and_then(|checker| checker.0.tokens()) {
+                Some(tokens) => tokens,
+                None => Arc::new(Provider::start(&self.provider, !users.roles.is_empty())?),
+            });
+        }
+        Ok((self.is_basic || self.is_bearer).then_some(users))
+    }
+
+    /// A user needs one of these roles, unless there are none.
+    fn required_roles(&self) -> &[String] {
+        if self.roles.iter().any(|role| role.starts_with('*')) { &[] } else { &self.roles }
+    }
+
+    /// Reads the users that have a password.
+    fn source(&self) -> io::Result<Source> {
         let Self { realm, login_config, .. } = self;
-        let users = |source| Some(Users::new(realm, self.open_paths.clone(), source));
         if login_config.is_empty() {
             if let Some(checker) = &self.checker {
-                if !self.roles.is_empty() && !self.roles.iter().any(|role| role.starts_with('*')) {
+                if !self.required_roles().is_empty() {
                     return Err(invalid(
                         "authentication.roles requires a user file: specify it in java.security.auth.login.config",
                     ));
                 }
-                return Ok(users(Source::Checker(Arc::new(ValidLogins::new(checker.clone())))));
+                return Ok(Source::Checker(Arc::new(ValidLogins::new(checker.clone()))));
             }
             return Err(invalid(
                 "java.security.auth.login.config must specify the file that contains the login module",
@@ -142,7 +175,7 @@ impl Authentication {
         let has_roles = !module.module.starts_with(KAFKA);
         let passwords = self.passwords(&read_file("file", file)?, has_roles);
         let passwords = passwords.map_err(|cause| invalid(format!("{file}: {cause}")))?;
-        Ok(users(Source::File(passwords)))
+        Ok(Source::File(passwords))
     }
 
     /// Reads the lines of users. Those without a role that is needed cannot log in.
@@ -207,7 +240,7 @@ mod tests {
             headers.insert(header::AUTHORIZATION, basic_authorization(login).parse().unwrap());
         }
         let admitted = Runtime::new(1).unwrap().block_on(users.admit(Ipv4Addr::LOCALHOST.into(), path, &headers));
-        admitted.map_err(Box::new)
+        admitted.map(|admitted| admitted.caller).map_err(Box::new)
     }
 
     fn admits(users: &Users, path: &str, login: &str) -> bool {
@@ -224,12 +257,12 @@ mod tests {
         assert!(["alice:wonder", "bob:bob", "carol:x"].iter().all(|login| admits(&users, "/", login)));
         assert!(["alice:", "bob:Bob", "dave:x", "alice:wonder,admin"].iter().all(|login| !admits(&users, "/", login)));
         assert!(["/health", "/info/a", "/livez"].iter().all(|path| ask(&users, path, None).is_ok()));
-        let Refused { reply, is_wrong } = *ask(&users, "/healthy", None).unwrap_err();
+        let Refused { reply, failure } = *ask(&users, "/healthy", None).unwrap_err();
         assert_eq!(
-            (reply.status().as_u16(), &reply.headers()["www-authenticate"], is_wrong),
+            (reply.status().as_u16(), &reply.headers()["www-authenticate"], failure.is_some()),
             (401, &header::HeaderValue::from_static("Basic realm=\"Realm\""), false)
         );
-        assert!(ask(&users, "/healthy", Some("alice:guess")).unwrap_err().is_wrong);
+        assert!(ask(&users, "/healthy", Some("alice:guess")).unwrap_err().failure.is_some());
         let Ok(Caller::User(User { name, password, .. })) = ask(&users, "/", Some("alice:wonder")) else { panic!() };
         assert_eq!((name.as_str(), password), ("alice", None), "no other server knows the password");
         let users =
@@ -261,6 +294,6 @@ mod tests {
             let error = authentication(&dir, module, users, &[properties]).users().unwrap_err().to_string();
             assert!(error.contains(cause), "{error}");
         }
-        assert!(Authentication::default().set("authentication.method", "BEARER").is_err());
+        assert!(Authentication::default().set("authentication.method", "DIGEST").is_err());
     }
 }

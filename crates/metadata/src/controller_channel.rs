@@ -14,6 +14,10 @@ use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 
+/// The tagged field of a forwarded principal that contains its groups, as a JSON array of names.
+#[doc(hidden)]
+pub const GROUPS_TAG: u32 = 10_000;
+
 /// Origin of a request: used for authorization and logs, and for an Envelope.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestOrigin {
@@ -87,6 +91,19 @@ pub type Timeline<'a> = Pin<Box<dyn Future<Output = Option<Vec<String>>> + Send 
 pub trait ControllerChannel: Send + Sync {
     /// Sends an encoded request body, without header. Returns the response body of the same version.
     fn request<'a>(&'a self, context: RequestOrigin, api_key: i16, version: i16, body: Vec<u8>) -> ChannelResponse<'a>;
+
+    /// As [`Self::request`], for a client with groups. A remote controller receives them in [`GROUPS_TAG`].
+    #[doc(hidden)]
+    fn request_with_groups<'a>(
+        &'a self,
+        context: RequestOrigin,
+        _groups: &'a [u8],
+        api_key: i16,
+        version: i16,
+        body: Vec<u8>,
+    ) -> ChannelResponse<'a> {
+        self.request(context, api_key, version, body)
+    }
 
     /// Whether the active controller runs in this process.
     fn is_active(&self) -> bool {

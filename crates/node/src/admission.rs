@@ -5,6 +5,7 @@
 //! listener without a login, and only while no authorizer protects the cluster. Otherwise it answers 401, and names the
 //! way out.
 
+use ottla_console::{Access, Options};
 use ottla_http::Sockets;
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::listeners::{Address, HttpListener, Listener, SecurityProtocol};
@@ -40,6 +41,19 @@ pub(crate) fn guarded(
     };
     tracing::warn!(event = "http_server_closed", listener = key, address = %listener.bind, "requests are rejected with 401 because {way_out}");
     sockets.for_nobody(&way_out)
+}
+
+/// Warns if remote browsers can use the permissions that `User:ANONYMOUS` has on a private listener.
+pub(crate) fn warn_of_anonymous_console(options: &Options, config: &BrokerConfig, key: &str, listener: &HttpListener) {
+    let has_users = options.listen.has_users() || wants_certificates(config, key, listener);
+    let is_remote = options.access != Access::None && !options.console_hosts.is_empty();
+    if is_remote && !has_users && !config.authorizer_class_name.is_empty() && admits_strangers(config) {
+        tracing::warn!(
+            event = "console_anonymous",
+            remedy = users(config, key),
+            "the console does not authenticate its users, who have the permissions of User:ANONYMOUS"
+        );
+    }
 }
 
 /// Whether a server lets in only clients with a certificate that it trusts.

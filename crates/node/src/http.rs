@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_audit::AuditLog;
 use ottla_broker::Broker;
 use ottla_broker::lifecycle::BoundListener;
 use ottla_broker::metrics::lag;
+use ottla_broker::security::node_security::NodeSecurity;
 use ottla_console::{Access, Options};
 use ottla_env::task::JoinHandle;
 use ottla_env::{task, time};
@@ -13,6 +15,7 @@ use ottla_http::HttpServer;
 use ottla_metadata::config::BrokerConfig;
 use tokio::sync::watch;
 
+use crate::admission::warn_of_anonymous_console;
 use crate::budgets::Budgets;
 use crate::http_config::{http_config, served, sockets};
 use crate::schema_registry;
@@ -38,9 +41,12 @@ impl Http {
         config: &Arc<BrokerConfig>,
         budgets: &Arc<Budgets>,
         bound: &[BoundListener],
+        security: &Arc<NodeSecurity>,
+        audit: &AuditLog,
     ) -> anyhow::Result<Self> {
-        let status = Arc::new(Status::new(config, budgets, bound));
+        let status = Arc::new(Status::new(config, budgets, bound, security, audit));
         let users = ClusterUsers::new(&status);
+        status.set_users(&users);
         let Some(listener) = &config.ottla_http_listener else {
             return Ok(Self { status, users, server: None, beating: None });
         };
@@ -55,6 +61,7 @@ impl Http {
             },
             console_hosts: config.ottla_console_hosts.clone(),
         };
+        warn_of_anonymous_console(&options, config, KEY, listener);
         let outcome = ottla_console::start(options, Arc::clone(&status) as _).await;
         let server = served(outcome, config, KEY, listener, "console and metrics")?;
         let beating = server.is_some().then(|| {
@@ -99,5 +106,6 @@ impl Http {
         if let Some(beating) = self.beating {
             beating.abort();
         }
+        self.status.audit.close().await;
     }
 }

@@ -58,6 +58,11 @@ pub(crate) async fn sockets(
 ) -> anyhow::Result<Sockets> {
     let addresses = addresses(&listener.bind).await.with_context(|| format!("{key}: {}", listener.bind))?;
     let mut http = http.clone();
+    anyhow::ensure!(
+        !http.authentication.is_bearer || users.status.token_verifiers().next().is_some(),
+        "{key}.authentication.method: BEARER requires a broker listener with OAUTHBEARER"
+    );
+    http.audit = users.status.audit.clone();
     http.authentication.set_logins(Arc::clone(users) as _);
     http.at(addresses).with_context(|| key.to_owned())
 }

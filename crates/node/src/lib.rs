@@ -4,6 +4,7 @@
 #![cfg_attr(not(all(feature = "rest-proxy", feature = "sql")), allow(dead_code, reason = "the servers share it"))]
 
 mod admission;
+mod audit;
 mod balance;
 mod broker;
 mod budgets;
@@ -30,6 +31,7 @@ mod schema_subjects;
 #[cfg(feature = "sql")]
 mod sql;
 mod status;
+mod token_users;
 mod users;
 
 pub use node::Node;

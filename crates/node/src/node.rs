@@ -34,7 +34,7 @@ use crate::http::Http;
 use crate::rest_proxy;
 #[cfg(feature = "sql")]
 use crate::sql::{self, Statements};
-use crate::{cargo_features, controller, listeners, remote_log, schema_registry, schema_subjects};
+use crate::{audit, cargo_features, controller, listeners, remote_log, schema_registry, schema_subjects};
 
 /// Time for the controller to end its log.
 const CONTROLLER_PATIENCE: Duration = Duration::from_secs(30);
@@ -89,7 +89,8 @@ impl Node {
         let mut listening = listeners::describe(&bound)?;
         // Probes ask from the first moment on: recovery may take minutes.
         let budgets = Budgets::new(config);
-        let http = Http::start(config, &budgets, &bound).await?;
+        let audit = audit::open(config)?;
+        let http = Http::start(config, &budgets, &bound, &security, &audit).await?;
         if let Some(url) = http.url() {
             listening.push_str(&format!(", {url}"));
         }
@@ -111,7 +112,7 @@ impl Node {
         };
         let controller = Arc::new(starting.await?);
         http.status().set_controller(&controller);
-        let server = ServerContext::new(Parts {
+        let parts = Parts {
             config: Arc::clone(config),
             cluster_id: Arc::from(cluster_id),
             features: features::supported().map(|(name, min, max)| SupportedFeature { name, min, max }).collect(),
@@ -120,7 +121,8 @@ impl Node {
             security,
             authorizer: authorizer.clone().map_or_else(|| Arc::new(AllowAll) as _, |authorizer| authorizer as _),
             quota,
-        });
+        };
+        let server = ServerContext::with_audit_log(parts, audit);
         http.status().set_server(&server);
         let (of_controller, of_broker): (Vec<BoundListener>, Vec<BoundListener>) =
             bound.into_iter().partition(|bound| bound.listener.is_controller);

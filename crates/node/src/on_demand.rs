@@ -42,7 +42,8 @@ pub(crate) async fn start<S: Service>(
         return Ok(None);
     }
     let http = http_config(&broker.config, key, listener)?;
-    let needs_tokens = needs_tokens && !http.authentication.needs_logins();
+    let is_bearer_only = http.authentication.is_bearer && !http.authentication.is_basic;
+    let needs_tokens = needs_tokens && !http.authentication.needs_logins() && !is_bearer_only;
     let listen = guarded(sockets(&http, key, listener, users).await?, &broker.config, key, listener, needs_tokens);
     let listen = listen.with_budget(budgets.of(key));
     let listen = if serves_console { listen.with_own_clients() } else { listen };

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_broker::Broker;
-use ottla_http::{HttpConfig, OnDemand, User, url_for_user};
+use ottla_http::{Bearer, HttpConfig, OnDemand, User, url_for_member, url_for_user};
 use ottla_rest_proxy::{Connecting, RestConfig, RestProxy, UserClient, UserClients};
 
 use crate::budgets::Budgets;
@@ -61,6 +61,12 @@ impl UserClients for Own {
             let registry = self.schemas.as_deref().map(|schemas| url_for_user(schemas, &user.name));
             Ok(client.map(|client| UserClient { registry, ..client }))
         })
+    }
+
+    fn of_token(&self, user: &User, token: &Bearer, groups: &[String]) -> Result<UserClient, String> {
+        let connection = self.users.bearers.connect(token)?;
+        let registry = self.schemas.as_deref().map(|schemas| url_for_member(schemas, &user.name, groups));
+        Ok(UserClient { until: Some(connection.until()), client: connection.client, registry })
     }
 
     fn admits_everybody(&self) -> bool {

@@ -6,15 +6,14 @@ use std::sync::Arc;
 use ottla_broker::Broker;
 use ottla_broker::security::Principal;
 use ottla_broker::security::authorizer::{Requester, Resource};
+use ottla_broker::security::decision::Decision;
 use ottla_client::rights::{Access, ResourceType, Rights};
-use ottla_env::log_limit::LogLimit;
 
 /// Asks the authorizer of the cluster about users of the HTTP servers.
 pub(crate) struct ClusterRights {
     broker: Arc<Broker>,
     /// The name of the server in log lines.
     server: &'static str,
-    denied: LogLimit,
 }
 
 impl fmt::Debug for ClusterRights {
@@ -28,7 +27,7 @@ pub(crate) fn rights(broker: &Arc<Broker>, server: &'static str) -> Option<Arc<d
     if broker.config.authorizer_class_name.is_empty() {
         return None;
     }
-    Some(Arc::new(ClusterRights { broker: Arc::clone(broker), server, denied: LogLimit::new() }))
+    Some(Arc::new(ClusterRights { broker: Arc::clone(broker), server }))
 }
 
 fn resource<'a>(access: &Access<'a>) -> Resource<'a> {
@@ -42,18 +41,41 @@ fn resource<'a>(access: &Access<'a>) -> Resource<'a> {
     }
 }
 
+impl ClusterRights {
+    /// Calls `with` for a denial of the access.
+    fn denial<T>(&self, access: &Access<'_>, groups: &[String], with: impl FnOnce(Decision<'_>) -> T) -> T {
+        let groups: Vec<Principal> = groups.iter().map(|name| Principal::group(name)).collect();
+        with(Decision {
+            requester: Requester { principal: &Principal::user(access.user), address: access.address },
+            groups: &groups,
+            operation: access.operation,
+            resource: resource(access),
+            api: self.server,
+            is_allowed: false,
+        })
+    }
+}
+
 impl Rights for ClusterRights {
     fn allows(&self, access: &Access<'_>) -> bool {
-        let principal = Principal::user(access.user);
-        let requester = Requester { principal: &principal, address: access.address };
-        self.broker.server.authorizer.allows(requester, access.operation, resource(access))
+        self.allows_member(access, &[])
     }
 
     fn log_denied(&self, access: &Access<'_>) {
-        if let Some(suppressed) = self.denied.allow(self.server) {
-            let Access { user, address, operation, resource_type, .. } = access;
-            tracing::info!(event = "authorization_denied", principal = %Principal::user(user), host = %address, %operation, %resource_type,
-                resource = resource(access).name(), api = self.server, suppressed, "denied an operation");
-        }
+        self.log_denied_member(access, &[]);
+    }
+
+    fn allows_member(&self, access: &Access<'_>, groups: &[String]) -> bool {
+        let server = &self.broker.server;
+        self.denial(access, groups, |asked| {
+            let is_allowed =
+                server.authorizer.allows_member(asked.requester, asked.groups, asked.operation, asked.resource);
+            Decision { is_allowed, ..asked }.log(server);
+            is_allowed
+        })
+    }
+
+    fn log_denied_member(&self, access: &Access<'_>, groups: &[String]) {
+        self.denial(access, groups, |denial| denial.reject(&self.broker.server, self.server));
     }
 }

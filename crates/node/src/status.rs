@@ -2,29 +2,35 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use ottla_audit::AuditLog;
 use ottla_broker::lifecycle::BoundListener;
 use ottla_broker::request_times::Stage;
+use ottla_broker::security::node_security::NodeSecurity;
 use ottla_broker::telemetry::PushedMetrics;
 use ottla_broker::{Broker, ServerContext};
 use ottla_client::config::TlsConfig;
-use ottla_console::{Check, ClientMetrics, Entrance, Figures, Node, Probe, Rebalance, Servers};
+use ottla_console::{Check, ClientMetrics, Connecting, Entrance, Figures, Node, Probe, Rebalance, Servers};
 use ottla_controller::QuorumController;
 use ottla_env::task::Workers;
 use ottla_env::time::{self, Instant};
+use ottla_http::{Bearer, User};
 use ottla_link::service::Links;
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::listeners::{Address, SecurityProtocol};
 use ottla_metrics::Exposition;
 use ottla_protocol::api::ApiKey;
+use ottla_security::ClientSecurity;
+use ottla_security::sasl::token_verifier::TokenVerifier;
 use parking_lot::Mutex;
 
 use crate::admission::admits_strangers;
 use crate::budgets::Budgets;
 use crate::catch_up::{CatchUp, quorum_lag, replica_lag};
 use crate::metrics;
+use crate::users::ClusterUsers;
 
 /// The worker threads are stuck if they give no sign for this long.
 const STUCK_MS: i64 = 15_000;
@@ -50,6 +56,9 @@ fn best(offered: &[&'static str]) -> Option<&'static str> {
 pub(crate) struct Status {
     config: Arc<BrokerConfig>,
     budgets: Arc<Budgets>,
+    security: Arc<NodeSecurity>,
+    pub(crate) audit: AuditLog,
+    users: OnceLock<Weak<ClusterUsers>>,
     /// Protocols, names and addresses of the listeners for clients, in the order in which the console prefers them.
     entrances: Vec<(SecurityProtocol, String, String)>,
     host_names: Vec<String>,
@@ -78,7 +87,13 @@ impl std::fmt::Debug for Status {
 
 impl Status {
     /// The status of a node whose listeners are bound. Call it on the runtime of these listeners.
-    pub(crate) fn new(config: &Arc<BrokerConfig>, budgets: &Arc<Budgets>, bound: &[BoundListener]) -> Self {
+    pub(crate) fn new(
+        config: &Arc<BrokerConfig>,
+        budgets: &Arc<Budgets>,
+        bound: &[BoundListener],
+        security: &Arc<NodeSecurity>,
+        audit: &AuditLog,
+    ) -> Self {
         let entrance = |bound: &BoundListener| {
             let bind = &bound.listener.bind;
             let host = if bind.is_wildcard() { "127.0.0.1".to_owned() } else { bind.host.clone() };
@@ -89,6 +104,9 @@ impl Status {
         Self {
             config: Arc::clone(config),
             budgets: Arc::clone(budgets),
+            security: Arc::clone(security),
+            audit: audit.clone(),
+            users: OnceLock::new(),
             entrances,
             host_names: bound.iter().map(|bound| bound.listener.advertised.host.clone()).collect(),
             controller: OnceLock::new(),
@@ -132,6 +150,10 @@ impl Status {
     }
 
     /// The servers beside the cluster that the console asks.
+    pub(crate) fn set_users(&self, users: &Arc<ClusterUsers>) {
+        let _ = self.users.set(Arc::downgrade(users));
+    }
+
     pub(crate) fn set_servers(&self, servers: Servers) {
         let _ = self.servers.set(servers);
     }
@@ -194,6 +216,23 @@ impl Status {
         self.usable(choose).find(|entrance| entrance.mechanism.is_some())
     }
 
+    /// The broker listeners with OAUTHBEARER, with their verifiers. Those that read groups come first, so that a token
+    /// that several accept keeps its groups.
+    pub(crate) fn token_verifiers(&self) -> impl Iterator<Item = (&str, &TokenVerifier)> {
+        let all =
+            self.entrances.iter().filter_map(|(_, name, _)| Some((name.as_str(), self.security.token_verifier(name)?)));
+        let (with_groups, others): (Vec<_>, Vec<_>) = all.partition(|(_, verifier)| verifier.groups_claim.is_some());
+        with_groups.into_iter().chain(others)
+    }
+
+    /// The address and the TLS configuration of a listener; `None` if a client in this process cannot use it.
+    pub(crate) fn connection_to(&self, listener: &str) -> Option<(&str, ClientSecurity)> {
+        let (protocol, _, address) = self.entrances.iter().find(|(_, name, _)| name == listener)?;
+        let tls = self.security.client_within(listener);
+        (tls.is_some() == (*protocol == SecurityProtocol::SaslSsl))
+            .then(|| (address.as_str(), ClientSecurity::new(tls, None)))
+    }
+
     /// The listener for logins with delegation tokens.
     pub(crate) fn entrance_for_tokens(&self) -> Option<Entrance> {
         let choose = |offered: &[&'static str]| best(offered).filter(|name| name.starts_with("SCRAM"));
@@ -249,6 +288,7 @@ impl Node for Status {
         let mut out = Exposition::default();
         metrics::process(self.idle(), &mut out);
         self.budgets.metrics(&mut out);
+        self.audit.metrics(&mut out);
         if let Some(controller) = self.controller.get() {
             metrics::quorum(controller, &mut out);
         }
@@ -304,6 +344,29 @@ impl Node for Status {
 
     fn entrance(&self) -> Option<Entrance> {
         self.usable(best).next()
+    }
+
+    fn entrance_of(&self, user: &str) -> Option<Entrance> {
+        Self::entrance_of(self, user)
+    }
+
+    fn has_authorizer(&self) -> bool {
+        !self.config.authorizer_class_name.is_empty()
+    }
+
+    fn connect_as<'a>(&'a self, user: &'a User, token: Option<&'a Bearer>) -> Connecting<'a> {
+        Box::pin(async move {
+            let ready = self.users.get().and_then(Weak::upgrade).zip(self.broker.get());
+            let (users, broker) = ready.ok_or("the node is not serving clients yet")?;
+            match token {
+                Some(token) => users.bearers.connect(token).map(|connection| connection.client),
+                None => users.delegated(broker, user).await.map(|(client, _)| client),
+            }
+        })
+    }
+
+    fn audit_log(&self) -> AuditLog {
+        self.audit.clone()
     }
 
     fn servers(&self) -> Servers {

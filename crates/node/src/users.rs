@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   user and password ── a Kafka listener of the node, which checks them
-//!   a user's request to the REST proxy ──┬── with a password: a connection with it
+//!   a request to proxy or console ──────┬── with a password: a connection with it
 //!                                        └── by a file of users or a certificate: a connection with a delegation token
 //! ```
 
@@ -16,7 +16,7 @@ use ottla_client::config::ConfigError;
 use ottla_client::{Admin, ClientConfig, Cluster};
 use ottla_env::collections::HashMap;
 use ottla_env::time::{self, Instant};
-use ottla_http::{Checking, Login, Logins, User};
+use ottla_http::{Checking, Login, Logins, Tokens, User};
 #[cfg(feature = "rest-proxy")]
 use ottla_rest_proxy::UserClient;
 use ottla_security::sasl::{self, Mechanism};
@@ -26,6 +26,7 @@ use tokio::sync::Semaphore;
 
 use crate::schema_registry;
 use crate::status::Status;
+use crate::token_users::TokenUsers;
 
 /// Time for an operation of a user's client with all its retries.
 const PATIENCE_MS: &str = "10000";
@@ -41,7 +42,8 @@ const WARNING_PAUSE: Duration = Duration::from_secs(600);
 
 /// Checks the users of the HTTP servers, and connects to the cluster as them.
 pub(crate) struct ClusterUsers {
-    status: Arc<Status>,
+    pub(crate) status: Arc<Status>,
+    pub(crate) bearers: Arc<TokenUsers>,
     /// Connections with a token, by user.
     tokens: Mutex<HashMap<String, Bearer>>,
     /// The place of the request that makes a token. Others of its user find the token when they get the place.
@@ -73,7 +75,7 @@ fn text(error: impl fmt::Display) -> String {
 }
 
 /// The properties that all clients of users have.
-fn patient(mut config: ClientConfig) -> Result<ClientConfig, ConfigError> {
+pub(crate) fn patient(mut config: ClientConfig) -> Result<ClientConfig, ConfigError> {
     for (name, value) in
         [("client.id", "http-user"), ("default.api.timeout.ms", PATIENCE_MS), ("request.timeout.ms", PATIENCE_MS)]
     {
@@ -85,7 +87,13 @@ fn patient(mut config: ClientConfig) -> Result<ClientConfig, ConfigError> {
 impl ClusterUsers {
     pub(crate) fn new(status: &Arc<Status>) -> Arc<Self> {
         let (status, making) = (Arc::clone(status), Semaphore::new(1));
-        Arc::new(Self { status, tokens: Mutex::default(), making, warned: Mutex::default() })
+        Arc::new(Self {
+            bearers: TokenUsers::new(&status),
+            status,
+            tokens: Mutex::default(),
+            making,
+            warned: Mutex::default(),
+        })
     }
 
     /// A connection with a password.
@@ -108,6 +116,12 @@ impl ClusterUsers {
         if broker.config.authorizer_class_name.is_empty() {
             return Ok(None);
         }
+        let (client, until) = self.delegated(broker, user).await?;
+        Ok(Some(UserClient { client, registry: None, until: Some(until) }))
+    }
+
+    /// The connection of a user with a delegation token, and the time at which the token must be replaced.
+    pub(crate) async fn delegated(&self, broker: &Arc<Broker>, user: &User) -> Result<(ClientConfig, Instant), String> {
         let Bearer { client, until, .. } = match self.known(&user.name) {
             Some(known) => known,
             None => {
@@ -120,7 +134,7 @@ impl ClusterUsers {
                 }
             }
         };
-        Ok(Some(UserClient { client, registry: None, until: Some(until) }))
+        Ok((client, until))
     }
 
     /// Logs that a user has no connection, but not for each request.
@@ -128,7 +142,7 @@ impl ClusterUsers {
         let mut warned = self.warned.lock();
         if warned.is_none_or(|last| last.elapsed() >= WARNING_PAUSE) {
             *warned = Some(Instant::now());
-            tracing::warn!(user = user.name, error, "the REST proxy cannot connect to the cluster as its user");
+            tracing::warn!(user = user.name, error, "an HTTP server cannot connect to the cluster as its user");
         }
     }
 
@@ -197,6 +211,10 @@ fn login_module(token: &DelegationToken) -> String {
 }
 
 impl Logins for ClusterUsers {
+    fn tokens(self: Arc<Self>) -> Option<Arc<dyn Tokens>> {
+        Some(Arc::clone(&self.bearers) as _)
+    }
+
     fn check<'l>(&'l self, login: &'l Login) -> Checking<'l> {
         Box::pin(async move {
             let accepted = Cluster::accepts_login(&self.with_password(login)?).await;

@@ -25,7 +25,7 @@ pub(crate) fn propagate(config: &mut RestConfig) -> io::Result<()> {
     let is_login = |name: &&String| name.starts_with("sasl.") || name.starts_with("security.");
     let own = config.producer.keys().chain(config.consumer.keys()).find(is_login);
     let cause = match own {
-        _ if !config.http.authentication.needs_logins() => {
+        _ if !config.http.authentication.needs_logins() || config.http.authentication.is_bearer => {
             Some("requires authentication.method=BASIC without java.security.auth.login.config".to_owned())
         }
         _ if !config.client.security.has_password() => Some(

@@ -17,7 +17,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_client::ClientConfig;
 use ottla_env::time::Instant;
-use ottla_http::{Caller, Memory, User};
+use ottla_http::{Bearer, Caller, Memory, User};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -57,6 +57,15 @@ pub trait UserClients: fmt::Debug + Send + Sync + 'static {
     /// The connection of a user.
     fn of<'u>(&'u self, user: &'u User) -> Connecting<'u>;
 
+    /// The connection of a user with a bearer token. It is requested again for each request, with the current token.
+    ///
+    /// # Errors
+    /// The reason why there is no connection.
+    #[doc(hidden)]
+    fn of_token(&self, _user: &User, _token: &Bearer, _groups: &[String]) -> Result<UserClient, String> {
+        Err("bearer tokens cannot be passed on to the cluster".to_owned())
+    }
+
     /// Whether a client without a login may use the connection of the proxy.
     fn admits_everybody(&self) -> bool;
 }
@@ -72,10 +81,18 @@ pub(crate) struct Limits {
     pub(crate) traffic: Arc<Traffic>,
 }
 
+/// Requests with equal identities share their clients and consumers.
+#[derive(Debug, Clone)]
+struct Identity {
+    user: User,
+    /// The groups of a bearer token. They stay the same when the token is renewed.
+    groups: Option<Arc<[String]>>,
+}
+
 /// The proxy of a user.
 #[derive(Debug)]
 struct Own {
-    user: User,
+    identity: Identity,
     proxy: Arc<Proxy>,
     used: Instant,
     until: Option<Instant>,
@@ -92,13 +109,18 @@ pub(crate) struct Proxies {
 }
 
 impl Own {
-    fn is_of(&self, user: &User) -> bool {
-        self.user.name == user.name && self.user.password == user.password
+    fn is_of(&self, other: &Identity) -> bool {
+        let Identity { user, groups } = &self.identity;
+        user.name == other.user.name && user.password == other.user.password && *groups == other.groups
     }
 
     fn is_over(&self) -> bool {
         self.until.is_some_and(|until| until <= Instant::now())
     }
+}
+
+fn unavailable(cause: String) -> Fault {
+    Fault::new(503, cause)
 }
 
 impl Proxies {
@@ -123,14 +145,27 @@ impl Proxies {
 
     /// The proxy for a request.
     pub(crate) async fn of(&self, caller: &Caller) -> Result<Arc<Proxy>, Fault> {
-        let common =
-            || self.common.clone().ok_or_else(|| Fault::new(AUTHENTICATION, "The request requires authentication."));
-        let (Caller::User(user), Some(clients)) = (caller, &self.config.users) else { return common() };
-        if let Some(known) = self.known(user) {
+        let (Caller::User(user), Some(clients)) = (caller, &self.config.users) else { return self.common() };
+        let identity = Identity { user: user.clone(), groups: None };
+        if let Some(known) = self.known(&identity) {
             return Ok(known);
         }
-        let unavailable = |cause: String| Fault::new(503, cause);
-        let Some(found) = clients.of(user).await.map_err(unavailable)? else { return common() };
+        let Some(found) = clients.of(user).await.map_err(unavailable)? else { return self.common() };
+        self.with_client(&identity, found)
+    }
+
+    /// The proxy for a request with a bearer token.
+    pub(crate) fn of_token(&self, user: &User, token: &Bearer, groups: Arc<[String]>) -> Result<Arc<Proxy>, Fault> {
+        let Some(clients) = &self.config.users else { return self.common() };
+        let found = clients.of_token(user, token, &groups).map_err(unavailable)?;
+        self.with_client(&Identity { user: user.clone(), groups: Some(groups) }, found)
+    }
+
+    fn common(&self) -> Result<Arc<Proxy>, Fault> {
+        self.common.clone().ok_or_else(|| Fault::new(AUTHENTICATION, "The request requires authentication."))
+    }
+
+    fn with_client(&self, user: &Identity, found: UserClient) -> Result<Arc<Proxy>, Fault> {
         if let Some(renewed) = self.renewed(user, &found) {
             return Ok(renewed);
         }
@@ -143,7 +178,7 @@ impl Proxies {
         self.add(user, Arc::new(proxy), found.until)
     }
 
-    fn known(&self, user: &User) -> Option<Arc<Proxy>> {
+    fn known(&self, user: &Identity) -> Option<Arc<Proxy>> {
         let mut own = self.own.lock();
         let known = own.iter_mut().find(|own| own.is_of(user) && !own.is_over())?;
         known.used = Instant::now();
@@ -151,7 +186,7 @@ impl Proxies {
     }
 
     /// The proxy of a user whose connection got another login. Its consumers go on.
-    fn renewed(&self, user: &User, found: &UserClient) -> Option<Arc<Proxy>> {
+    fn renewed(&self, user: &Identity, found: &UserClient) -> Option<Arc<Proxy>> {
         let mut own = self.own.lock();
         let known =
             own.iter_mut().find(|own| own.is_of(user) && own.proxy.config.client.security == found.client.security)?;
@@ -160,7 +195,7 @@ impl Proxies {
     }
 
     /// Remembers the proxy of a user. It takes the place of one that is not used any more.
-    fn add(&self, user: &User, proxy: Arc<Proxy>, until: Option<Instant>) -> Result<Arc<Proxy>, Fault> {
+    fn add(&self, user: &Identity, proxy: Arc<Proxy>, until: Option<Instant>) -> Result<Arc<Proxy>, Fault> {
         let mut own = self.own.lock();
         // Another request of the user may have been faster.
         if let Some(known) = own.iter().find(|own| own.is_of(user) && !own.is_over()) {
@@ -173,7 +208,7 @@ impl Proxies {
             let full = || Fault::new(503, format!("{MAX_USERS} users have consumer instances. Try again later."));
             own.swap_remove(oldest.ok_or_else(full)?);
         }
-        own.push(Own { user: user.clone(), proxy: Arc::clone(&proxy), used: Instant::now(), until });
+        own.push(Own { identity: user.clone(), proxy: Arc::clone(&proxy), used: Instant::now(), until });
         Ok(proxy)
     }
 

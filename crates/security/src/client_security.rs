@@ -1,17 +1,18 @@
 //! [`ClientSecurity`]: how a client secures its connections.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
 use ottla_env::net::TcpStream;
 use parking_lot::Mutex;
 
-use crate::TlsClientConfig;
 use crate::aws::MskLogin;
 use crate::sasl::kerberos::Tickets;
 use crate::sasl::token_source::TokenSource;
 use crate::sasl::{Login, SaslClient};
 use crate::transport::Transport;
+use crate::{Secret, TlsClientConfig};
 
 /// Where a client gets its credentials from.
 #[derive(Debug)]
@@ -33,6 +34,7 @@ fn named(what: &str, error: io::Error) -> io::Error {
 enum AnyLogin {
     Kafka(LoginSource),
     Msk(MskLogin),
+    Bearer(Secret),
 }
 
 impl LoginSource {
@@ -106,6 +108,7 @@ impl ClientSecurity {
         match login.as_deref() {
             None => Ok(None),
             Some(AnyLogin::Kafka(source)) => source.begin(host).await.map(Some),
+            Some(AnyLogin::Bearer(token)) => Ok(Some(SaslClient::bearer(token.reveal(), &BTreeMap::new()))),
             Some(AnyLogin::Msk(login)) => {
                 Box::pin(login.begin(host)).await.map(Some).map_err(|error| named("IAM login", error))
             }
@@ -120,6 +123,12 @@ impl ClientSecurity {
             *current = Some(Arc::new(AnyLogin::Kafka(login)));
         }
         is_new
+    }
+
+    /// Uses OAUTHBEARER with this token for later authentications.
+    #[doc(hidden)]
+    pub fn set_bearer_token(&self, token: Secret) {
+        *self.login.lock() = Some(Arc::new(AnyLogin::Bearer(token)));
     }
 
     /// Replaces the TLS configuration for later connections.

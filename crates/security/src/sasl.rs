@@ -18,6 +18,8 @@ pub mod provider_keys;
 pub mod scram;
 mod server;
 pub mod token_source;
+#[doc(hidden)]
+pub mod token_verifier;
 
 use std::fmt;
 

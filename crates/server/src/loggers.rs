@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+pub(crate) use ottla_broker::security::decision::LOGGER as AUTHORIZER;
 #[cfg(feature = "connect")]
 use ottla_connect::connectors::LOGGERS as OF_CONNECTORS;
 
@@ -9,10 +10,13 @@ use ottla_connect::connectors::LOGGERS as OF_CONNECTORS;
 const OF_CONNECTORS: &[&str] = &[];
 
 /// Every logger that `kafka-configs --entity-type broker-loggers` lists. Levels can be set for these.
-pub(crate) static LOGGERS: LazyLock<Vec<&str>> = LazyLock::new(|| [OF_MODULES, RETIRED, OF_CONNECTORS].concat());
+pub(crate) static LOGGERS: LazyLock<Vec<&str>> =
+    LazyLock::new(|| [&[AUTHORIZER], OF_MODULES, RETIRED, OF_CONNECTORS].concat());
 
-/// Loggers that `ottla_broker.failover` has replaced. Scripts may still set their levels.
+/// Loggers that `ottla_broker.failover` and [`AUTHORIZER`] have replaced. Scripts may still set their levels.
 const RETIRED: &[&str] = &[
+    "ottla_broker.context",
+    "ottla_node.rights",
     "ottla_broker.hand_over",
     "ottla_broker.leader_lease",
     "ottla_broker.lost_leaders",
@@ -24,9 +28,11 @@ const OF_MODULES: &[&str] = &[
     "ottla",
     "ottla.cli",
     "ottla.serve",
+    "ottla_audit",
+    "ottla_audit.log",
+    "ottla_audit.queue",
     "ottla_broker",
     "ottla_broker.auto_topics",
-    "ottla_broker.context",
     "ottla_broker.coordinator_driver",
     "ottla_broker.dynamic_config",
     "ottla_broker.failover",
@@ -97,7 +103,6 @@ const OF_MODULES: &[&str] = &[
     "ottla_node.delay",
     "ottla_node.http_config",
     "ottla_node.node",
-    "ottla_node.rights",
     "ottla_node.schema_subjects",
     "ottla_node.sql",
     "ottla_node.users",

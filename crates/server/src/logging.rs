@@ -13,7 +13,7 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::reload;
 
-use crate::loggers::LOGGERS;
+use crate::loggers::{AUTHORIZER, LOGGERS};
 
 /// The library of HTTP/2 warns of each client that takes back many requests. A client could fill the log.
 const QUIET: &str = "h2=error";
@@ -135,7 +135,8 @@ fn levels(flag: &str) -> Levels {
 /// wins: `ottla` would set the level of `ottla_broker` too. So every logger has one.
 fn directives(levels: &Levels) -> String {
     let loggers: BTreeSet<&str> = LOGGERS.iter().copied().chain(levels.own.keys().map(String::as_str)).collect();
-    let own = loggers.iter().map(|logger| format!(",{}={}", logger.replace('.', "::"), levels.of(logger)));
+    let target = |logger: &str| if logger == AUTHORIZER { logger.to_owned() } else { logger.replace('.', "::") };
+    let own = loggers.iter().map(|logger| format!(",{}={}", target(logger), levels.of(logger)));
     [QUIET.to_owned(), format!(",{}", levels.root)].into_iter().chain(own).collect()
 }
 

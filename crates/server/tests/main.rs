@@ -20,6 +20,7 @@ mod moving;
 mod secured;
 mod support;
 
+mod audit;
 mod authorizer_kafka;
 mod auto_join;
 mod backup;

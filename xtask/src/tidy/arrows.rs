@@ -4,7 +4,7 @@ use super::source::Tree;
 
 /// Each crate with those of ours that it may depend on, beside those that have a rule of their own (below).
 /// The order is that of the layers; an entry here without a crate in the tree, and the reverse, is a complaint.
-const ARROWS: [(&str, &[&str]); 37] = [
+const ARROWS: [(&str, &[&str]); 38] = [
     ("protocol", &[]),
     ("protocol-gen", &[]),
     ("env", &[]),
@@ -12,11 +12,12 @@ const ARROWS: [(&str, &[&str]); 37] = [
     ("config", &[]),
     ("pattern", &[]),
     ("gssapi", &[]),
+    ("audit", &[]),
     ("security", &["gssapi"]),
     ("storage", &[]),
     ("metadata", &[]),
     ("client", &["security"]),
-    ("http", &["security"]),
+    ("http", &["audit", "security"]),
     ("object-store", &["http", "security"]),
     ("remote-log", &["client", "object-store", "security"]),
     ("journal", &["client"]),
@@ -24,24 +25,25 @@ const ARROWS: [(&str, &[&str]); 37] = [
     ("delay", &["client", "http"]),
     ("schemas", &[]),
     ("records", &["client", "connect-api", "registry-client", "schemas"]),
-    ("console", &["balance", "delay", "link", "records", "client", "http", "security"]),
-    ("schema-registry", &["client", "http", "journal", "schemas"]),
+    ("console", &["audit", "balance", "delay", "link", "records", "client", "http", "security"]),
+    ("schema-registry", &["audit", "client", "http", "journal", "schemas"]),
     ("connect-api", &["schemas"]),
     ("registry-client", &["connect-api", "http", "schemas"]),
-    ("rest-proxy", &["connect-api", "registry-client", "client", "http", "schemas"]),
+    ("rest-proxy", &["audit", "connect-api", "registry-client", "client", "http", "schemas"]),
     ("connectors", &["connect-api", "client", "http", "object-store", "schemas", "security"]),
-    ("connect", &["connect-api", "connectors", "registry-client", "client", "http", "schemas"]),
+    ("connect", &["audit", "connect-api", "connectors", "registry-client", "client", "http", "schemas"]),
     ("streams", &["client"]),
-    ("sql", &["streams", "connect-api", "registry-client", "schemas", "client", "http", "journal"]),
+    ("sql", &["audit", "streams", "connect-api", "registry-client", "schemas", "client", "http", "journal"]),
     ("backup", &["client", "link", "object-store", "schema-registry"]),
     ("balance", &["client"]),
     ("tools", &["balance", "metadata", "client", "security"]),
     ("coordinator", &["metadata"]),
     ("controller", &["metadata", "storage", "client", "security"]),
-    ("broker", &["coordinator", "remote-log", "storage", "metadata", "client", "security"]),
+    ("broker", &["audit", "coordinator", "remote-log", "storage", "metadata", "client", "security"]),
     (
         "node",
         &[
+            "audit",
             "delay",
             "link",
             "balance",
@@ -63,6 +65,7 @@ const ARROWS: [(&str, &[&str]); 37] = [
     (
         "server",
         &[
+            "audit",
             "node",
             "delay",
             "link",

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
+use ottla_audit::{Action, Event, Kind};
 use ottla_metadata::config::listeners::Listener;
 
 use crate::security::authorizer::Requester;
@@ -80,9 +81,26 @@ impl ConnectionInfo {
         name.contains("rdkafka") || name.starts_with("confluent-kafka")
     }
 
+    /// Calls `read` with the groups in the client's token.
+    #[inline]
+    pub(crate) fn with_groups<T>(&self, read: impl FnOnce(&[Principal]) -> T) -> T {
+        read(self.sasl.as_ref().and_then(|session| session.groups()).as_deref().unwrap_or_default())
+    }
+
+    /// An audit event of this client.
+    pub(crate) fn event(&self, kind: Kind, action: Action) -> Event {
+        let event = Event::new(kind, server_name(&self.listener), self.principal.to_string(), self.peer.ip(), action);
+        Event { forwarded: self.is_forwarded(), ..event }
+    }
+
     /// The client, for the authorizer.
     #[must_use]
     pub fn requester(&self) -> Requester<'_> {
         Requester { principal: &self.principal, address: self.peer.ip().to_canonical() }
     }
+}
+
+/// The name of a listener's server in the audit log.
+pub(crate) fn server_name(listener: &Listener) -> &'static str {
+    if listener.is_controller { "controller" } else { "broker" }
 }

@@ -32,10 +32,21 @@ impl RequestContext {
         Ok(self.send_to_controller(w.into_bytes()).await?)
     }
 
+    /// Sends an encoded request to the controller, with the principal and the groups of the client.
+    pub(crate) async fn forward(&self, api_key: i16, version: i16, body: Vec<u8>) -> Result<Vec<u8>, ChannelError> {
+        let groups = self.connection.with_groups(|groups| match groups {
+            [] => String::new(),
+            _ => groups.iter().map(|group| &*group.name).collect::<serde_json::Value>().to_string(),
+        });
+        self.server
+            .controller
+            .request_with_groups(self.request_origin(), groups.as_bytes(), api_key, version, body)
+            .await
+    }
+
     async fn send_to_controller(&self, body: Vec<u8>) -> Result<Vec<u8>, ChannelError> {
         self.permit.add(body.len());
-        let response =
-            self.server.controller.request(self.request_origin(), self.api as i16, self.version, body).await?;
+        let response = self.forward(self.api as i16, self.version, body).await?;
         self.permit.add(response.len());
         Ok(response)
     }

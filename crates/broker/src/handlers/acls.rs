@@ -20,6 +20,7 @@ use super::controller_errors::{ask, sentence};
 use crate::context::{CloseReason, HandlerResult, RequestContext};
 use crate::forward;
 use crate::security::authorizer::{Operation, Resource};
+use crate::security::groups;
 
 pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
     match cx.api {
@@ -41,9 +42,21 @@ fn message(code: ErrorCode) -> Option<&'static str> {
     if code == ErrorCode::SecurityDisabled { Some("No Authorizer is configured.") } else { sentence(code) }
 }
 
+/// The reason why some brokers would not enforce an ACL that denies a group.
+fn why_unenforced(cx: &RequestContext, request: &CreateAclsRequest<'_>) -> Option<String> {
+    request.creations.iter().find_map(|acl| groups::denied_group(acl.principal, acl.permission_type))?;
+    let broker = groups::broker_without_groups(&cx.server.image())?;
+    Some(format!(
+        "broker {broker} would ignore an ACL that denies a group: every broker must run Ottla with {}",
+        groups::CLAIM
+    ))
+}
+
 async fn create(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
     let request: CreateAclsRequest<'_> = cx.decode()?;
+    let unenforced = why_unenforced(cx, &request);
     let body = match check_change(cx) {
+        Ok(()) if unenforced.is_some() => Err(ErrorCode::InvalidRequest),
         Ok(()) => ask(cx, &request).await,
         Err(code) => Err(code),
     };
@@ -56,7 +69,8 @@ async fn create(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
         }
         Err(code) => {
             cx.count_error(code);
-            let (error_code, error_message) = (code.code(), message(code));
+            let (error_code, error_message) =
+                (code.code(), unenforced.as_deref().filter(|_| code == ErrorCode::InvalidRequest).or(message(code)));
             let result = AclCreationResult { error_code, error_message, ..AclCreationResult::default() };
             let results = vec![result; request.creations.len()];
             cx.answer(&CreateAclsResponse { results, ..CreateAclsResponse::default() })

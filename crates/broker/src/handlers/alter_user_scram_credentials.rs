@@ -21,7 +21,7 @@ pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseRe
     if !cx.authorized(Operation::Alter, Resource::Cluster) {
         return refuse(cx, &request, ErrorCode::ClusterAuthorizationFailed);
     }
-    match cx.server.controller.request(cx.request_origin(), cx.api.code(), cx.version, cx.body().to_vec()).await {
+    match cx.forward(cx.api.code(), cx.version, cx.body().to_vec()).await {
         Ok(body) => Ok(cx.answer_raw(&body)),
         Err(ChannelError::NotController) => refuse(cx, &request, ErrorCode::NotController),
         Err(ChannelError::TimedOut { .. }) => refuse(cx, &request, ErrorCode::RequestTimedOut),

@@ -114,6 +114,8 @@ fn visible_topics(cx: &BrokerRequest) -> TopicFilter {
     }
     let (server, connection) = (Arc::clone(&cx.server), Arc::clone(&cx.connection));
     TopicFilter::new(move |topic| {
-        server.authorizer.allows(connection.requester(), Operation::Describe, Resource::Topic(topic))
+        connection.with_groups(|groups| {
+            server.authorizer.allows_member(connection.requester(), groups, Operation::Describe, Resource::Topic(topic))
+        })
     })
 }

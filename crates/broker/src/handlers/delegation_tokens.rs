@@ -27,8 +27,8 @@ use ottla_protocol::messages::renew_delegation_token_response::RenewDelegationTo
 use super::controller_errors::ask;
 use crate::context::{CloseReason, HandlerResult, RequestContext};
 use crate::forward;
-use crate::security::Authentication;
 use crate::security::authorizer::{Operation, Resource};
+use crate::security::{Authentication, groups};
 
 /// First version of CreateDelegationToken and DescribeDelegationToken whose response names the requester (KIP-373).
 const REQUESTER_SINCE: i16 = 3;
@@ -63,6 +63,10 @@ async fn create(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
     let allowed = check_client(cx).and_then(|()| {
         let is_own = owner == (&*requester.kind, &*requester.name);
         let user = format!("{}:{}", owner.0, owner.1);
+        // A delegation token has no groups, so it would bypass an ACL that denies one of them.
+        if is_own && cx.connection.with_groups(|own| groups::is_any_denied(&cx.server.image(), own)) {
+            return Err(ErrorCode::DelegationTokenAuthorizationFailed);
+        }
         match is_own || cx.authorized(Operation::CreateTokens, Resource::User(&user)) {
             true => Ok(()),
             false => Err(ErrorCode::DelegationTokenAuthorizationFailed),

@@ -13,10 +13,13 @@
 //!   response has no brokers if the balance is off.
 //! * The endpoint type [`LINKS`] returns this broker's report on cluster links, split over several hosts. It requires
 //!   DescribeConfigs on the cluster, as the definitions of the links do.
+//! * The endpoint type [`audit::ENDPOINT_TYPE`] searches the audit log, or appends to it.
 //! * On broker listeners the controller id is that of this broker, which forwards requests to the controller, or of
 //!   another live one while this broker is fenced.
 
-use ottla_client::admin::{BALANCE, LINKS, TIMELINE};
+mod audit_log;
+
+use ottla_client::admin::{BALANCE, LINKS, TIMELINE, audit};
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -43,6 +46,7 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
             return refuse(&cx, ErrorCode::ClusterAuthorizationFailed, None);
         }
         LINKS => return tell(&cx, LINKS, &cx.server.link_report.get().map(|report| report()).unwrap_or_default()),
+        audit::ENDPOINT_TYPE => return Ok(HandlerResult::Later(Box::pin(async move { audit_log::handle(&cx).await }))),
         _ => {}
     }
     if cx.connection.listener.is_controller {

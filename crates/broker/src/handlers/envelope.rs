@@ -10,6 +10,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
+use ottla_metadata::controller_channel::GROUPS_TAG;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::frame::LENGTH_BYTES;
@@ -22,6 +23,7 @@ use ottla_protocol::reader::Reader;
 use crate::context::{CloseReason, ConnectionInfo, HandlerResult, RequestContext};
 use crate::dispatch;
 use crate::security::authorizer::{Operation, Resource};
+use crate::security::sasl_session::SaslSession;
 use crate::security::{Authentication, Principal};
 
 /// The APIs that brokers forward (Kafka: `ApiKeys.forwardable`).
@@ -100,6 +102,7 @@ fn client(cx: &RequestContext, envelope: &EnvelopeRequest<'_>) -> Option<Arc<Con
     let mut reader = Reader::new(envelope.request_principal?);
     let version = reader.i16().ok()?;
     let data = DefaultPrincipalData::decode(&mut reader, version).ok()?;
+    let groups = data.unknown_tagged_fields.get(GROUPS_TAG).map(serde_json::from_slice).transpose().ok()?;
     Some(Arc::new(ConnectionInfo {
         peer: SocketAddr::new(address, ConnectionInfo::FORWARDED_PORT),
         listener: Arc::clone(&cx.connection.listener),
@@ -110,7 +113,7 @@ fn client(cx: &RequestContext, envelope: &EnvelopeRequest<'_>) -> Option<Arc<Con
             false => Authentication::Credentials,
         },
         software: OnceLock::new(),
-        sasl: None,
+        sasl: groups.map(|groups: Vec<String>| Arc::new(SaslSession::forwarded(&groups))),
         stream_ended: Arc::default(),
     }))
 }

@@ -46,8 +46,8 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         _ => None,
     };
     let may_describe = |key: &&str| match request.key_type {
-        TRANSACTION => cx.permits(Operation::Describe, Resource::TransactionalId(key)),
-        _ => cx.permits(Operation::Describe, Resource::Group(key)),
+        TRANSACTION => cx.authorized(Operation::Describe, Resource::TransactionalId(key)),
+        _ => cx.authorized(Operation::Describe, Resource::Group(key)),
     };
     if let Some(missing) = topic.filter(|topic| cx.server.image().topics.by_name(topic).is_none())
         && keys.iter().any(may_describe)

@@ -45,7 +45,7 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
 
 async fn forward(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
     let body = cx.body().to_vec();
-    match cx.server.controller.request(cx.request_origin(), cx.api.code(), cx.version, body).await {
+    match cx.forward(cx.api.code(), cx.version, body).await {
         Ok(body) => Ok(cx.answer_raw(&body)),
         Err(ChannelError::NotController) => refuse(cx, ErrorCode::NotController),
         Err(error) => Err(CloseReason::Controller(error.to_string())),

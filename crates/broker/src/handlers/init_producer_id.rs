@@ -62,6 +62,7 @@ async fn init(cx: &BrokerRequest, request: &InitProducerIdRequest<'_>) -> Result
     }
     // Write on any topic implies IdempotentWrite (KIP-679).
     if !cx.permits(Operation::IdempotentWrite, Resource::Cluster) && !cx.permits_any_topic(Operation::Write) {
+        cx.reject(Operation::IdempotentWrite, Resource::Cluster);
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
     Ok(Producer { id: cx.broker.producer_ids.next().await?, epoch: 0 })

@@ -4,6 +4,7 @@
 //!   static members by instance id (KIP-345), each with an error. Version 5 has reasons (KIP-800), which the broker
 //!   logs.
 
+use ottla_audit::{Action, Kind, Outcome};
 use ottla_coordinator::group::api::{LeaveRequest, LeaveResponse, LeavingMember};
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::leave_group_request::LeaveGroupRequest;
@@ -22,8 +23,21 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         _ => error,
     };
     cx.count_error(code);
+    if members.iter().any(|(_, code)| code.is_none()) {
+        audit(cx, &request);
+    }
     let members = if cx.version < 3 { Vec::new() } else { members.iter().map(member_response).collect() };
     cx.answer(&LeaveGroupResponse { error_code: code.code(), members, ..LeaveGroupResponse::default() })
+}
+
+/// Admin clients omit the member ID, or give their role as the reason. Other departures are counted as ordinary access.
+fn audit(cx: &BrokerRequest, request: &LeaveGroupRequest<'_>) {
+    let mut members = request.members.iter();
+    let is_removal = members
+        .any(|member| member.member_id.is_empty() || member.reason.is_some_and(|reason| reason.contains("admin")));
+    let action = Action::new(cx.api.name(), "Group", request.group_id);
+    let event = cx.connection.event(if is_removal { Kind::Change } else { Kind::Access }, action);
+    cx.server.audit.count(event.with(Outcome::Success, None));
 }
 
 fn member_response((member, code): &(LeavingMember, ErrorCode)) -> MemberResponse<'_> {

@@ -25,6 +25,7 @@ use ottla_protocol::messages::metadata_response::{
 use ottla_protocol::{ErrorCode, Uuid};
 
 use super::authorized_operations;
+use crate::audit::AuditedChannel;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::internal_topics::is_internal;
 use crate::security::authorizer::{Operation, Resource};
@@ -114,15 +115,14 @@ async fn create_unknown<'a>(
     topics: &BTreeSet<(Option<&'a str>, Uuid)>,
 ) -> BTreeMap<&'a str, ErrorCode> {
     let image = cx.server.image();
-    let permits = |operation, name| cx.permits(operation, Resource::Topic(name));
     let may_create_any = cx.permits(Operation::Create, Resource::Cluster);
     let unknown = topics.iter().filter_map(|(name, _)| *name).filter(|name| image.topics.by_name(name).is_none());
     let (to_create, denied): (Vec<&str>, Vec<&str>) = unknown
-        .filter(|name| permits(Operation::Describe, name))
-        .partition(|name| may_create_any || permits(Operation::Create, name));
+        .filter(|name| cx.permits(Operation::Describe, Resource::Topic(name)))
+        .partition(|name| may_create_any || cx.authorized(Operation::Create, Resource::Topic(name)));
     let mut codes = match to_create.is_empty() {
         true => BTreeMap::new(),
-        false => cx.broker.topic_creation.create(cx.request_origin(), to_create).await,
+        false => cx.broker.topic_creation.create_through(&AuditedChannel(cx), cx.request_origin(), to_create).await,
     };
     codes.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
     codes

@@ -8,6 +8,7 @@
 //!   ILLEGAL_GENERATION.
 //! * An error of the group applies to every partition.
 
+use ottla_audit::{Action, Kind, Outcome};
 use ottla_coordinator::group::api::{CommitPartition, CommitTopic, OffsetCommitRequest as Commit, TopicResult};
 use ottla_metadata::config::link;
 use ottla_metadata::image::{MetadataImage, TopicImage};
@@ -34,6 +35,12 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     if !topics.is_empty() {
         let commit = commit_of(cx, &request, topics);
         fill(&mut verdicts, cx.broker.groups.request(request.group_id, commit).await);
+    }
+    // An offset reset is the same request as a commit of a consumer that has not joined its group.
+    if request.generation_id_or_member_epoch < 0 && verdicts.iter().flatten().any(|code| *code == Some(ErrorCode::None))
+    {
+        let action = Action::new(cx.api.name(), "Group", request.group_id);
+        cx.server.audit.count(cx.connection.event(Kind::Change, action).with(Outcome::Success, None));
     }
     answer(cx, &request, &verdicts)
 }

@@ -11,9 +11,10 @@
 //! * A client that authenticates again (KIP-368) must keep its mechanism and principal.
 //! * After version 0 of SaslHandshake, messages have no request headers, and a failure only closes the connection.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ottla_audit::Outcome;
 use ottla_env::{task, time};
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::ErrorCode;
@@ -27,11 +28,12 @@ use ottla_security::sasl::jwt::{TokenError, TokenIdentity};
 use ottla_security::sasl::scram::{ScramCredential, ScramMechanism};
 use ottla_security::sasl::{Authenticated, Credentials, Mechanism, SaslError, SaslServer, Step, TokenCredential};
 
+use crate::audit;
 use crate::context::{CloseReason, HandlerResult, RequestContext};
 use crate::dispatch::RAW_SASL_VERSION;
 use crate::security::node_security::{ListenerSasl, NodeSecurity};
 use crate::security::sasl_session::{Exchange, Identity, SaslSession};
-use crate::security::{Authentication, Principal};
+use crate::security::{Authentication, Principal, groups};
 
 pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
     let listener = cx.server.security.listener(&cx.connection.listener.name);
@@ -78,14 +80,14 @@ async fn handshake(
     let Some(mechanism) = chosen else {
         let code = ErrorCode::UnsupportedSaslMechanism;
         cx.count_error(code);
-        report(cx, "unknown", &"the client chose a mechanism that the listener does not accept");
+        report(cx, "unknown", None, &"the client chose a mechanism that the listener does not accept");
         delay(cx).await;
         let response = SaslHandshakeResponse { error_code: code.code(), mechanisms, ..Default::default() };
         return cx.answer(&response).map(HandlerResult::last);
     };
     let kerberos = if mechanism == Mechanism::Gssapi { sasl.kerberos.read().clone() } else { None };
     let server = kerberos.map_or_else(|| SaslServer::new(mechanism), |service| SaslServer::kerberos(&service));
-    session.begin(Exchange { server, is_raw: cx.version == 0 && current.is_none() });
+    session.begin(Exchange { server, is_raw: cx.version == 0 && current.is_none(), user: None });
     cx.answer(&SaslHandshakeResponse { mechanisms, ..SaslHandshakeResponse::default() })
 }
 
@@ -102,18 +104,27 @@ async fn authenticate(
         return illegal_state(cx, "SaslAuthenticate request received after successful authentication");
     };
     let mechanism = exchange.server.mechanism();
-    let credentials = KnownUsers { sasl, image: cx.server.image(), security: &cx.server.security };
-    let error = match respond(&mut exchange.server, request.auth_bytes, &credentials).await {
+    let credentials = KnownUsers {
+        sasl,
+        image: cx.server.image(),
+        security: &cx.server.security,
+        user: OnceLock::new(),
+        groups: OnceLock::new(),
+    };
+    let step = respond(&mut exchange.server, request.auth_bytes, &credentials).await;
+    exchange.user = exchange.user.or(credentials.user.into_inner());
+    let groups = credentials.groups.into_inner().unwrap_or_default();
+    let error = match step {
         Ok(Step::Continue(reply)) => {
             session.begin(exchange);
             return answer(cx, &reply, 0);
         }
         Ok(Step::Refused { reply, cause }) => {
-            report(cx, mechanism.name(), &cause);
+            report(cx, mechanism.name(), None, &cause);
             session.begin(exchange);
             return answer(cx, &reply, 0);
         }
-        Ok(Step::Done(done)) => match complete(cx, session, sasl, mechanism, &done) {
+        Ok(Step::Done(done)) => match complete(cx, session, sasl, mechanism, &done, &groups) {
             Ok(lifetime_ms) => return answer(cx, &done.reply, lifetime_ms),
             Err(cause) => SaslError::Refused(cause.to_owned()),
         },
@@ -122,7 +133,7 @@ async fn authenticate(
     cx.count_error(ErrorCode::SaslAuthenticationFailed);
     // The log has the refusal of a token with its reason.
     if error != SaslError::InvalidToken {
-        report(cx, mechanism.name(), &error);
+        report(cx, mechanism.name(), exchange.user.as_deref(), &error);
     }
     delay(cx).await;
     // As Apache Kafka, it does not tell a client whose next ticket may be accepted that its credentials are wrong.
@@ -148,9 +159,17 @@ async fn respond(server: &mut SaslServer, message: &[u8], credentials: &KnownUse
 }
 
 /// Counts and logs a failed authentication.
-fn report(cx: &RequestContext, mechanism: &'static str, cause: &dyn std::fmt::Display) {
+fn report(cx: &RequestContext, mechanism: &'static str, user: Option<&str>, cause: &dyn std::fmt::Display) {
     let (server, connection) = (&cx.server, &cx.connection);
     server.security.report_failure(&server.counters, connection.peer, &connection.listener.name, mechanism, cause);
+    audit::login(
+        server,
+        connection.peer,
+        &connection.listener,
+        mechanism,
+        user.map(Principal::user).as_ref(),
+        Outcome::Denied,
+    );
 }
 
 /// Waits before the answer to a failed authentication. Guessing passwords takes longer that way.
@@ -173,6 +192,7 @@ fn complete(
     sasl: &ListenerSasl,
     mechanism: Mechanism,
     done: &Authenticated,
+    groups: &[String],
 ) -> Result<i64, &'static str> {
     let principal = Principal::user(&done.user);
     if session.identity().is_some_and(|identity| identity.principal != principal) {
@@ -182,6 +202,18 @@ fn complete(
     let credential_ms = done.expires_ms.map(|expires_ms| (expires_ms - time::wall_clock_ms()).max(1));
     let lifetime_ms = limit_ms.into_iter().chain(credential_ms).min();
     let since_ms = time::monotonic_ms();
+    audit::login(
+        &cx.server,
+        cx.connection.peer,
+        &cx.connection.listener,
+        mechanism.name(),
+        Some(&principal),
+        Outcome::Success,
+    );
+    session.set_groups(groups);
+    if let Some(groups) = session.groups() {
+        groups::warn_if_unenforced(&cx.server.image(), &groups);
+    }
     session.complete(Identity {
         principal,
         authentication: if done.is_token { Authentication::DelegationToken } else { Authentication::Credentials },
@@ -200,6 +232,10 @@ struct KnownUsers<'a> {
     sasl: &'a ListenerSasl,
     image: Arc<MetadataImage>,
     security: &'a NodeSecurity,
+    /// Receives the user that the client names, if it exists.
+    user: OnceLock<String>,
+    /// Receives the groups of a valid token.
+    groups: OnceLock<Arc<[String]>>,
 }
 
 impl Credentials for KnownUsers<'_> {
@@ -208,11 +244,15 @@ impl Credentials for KnownUsers<'_> {
         let users = self.sasl.users.read();
         let expected = users.get(user);
         let matches = *password == *expected.unwrap_or(&Secret::default());
+        if expected.is_some() {
+            let _ = self.user.set(user.to_owned());
+        }
         matches && expected.is_some()
     }
 
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<ScramCredential> {
         let stored = self.image.scram.get(mechanism.code(), user)?;
+        let _ = self.user.set(user.to_owned());
         Some(ScramCredential {
             salt: stored.salt.clone(),
             stored_key: stored.stored_key.clone(),
@@ -227,7 +267,9 @@ impl Credentials for KnownUsers<'_> {
     }
 
     fn bearer(&self, token: &str) -> Result<TokenIdentity, TokenError> {
-        self.sasl.bearer.as_ref().ok_or(TokenError::UnknownKey)?.verify(token)
+        let (identity, groups) = self.sasl.bearer.as_ref().ok_or(TokenError::UnknownKey)?.0.verify(token)?;
+        let _ = self.groups.set(groups);
+        Ok(identity)
     }
 
     fn server_secret(&self) -> &[u8] {

@@ -7,6 +7,7 @@
 
 pub(crate) mod mirror;
 
+use ottla_audit::{Action, Kind, Outcome};
 use ottla_coordinator::transaction::Producer;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WriteTxnMarkersRequest};
@@ -50,6 +51,9 @@ async fn write(cx: &BrokerRequest, is_allowed: bool) -> Result<HandlerResult, Cl
             for index in &topic.partition_indexes {
                 let code = codes.next().unwrap_or(ErrorCode::ClusterAuthorizationFailed);
                 cx.count_error(code);
+                if code.is_none() && !marker.transaction_result {
+                    audit_abort(cx, topic.name);
+                }
                 partitions.push(WritableTxnMarkerPartitionResult {
                     partition_index: *index,
                     error_code: code.code(),
@@ -61,6 +65,13 @@ async fn write(cx: &BrokerRequest, is_allowed: bool) -> Result<HandlerResult, Cl
         results.push(WritableTxnMarkerResult { producer_id: marker.producer_id, topics, ..Default::default() });
     }
     cx.answer(&WriteTxnMarkersResponse { markers: results, ..Default::default() })
+}
+
+/// Only the client ID distinguishes a coordinator from an administrator. Any client can choose it, so both are counted.
+fn audit_abort(cx: &BrokerRequest, topic: &str) {
+    let kind = if cx.client_id().is_some_and(|id| id.starts_with("broker-")) { Kind::Access } else { Kind::Change };
+    let event = cx.connection.event(kind, Action::new("AbortTransaction", "Topic", topic)).with(Outcome::Success, None);
+    cx.server.audit.record(event);
 }
 
 fn marker_of(marker: &WritableTxnMarker<'_>) -> Marker {

@@ -22,6 +22,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
+use ottla_audit::Outcome;
 use ottla_env::memory::Ticket;
 use ottla_env::net::TcpStream;
 use ottla_env::time::{self, Instant};
@@ -33,6 +34,7 @@ use super::in_flight::{Backlog, End, InFlight, drive_pending, poll_pending, refu
 use super::read_buffer::ReadBuffer;
 use super::reaper::{ConnectionState, Phase};
 use super::send::send;
+use crate::audit;
 use crate::broker::Broker;
 use crate::context::{CloseReason, ConnectionInfo, HandlerResult, Response};
 use crate::dispatch::{self, Request};
@@ -159,6 +161,9 @@ async fn secure(
     };
     match security.accept(stream).await {
         Ok((transport, principal, authentication)) => {
+            if authentication != Authentication::None {
+                audit::login(server, peer, &listener, "TLS", Some(&principal), Outcome::Success);
+            }
             let sasl = security.sasl.as_ref().map(|_| Arc::default());
             let (software, stream_ended) = (OnceLock::new(), Arc::default());
             let info = ConnectionInfo { peer, listener, principal, authentication, software, sasl, stream_ended };
@@ -170,6 +175,7 @@ async fn secure(
         }
         Err(cause) => {
             server.security.report_failure(&server.counters, peer, &listener.name, "TLS", &cause);
+            audit::login(server, peer, &listener, "TLS", None, Outcome::Denied);
             time::sleep(Duration::from_millis(server.config.connection_failed_authentication_delay_ms)).await;
             None
         }

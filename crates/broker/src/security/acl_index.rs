@@ -258,9 +258,14 @@ impl AclIndex {
         }
     }
 
-    /// The patterns that apply to a principal.
-    fn patterns_of(&self, principal: &Principal) -> impl Iterator<Item = &OfPrincipal> {
-        let own = self.principals.get_by(|text| compare(text, principal));
+    /// The patterns that apply to a principal and its groups.
+    fn patterns_of<'a>(
+        &'a self,
+        principal: &'a Principal,
+        groups: &'a [Principal],
+    ) -> impl Iterator<Item = &'a OfPrincipal> {
+        let principals = std::iter::once(principal).chain(groups);
+        let own = principals.filter_map(|principal| self.principals.get_by(|text| compare(text, principal)));
         std::iter::once(&self.everyone).chain(own)
     }
 
@@ -273,8 +278,20 @@ impl AclIndex {
         kind: ResourceType,
         name: &str,
     ) -> Option<bool> {
+        self.decide_member(requester, &[], operation, kind, name)
+    }
+
+    /// As [`Self::decide`], for a requester with groups. An ACL that denies any of them decides.
+    pub(super) fn decide_member(
+        &self,
+        requester: Requester<'_>,
+        groups: &[Principal],
+        operation: Operation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Option<bool> {
         let mut operations = Operations::default();
-        for patterns in self.patterns_of(requester.principal) {
+        for patterns in self.patterns_of(requester.principal, groups) {
             patterns.for_each_match(kind, name, |rules| operations |= rules.operations(requester.address));
         }
         if operations != Operations::default() {
@@ -289,20 +306,31 @@ impl AclIndex {
     /// itself and for All count, and one that denies all names decides.
     #[must_use]
     pub fn allows_any(&self, requester: Requester<'_>, operation: Operation, kind: ResourceType) -> bool {
+        self.allows_member_any(requester, &[], operation, kind)
+    }
+
+    /// As [`Self::allows_any`], for a requester with groups.
+    pub(super) fn allows_member_any(
+        &self,
+        requester: Requester<'_>,
+        groups: &[Principal],
+        operation: Operation,
+        kind: ResourceType,
+    ) -> bool {
         let address = requester.address;
-        let of_wildcard = self.operations_on(requester, |patterns, found| {
+        let of_wildcard = self.operations_on(requester, groups, |patterns, found| {
             let rules = patterns.literal.get_by(|pattern| order(pattern, kind, WILDCARD.as_bytes()));
             rules.into_iter().for_each(found);
         });
         if of_wildcard.denies(operation) || of_wildcard.allows(operation) {
             return of_wildcard.allows(operation);
         }
-        self.patterns_of(requester.principal).any(|patterns| {
+        self.patterns_of(requester.principal, groups).any(|patterns| {
             let is_allowed = |rules: &Rules| rules.operations(address).allowed & bit(operation) != 0;
             let mut literal = Patterns::of_kind(&patterns.literal, kind).filter(|(_, rules)| is_allowed(rules));
             let mut prefixed = Patterns::of_kind(&patterns.prefixed, kind).filter(|(_, rules)| is_allowed(rules));
             let denied = |name: &str, is_literal: bool| {
-                let on_name = self.operations_on(requester, |patterns, found| match is_literal {
+                let on_name = self.operations_on(requester, groups, |patterns, found| match is_literal {
                     true => patterns.for_each_match(kind, name, found),
                     false => patterns.for_each_prefix(kind, name, found),
                 });
@@ -316,10 +344,11 @@ impl AclIndex {
     fn operations_on(
         &self,
         requester: Requester<'_>,
+        groups: &[Principal],
         find: impl Fn(&OfPrincipal, &mut dyn FnMut(&Arc<Rules>)),
     ) -> Operations {
         let mut operations = Operations::default();
-        for patterns in self.patterns_of(requester.principal) {
+        for patterns in self.patterns_of(requester.principal, groups) {
             find(patterns, &mut |rules| operations |= rules.operations(requester.address));
         }
         operations

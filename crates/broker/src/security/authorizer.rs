@@ -90,6 +90,24 @@ pub trait Authorizer: Send + Sync + std::fmt::Debug {
     fn allows_any_topic(&self, requester: Requester<'_>, operation: Operation) -> bool {
         self.allows(requester, operation, ANY_TOPIC)
     }
+
+    /// As [`Self::allows`], for a requester with groups.
+    #[doc(hidden)]
+    fn allows_member(
+        &self,
+        requester: Requester<'_>,
+        _groups: &[Principal],
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        self.allows(requester, operation, resource)
+    }
+
+    /// As [`Self::allows_any_topic`], for a requester with groups.
+    #[doc(hidden)]
+    fn allows_member_any_topic(&self, requester: Requester<'_>, _groups: &[Principal], operation: Operation) -> bool {
+        self.allows_any_topic(requester, operation)
+    }
 }
 
 /// Allows every operation, as Kafka without `authorizer.class.name`.

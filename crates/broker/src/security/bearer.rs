@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{task, time};
+use ottla_env::task;
 use ottla_metadata::config::Settings;
 use ottla_security::sasl::jaas::JaasConfig;
-use ottla_security::sasl::jwt::{TokenError, TokenIdentity, TokenPolicy};
+use ottla_security::sasl::jwt::TokenPolicy;
 use ottla_security::sasl::provider_keys::ProviderKeys;
 use ottla_security::sasl::token_source::TokenSource;
+use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::SslConfig;
 use ottla_security::{Secret, TlsClientConfig};
 
@@ -19,10 +20,7 @@ const TOKENS: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// Checks the OAUTHBEARER tokens that clients of a listener send.
 #[derive(Debug)]
-pub(crate) struct BearerTokens {
-    policy: TokenPolicy,
-    keys: Arc<ProviderKeys>,
-}
+pub(crate) struct BearerTokens(pub(crate) TokenVerifier);
 
 /// The value of a property for OAUTHBEARER on a listener, with the prefix of the mechanism or without it.
 fn value<'s>(settings: &'s Settings, listener: &str, name: &str) -> Option<&'s str> {
@@ -58,7 +56,8 @@ impl BearerTokens {
         let issuer = expected("sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.allow.unverified.issuer")?;
         let retry =
             ("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms");
-        Ok(Self {
+        Ok(Self(TokenVerifier {
+            groups_claim: text(super::groups::CLAIM).map(str::to_owned),
             policy: TokenPolicy {
                 audiences: audiences
                     .into_iter()
@@ -76,24 +75,12 @@ impl BearerTokens {
                 millis("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
                 (millis(retry.0), millis(retry.1)),
             )),
-        })
+        }))
     }
 
     /// Fetches the keys, and renews them.
     pub(super) fn start(&self, listener: &str) {
-        let listener = listener.to_owned();
-        let report = move |error: &std::io::Error| {
-            tracing::error!(event = "keys_unavailable", listener, %error, "cannot fetch the identity provider's keys; retrying");
-        };
-        task::spawn("jwks", Arc::clone(&self.keys).run(report));
-    }
-
-    pub(crate) fn verify(&self, token: &str) -> Result<TokenIdentity, TokenError> {
-        let verified = self.policy.verify(token, &self.keys.current(), time::wall_clock_ms());
-        if verified == Err(TokenError::UnknownKey) {
-            self.keys.want();
-        }
-        verified
+        task::spawn("jwks", self.0.fetch_keys(listener.to_owned()));
     }
 }
 

@@ -22,6 +22,7 @@ use ottla_metadata::config::{BrokerConfig, Settings};
 use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::jaas::JaasError;
 use ottla_security::sasl::kerberos::{InvalidLogin, KerberosService};
+use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::principal::InvalidRule;
 use ottla_security::ssl::{PrincipalMapper, SslError};
 use ottla_security::{ClientSecurity, Secret, TlsClientConfig, Transport};
@@ -136,6 +137,18 @@ impl NodeSecurity {
     pub fn mechanisms(&self, listener: &str) -> Vec<&'static str> {
         let sasl = self.listeners.get(listener).and_then(|listener| listener.sasl.as_ref());
         sasl.map_or_else(Vec::new, |sasl| sasl.mechanisms.iter().map(|mechanism| mechanism.name()).collect())
+    }
+
+    /// The verifier of a listener with OAUTHBEARER.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn token_verifier(&self, listener: &str) -> Option<&TokenVerifier> {
+        Some(&self.listeners.get(listener)?.sasl.as_ref()?.bearer.as_ref()?.0)
+    }
+
+    /// Whether any listener reads the groups of tokens.
+    pub(crate) fn reads_groups(&self) -> bool {
+        self.listeners.keys().filter_map(|name| self.token_verifier(name)).any(|tokens| tokens.groups_claim.is_some())
     }
 
     /// TLS of a client in this node that connects to one of its listeners; `None` if the listener has no TLS, or wants

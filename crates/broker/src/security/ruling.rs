@@ -40,6 +40,13 @@ impl<'a> Ruling<'a> {
     /// Decides an action by all ACLs.
     #[must_use]
     pub fn of(acls: impl IntoIterator<Item = &'a AclBinding>, action: &Action<'_>) -> Self {
+        Self::of_member(acls, action, &[])
+    }
+
+    /// As [`Self::of`], for a user with groups, which are given as `Group:NAME`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_member(acls: impl IntoIterator<Item = &'a AclBinding>, action: &Action<'_>, groups: &[String]) -> Self {
         let on_resource = AclFilter {
             resource_type: action.kind.code(),
             resource_name: Some(action.name),
@@ -53,8 +60,9 @@ impl<'a> Ruling<'a> {
             |host| HostRange::of_acl(host).zip(action.address).is_some_and(|(range, at)| range.contains(at));
         let mut ruling = Ruling::NoAcl;
         for acl in acls.into_iter().filter(|acl| on_resource.matches(acl)) {
-            let is_for_client = (acl.principal == action.principal || acl.principal == "User:*")
-                && (acl.host == WILDCARD || names_client(&acl.host));
+            let is_for_client =
+                (acl.principal == action.principal || acl.principal == "User:*" || groups.contains(&acl.principal))
+                    && (acl.host == WILDCARD || names_client(&acl.host));
             ruling = match PermissionType::from_code(acl.permission_type) {
                 Some(PermissionType::Deny) if is_for_client && denies(acl, action.operation) => {
                     return Ruling::Denied(acl);

@@ -8,6 +8,7 @@
 //!
 //! After SaslHandshake version 0 the messages of the mechanism come without request headers.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_protocol::api::ApiKey;
@@ -31,6 +32,8 @@ pub struct SaslSession {
 struct State {
     exchange: Option<Exchange>,
     identity: Option<Identity>,
+    /// The groups in the last token; `None` if there are none.
+    groups: Option<Arc<[Principal]>>,
 }
 
 /// An authentication that is under way.
@@ -39,6 +42,8 @@ pub(crate) struct Exchange {
     pub(crate) server: SaslServer,
     /// Whether messages come without request headers.
     pub(crate) is_raw: bool,
+    /// The user that the client has named, if it exists. An unknown name may be a mistyped password.
+    pub(crate) user: Option<String>,
 }
 
 /// The result of the last authentication. Times are monotonic.
@@ -52,6 +57,22 @@ pub(crate) struct Identity {
 }
 
 impl SaslSession {
+    /// The session of a client with groups whose request a broker has forwarded.
+    pub(crate) fn forwarded(groups: &[String]) -> Self {
+        let session = Self { is_authenticated: AtomicBool::new(true), ..Self::default() };
+        session.set_groups(groups);
+        session
+    }
+
+    pub(crate) fn groups(&self) -> Option<Arc<[Principal]>> {
+        self.state.lock().groups.clone()
+    }
+
+    pub(crate) fn set_groups(&self, names: &[String]) {
+        let groups = (!names.is_empty()).then(|| names.iter().map(|name| Principal::group(name)).collect());
+        self.state.lock().groups = groups;
+    }
+
     /// Whether the client has authenticated at least once.
     #[must_use]
     pub fn is_authenticated(&self) -> bool {

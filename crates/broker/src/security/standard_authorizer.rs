@@ -46,26 +46,36 @@ impl StandardAuthorizer {
         self.is_loaded.store(true, Ordering::Release);
     }
 
-    fn is_super_user(&self, requester: Requester<'_>) -> bool {
-        self.super_users.contains(requester.principal)
-    }
-
-    fn decide(&self, requester: Requester<'_>, operation: Operation, resource: Resource<'_>) -> bool {
-        let decision = self.index.load().decide(requester, operation, resource.kind(), resource.name());
-        decision.unwrap_or(self.allows_without_acl)
+    fn is_super_user(&self, requester: Requester<'_>, groups: &[Principal]) -> bool {
+        self.super_users.iter().any(|user| user == requester.principal || groups.contains(user))
     }
 }
 
 impl Authorizer for StandardAuthorizer {
     fn allows(&self, requester: Requester<'_>, operation: Operation, resource: Resource<'_>) -> bool {
-        self.is_super_user(requester)
-            || self.is_loaded.load(Ordering::Acquire) && self.decide(requester, operation, resource)
+        self.allows_member(requester, &[], operation, resource)
     }
 
     fn allows_any_topic(&self, requester: Requester<'_>, operation: Operation) -> bool {
-        self.allows(requester, operation, ANY_TOPIC)
+        self.allows_member_any_topic(requester, &[], operation)
+    }
+
+    fn allows_member(
+        &self,
+        requester: Requester<'_>,
+        groups: &[Principal],
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let decide = || self.index.load().decide_member(requester, groups, operation, resource.kind(), resource.name());
+        self.is_super_user(requester, groups)
+            || self.is_loaded.load(Ordering::Acquire) && decide().unwrap_or(self.allows_without_acl)
+    }
+
+    fn allows_member_any_topic(&self, requester: Requester<'_>, groups: &[Principal], operation: Operation) -> bool {
+        self.allows_member(requester, groups, operation, ANY_TOPIC)
             || self.is_loaded.load(Ordering::Acquire)
-                && self.index.load().allows_any(requester, operation, ResourceType::Topic)
+                && self.index.load().allows_member_any(requester, groups, operation, ResourceType::Topic)
     }
 }
 

@@ -196,6 +196,7 @@ impl Admin {
         let identities = members.iter().map(|member| MemberIdentity {
             member_id: &member.id,
             group_instance_id: member.instance_id.as_deref(),
+            reason: Some("member was removed by an admin"),
             ..Default::default()
         });
         let request = LeaveGroupRequest { group_id: group, members: identities.collect(), ..Default::default() };

@@ -5,6 +5,8 @@
 //! because the broker has not applied it. A call for several topics or partitions returns an outcome for each.
 
 mod acls;
+#[doc(hidden)]
+pub mod audit;
 mod cluster;
 mod configs;
 mod consumer_groups;

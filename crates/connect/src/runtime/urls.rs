@@ -108,7 +108,7 @@ async fn on_own_machine(url: &str) -> Option<String> {
 fn admits_strangers(http: &HttpConfig) -> bool {
     let names = ["ssl.client.authentication", "ssl.client.auth"];
     let wants_certificates = names.iter().find_map(|name| http.ssl_property(name)) == Some("required");
-    !http.authentication.is_basic
+    !(http.authentication.is_basic || http.authentication.is_bearer)
         && http.listeners().any(|listener| {
             let is_local =
                 !listener.is_everywhere() && Target::of(&listener.to_string()).iter().all(Target::is_own_machine);

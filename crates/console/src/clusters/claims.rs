@@ -1,5 +1,6 @@
 //! [`ClaimNames`]: reads the name and the groups of a user from OpenID Connect claims.
 
+use ottla_security::sasl::token_verifier::{find, is_omitted};
 use serde_json::Value;
 
 /// Claims that say whether `email` is verified. Entra ID uses `xms_edov`.
@@ -9,12 +10,6 @@ const VERIFICATIONS: [&str; 2] = ["email_verified", "xms_edov"];
 pub(super) struct ClaimNames {
     pub(super) user: String,
     pub(super) groups: String,
-}
-
-/// Finds a claim by its name, or by a path such as `realm_access.roles`. Names may contain dots themselves.
-fn find<'c>(claims: &'c Value, path: &str) -> Option<&'c Value> {
-    let nested = |(at, _): (usize, &str)| find(claims.get(path.get(..at)?)?, path.get(at + 1..)?);
-    claims.get(path).filter(|value| !value.is_null()).or_else(|| path.match_indices('.').find_map(nested))
 }
 
 /// Whether the provider has verified `email`. False always counts, and true only next to an address.
@@ -73,7 +68,7 @@ impl ClaimNames {
             Some(Value::Array(all)) => Ok(all.iter().filter_map(Value::as_str).map(str::to_owned).collect()),
             Some(_) => Err(format!("the claim {name} is neither a string nor a list")),
             None if name.is_empty() => Ok(Vec::new()),
-            None if claims["_claim_names"].get(name).is_some() || claims["hasgroups"] == true => {
+            None if is_omitted(claims, name) => {
                 Err("the user has too many groups for a token: send only the groups of this application".to_owned())
             }
             None => {

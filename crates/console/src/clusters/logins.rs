@@ -7,9 +7,12 @@ use std::time::Duration;
 
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
+use ottla_audit::{AuditLog, Outcome};
 use ottla_env::log_limit::LogLimit;
 use ottla_env::time;
-use ottla_http::{Incoming, Login, Query, Reply, Request, UserFile, header, header_text, read_body, reply, text};
+use ottla_http::{
+    Auditor, Incoming, Login, Query, Reply, Request, UserFile, header, header_text, read_body, reply, text,
+};
 use tokio::sync::Semaphore;
 
 use super::audit::Audit;
@@ -55,6 +58,8 @@ pub(super) struct Logins {
     is_secure: bool,
     pub(super) rights: Rights,
     pub(super) audit: Audit,
+    /// The audit logs of all clusters.
+    logs: Vec<AuditLog>,
 }
 
 enum Way {
@@ -65,7 +70,7 @@ enum Way {
 }
 
 impl Logins {
-    pub(super) fn new(config: &ConsoleConfig) -> io::Result<Self> {
+    pub(super) fn new(config: &ConsoleConfig, logs: Vec<AuditLog>) -> io::Result<Self> {
         let way = if !config.user_file.is_empty() {
             Way::File(UserFile::read(&config.user_file)?, Semaphore::new(MAX_TRIES))
         } else if !config.issuer.is_empty() {
@@ -77,7 +82,7 @@ impl Logins {
         let is_secure = url.as_ref().map_or(config.http.is_secure, |url| url.starts_with("https://"));
         let rights = Rights::new(config.has_logins().then(|| config.roles.values().cloned().collect()));
         let (lifetime, audit) = (config.session_lifetime, Audit::open(config)?);
-        Ok(Self { way, sessions: Kept::new(lifetime), lifetime, url, is_secure, rights, audit })
+        Ok(Self { way, sessions: Kept::new(lifetime), lifetime, url, is_secure, rights, audit, logs })
     }
 
     /// The user of a request; `None` if the user has to log in first, `Some(None)` if the console needs no login.
@@ -104,8 +109,11 @@ impl Logins {
             },
             (Way::Provider(provider), "/login/callback") => {
                 match provider.finish(&query, cookie(&request, BEGUN)).await {
-                    Ok((person, to)) => with_cookie(self.enter(person, &to), &self.cookie(BEGUN, "", 0)),
-                    Err(cause) => refused(peer, &cause),
+                    Ok((person, to)) => with_cookie(self.enter(peer, person, &to), &self.cookie(BEGUN, "", 0)),
+                    Err(cause) => {
+                        self.count(peer, None, Outcome::Denied);
+                        refused(peer, &cause)
+                    }
                 }
             }
             _ => text(StatusCode::NOT_FOUND, "no such page\n"),
@@ -132,14 +140,24 @@ impl Logins {
         let Ok(_place) = tries.acquire().await else { return page(StatusCode::SERVICE_UNAVAILABLE, FORM) };
         time::sleep(GUESS).await;
         if let Some(groups) = users.groups(&login) {
-            return self.enter(Person { name: login.user.clone(), groups: groups.to_vec() }, to);
+            return self.enter(peer, Person { name: login.user.clone(), groups: groups.to_vec() }, to);
         }
+        self.count(peer, None, Outcome::Denied);
         log_refusal(peer, "invalid user name or password");
         page(StatusCode::FORBIDDEN, &format!("{WRONG}{FORM}"))
     }
 
+    /// Counts a login in the audit log of each cluster.
+    fn count(&self, address: IpAddr, user: Option<&String>, outcome: Outcome) {
+        let mechanism = if matches!(self.way, Way::Provider(_)) { "OpenID Connect" } else { "Form" };
+        for log in &self.logs {
+            Auditor { log: log.clone(), server: "console", user: user.cloned(), address }.login(mechanism, outcome);
+        }
+    }
+
     /// Begins a session, and redirects to the page that the user has requested.
-    fn enter(&self, person: Person, to: &str) -> Reply {
+    fn enter(&self, peer: IpAddr, person: Person, to: &str) -> Reply {
+        self.count(peer, Some(&person.name), Outcome::Success);
         let id = unguessable();
         let cookie = self.cookie(SESSION, &id, self.lifetime.as_secs());
         self.sessions.add(id, Arc::new(person));

@@ -69,7 +69,7 @@ impl Role {
         "members": List = none, High, "Members of the role: `User:NAME`, `Group:NAME`, or `User:*` for all authenticated users.";
         "clusters": List = "*", High, "Clusters that the role applies to. `*` is a wildcard.";
         "topics": List = "*", High, "Topics that the role applies to.";
-        "actions": List = "read", High, "Action names. `read` matches all read-only actions, and `*` is a wildcard.";
+        "actions": List = "read", High, "Action names. `read` matches all read-only actions except `search_audit_log`, and `*` is a wildcard.";
     };
 
     pub(crate) fn set(&mut self, property: &str, value: &str) -> Result<(), ConfigError> {
@@ -122,7 +122,7 @@ impl Role {
     fn has(&self, action: &Action, topic: Option<&str>) -> bool {
         let is_check = action.name == CHECK_CONNECTOR;
         let is_named = self.actions.iter().any(|pattern| {
-            pattern == READ && action.is_for_readers()
+            pattern == READ && action.is_for_readers() && action.name != actions::SEARCH_AUDIT_LOG
                 || fits(pattern, action.name)
                 || is_check && fits(pattern, CONFIGURE_CONNECTOR)
         });

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use crate::config::row::Row;
 
+mod audit;
 mod authorizer;
 mod balance;
 mod groups;
@@ -46,6 +47,7 @@ pub const SUBJECTS: &[Subject] = &[
     Subject { title: "Schema validation", rows: schema_validation::ROWS },
     Subject { title: "Remote storage", rows: tiering::ROWS },
     Subject { title: "Security", rows: security::ROWS },
+    Subject { title: "Audit log", rows: audit::ROWS },
 ];
 
 static BY_NAME: LazyLock<BTreeMap<&'static str, &'static Row>> =

@@ -26,6 +26,7 @@ pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Identity> {
     http_checks::check(reader, &listeners);
     check_dynamic(reader, &log_dirs);
     check_sql_state(reader, &log_dirs);
+    check_audit_log(reader, &log_dirs);
     if quorum.as_ref().is_some_and(|quorum| quorum::is_one_node(quorum, roles)) {
         warn_of_replication(reader);
     }
@@ -74,6 +75,17 @@ fn check_sql_state(reader: &mut Reader<'_>, log_dirs: &[String]) {
     if let Some(dir) = log_dirs.iter().find(|dir| !dir.is_empty() && Path::new(&state).starts_with(dir)) {
         let at = reader.at(KEY);
         reader.problem(format!("{at} cannot be `{state}`: it is inside the log directory {dir}. Set {KEY}={dir}-sql"));
+    }
+}
+
+/// The audit log can be in a log directory, but Apache Kafka does not start with an unknown subdirectory there.
+fn check_audit_log(reader: &mut Reader<'_>, log_dirs: &[String]) {
+    const KEY: &str = "ottla.audit.log.dir";
+    let audit = reader.string(KEY);
+    let is_inside = |dir: &&String| Path::new(&audit).parent().is_some_and(|parent| parent.starts_with(dir));
+    if let Some(dir) = log_dirs.iter().filter(|dir| !dir.is_empty()).find(is_inside) {
+        let at = reader.at(KEY);
+        reader.problem(format!("{at} cannot be a subdirectory of the log directory {dir}. Set {KEY}={dir}-audit"));
     }
 }
 

@@ -40,7 +40,7 @@ fn check_users(reader: &mut Reader<'_>, key: &str, knows_passwords: bool) {
     let [method, roles, file] = ["authentication.method", "authentication.roles", "java.security.auth.login.config"]
         .map(|name| format!("{key}.{name}"));
     let own = |name: &str| reader.settings.get(name).map_or("", |setting| setting.value.trim());
-    if !own(&method).eq_ignore_ascii_case("BASIC") || !own(&file).is_empty() {
+    if !own(&method).to_ascii_uppercase().contains("BASIC") || !own(&file).is_empty() {
         return;
     }
     let has_roles = !["", "*"].contains(&own(&roles));
@@ -58,7 +58,8 @@ fn check_users(reader: &mut Reader<'_>, key: &str, knows_passwords: bool) {
 /// Refuses properties of TLS for a server without TLS, and those of users for a server that is open to everybody.
 fn check_effects(reader: &mut Reader<'_>, key: &str, is_secure: bool) {
     let own = |name: &str| reader.settings.get(&format!("{key}.{name}")).map_or("", |setting| setting.value.trim());
-    let has_users = own("authentication.method").eq_ignore_ascii_case("BASIC");
+    let method = own("authentication.method").to_ascii_uppercase();
+    let has_users = !["", "NONE"].contains(&&*method);
     let is_default = |value: &str, default: Option<&str>| {
         value.is_empty() || default.is_some_and(|default| default.eq_ignore_ascii_case(value))
     };
@@ -69,6 +70,9 @@ fn check_effects(reader: &mut Reader<'_>, key: &str, is_secure: bool) {
     for row in rows.filter(|row| !is_default(own(row.name), row.default)) {
         let (has_effect, missing) = match row.name.starts_with("ssl.") {
             true => (is_secure, format!("{key}=https://HOST:PORT")),
+            false if row.name.starts_with("java.") => {
+                (method.contains("BASIC"), format!("{key}.authentication.method=BASIC"))
+            }
             false => (has_users, format!("{key}.authentication.method=BASIC")),
         };
         if !has_effect {

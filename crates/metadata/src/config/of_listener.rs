@@ -70,8 +70,8 @@ pub(crate) fn row(key: &str) -> Option<&'static Row> {
     let after_mechanism = MECHANISMS.into_iter().find_map(|mechanism| inner.strip_prefix(mechanism));
     let is_prefixed = after_listener.is_some() || after_mechanism.is_some();
     let property = after_mechanism.unwrap_or(inner);
-    let is_secure =
-        property.starts_with("ssl.") || property.starts_with("sasl.") || property == "connections.max.reauth.ms";
+    let is_secure = ["ssl.", "sasl.", "ottla.oauthbearer."].iter().any(|prefix| property.starts_with(prefix))
+        || property == "connections.max.reauth.ms";
     (is_prefixed && is_secure).then(|| broker::row(property)).flatten()
 }
 

@@ -1,5 +1,6 @@
 //! The HTTP server of the proxy: finds the version of the API, and writes its answers and errors.
 
+mod audit;
 mod body;
 mod links;
 mod media;
@@ -7,7 +8,9 @@ mod media;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ottla_http::{Api, Body, Caller, Handler, Incoming, Method, Query, Reply, Request, preflight, respond};
+use ottla_http::{
+    Api, Auditor, Bearer, Body, Caller, Groups, Handler, Incoming, Method, Query, Reply, Request, preflight, respond,
+};
 use ottla_metrics::Exposition;
 
 use crate::fault::Fault;
@@ -52,7 +55,11 @@ impl Api for Rest {
     }
 
     async fn answer(&self, path: &[&str], request: Request<Incoming>) -> Result<Reply, Fault> {
-        let proxy = &self.0.of(&Caller::of(&request)).await?;
+        let proxy = &match (Caller::of(&request), request.extensions().get::<Bearer>()) {
+            (Caller::User(user), Some(token)) => self.0.of_token(&user, token, Groups::of(&request))?,
+            (caller, _) => self.0.of(&caller).await?,
+        };
+        let auditor = Auditor::of(&request);
         let (is_v3, accepted) = (path.first() == Some(&"v3"), Accepted::of(&request));
         let media = if is_v3 { Some(JSON) } else { accepted.plain() };
         let media = media.ok_or_else(|| Fault::new(406, "HTTP 406 Not Acceptable"))?;
@@ -71,8 +78,10 @@ impl Api for Rest {
         let links = Links::of(&request, &proxy.config);
         let body = body::read(request.into_body(), &proxy.requests).await?;
         let call = Call { proxy, method, path, query, format, accepted, links, body };
-        let answer = if is_v3 { Box::pin(v3::answer(call)).await? } else { Box::pin(v2::answer(call)).await? };
-        Ok(answer.reply(media))
+        let pending = auditor.begin(audit::action(&call)).await;
+        let result = if is_v3 { Box::pin(v3::answer(call)).await } else { Box::pin(v2::answer(call)).await };
+        auditor.finish(pending, &result).await;
+        Ok(result?.reply(media))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The HTTP addresses of a schema registry, as clients of Confluent's know them.
 
+mod audit;
 mod media;
 mod params;
 mod schemas;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use ottla_client::rights::{Actor, Rights};
 use ottla_env::random;
 use ottla_http::header::HeaderValue;
-use ottla_http::{Answer, Api, Caller, Handler, Incoming, Method, Reply, Request, read_body, respond};
+use ottla_http::{Answer, Api, Auditor, Caller, Groups, Handler, Incoming, Method, Reply, Request, read_body, respond};
 use ottla_journal::Keeper;
 use ottla_metrics::Exposition;
 use parking_lot::Mutex;
@@ -44,6 +45,7 @@ pub(crate) struct Call<'r> {
     pub(crate) path: &'r [&'r str],
     pub(crate) params: Params,
     pub(crate) access: Access,
+    pub(crate) auditor: Auditor,
     pub(crate) body: &'r [u8],
 }
 
@@ -80,25 +82,33 @@ impl Api for Rest {
         let (context, path) = params::context(path)?;
         let accepts_unknown = request.headers().get("confluent-accept-unknown-properties");
         let params = Params::new(request.uri().query(), context, accepts_unknown.is_some_and(|value| value == "true"))?;
-        let access = Access(Actor::new(self.rights.as_ref(), Caller::of(&request).client()));
+        let access =
+            Access(Actor::new(self.rights.as_ref(), Caller::of(&request).client()).with_groups(Groups::of(&request)));
+        let auditor = Auditor::of(&request);
         let method = request.method().clone();
         let body = match method {
             Method::POST | Method::PUT => read_body(request.into_body(), MAX_BODY).await?,
             _ => Default::default(),
         };
-        let call = Call { method, path, params, access, body: &body };
-        let answer = match call.path.first().copied() {
-            None => Answer::ok(json!({})),
-            Some("subjects") => subjects::answer(&self.registry, &call).await?,
-            Some("compatibility") => subjects::compatibility(&self.registry, &call).await?,
-            Some("schemas") => schemas::answer(&self.registry, &call).await?,
-            Some("contexts") => settings::contexts(&self.registry, &call).await?,
-            Some("config") => settings::config(&self.registry, &call).await?,
-            Some("mode") => settings::mode(&self.registry, &call).await?,
-            Some("v1") => about(&call)?,
-            _ => return Err(Fault::no_address()),
-        };
-        Ok(answer.reply(content_type))
+        let call = Call { method, path, params, access, auditor, body: &body };
+        let pending = call.auditor.begin(audit::action(&call)).await;
+        let result = route(&self.registry, &call).await;
+        call.auditor.finish(pending, &result).await;
+        Ok(result?.reply(content_type))
+    }
+}
+
+async fn route(registry: &Registry, call: &Call<'_>) -> Result<Answer, Fault> {
+    match call.path.first().copied() {
+        None => Ok(Answer::ok(json!({}))),
+        Some("subjects") => subjects::answer(registry, call).await,
+        Some("compatibility") => subjects::compatibility(registry, call).await,
+        Some("schemas") => schemas::answer(registry, call).await,
+        Some("contexts") => settings::contexts(registry, call).await,
+        Some("config") => settings::config(registry, call).await,
+        Some("mode") => settings::mode(registry, call).await,
+        Some("v1") => about(call),
+        _ => Err(Fault::no_address()),
     }
 }
 

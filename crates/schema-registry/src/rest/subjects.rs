@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ottla_audit::Action;
 use ottla_client::rights::Operation::{Read, Write};
 use ottla_http::{Answer, Method};
 use ottla_schemas::SchemaType;
@@ -152,13 +153,24 @@ async fn register(registry: &Registry, call: &Call<'_>, subject: Subject) -> Res
         id: posted.id.filter(|id| *id >= 0),
         version: posted.version.filter(|version| *version > 0),
     };
+    let mut pending = call.auditor.begin([Action::new("RegisterSchema", "Subject", &subject.to_string())]).await;
+    // The journal decides again after a write with an unknown outcome, and may then find the schema.
+    let mut is_new = false;
     let access = call.access.clone();
     let change = move |state: &State| {
         let subject = access.subject(state, Write, &subject)?;
         access.check_references(&subject, submission.as_ref().map_or(&[][..], |submission| &submission.references))?;
-        register::register(state, &subject, submission.as_ref(), options)
+        let (records, registered) = register::register(state, &subject, submission.as_ref(), options)?;
+        is_new |= !records.is_empty();
+        Ok((records, (registered, is_new)))
     };
-    let Registered { id, version, content } = registry.change(change).await?;
+    let result = registry.change(change).await;
+    // Serializers register their existing schemas whenever they start.
+    if let Some(unchanged) = pending.take_if(|_| matches!(result, Ok((_, false)))) {
+        unchanged.discard();
+    }
+    call.auditor.finish(pending, &result).await;
+    let (Registered { id, version, content }, _) = result?;
     // A client keeps the text of the response in place of its own, which may be in another format: there is none.
     Answer::json(&match call.params.accepts_unknown {
         true => json!({ "id": id, "version": version, "guid": content.guid().to_string() }),

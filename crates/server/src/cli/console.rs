@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::Args;
+use ottla_audit::AuditLog;
 use ottla_client::ClientConfig;
 use ottla_client::connection::Address;
 use ottla_config::Settings;
@@ -16,6 +17,7 @@ use ottla_console::{
 use ottla_env::{fs, net};
 use ottla_http::HttpServer;
 
+use super::audit::forward;
 use super::connect::ConnectArgs;
 use super::servers::ServerArgs;
 use super::service;
@@ -69,7 +71,12 @@ async fn begin(args: &ConsoleArgs) -> anyhow::Result<HttpServer> {
     let registry = args.connect.registry(args.servers.schema_registry.as_deref())?;
     let servers = args.servers.with_properties(&registry);
     let client = args.connect.client()?;
-    let beside = Beside { client, servers: servers.servers()?, schema_registry: servers.schema_registry };
+    let beside = Beside {
+        audit: forward::start(&client),
+        client,
+        servers: servers.servers()?,
+        schema_registry: servers.schema_registry,
+    };
     Ok(ottla_console::start(options, Arc::new(beside)).await?)
 }
 
@@ -86,7 +93,8 @@ async fn begin_with(file: &Path) -> anyhow::Result<HttpServer> {
         let servers = ServerArgs::of(cluster.connect.clone(), cluster.sql.clone()).with_properties(&cluster.registry);
         let client = cluster.client.clone();
         let found = servers.servers().with_context(|| format!("cluster.{name}"))?;
-        let beside = Beside { client, servers: found, schema_registry: servers.schema_registry };
+        let beside =
+            Beside { audit: forward::start(&client), client, servers: found, schema_registry: servers.schema_registry };
         nodes.push((name.to_owned(), Arc::new(beside)));
     }
     Ok(ottla_console::start_clusters(&config, nodes).await?)
@@ -94,6 +102,7 @@ async fn begin_with(file: &Path) -> anyhow::Result<HttpServer> {
 
 /// Replaces the node of the console: the data comes from the cluster only.
 struct Beside {
+    audit: AuditLog,
     client: ClientConfig,
     servers: Servers,
     /// The address of the schema registry with its login, for records.
@@ -127,6 +136,10 @@ impl Node for Beside {
 
     fn servers(&self) -> Servers {
         self.servers.clone()
+    }
+
+    fn audit_log(&self) -> AuditLog {
+        self.audit.clone()
     }
 
     fn is_member(&self) -> bool {

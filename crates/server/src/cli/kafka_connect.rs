@@ -11,6 +11,7 @@ use ottla_connect_api::config::Config;
 use ottla_env::fs;
 use ottla_tools::client_file;
 
+use super::audit::forward;
 use super::service::{self, ServiceArgs, ServiceFlags};
 
 /// Begins the environment variables of a worker.
@@ -68,6 +69,7 @@ async fn worker_config(settings: &Settings) -> anyhow::Result<WorkerConfig> {
     let mut config = WorkerConfig::default();
     let value = |name: &str| given.0.get(name).map(String::as_str).unwrap_or_default();
     service::apply(settings, |name, _| config.set(name, value(name)))?;
+    config.start_audit_log(forward::start);
     Ok(config)
 }
 

@@ -3,6 +3,7 @@
 
 mod acl;
 pub(crate) mod advice;
+mod audit;
 mod backup;
 mod bench;
 mod cluster;
@@ -137,6 +138,8 @@ pub(crate) enum Command {
     /// List, add and remove ACLs, and explain authorization decisions
     #[command(subcommand)]
     Acl(acl::AclCommand),
+    /// Search the audit log: who changed what, logged in or was denied access, and when
+    Audit(audit::AuditArgs),
     /// List, set and remove quotas for users, clients and IP addresses
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
@@ -241,6 +244,7 @@ impl Command {
             Self::Connector(listed) => tool(Box::pin(listed::run(listed))),
             Self::Query(listed) => tool(Box::pin(listed::run(listed))),
             Self::Acl(command) => tool(Box::pin(acl::run(command))),
+            Self::Audit(args) => tool(Box::pin(audit::run(args))),
             Self::Quota(command) => tool(Box::pin(quota::run(command))),
             Self::Cluster(command) => tool(Box::pin(cluster::run(command))),
             Self::Backup(command) => tool(Box::pin(backup::run(command))),

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use ottla_rest_proxy::{RestConfig, RestProxy, start};
 
+use super::audit::forward;
 use super::service::{self, ServiceArgs};
 
 pub(super) async fn run(args: ServiceArgs) -> anyhow::Result<ExitCode> {
@@ -15,5 +16,6 @@ async fn begin(args: &ServiceArgs) -> anyhow::Result<RestProxy> {
     config.set("bootstrap.servers", "localhost:9092")?;
     config.set("client.id", "rest-proxy")?;
     args.apply("KAFKA_REST_", |key, value| config.set(key, value))?;
+    config.http.audit = forward::start(&config.client);
     Ok(start(config).await?)
 }

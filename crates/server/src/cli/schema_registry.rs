@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use ottla_http::HttpServer;
 use ottla_schema_registry::{Options, Policy, RegistryConfig, start_with_policy};
 
+use super::audit::forward;
 use super::service::{self, ServiceArgs};
 
 pub(super) async fn run(args: ServiceArgs) -> anyhow::Result<ExitCode> {
@@ -17,6 +18,7 @@ async fn begin(args: &ServiceArgs) -> anyhow::Result<HttpServer> {
     config.set("kafkastore.client.id", "schema-registry")?;
     config.set("kafkastore.default.api.timeout.ms", "10000")?;
     args.apply("SCHEMA_REGISTRY_", |key, value| config.set_with_policy(&mut policy, key, value))?;
+    config.http.audit = forward::start(&config.client);
     let RegistryConfig { http, topic, replication_factor, compatibility_level, client } = config;
     let listen = http.addresses().await?;
     let client = Box::new(move || Some(client.clone()));

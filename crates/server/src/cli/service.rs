@@ -10,6 +10,7 @@ use ottla_config::Settings;
 use ottla_config::settings::Origin;
 use ottla_env::fs;
 
+use super::audit::forward;
 use super::connect::key_value;
 use super::interrupts::Interrupts;
 use crate::properties_file;
@@ -98,6 +99,7 @@ pub(super) async fn run<S>(
     interrupts.first().await;
     tracing::info!("stopping");
     stop(server).await;
+    forward::close().await;
     Ok(ExitCode::SUCCESS)
 }
 

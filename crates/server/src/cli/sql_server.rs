@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use clap::Args;
 use ottla_sql::server::{SqlConfig, SqlServer, start};
 
+use super::audit::forward;
 use super::service::{self, ServiceArgs};
 
 /// Arguments of `ottla sql-server`.
@@ -30,6 +31,7 @@ async fn begin(args: &SqlServerArgs) -> anyhow::Result<SqlServer> {
     if let Some(file) = &args.queries_file {
         config.set("ksql.queries.file", file)?;
     }
+    config.listener.audit = forward::start(&config.client);
     let listener = config.listener.clone();
     start(config).await.with_context(|| format!("cannot start the server on {}:{}", listener.host, listener.port))
 }

@@ -20,12 +20,12 @@ use crate::secured::certificates;
 use crate::support::http::{Answer, address, ask, get};
 use crate::support::{Node, eventually, ottla, with_node};
 
-const AUTHORIZER: [(&str, &str); 2] = [
+pub(crate) const AUTHORIZER: [(&str, &str); 2] = [
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
     ("super.users", "User:admin"),
 ];
 /// The schema registry, the REST proxy and the SQL server: how the log names them, and their listeners.
-const SERVERS: [(&str, &str); 3] = [
+pub(crate) const SERVERS: [(&str, &str); 3] = [
     ("schema registry", "ottla.schema.registry.listener"),
     ("REST proxy", "ottla.rest.listener"),
     ("SQL", "ottla.sql.listener"),
@@ -35,7 +35,7 @@ const V2: &str = "application/vnd.kafka.v2+json";
 const JSON: &str = "application/json";
 
 /// The address of a server, as the log has it.
-fn address_of(node: &Node, server: &str) -> Option<SocketAddr> {
+pub(crate) fn address_of(node: &Node, server: &str) -> Option<SocketAddr> {
     let log = node.server.log();
     let (_, rest) = log.rsplit_once(&format!("{server} http://"))?;
     rest.split([',', ' ', '\n']).next()?.parse().ok()
@@ -43,11 +43,11 @@ fn address_of(node: &Node, server: &str) -> Option<SocketAddr> {
 
 /// Whether the log says that alice may not do something.
 fn is_denied_in(node: &Node) -> bool {
-    let is_denial = |line: &str| line.contains("denied an operation") && line.contains("User:alice");
+    let is_denial = |line: &str| line.contains("Principal = User:alice is Denied");
     node.server.log().lines().any(is_denial)
 }
 
-fn allow(user: &str, operation: Operation, resource_type: ResourceType, name: &str) -> AclBinding {
+pub(crate) fn allow(user: &str, operation: Operation, resource_type: ResourceType, name: &str) -> AclBinding {
     AclBinding {
         resource_type: resource_type.code(),
         resource_name: name.into(),
@@ -59,14 +59,14 @@ fn allow(user: &str, operation: Operation, resource_type: ResourceType, name: &s
     }
 }
 
-async fn create(admin: &Admin, topics: &[&str]) {
+pub(crate) async fn create(admin: &Admin, topics: &[&str]) {
     for topic in topics {
         let new = NewTopic { name: (*topic).to_owned(), partitions: Some(1), ..NewTopic::default() };
         admin.create_topics(&[new], false).await.unwrap().remove(*topic).unwrap().unwrap();
     }
 }
 
-async fn add(admin: &Admin, acls: &[AclBinding]) {
+pub(crate) async fn add(admin: &Admin, acls: &[AclBinding]) {
     admin.create_acls(acls).await.unwrap().into_iter().for_each(|outcome| outcome.unwrap());
 }
 
@@ -102,7 +102,7 @@ impl User<'_> {
 
 /// Starts a node with an authorizer, and the three servers for users of the cluster. Alice may read the topic `orders`,
 /// and nothing else.
-fn with_alice<F: Future<Output = ()>>(scenario: impl FnOnce(Node, [SocketAddr; 3]) -> F) {
+pub(crate) fn with_alice<F: Future<Output = ()>>(scenario: impl FnOnce(Node, [SocketAddr; 3]) -> F) {
     let methods = SERVERS.map(|(_, listener)| format!("{listener}.authentication.method"));
     let mut properties = [&PLAIN[..], &AUTHORIZER].concat();
     properties.extend(SERVERS.map(|(_, listener)| (listener, "127.0.0.1:0")));

@@ -75,3 +75,9 @@ pub async fn post(address: SocketAddr, path: &str, body: &serde_json::Value) -> 
     let headers = [("Content-Type", "application/json")];
     ask(address, &format!("POST {path}"), &headers, &body.to_string()).await
 }
+
+/// Sends JSON with an `Authorization` header.
+pub async fn send_as(authorization: &str, address: SocketAddr, first_line: &str, body: &serde_json::Value) -> Answer {
+    let body = if body.is_null() { String::new() } else { body.to_string() };
+    ask(address, first_line, &[("Authorization", authorization), ("Content-Type", "application/json")], &body).await
+}

@@ -247,7 +247,7 @@ mod tests {
         let guard = config.set("ksql.authentication.plugin.class", "com.example.Plugin");
         assert!(guard.unwrap_err().to_string().contains("trusted networks"));
         config.set("authentication.method", "NONE").unwrap();
-        assert!(config.set("authentication.method", "BEARER").is_err());
+        assert!(config.set("authentication.method", "DIGEST").is_err());
         assert!(config.set("ottla.sql.time.zone", "Atlantis").is_err());
         assert!(config.set("listeners", "x").is_err() && config.set("bootstrap.server", "x").is_err());
         let unknown = config.set("ksql.servise.id", "shop_").unwrap_err().to_string();

@@ -8,7 +8,7 @@ use ottla_client::rights::{Actor, Operation};
 use ottla_connect_api::{DataError, SchemaStore};
 use ottla_env::share::work_memory;
 use ottla_env::{task, time};
-use ottla_http::url_for_user;
+use ottla_http::url_for_member;
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
 use super::access;
@@ -64,7 +64,7 @@ impl Engine {
     pub(super) fn schemas_of(&self, actor: &Actor) -> Result<Option<Arc<dyn SchemaStore>>, Fault> {
         let mut properties = self.config.properties.clone();
         if let Some((user, url)) = actor.name().zip(properties.get_mut(REGISTRY)) {
-            *url = url_for_user(url, user);
+            *url = url_for_member(url, user, actor.groups());
         }
         schema_registry(&properties).map_err(|error| Fault::server(error.0))
     }

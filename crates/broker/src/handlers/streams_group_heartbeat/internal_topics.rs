@@ -10,6 +10,7 @@ use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use ottla_protocol::messages::create_topics_response::CreateTopicsResponse;
 
+use crate::audit::AuditedChannel;
 use crate::context::BrokerRequest;
 use crate::forward;
 use crate::security::authorizer::{Operation, Resource};
@@ -53,10 +54,11 @@ async fn send(cx: &BrokerRequest, topics: &[InternalTopic]) -> Option<String> {
         timeout_ms: i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX),
         ..CreateTopicsRequest::default()
     };
-    let body = match cx.server.ask_controller(cx.request_origin(), ApiKey::CreateTopics, VERSION, &request).await {
-        Ok(body) => body,
-        Err(cause) => return Some(cause.to_string()),
-    };
+    let body =
+        match forward::send(&AuditedChannel(cx), cx.request_origin(), ApiKey::CreateTopics, VERSION, &request).await {
+            Ok(body) => body,
+            Err(cause) => return Some(cause.to_string()),
+        };
     let response: CreateTopicsResponse<'_> = match forward::decode(&body, VERSION) {
         Ok(response) => response,
         Err(cause) => return Some(cause.to_string()),

@@ -146,6 +146,12 @@ const PARTS: &[Row] = rows! {
 };
 
 impl WorkerConfig {
+    /// Sets the audit log, which `start` creates from the worker's client properties.
+    #[doc(hidden)]
+    pub fn start_audit_log(&mut self, start: impl FnOnce(&ClientConfig) -> ottla_audit::AuditLog) {
+        self.http.audit = start(&self.client);
+    }
+
     /// Properties that have no effect, or are refused.
     pub const UNSERVED: &'static [Unserved] = UNSERVED;
     /// Properties that are a part of something, beside [`Self::ROWS`].

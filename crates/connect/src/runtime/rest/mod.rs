@@ -1,5 +1,6 @@
 //! The REST interface of Kafka Connect.
 
+mod audit;
 mod connectors;
 mod loggers;
 mod metrics;
@@ -12,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_client::Admin;
 use ottla_http::{
-    Answer, Api, Handler, Incoming, Method, Query, Reply, Request, StatusCode, preflight, read_body, respond,
+    Answer, Api, Auditor, Handler, Incoming, Method, Query, Reply, Request, StatusCode, preflight, read_body, respond,
 };
 use ottla_metrics::Exposition;
 use serde::de::DeserializeOwned;
@@ -88,20 +89,26 @@ impl Api for Rest {
             (None, _) => return Err(Fault::new(503, "The worker is starting")),
         };
         let query = Query::parse(request.uri().query())?;
-        let method = request.method().clone();
+        let (method, auditor) = (request.method().clone(), Auditor::of(&request));
         let body = read_body(request.into_body(), MAX_BODY).await?;
         let call = Call { method, path, query, body: &body };
-        let answer = match (call.method.as_str(), call.path) {
-            ("GET", []) => about(ready).await?,
-            ("GET", ["health"]) => health(true),
-            (_, ["connectors", name, "offsets"]) => offsets::answer(ready, &call, name).await?,
-            (_, ["connectors", ..]) => connectors::answer(ready, &call).await?,
-            (_, ["connector-plugins", ..]) => plugins::answer(&ready.context, &call).await?,
-            (_, ["admin", "loggers", ..]) => loggers::answer(&call)?,
-            (_, [] | ["health"]) => return Err(Fault::no_method()),
-            _ => return Err(Fault::no_address()),
-        };
-        Ok(answer.reply(JSON))
+        let pending = auditor.begin(audit::action(&call)).await;
+        let result = route(ready, &call).await;
+        auditor.finish(pending, &result).await;
+        Ok(result?.reply(JSON))
+    }
+}
+
+async fn route(ready: &Ready, call: &Call<'_>) -> Result<Answer, Fault> {
+    match (call.method.as_str(), call.path) {
+        ("GET", []) => about(ready).await,
+        ("GET", ["health"]) => Ok(health(true)),
+        (_, ["connectors", name, "offsets"]) => offsets::answer(ready, call, name).await,
+        (_, ["connectors", ..]) => connectors::answer(ready, call).await,
+        (_, ["connector-plugins", ..]) => plugins::answer(&ready.context, call).await,
+        (_, ["admin", "loggers", ..]) => loggers::answer(call),
+        (_, [] | ["health"]) => Err(Fault::no_method()),
+        _ => Err(Fault::no_address()),
     }
 }
 

@@ -49,15 +49,15 @@ rows! {
     "ssl.cipher.suites": List = none where Any, Low, ReadOnly,
         yes("server::config_effects::http::https_of_one_server"),
         "Enabled cipher suites.";
-    "authentication.method": String = "NONE" where OneOf(&["NONE", "BASIC"]), High, ReadOnly,
+    "authentication.method": String = "NONE" where OneOf(&["NONE", "BASIC", "BEARER", "BASIC,BEARER", "BEARER,BASIC"]), High, ReadOnly,
         yes("server::config_effects::http::https_and_users"),
-        "`BASIC` requires authentication for requests. Users come from the file specified in `java.security.auth.login.config` if it is set, and otherwise from the cluster's SCRAM or PLAIN credentials.";
+        "`BEARER` accepts the tokens that the node's OAUTHBEARER listeners accept, and `BASIC` accepts passwords. Users with a password come from the file specified in `java.security.auth.login.config` if it is set, and otherwise from the cluster's SCRAM or PLAIN credentials.";
     "authentication.realm": String = none where Any, High, ReadOnly,
         yes("server::config_effects::http::https_and_users"),
         "Section of the login configuration that specifies the user file.";
     "authentication.roles": List = "*" where Any, Medium, ReadOnly,
         yes("server::config_effects::http::https_and_users"),
-        "A user must have one of these roles; `*` allows all users.";
+        "A user must have one of these roles, or a token with one of these groups; `*` allows all users.";
     "authentication.skip.paths": List = none where Any, Medium, ReadOnly,
         yes("server::config_effects::http::https_and_users"),
         "Paths that do not require authentication, such as `/metrics`.";

@@ -244,6 +244,9 @@ rows! {
     "sasl.oauthbearer.sub.claim.name": String = "sub" where Any, Low, ReadOnly,
         yes("server::config_effects::tokens_of_an_identity_provider_authenticate"),
         "Name of the claim with the subject.";
+    "ottla.oauthbearer.groups.claim.name": String = none where Any, Medium, ReadOnly,
+        yes("server::config_effects::groups_claim::group_acls_apply_on_brokers_and_controllers"),
+        "Name or path of the token claim whose values match ACLs for `Group:NAME`, such as `groups` or `realm_access.roles`. It accepts a listener prefix.";
     "sasl.oauthbearer.token.endpoint.url": String = none where Any, Medium, ReadOnly,
         yes("server::config_effects::nodes_get_tokens_for_each_other"),
         "URL of the token endpoint.";

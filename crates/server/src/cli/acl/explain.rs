@@ -28,6 +28,9 @@ pub(crate) struct ExplainArgs {
     /// Client address; if omitted, host-specific ACLs are ignored
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
+    /// A group in the user's token; repeatable
+    #[arg(long, value_name = "NAME")]
+    member_of: Vec<String>,
     #[command(flatten)]
     connect: ConnectArgs,
     #[command(flatten)]
@@ -70,7 +73,8 @@ pub(super) async fn run(args: ExplainArgs) -> anyhow::Result<()> {
         kind: args.resource.kind,
         name: &args.resource.name,
     };
-    let ruling = Ruling::of(&acls, &action);
+    let groups: Vec<String> = args.member_of.iter().map(|name| format!("Group:{name}")).collect();
+    let ruling = Ruling::of_member(&acls, &action, &groups);
     let rest = Rest::of(&admin).await;
     let (allowed, acl, mut reason) = match ruling {
         Ruling::Allowed(acl) => (true, Some(acl), format!("this ACL allows it, and none denies it: {acl}")),
@@ -85,6 +89,11 @@ pub(super) async fn run(args: ExplainArgs) -> anyhow::Result<()> {
     };
     if !allowed && rest.has_super_users {
         reason.push_str("; principals in the brokers' super.users are always allowed");
+    }
+    if groups.is_empty()
+        && acls.iter().any(|acl| acl.principal.starts_with("Group:") && acl.principal != args.principal)
+    {
+        reason.push_str("; the resource also has ACLs for groups, so list the user's groups with --member-of");
     }
     let explained = Explained { allowed, reason, acl: acl.map(Shown::from) };
     let verdict = if allowed { "may" } else { "may not" };

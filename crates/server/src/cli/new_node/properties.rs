@@ -33,7 +33,7 @@ const REPLACED: [&str; 9] = [
     AUTO_JOIN,
 ];
 /// Optional directories of one node.
-const DIRECTORIES: [&str; 3] = ["metadata.log.dir", "cordoned.log.dirs", "ottla.sql.state.dir"];
+const DIRECTORIES: [&str; 4] = ["ottla.audit.log.dir", "metadata.log.dir", "cordoned.log.dirs", "ottla.sql.state.dir"];
 /// Addresses of the HTTP servers of one node. Each is also the prefix of its server's properties.
 const HTTP_LISTENERS: [&str; 4] =
     ["ottla.http.listener", "ottla.schema.registry.listener", "ottla.rest.listener", "ottla.sql.listener"];

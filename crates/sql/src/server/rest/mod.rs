@@ -1,5 +1,6 @@
 //! The HTTP addresses of a server, as clients of ksqlDB know them.
 
+mod audit;
 mod cluster_status;
 mod connectors;
 mod describe;
@@ -20,11 +21,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use form::Form;
+use ottla_audit::Action;
 use ottla_client::rights::Actor;
 use ottla_env::{task, time};
 use ottla_http::{
-    Api, Caller, Handler, Incoming, Method, Reply, Request, StatusCode, header, header_text, preflight, read_body,
-    reply, respond, stream,
+    Api, Auditor, Caller, Groups, Handler, Incoming, Method, Reply, Request, StatusCode, header, header_text,
+    preflight, read_body, reply, respond, stream,
 };
 use ottla_journal::Keeper;
 use ottla_metrics::Exposition;
@@ -136,17 +138,18 @@ impl Rest {
 
     /// The user of a request.
     fn actor<B>(&self, request: &Request<B>) -> Actor {
-        Actor::new(self.engine.rights.as_ref(), Caller::of(request).client())
+        Actor::new(self.engine.rights.as_ref(), Caller::of(request).client()).with_groups(Groups::of(request))
     }
 
     async fn ksql(&self, request: Request<Incoming>) -> Result<Json, Fault> {
-        let (login, actor) = (login(&request), self.actor(&request));
+        let (login, actor, auditor) = (login(&request), self.actor(&request), Auditor::of(&request));
         let body: Body = read(&read_body(request.into_body(), MAX_BODY).await?)?;
         if body.command_sequence_number.is_some() {
             self.engine.journal.refresh().await?;
         }
         let (session, variables) = (body.session()?, texts(body.session_variables));
-        statements::run(&self.engine, &body.ksql, statements::Request { session, variables, login, actor }).await
+        statements::run(&self.engine, &body.ksql, statements::Request { session, variables, login, actor }, &auditor)
+            .await
     }
 
     async fn query(&self, request: Request<Incoming>, accept: Option<&str>, default: Form) -> Result<Reply, Fault> {
@@ -171,8 +174,13 @@ impl Rest {
             delete_topic_list: Vec<String>,
         }
         access::check_server(&self.actor(&request))?;
+        let auditor = Auditor::of(&request);
         let terminate: Terminate = read(&read_body(request.into_body(), MAX_BODY).await?)?;
-        let sequence = self.engine.terminate_cluster(&terminate.delete_topic_list).await?;
+        let action = Action::new("TerminateCluster", "SqlService", &self.engine.config.service_id);
+        let pending = auditor.begin([action.with(json!({ "delete_topics": terminate.delete_topic_list }))]).await;
+        let result = self.engine.terminate_cluster(&terminate.delete_topic_list).await;
+        auditor.finish(pending, &result).await;
+        let sequence = result?;
         let status = json!({ "status": "SUCCESS", "message": "The cluster is terminated.", "queryId": null });
         Ok(json!([{
             "@type": "currentStatus", "statementText": "TERMINATE CLUSTER;", "warnings": [], "commandSequenceNumber": sequence,

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use ottla_client::rights::Actor;
-use ottla_http::{ApiError as _, StatusCode};
+use ottla_http::{ApiError as _, Auditor, StatusCode};
 use serde_json::{Value as Json, json};
 
-use super::{describe, list};
+use super::{audit, describe, list};
 use crate::ast::{Assertion, Description, Parsed, Statement};
 use crate::parser::{Variables, parse, split};
 use crate::server::access;
@@ -35,7 +35,12 @@ pub(super) struct Request {
 }
 
 /// Runs the statements of a request. `SET` and `DEFINE` hold until its end.
-pub(super) async fn run(engine: &Arc<Engine>, text: &str, mut request: Request) -> Result<Json, Fault> {
+pub(super) async fn run(
+    engine: &Arc<Engine>,
+    text: &str,
+    mut request: Request,
+    auditor: &Auditor,
+) -> Result<Json, Fault> {
     let statements = split(text).map_err(|error| Fault::statement(error.to_string()))?;
     if statements.len() > MAX_STATEMENTS {
         return Err(Fault::request(format!("A request is limited to {MAX_STATEMENTS} statements")));
@@ -55,6 +60,7 @@ pub(super) async fn run(engine: &Arc<Engine>, text: &str, mut request: Request) 
         let parsed = parse(&text, &types, &request.variables).map_err(|error| Fault::statement(error.to_string()));
         for parsed in parsed.map_err(|fault| refused(fault, &entities))? {
             let known = engine.journal.state();
+            let pending = auditor.begin(audit::actions(&parsed, &known.catalog)).await;
             let mut entity = one(engine, &parsed, &mut request).await;
             // Another server may have created what is missing.
             if entity.as_ref().is_err_and(|fault| fault.status() == StatusCode::BAD_REQUEST)
@@ -62,6 +68,7 @@ pub(super) async fn run(engine: &Arc<Engine>, text: &str, mut request: Request) 
             {
                 entity = one(engine, &parsed, &mut request).await;
             }
+            auditor.finish(pending, &entity).await;
             let entity = entity.map_err(|fault| refused(fault, &entities))?;
             bytes += entity.as_ref().map_or(0, |entity| entity.to_string().len());
             entities.extend(entity);

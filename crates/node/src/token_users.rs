@@ -1,0 +1,130 @@
+//! [`TokenUsers`]: verifies the bearer tokens of HTTP requests, and connects to the cluster with them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::ClientConfig;
+use ottla_env::time::{self, Instant};
+use ottla_http::{Bearer, Tokens};
+use ottla_security::ClientSecurity;
+use ottla_security::sasl::jwt::{TokenError, TokenIdentity};
+use parking_lot::Mutex;
+
+use crate::status::Status;
+use crate::users::patient;
+
+/// Maximum number of users with a connection.
+const MAX_USERS: usize = 1_000;
+
+/// A listener, a user and the groups.
+type Key = (String, String, Arc<[String]>);
+
+/// The connection of a user. It stays the same when the token is renewed, so that the user's consumers continue.
+#[derive(Debug, Clone)]
+pub(crate) struct Connection {
+    pub(crate) client: ClientConfig,
+    security: Arc<ClientSecurity>,
+    expires_ms: i64,
+    used: Instant,
+}
+
+/// Verifies the bearer tokens of HTTP requests, and connects to the cluster with them.
+#[derive(Debug)]
+pub(crate) struct TokenUsers {
+    status: Arc<Status>,
+    connections: Mutex<BTreeMap<Key, Connection>>,
+}
+
+impl TokenUsers {
+    pub(crate) fn new(status: &Arc<Status>) -> Arc<Self> {
+        Arc::new(Self { status: Arc::clone(status), connections: Mutex::default() })
+    }
+
+    /// Finds the listener that accepts a token.
+    fn accept(&self, token: &str) -> Result<(&str, TokenIdentity, Arc<[String]>), TokenError> {
+        let mut first_error = None;
+        for (listener, verifier) in self.status.token_verifiers() {
+            match verifier.verify(token) {
+                Ok((identity, groups)) => return Ok((listener, identity, groups)),
+                // A listener that ignores groups must not admit a user whose groups are unknown.
+                Err(TokenError::Claim(name)) if verifier.groups_claim.as_ref() == Some(&name) => {
+                    return Err(TokenError::Claim(name));
+                }
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        Err(first_error.unwrap_or(TokenError::UnknownKey))
+    }
+
+    /// The connection of the user of a token. Later authentications use the user's token that expires last.
+    pub(crate) fn connect(&self, Bearer(token): &Bearer) -> Result<Connection, String> {
+        let (listener, identity, groups) = self.accept(token.reveal()).map_err(|error| error.to_string())?;
+        let key = (listener.to_owned(), identity.user, groups);
+        let mut connections = self.connections.lock();
+        let mut connection = connections.remove(&key).map_or_else(|| self.open(listener), Ok)?;
+        if identity.expires_ms >= connection.expires_ms {
+            connection.security.set_bearer_token(token.clone());
+            connection.expires_ms = identity.expires_ms;
+        }
+        connection.used = Instant::now();
+        make_room(&mut connections, MAX_USERS);
+        connections.insert(key, connection.clone());
+        Ok(connection)
+    }
+
+    fn open(&self, listener: &str) -> Result<Connection, String> {
+        let unusable = || format!("the listener {listener} requires a client certificate in addition to the token");
+        let (address, security) = self.status.connection_to(listener).ok_or_else(unusable)?;
+        let (mut client, security) = (ClientConfig::default(), Arc::new(security));
+        client.security.set_security(Some(Arc::clone(&security)));
+        let client = client
+            .set("bootstrap.servers", address)
+            .and_then(|()| patient(client))
+            .map_err(|error| error.to_string())?;
+        Ok(Connection { client, security, expires_ms: i64::MIN, used: Instant::now() })
+    }
+}
+
+impl Connection {
+    /// When the token expires, but at most a day from now.
+    #[cfg_attr(not(feature = "rest-proxy"), expect(dead_code, reason = "only the REST proxy keeps consumers"))]
+    pub(crate) fn until(&self) -> Instant {
+        let left_ms = self.expires_ms.saturating_sub(time::wall_clock_ms()).clamp(0, 86_400_000);
+        Instant::now() + Duration::from_millis(left_ms.unsigned_abs())
+    }
+}
+
+/// Removes the least recently used connection from a full table. Its user gets a new one with the next request.
+fn make_room(connections: &mut BTreeMap<Key, Connection>, max: usize) {
+    if connections.len() >= max
+        && let Some(oldest) =
+            connections.iter().min_by_key(|(_, connection)| connection.used).map(|(key, _)| key.clone())
+    {
+        connections.remove(&oldest);
+    }
+}
+
+impl Tokens for TokenUsers {
+    fn verify(&self, token: &str) -> Result<(TokenIdentity, Arc<[String]>), TokenError> {
+        self.accept(token).map(|(_, identity, groups)| (identity, groups))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_table_loses_the_least_recently_used_connection() {
+        let mut connections = BTreeMap::new();
+        for (user, seconds) in [("a", 200), ("b", 100), ("c", 300)] {
+            let used = Instant::now() + Duration::from_secs(seconds);
+            let connection =
+                Connection { client: ClientConfig::default(), security: Arc::default(), expires_ms: 0, used };
+            make_room(&mut connections, 2);
+            connections.insert((String::new(), user.to_owned(), Arc::default()), connection);
+        }
+        assert_eq!(connections.keys().map(|(_, user, _)| user).collect::<Vec<_>>(), ["a", "c"]);
+    }
+}

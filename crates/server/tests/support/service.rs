@@ -1,0 +1,41 @@
+//! A standalone server as a child process.
+
+use std::net::SocketAddr;
+use std::process::{Child, Command};
+
+use ottla_env::fs;
+use tempfile::NamedTempFile;
+
+use super::{binary, eventually};
+
+/// A standalone server, which is killed when it is dropped.
+pub struct Service(Child, NamedTempFile);
+
+impl Service {
+    /// Runs `ottla` with arguments that are separated by spaces, and returns the address of its HTTP listener.
+    pub async fn start(arguments: &str) -> (Self, SocketAddr) {
+        let log = NamedTempFile::new().unwrap();
+        let child = Command::new(binary()).args(arguments.split(' ')).stderr(log.reopen().unwrap()).spawn().unwrap();
+        let (mut service, mut address) = (Self(child, log), None);
+        eventually("the server is ready", async || {
+            let log = service.log();
+            assert!(service.0.try_wait().unwrap().is_none(), "{}", service.log());
+            address =
+                log.split_once("listening on http://").and_then(|(_, rest)| rest.split_once('\n')?.0.parse().ok());
+            address.is_some()
+        })
+        .await;
+        (service, address.unwrap())
+    }
+
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.1.path()).unwrap()
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        // It has already exited if this fails.
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}

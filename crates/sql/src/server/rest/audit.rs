@@ -1,0 +1,52 @@
+//! Describes the statements that make changes, for the audit log.
+
+use ottla_audit::Action;
+use ottla_config::secrets::Secrets;
+use serde_json::json;
+
+use crate::ast::{CreateAs, CreateSource, Parsed, Statement};
+use crate::catalog::Catalog;
+
+/// The changes that a statement makes. The text is omitted for connectors and properties, which can contain secrets.
+pub(super) fn actions(parsed: &Parsed, catalog: &Catalog) -> Vec<Action> {
+    let with_text = |verb: &str, kind: &str, name: &str| {
+        let details = json!({ "statement": Secrets::default().redact(&parsed.text) });
+        Action::new(&format!("{verb}{kind}"), kind, name).with(details)
+    };
+    let action = match &parsed.statement {
+        Statement::CreateSource(CreateSource { kind, name, .. }) | Statement::CreateAs(CreateAs { kind, name, .. }) => {
+            with_text("Create", &format!("{kind:?}"), name)
+        }
+        Statement::AlterSource { kind, name, .. } => with_text("Alter", &format!("{kind:?}"), name),
+        Statement::DropSource { kind, name, delete_topic, .. } => {
+            let drop = with_text("Drop", &format!("{kind:?}"), name);
+            // The broker attributes the deletion to the principal of the server.
+            let source = catalog.source(name).filter(|_| *delete_topic);
+            let deletion = source
+                .map(|source| Action::new("DeleteTopics", "Topic", &source.topic.name).with(drop.details.clone()));
+            return [drop].into_iter().chain(deletion).collect();
+        }
+        Statement::InsertInto { target, .. } => with_text("InsertInto", "Stream", target),
+        Statement::CreateType { name, .. } => with_text("Create", "Type", name),
+        Statement::DropType { name, .. } => with_text("Drop", "Type", name),
+        Statement::ChangeQuery { change, query } => {
+            with_text(&format!("{change:?}"), "Query", query.as_deref().unwrap_or("ALL"))
+        }
+        Statement::CreateConnector { name, .. } => Action::new("CreateConnector", "Connector", name),
+        Statement::DropConnector { name, .. } => Action::new("DeleteConnector", "Connector", name),
+        Statement::SetProperty { name, is_system: true, .. } => Action::new("AlterSystem", "Property", name),
+        Statement::Query(_)
+        | Statement::InsertValues(_)
+        | Statement::List { .. }
+        | Statement::Describe(_)
+        | Statement::ExplainQuery(_)
+        | Statement::ExplainStatement(_)
+        | Statement::Print { .. }
+        | Statement::SetProperty { is_system: false, .. }
+        | Statement::UnsetProperty(_)
+        | Statement::Define { .. }
+        | Statement::Undefine(_)
+        | Statement::Assert(_) => return Vec::new(),
+    };
+    vec![action]
+}
