@@ -203,12 +203,25 @@ impl ClassicGroup {
     }
 }
 
-/// Decodes the topics of a `ConsumerProtocolSubscription`: a version, then the message. Newer versions only append
-/// fields.
+/// Decodes the topics of a `ConsumerProtocolSubscription`: a version, then the message. Like Kafka, it reads only the
+/// fields of version 0, because kafka-go and other clients omit later fields of the version that they declare.
 fn subscription_topics(metadata: &[u8]) -> Option<Vec<String>> {
     let mut reader = Reader::new(metadata);
-    let version = reader.i16().ok().filter(|v| *v >= ConsumerProtocolSubscription::MIN_VERSION)?;
-    let version = version.min(ConsumerProtocolSubscription::MAX_VERSION);
-    let subscription = ConsumerProtocolSubscription::decode(&mut reader, version).ok()?;
+    reader.i16().ok()?;
+    let subscription = ConsumerProtocolSubscription::decode(&mut reader, 0).ok()?;
     Some(subscription.topics.into_iter().map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subscription_needs_only_the_fields_of_version_0() {
+        for version in [0, 1, 3, 99] {
+            let metadata = [&[0, version], &b"\0\0\0\x01\0\x03now\xff\xff\xff\xff"[..]].concat();
+            assert_eq!(subscription_topics(&metadata), Some(vec!["now".to_owned()]));
+            assert_eq!(subscription_topics(&metadata[..9]), None);
+        }
+    }
 }
