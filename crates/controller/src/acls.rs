@@ -160,6 +160,7 @@ pub(crate) fn delete(view: &View<'_>, request: &DeleteAclsRequest<'_>, version: 
     let records = deleted.into_iter().map(|id| RemoveAccessControlEntryRecord { id }.into()).collect();
     let filter_results = outcomes.iter().map(|outcome| match outcome {
         Ok(acls) => DeleteAclsFilterResult {
+            error_message: None,
             matching_acls: acls.iter().map(|acl| deleted_acl(acl)).collect(),
             ..Default::default()
         },
@@ -196,6 +197,7 @@ fn matching<'v>(view: &View<'v>, filter: &DeleteAclsFilter<'_>) -> Result<Vec<(U
 
 fn deleted_acl(acl: &AclBinding) -> DeleteAclsMatchingAcl<'_> {
     DeleteAclsMatchingAcl {
+        error_message: None,
         resource_type: acl.resource_type,
         resource_name: &acl.resource_name,
         pattern_type: acl.pattern_type,

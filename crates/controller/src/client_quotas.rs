@@ -49,10 +49,17 @@ pub(crate) fn alter(
     let entries = request.entries.iter().zip(&outcomes).map(|(entry, refusal)| response::EntryData {
         error_code: refusal.as_ref().map_or(0, |refusal| refusal.error.code()),
         error_message: refusal.as_ref().map(|refusal| refusal.message.as_str()),
-        entity: entry.entity.iter().map(echo).collect(),
+        entity: sorted(&entry.entity),
         ..Default::default()
     });
     Decision::new(records, &AlterClientQuotasResponse { entries: entries.collect(), ..Default::default() }, version)
+}
+
+/// The parts of an entity in the order of Kafka's response: `client-id` before `user`.
+fn sorted<'a>(parts: &[request::EntityData<'a>]) -> Vec<response::EntityData<'a>> {
+    let mut parts: Vec<_> = parts.iter().map(echo).collect();
+    parts.sort_by_key(|part| part.entity_type);
+    parts
 }
 
 fn echo<'a>(part: &request::EntityData<'a>) -> response::EntityData<'a> {

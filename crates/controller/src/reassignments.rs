@@ -66,6 +66,7 @@ pub(crate) fn alter(
     let response = AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: request.allow_replication_factor_change,
         responses: responses.collect(),
+        error_message: None,
         ..Default::default()
     };
     let body = Decision::new(Vec::new(), &response, version)?.body;
@@ -184,7 +185,11 @@ pub(crate) fn list(
             topics.collect()
         }
     };
-    Decision::new(Vec::new(), &ListPartitionReassignmentsResponse { topics, ..Default::default() }, version)
+    Decision::new(
+        Vec::new(),
+        &ListPartitionReassignmentsResponse { topics, error_message: None, ..Default::default() },
+        version,
+    )
 }
 
 /// The reassignments of a topic, if it has any.

@@ -111,6 +111,7 @@ fn result<'a>(name: &'a str, outcome: Result<&'a Created, &'a Refusal>) -> Creat
     match outcome {
         Ok(created) => CreatableTopicResult {
             name,
+            error_message: None,
             topic_id: created.id,
             num_partitions: i32::try_from(created.partitions.len()).unwrap_or(i32::MAX),
             replication_factor: created.replication_factor,

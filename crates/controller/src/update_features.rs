@@ -77,8 +77,12 @@ pub(crate) fn update(
     let with_results = request.feature_updates.iter().filter(|_| version <= LAST_WITH_RESULTS);
     let result = |update: &FeatureUpdateKey<'_>| update.feature.to_owned();
     let names: Vec<String> = with_results.map(result).collect();
-    let results = names.iter().map(|feature| UpdatableFeatureResult { feature, ..Default::default() }).collect();
-    let response = UpdateFeaturesResponse { results, ..Default::default() };
+    // Kafka sends the name of the error code as the message of a successful update.
+    let results = names
+        .iter()
+        .map(|feature| UpdatableFeatureResult { feature, error_message: Some("NONE"), ..Default::default() })
+        .collect();
+    let response = UpdateFeaturesResponse { results, error_message: None, ..Default::default() };
     Ok(Decided { control, ..Decision::new(records, &response, version)?.into() })
 }
 

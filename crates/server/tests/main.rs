@@ -80,5 +80,6 @@ mod saved_records;
 mod searches;
 mod sql_command;
 mod start_and_stop;
+mod successful_responses;
 mod transaction_versions;
 mod transactions;

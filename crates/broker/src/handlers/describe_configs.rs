@@ -188,7 +188,7 @@ fn result<'a>(
     let named = DescribeConfigsResult {
         resource_type: resource.resource_type,
         resource_name: resource.resource_name,
-        error_message: None,
+        error_message: Some(""),
         ..DescribeConfigsResult::default()
     };
     match outcome {
