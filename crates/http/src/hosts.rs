@@ -8,7 +8,10 @@ use std::net::IpAddr;
 use hyper::{Request, header};
 
 /// Endings of names that the public name servers do not answer.
-const PRIVATE: [&str; 4] = [".localhost", ".local", ".internal", ".lan"];
+const PRIVATE: [&str; 3] = [".local", ".internal", ".lan"];
+
+/// Names under which containers reach the loopback address of their host.
+const CONTAINER_HOSTS: [&str; 2] = ["host.docker.internal", "host.containers.internal"];
 
 /// Names of a server, beside those that only its own network knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,16 +30,24 @@ impl Hosts {
 
     /// The name of a request's `Host` that a web page may have chosen; `None` if there is no such doubt.
     pub(crate) fn stranger<'r, B>(&self, request: &'r Request<B>) -> Option<&'r str> {
+        // The names of public servers have a dot.
+        let is_private = |host: &str| {
+            !host.trim_end_matches('.').contains('.')
+                || PRIVATE.iter().any(|ending| host.to_ascii_lowercase().ends_with(ending))
+        };
+        self.unknown(request).filter(|host| !is_private(host))
+    }
+
+    /// The request's `Host`, unless it is an IP address, a loopback name or a configured name. Names such as
+    /// `site.local` and `site` are unknown, because any machine on the network can claim them with mDNS or LLMNR.
+    pub(crate) fn unknown<'r, B>(&self, request: &'r Request<B>) -> Option<&'r str> {
         let of_header = || request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
         let authority = request.uri().authority().map(|authority| authority.as_str()).or_else(of_header)?;
         let host = host_of(authority);
-        let is_private = |host: &str| {
-            // An address cannot be bound to another one, and the names of public servers have a dot.
-            host.parse::<IpAddr>().is_ok()
-                || !host.trim_end_matches('.').contains('.')
-                || PRIVATE.iter().any(|ending| host.to_ascii_lowercase().ends_with(ending))
-        };
-        let is_known = is_private(host) || self.0.iter().any(|name| name.eq_ignore_ascii_case(host));
+        let name = host.trim_end_matches('.').to_ascii_lowercase();
+        let is_loopback = name.rsplit('.').next() == Some("localhost") || CONTAINER_HOSTS.contains(&name.as_str());
+        let is_known =
+            is_loopback || host.parse::<IpAddr>().is_ok() || self.0.iter().any(|name| name.eq_ignore_ascii_case(host));
         (!is_known).then_some(host)
     }
 }
@@ -53,6 +64,18 @@ pub fn host_of(authority: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_of_the_local_network_are_unknown_unless_configured() {
+        let hosts = Hosts::parse("nas.local");
+        let is_unknown = |host| hosts.unknown(&Request::builder().header("host", host).body(()).unwrap()).is_some();
+        for host in ["site.local", "site.lan:8081", "site.internal", "site", "site.", "localhost.example"] {
+            assert!(is_unknown(host), "{host}");
+        }
+        for host in ["NAS.local:1", "Localhost.", "a.localhost", "[::1]:1", "10.0.0.1", "host.docker.internal:1"] {
+            assert!(!is_unknown(host), "{host}");
+        }
+    }
 
     #[test]
     fn a_name_that_a_page_can_bind_to_this_machine_is_a_stranger() {

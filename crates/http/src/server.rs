@@ -130,7 +130,7 @@ impl<H: Handler> Shared<H> {
             return Err(text(StatusCode::OK, "ok\n"));
         }
         if self.is_guarded
-            && let Some(host) = self.hosts.stranger(request)
+            && let Some(host) = self.hosts.unknown(request)
         {
             return Err(unknown_host(host));
         }

@@ -143,7 +143,7 @@ fn a_page_that_leads_its_name_to_this_machine_gets_nothing() {
     Runtime::new(1).unwrap().block_on(async {
         let listen = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))];
         let server = HttpServer::start("http test", listen, Arc::new(Echo)).await.unwrap();
-        let refused = exchange(server.address(), b"GET / HTTP/1.1\r\nHost: evil.example\r\n\r\n", b"ottla.hosts").await;
+        let refused = exchange(server.address(), b"GET / HTTP/1.1\r\nHost: site.local\r\n\r\n", b"ottla.hosts").await;
         assert!(refused.starts_with(b"HTTP/1.1 403 "));
         server.stop().await;
     });
@@ -155,7 +155,7 @@ fn a_websocket_gets_messages() {
         let listen = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))];
         let server = HttpServer::start("http test", listen, Arc::new(Echo)).await.unwrap();
         // The key and its answer are those of RFC 6455.
-        let request = b"GET /messages HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+        let request = b"GET /messages HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
             Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
         let received = exchange(server.address(), request, b"\x88\x06\x03\xe8done").await;
         let text = String::from_utf8_lossy(&received);

@@ -72,7 +72,7 @@ fn requests() -> Vec<Vec<u8>> {
     let mut second = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     second.extend(super::frame(4, 0, 0, &[]));
     second.extend(super::frame(1, 5, 1, b"\x82\x86\x04\x07/pieces\x41\x01x"));
-    let websocket = b"GET /messages HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
+    let websocket = b"GET /messages HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
         Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n\x89\x85\x01\x02\x03\x04hello";
     let chunks =
         b"POST /x HTTP/1.1\r\nTransfer-Encoding: chunked\r\nAuthorization: Basic YTpi\r\n\r\n5\r\nhello\r\n0\r\n\r\n";

@@ -70,7 +70,7 @@ fn a_websocket_whose_client_does_not_read_ends() {
     let client_has_gone = Arc::new(Notify::new());
     with_server(Talker { client_has_gone: Arc::clone(&client_has_gone) }, |address| async move {
         let connection = TcpStream::connect(address).await.unwrap();
-        let request = b"GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+        let request = b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
             Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
         connection.write_all(request).await.unwrap();
         let patience = Duration::from_secs(90);

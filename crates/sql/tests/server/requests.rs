@@ -65,7 +65,7 @@ async fn messages(sql: &Sql, statement: &str) -> String {
     let request = json!({ "ksql": statement, "streamsProperties": { "auto.offset.reset": "earliest" } }).to_string();
     let request = ottla_http::path_segment(&request);
     let head = format!(
-        "GET /ws/query?request={request} HTTP/1.1\r\nHost: sql\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+        "GET /ws/query?request={request} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"
     );
     let stream = TcpStream::connect(sql.server.address()).await.unwrap();
