@@ -227,8 +227,11 @@ fn statements_need_the_permissions_of_their_user() {
         let refused = alice.sql("INSERT INTO o VALUES ('milk');").await;
         let message = "Permission Write is missing for these topics: orders";
         assert_eq!((refused.status, &refused.json()["message"]), (403, &json!(message)), "{refused:?}");
+        assert_eq!(admin.sql("CREATE TYPE address AS STRING;").await.status, 200);
         for statement in [
             &*source("q", "payments"),
+            "DROP TYPE address;",
+            "CREATE TYPE amount AS INT;",
             "CREATE STREAM own AS SELECT * FROM o;",
             "CREATE STREAM own AS SELECT * FROM p;",
             "INSERT INTO p SELECT * FROM o;",

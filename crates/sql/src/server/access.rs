@@ -7,7 +7,7 @@
 //!   a new topic                                                              Create on the topic or the cluster
 //!   DROP … DELETE TOPIC                                                      Delete on the topic; Write deletes its schemas, too
 //!   to see a stream, a table or a query                                      Describe on its topics
-//!   ALTER SYSTEM, connectors, the end of the service                         Alter on the cluster
+//!   ALTER SYSTEM, types, connectors, the end of the service                  Alter on the cluster
 //! ```
 //!
 //! A persistent query goes on with the permissions of the server.
@@ -105,6 +105,9 @@ impl Metastore {
         number: u64,
     ) -> Result<Plan, Fault> {
         let plan = self.plan(parsed, settings, topics, number)?;
+        if matches!(plan.change, Some(Change::AddType { .. } | Change::DropType { .. })) {
+            check_server(actor)?;
+        }
         let sources = plan.query.as_ref().map(|query| query.topics()).unwrap_or_default();
         let mut needs = Needs::default();
         needs.read.extend(sources.iter().map(String::as_str));
