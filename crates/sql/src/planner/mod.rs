@@ -45,7 +45,7 @@ pub use settings::Settings;
 pub(crate) use step::DEFAULT_GRACE;
 pub use step::{Operation, Step};
 pub(crate) use tools::{RowScope, accumulator};
-pub(crate) use walk::columns;
+pub(crate) use walk::{columns, visit};
 
 use crate::ast::{Parsed, Query, SourceKind, Statement};
 use crate::catalog::{Catalog, Change, QueryEntry, QueryKind, StatementError, kind_name};

@@ -71,7 +71,7 @@ pub(super) fn children(expression: &Expression) -> Vec<&Expression> {
 }
 
 /// Calls `look` for an expression and its parts. Parts are left out where it returns `false`.
-pub(super) fn visit(expression: &Expression, look: &mut dyn FnMut(&Expression) -> bool) {
+pub(crate) fn visit(expression: &Expression, look: &mut dyn FnMut(&Expression) -> bool) {
     if look(expression) {
         children(expression).into_iter().for_each(|child| visit(child, look));
     }

@@ -167,3 +167,16 @@ fn a_row_with_a_strange_time_stops_no_query() {
         sql.server.stop().await;
     });
 }
+
+#[test]
+fn an_aggregate_in_a_pull_query_is_an_error() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        sql.execute(ORDERS).await;
+        for columns in ["COUNT(*)", "sum(pieces) AS total", "1 + ABS(MAX(pieces))"] {
+            let (status, body) = sql.query(&format!("SELECT {columns} FROM orders;")).await;
+            assert!(status == 400 && body.to_string().contains("Aggregate functions are not allowed"), "{body}");
+        }
+        assert_eq!(sql.rows("SELECT ABS(pieces) FROM orders LIMIT 1;").await, [json!([2])]);
+    });
+}

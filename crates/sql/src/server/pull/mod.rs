@@ -25,10 +25,11 @@ use super::engine::{Engine, Session};
 use super::fault::Fault;
 use super::rest::{Form, Item, Rows};
 use super::running::Running;
-use crate::ast::{Parsed, Query, SelectItem, SourceKind};
+use crate::ast::{Expression, Parsed, Query, SelectItem, SourceKind};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, is_window_bound, quoted};
 use crate::catalog::{Column, Place, QueryKind, Source};
-use crate::planner::{QueryPlan, Settings, columns};
+use crate::functions::Registry;
+use crate::planner::{QueryPlan, Settings, columns, visit};
 use crate::server::waiting;
 use crate::topology::{Selection, View};
 use crate::types::Field;
@@ -74,7 +75,7 @@ impl Engine {
         };
         access::check(actor, Operation::Read, [source.topic.name.as_str()])?;
         let settings = self.settings(session);
-        check(query, &settings)?;
+        check(query, &settings, &self.functions)?;
         if source.kind == SourceKind::Stream {
             return self.scan(parsed, session, actor).await;
         }
@@ -157,7 +158,7 @@ fn not_materialized(name: &str) -> Fault {
 }
 
 /// Refuses what only push queries have.
-fn check(query: &Query, settings: &Settings) -> Result<(), Fault> {
+fn check(query: &Query, settings: &Settings, functions: &Registry) -> Result<(), Fault> {
     const HINT: &str = "With EMIT CHANGES the statement runs as a push query, which allows this.";
     let refused = [
         (!query.joins.is_empty(), "JOIN clauses"),
@@ -176,6 +177,16 @@ fn check(query: &Query, settings: &Settings) -> Result<(), Fault> {
         SelectItem::Single { expression, .. } => Some(expression),
         _ => None,
     });
+    let mut has_aggregate = false;
+    for expression in selected.clone() {
+        visit(expression, &mut |part| {
+            has_aggregate |= matches!(part, Expression::Call { name, .. } if functions.is_aggregate(name));
+            !has_aggregate
+        });
+    }
+    if has_aggregate {
+        return Err(Fault::statement(format!("Aggregate functions are not allowed in a pull query. {HINT}")));
+    }
     for (clause, expressions) in [("SELECT", selected.collect::<Vec<_>>()), ("WHERE", query.filter.iter().collect())] {
         let names = expressions.into_iter().flat_map(columns).map(|(_, name)| name);
         let hidden: BTreeSet<String> =

@@ -73,7 +73,7 @@ impl Engine {
     ) -> Result<Rows, Fault> {
         access::check(asked.actor, Operation::Read, [topic.as_str()])?;
         let settings = self.settings(asked.session);
-        check(query, &settings)?;
+        check(query, &settings, &self.functions)?;
         let (engine, state, name) = (Arc::clone(self), self.journal.state(), query.from.source.clone());
         let (parsed, of_statement, of_topic) = (asked.parsed.clone(), settings.clone(), topic.clone());
         let permit = self.registry_permit(self.schemas.is_some()).await?;
