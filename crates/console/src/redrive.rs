@@ -7,6 +7,7 @@
 
 mod letter;
 mod originals;
+mod origins;
 mod tally;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use letter::{Letter, own_headers};
 use originals::Originals;
+use origins::Origins;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{
     Admin, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, OffsetAndMetadata, Producer,
@@ -40,7 +42,8 @@ pub struct Redrive {
     pub topic: String,
     /// Write all records to this topic instead of their topics of origin.
     pub to: Option<String>,
-    /// Only records that came from this topic.
+    /// Only records that came from this topic; `*` for all. If the cluster has an authorizer, this is required unless
+    /// the dead-letter topic is named `dlq.ORIGIN` or `ORIGIN.dlq`.
     pub origin: Option<String>,
     /// Only records whose cause contains this text.
     pub cause: Option<String>,
@@ -102,7 +105,7 @@ impl Redrive {
 
     fn is_wanted(&self, letter: &Letter) -> bool {
         let origin = letter.origin.as_ref().map(|(tp, _)| &*tp.topic);
-        self.origin.as_deref().is_none_or(|wanted| origin == Some(wanted))
+        self.origin.as_deref().is_none_or(|wanted| wanted == origins::ALL || origin == Some(wanted))
             && self.cause.as_deref().is_none_or(|text| letter.cause.contains(text))
     }
 
@@ -149,16 +152,17 @@ impl Redrive {
         if letters.committed.is_empty() {
             note(&format!("group {} has no offsets: starting at the earliest record", self.group()));
         }
+        let origins = Origins::of(&clients.admin, &self.topic, self.origin.is_some()).await;
         let mut originals = Originals::new(&clients.consumer, clients.admin.cluster())?;
         let (mut outcome, began) = (Redriven::default(), Instant::now());
         while let Some(records) = letters.next().await? {
-            let found = self.find(&records, &mut originals, note).await?;
+            let failed =
+                |fault: Fault| fault.after(&format!("{} records written before this error", outcome.tally.total()));
+            let found = self.find(&records, &origins, &mut originals, note).await.map_err(failed)?;
             outcome.left_out += records.len() - found.len();
             let (passed, group) = (letters.passed(&records), letters.consumer.group_metadata()?);
             let written = self.write(&found, &passed, &producer, &group).await;
-            written.map_err(|fault| {
-                fault.after(&format!("{} records written before this error", outcome.tally.total()))
-            })?;
+            written.map_err(failed)?;
             found.iter().for_each(|(letter, _)| outcome.tally.add(letter));
             if self.is_over(began) {
                 outcome.is_cut_short = true;
@@ -172,6 +176,7 @@ impl Redrive {
     async fn find(
         &self,
         records: &[ConsumerRecord],
+        origins: &Origins<'_>,
         originals: &mut Originals,
         note: &mut (dyn FnMut(&str) + Send),
     ) -> Result<Vec<(Letter, ConsumerRecord)>, Fault> {
@@ -186,6 +191,13 @@ impl Redrive {
                 continue;
             }
             let is_copy = record.key.is_some() || record.value.is_some();
+            if let Some((partition, _)) = &letter.origin {
+                let is_waiting = ottla_delay::Names::of_waiting(&partition.topic).is_some();
+                let reads_origin = if is_waiting { !is_copy } else { letter.is_from_share_group };
+                if reads_origin || self.to.is_none() {
+                    origins.check(&partition.topic)?;
+                }
+            }
             let original = match &letter.origin {
                 // The dead letters of a waiting topic outlive it, so the offset may be that of a recreated topic.
                 Some((partition, offset)) if ottla_delay::Names::of_waiting(&partition.topic).is_some() => {

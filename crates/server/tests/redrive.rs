@@ -70,3 +70,48 @@ fn dead_letters_return_to_their_topic_once() {
         assert!(redrive(&node, "dlq.orders --from-beginning --origin payments").contains("0 records would be written"));
     });
 }
+
+#[test]
+fn headers_do_not_choose_topics_in_a_cluster_with_acls() {
+    let properties = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+    ];
+    with_node(&properties, |node| async move {
+        node.create("orders", &[]).await;
+        node.create("copies", &[]).await;
+        node.produce(ProducerRecord::new("orders", b"first")).await.unwrap();
+        for (topic, source) in [("dlq.sink", "connect"), ("dlq.shared", "dlq"), ("dlq.orders", "connect")] {
+            create_with_letter(&node, topic, source).await;
+        }
+        for words in ["dlq.sink", "dlq.shared", "dlq.shared --to copies"] {
+            let ran = ottla(format!("redrive {words} --execute -b {}", node.server.address()).split(' '));
+            assert!(ran.code == Some(1) && ran.stderr.contains("--origin"), "{words}: {}", ran.stderr);
+        }
+        for words in
+            ["dlq.sink --origin orders", "dlq.sink --to copies --from-beginning", "dlq.shared --origin *", "dlq.orders"]
+        {
+            assert!(redrive(&node, &format!("{words} --execute")).contains("1 record written"), "{words}");
+        }
+        let values: Vec<_> = orders(&node, 4).await.into_iter().map(|(value, _)| value).collect();
+        assert_eq!(values, ["first", "dlq.sink", "first", "dlq.orders"]);
+    });
+}
+
+#[test]
+fn headers_are_trusted_in_a_cluster_without_acls() {
+    with_node(&[], |node| async move {
+        node.create("orders", &[]).await;
+        create_with_letter(&node, "failures", "connect").await;
+        assert!(redrive(&node, "failures --execute").contains("1 record written"));
+    });
+}
+
+/// Creates a topic with a dead letter that names the first record of `orders`. Its value is the name of the topic.
+async fn create_with_letter(node: &Node, topic: &str, source: &str) {
+    node.create(topic, &[]).await;
+    let names = ["topic", "partition", "offset"].map(|name| format!("__{source}.errors.{name}"));
+    let values = ["orders", "0", "0"].map(|value| Some(value.as_bytes()));
+    let headers: Vec<_> = names.iter().map(String::as_str).zip(values).collect();
+    node.produce(ProducerRecord::new(topic, topic.as_bytes()).with_headers(&headers)).await.unwrap();
+}

@@ -26,7 +26,11 @@ const WRITING: Duration = Duration::from_secs(40);
 
 const FILTERS: [Parameter; 4] = [
     may("to", Kind::Text, "Write all records to this topic instead of their source topics"),
-    may("origin", Kind::Text, "Only records from this source topic"),
+    may(
+        "origin",
+        Kind::Text,
+        "Only records from this source topic; * trusts the source topic in the headers of every record",
+    ),
     may("cause", Kind::Text, "Only records whose cause contains this text"),
     may("from_beginning", Kind::Flag, "Start at the earliest record, including records that were already written back"),
 ];

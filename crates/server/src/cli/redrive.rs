@@ -21,7 +21,8 @@ pub(crate) struct RedriveArgs {
     /// Write all records to this topic [default: each record's source topic]
     #[arg(long, value_name = "TOPIC")]
     to: Option<String>,
-    /// Only records from this source topic
+    /// Only records from this source topic; `*` for all. In a cluster with ACLs, --execute requires it unless the
+    /// dead-letter topic is named dlq.TOPIC or TOPIC.dlq
     #[arg(long, value_name = "TOPIC")]
     origin: Option<String>,
     /// Only records whose cause contains this text
