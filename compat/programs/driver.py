@@ -21,7 +21,13 @@ failed = False
 
 
 # Ottla changes these with a restart (docs/start/differences-from-kafka.md).
-READ_ONLY = ("listeners", "listener.security.protocol.map", "num.network.threads", "sasl.kerberos.kinit.cmd")
+READ_ONLY = (
+    "config.providers",
+    "listeners",
+    "listener.security.protocol.map",
+    "num.network.threads",
+    "sasl.kerberos.kinit.cmd",
+)
 
 
 def normal(value):

@@ -113,8 +113,13 @@ fn a_broker_says_of_what_it_can_change_what_kafka_says() {
     assert!(ours.is_subset(&kafkas));
     // These are dynamic in Kafka, but not in Ottla.
     let only_kafkas: Vec<&&str> = kafkas.difference(&ours).collect();
-    let at_the_start =
-        ["listener.security.protocol.map", "listeners", "num.network.threads", "sasl.kerberos.kinit.cmd"];
+    let at_the_start = [
+        "config.providers",
+        "listener.security.protocol.map",
+        "listeners",
+        "num.network.threads",
+        "sasl.kerberos.kinit.cmd",
+    ];
     assert_eq!(only_kafkas, at_the_start.each_ref());
 }
 

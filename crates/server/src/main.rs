@@ -11,6 +11,7 @@
 //! Exit codes are in [`exit`].
 
 mod cli;
+mod config_providers;
 mod exit;
 mod formatting;
 mod free_ports;

@@ -30,6 +30,7 @@ mod cluster_tools_peer;
 mod command_line;
 mod compaction_kafka;
 mod config_effects;
+mod config_providers;
 mod console;
 mod console_actions;
 mod console_clusters;

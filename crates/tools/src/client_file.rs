@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ottla_client::config::ConfigError;
+use ottla_client::config::providers::Providers;
 use ottla_client::{ConsumerConfig, ProducerConfig};
 use ottla_env::fs;
 use ottla_metadata::config::properties::{self, Property};
@@ -36,6 +37,45 @@ fn content(path: &Path) -> io::Result<Vec<u8>> {
     let content = fs::read(path)?;
     pipes.insert(path.to_owned(), content.clone());
     Ok(content)
+}
+
+/// The config providers that a file and the command line declare together.
+///
+/// # Errors
+/// If the file cannot be read, or a provider's properties are invalid.
+#[doc(hidden)]
+pub fn providers(path: Option<&Path>, flags: &[(impl AsRef<str>, impl AsRef<str>)]) -> Result<Providers, ConfigError> {
+    let file = path.map(read).transpose()?.unwrap_or_default();
+    let file = file.iter().map(|property| (property.key.as_str(), property.value.as_str()));
+    Providers::new(file.chain(flags.iter().map(|(key, value)| (key.as_ref(), value.as_ref()))))
+}
+
+/// As [`apply_shared`], with the references resolved by the config providers of the file.
+///
+/// # Errors
+/// As [`apply`], and if a reference cannot be resolved.
+#[doc(hidden)]
+pub fn apply_resolved(
+    path: &Path,
+    mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
+) -> Result<(), ConfigError> {
+    let providers = providers(Some(path), &[] as &[(&str, &str)])?;
+    apply_shared(path, |key, value| providers.set(key, value, &mut set))
+}
+
+/// Reads a properties file with its references resolved, and without the properties of its config providers.
+///
+/// # Errors
+/// As [`read`], and if a reference cannot be resolved.
+#[doc(hidden)]
+pub fn read_resolved(path: &Path) -> Result<BTreeMap<String, String>, ConfigError> {
+    let mut properties = BTreeMap::new();
+    apply_resolved(path, |key, value| {
+        properties.insert(key.to_owned(), value.to_owned());
+        Ok(())
+    })?;
+    properties.retain(|key, _| !key.starts_with("config.providers"));
+    Ok(properties)
 }
 
 /// As [`apply`], for a file that clients of all kinds share: a property of another kind has no effect, and no warning.

@@ -99,10 +99,11 @@ impl Connect {
         more: &[(&str, &str)],
         mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
     ) -> anyhow::Result<()> {
+        let providers = client_file::providers(self.command_config(), more)?;
         let mut has_servers = false;
         let mut set = |key: &str, value: &str| {
             has_servers |= key == "bootstrap.servers";
-            set(key, value)
+            providers.set(key, value, &mut set)
         };
         set("client.id", client_id)?;
         if let Some(path) = self.command_config() {

@@ -10,6 +10,8 @@
 //! ```
 
 mod property;
+#[doc(hidden)]
+pub mod providers;
 mod security;
 mod servers;
 mod unserved;

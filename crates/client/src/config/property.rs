@@ -10,6 +10,18 @@ macro_rules! settable {
                 Self::ROWS.iter().map(|row| row.name).chain(<$Part>::names()).collect()
             }
 
+            /// Sets properties, and resolves references such as `${env:PASSWORD}` with the `config.providers` among them.
+            /// Use [`Self::set`] for untrusted properties, because providers read files and environment variables.
+            ///
+            /// # Errors
+            /// Those of [`Self::set`], and when a reference cannot be resolved.
+            pub fn set_with_providers(
+                &mut self,
+                properties: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+            ) -> Result<(), ConfigError> {
+                providers::set_all(properties, |name, value| self.set(name, value))
+            }
+
             /// Sets a property by Kafka's name.
             ///
             /// # Errors

@@ -10,6 +10,7 @@
 //! | `sasl.jaas.config` | `sasl.username`, `sasl.password` | |
 //! | `sasl.jaas.config` | `sasl.kerberos.principal`, `sasl.kerberos.keytab` | with GSSAPI; without any, the tickets of `kinit` |
 
+mod local_files;
 mod tokens;
 
 use std::collections::BTreeMap;

@@ -14,9 +14,9 @@ use crate::config::layers::Layers;
 use crate::config::link;
 use crate::config::of_listener;
 use crate::config::reader::Reader;
-use crate::config::refusals::UNSERVED;
+use crate::config::refusals::{REFERENCE, UNSERVED};
 use crate::config::row::{Row, Scope, Served};
-use crate::config::settings::{Settings, is_prefixed};
+use crate::config::settings::{Settings, has_reference, is_prefixed};
 use crate::config::suggest::Hint;
 use crate::config::value::{InvalidValue, ValueTooLong};
 use crate::image::ConfigsImage;
@@ -93,6 +93,9 @@ pub fn check_rows(per_broker: bool, old: &Values, new: &Values) -> Result<(), Br
     let of_one = named(&|row| row.scope == Scope::PerBroker);
     if !per_broker && !of_one.is_empty() {
         return Err(BrokerChangeError::PerBroker(of_one));
+    }
+    if let Some((name, _)) = set.iter().find(|(name, text)| has_reference(text) && link::row(name).is_none()) {
+        return Err(BrokerChangeError::Refused { name: (*name).to_owned(), sentence: REFERENCE });
     }
     set.into_iter().try_for_each(|(name, text)| check_value(row_of(name).ok_or_else(|| unknown(name))?, text))
 }

@@ -73,7 +73,7 @@ fn properties_without_effect_are_refused_with_a_reason() {
         ("sasl.kerberos.kinit.cmd", "/tmp/x", "it can be set only in the properties file"),
         ("listener.name.clients.gssapi.sasl.kerberos.kinit.cmd", "/tmp/x", "it can be set only in the properties file"),
         ("ssl.keystore.location", "/k", "only per-listener using the listener prefix"),
-        ("config.providers", "x", "config providers are not supported"),
+        ("config.providers", "x", "it can be set only in the properties file"),
         ("listener.name.plaintext.max.connections", "9", "not supported yet"),
         ("compression.lz4.level", "3", "it is not supported yet"),
         ("max.connection", "3", "did you mean `max.connections`?"),

@@ -13,11 +13,15 @@ use crate::config::layers::Layers;
 use crate::config::of_listener;
 use crate::config::reader::Reader;
 use crate::config::row::{Row, Scope};
-use crate::config::settings::{Origin, Settings};
+use crate::config::settings::{Origin, Settings, has_reference};
 use crate::image::ConfigsImage;
 
 /// Properties that are dynamic in Kafka, but that Ottla reads at startup only.
-pub(crate) const AT_THE_START: [(&str, &str); 4] = [
+pub(crate) const AT_THE_START: [(&str, &str); 5] = [
+    (
+        "config.providers",
+        "providers read files and environment variables, so it can be set only in the properties file",
+    ),
     ("listeners", "sockets are opened only at startup; set it in the properties file and restart the broker"),
     (
         "listener.security.protocol.map",
@@ -161,7 +165,8 @@ pub fn in_effect(broker: &BrokerConfig, layers: &Layers<'_>) -> Settings {
     for (id, values) in layers.dynamic() {
         for (name, text) in values {
             let row = broker::dynamic_row(name).or_else(|| of_listener::row(name)).filter(|row| is_dynamic(row));
-            if row.is_some_and(|row| row.parse(text).is_ok()) {
+            // Kafka may have stored a reference, whose text must not become a password.
+            if row.is_some_and(|row| row.parse(text).is_ok()) && !has_reference(text) {
                 settings.insert(name, text, Origin::Dynamic { broker: id });
             }
         }

@@ -76,3 +76,16 @@ fn hosts_have_limits_of_their_own() {
         assert!(parse_overrides(bad).unwrap_err().contains(bad), "{bad}");
     }
 }
+
+#[test]
+fn a_stored_reference_to_a_config_provider_is_not_taken_literally() {
+    let stored = [(None, "errors.deadletterqueue.topic.name.prefix", "${env:PREFIX}")];
+    assert_eq!(resolved(&[], &stored).dead_letter_topic_prefix, "dlq.");
+}
+
+#[test]
+fn a_static_reference_must_have_been_resolved() {
+    let mut settings = Settings::first_run();
+    settings.add_file("f", b"config.providers=env\nssl.key.password=${env:KEY}").unwrap();
+    assert!(BrokerConfig::from_settings(&settings).unwrap_err().to_string().contains("does not resolve"));
+}

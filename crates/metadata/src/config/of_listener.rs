@@ -59,7 +59,9 @@ pub(super) fn without_listener(key: &str) -> Option<&str> {
 }
 
 /// The row of a property with a prefix that a listener reads: those of TLS and SASL, and those of the HTTP servers.
-pub(crate) fn row(key: &str) -> Option<&'static Row> {
+#[doc(hidden)]
+#[must_use]
+pub fn row(key: &str) -> Option<&'static Row> {
     if let Some(property) =
         http_checks::LISTENERS.iter().find_map(|(listener, _)| key.strip_prefix(listener)?.strip_prefix('.'))
     {

@@ -4,9 +4,12 @@ use crate::config::broker;
 use crate::config::listeners::HttpListener;
 use crate::config::of_listener;
 use crate::config::row::{Row, Served};
-use crate::config::settings::{Origin, Setting, Settings, is_prefixed};
+use crate::config::settings::{Origin, Setting, Settings, has_reference, is_prefixed};
 use crate::config::suggest::Hint;
 use crate::config::value::Value;
+
+/// Suffixes of the properties of a config provider.
+const OF_PROVIDER: [&str; 3] = [".class", ".param.allowed.paths", ".param.allowlist.pattern"];
 
 /// Problems and warnings of a configuration.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -38,8 +41,12 @@ impl<'s> Reader<'s> {
         let findings = Findings { problems: Vec::new(), warnings: settings.remarks().to_vec() };
         let mut reader = Self { settings, findings };
         let mut ignored = Ignored::default();
+        let is_unresolved = !settings.is_resolved && !reader.list("config.providers").is_empty();
         for (key, setting) in settings.iter() {
             match broker::row(key) {
+                _ if is_unresolved && has_reference(&setting.value) => {
+                    reader.problem(format!("{}: this program does not resolve config providers", reader.at(key)));
+                }
                 Some(row) => reader.check(key, row, setting, &mut ignored),
                 None if is_prefixed(key) || reader.is_of_remote_storage(key) => {
                     reader.check_prefixed(key, setting, &mut ignored)
@@ -91,6 +98,7 @@ impl<'s> Reader<'s> {
         match of_listener::row(key) {
             Some(row) => self.check(key, row, setting, ignored),
             None if self.is_of_remote_storage(key) => {}
+            None if key.starts_with("config.providers.") && OF_PROVIDER.iter().any(|end| key.ends_with(end)) => {}
             None => self.warn(format!("{}: `{key}` is not supported yet and has no effect", setting.origin)),
         }
     }

@@ -10,9 +10,9 @@ pub(crate) const PLUGIN: &str = "Ottla cannot load a Java class; remove the prop
 /// Policies.
 pub(crate) const POLICY: &str = "Ottla cannot load a Java class, so the policy would not be enforced; remove the property \
                                  to run without it";
-/// Config providers.
-pub(crate) const PROVIDERS: &str = "config providers are not supported, so `${…}` would be taken literally; specify \
-                                    the values directly or in environment variables";
+/// References to config providers in dynamic values.
+pub(crate) const REFERENCE: &str = "references to config providers are not resolved in dynamic values; specify the \
+                                    value itself, or set the property in the properties file";
 /// Other remote log metadata managers.
 pub(crate) const METADATA_MANAGER: &str = "Ottla keeps the metadata of remote segments in the topic `__remote_log_metadata`, \
                                            and cannot load a Java class; remove the property";

@@ -58,6 +58,8 @@ pub struct Settings {
     all: ottla_config::Settings,
     /// Name of the file with defaults, if there is one.
     defaults: Option<String>,
+    /// Whether the references to config providers have been resolved. This crate cannot read their files.
+    pub(crate) is_resolved: bool,
 }
 
 impl Deref for Settings {
@@ -137,6 +139,12 @@ impl Settings {
         self.get(key).is_some() && !self.is_default(key)
     }
 
+    /// Declares that the caller has resolved the references to config providers. Otherwise they are errors.
+    #[doc(hidden)]
+    pub fn mark_resolved(&mut self) {
+        self.is_resolved = true;
+    }
+
     /// Changes the value of a default, which keeps its origin.
     pub(crate) fn adapt(&mut self, key: &str, value: &str) {
         if self.is_default(key)
@@ -154,9 +162,19 @@ impl Settings {
     }
 }
 
-/// Whether a property has an open name: properties of one listener or SASL mechanism, and of remote storage plugins.
+/// Whether a value contains something of the form `${provider:…}`.
+#[doc(hidden)]
+#[must_use]
+pub fn has_reference(value: &str) -> bool {
+    let mut names = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
+    names.any(|name| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c)))
+}
+
+/// Whether a property has an open name: properties of one listener or SASL mechanism, and of plugins.
 pub(crate) fn is_prefixed(key: &str) -> bool {
-    let is_open = ["listener.name.", "rlmm.config.", "rsm.config."].iter().any(|prefix| key.starts_with(prefix));
+    let is_open = ["config.providers.", "listener.name.", "rlmm.config.", "rsm.config."]
+        .iter()
+        .any(|prefix| key.starts_with(prefix));
     is_open || of_listener::row(key).is_some()
 }
 

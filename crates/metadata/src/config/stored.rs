@@ -4,6 +4,9 @@
 use std::collections::BTreeSet;
 
 use crate::config::alter::row_of;
+use crate::config::link;
+use crate::config::refusals::REFERENCE;
+use crate::config::settings::has_reference;
 use crate::config::value::InvalidValue;
 use crate::image::{ConfigResource, ConfigsImage};
 
@@ -13,6 +16,10 @@ pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<Conf
         let kind = resource.kind.name();
         for invalid in invalid(configs, resource) {
             tracing::warn!(kind, name = resource.name, "ignoring an invalid stored config: {invalid}");
+        }
+        let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
+        for (property, _) in values.filter(|(name, text)| has_reference(text) && link::row(name).is_none()) {
+            tracing::warn!(kind, name = resource.name, property, reason = REFERENCE, "ignoring a stored config");
         }
     }
 }

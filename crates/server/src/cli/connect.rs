@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use ottla_client::config::ConfigError;
 use ottla_client::{Admin, ClientConfig, Cluster, ConsumerConfig, ProducerConfig};
+use ottla_config::secrets::Secrets;
 use ottla_records::Schemas;
 use ottla_tools::client_file;
 
@@ -54,7 +55,11 @@ impl ConnectArgs {
             Some(properties.into_iter().rfind(|property| property.key == "bootstrap.servers")?.value)
         };
         let given = self.properties.iter().rfind(|(key, _)| key == "bootstrap.servers").map(|(_, value)| value);
-        given.or(self.bootstrap_server.as_ref()).cloned().or_else(from_file).unwrap_or_else(Self::default_server)
+        let servers =
+            given.or(self.bootstrap_server.as_ref()).cloned().or_else(from_file).unwrap_or_else(Self::default_server);
+        // Suggested commands contain the address, and a shell would expand a reference.
+        let providers = client_file::providers(self.command_config.as_deref(), &self.properties).unwrap_or_default();
+        providers.resolve(&servers, &mut Secrets::default()).unwrap_or(servers)
     }
 
     fn default_server() -> String {
@@ -68,8 +73,10 @@ impl ConnectArgs {
         defaults: &[(&str, &str)],
         mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
     ) -> Result<(), ConfigError> {
+        let providers = client_file::providers(self.command_config.as_deref(), &self.properties)?;
         // Properties of the schema registry belong to another client.
-        let mut set = |key: &str, value: &str| if Schemas::has(key) { Ok(()) } else { set(key, value) };
+        let mut set =
+            |key: &str, value: &str| if Schemas::has(key) { Ok(()) } else { providers.set(key, value, &mut set) };
         set("bootstrap.servers", &Self::default_server())?;
         set("client.id", "ottla-cli")?;
         set("default.api.timeout.ms", PATIENCE_MS)?;
@@ -124,12 +131,13 @@ impl ConnectArgs {
     /// The properties for clients of a schema registry, with its address if one is given.
     pub(super) fn registry(&self, url: Option<&str>) -> anyhow::Result<BTreeMap<String, String>> {
         let mut found = BTreeMap::new();
-        let mut add = |key: &str, value: &str| {
-            if Schemas::has(key) {
-                found.insert(key.to_owned(), value.to_owned());
-            }
+        let providers = client_file::providers(self.command_config.as_deref(), &self.properties)?;
+        let mut insert = |key: &str, value: &str| {
+            found.insert(key.to_owned(), value.to_owned());
             Ok(())
         };
+        let mut add =
+            |key: &str, value: &str| if Schemas::has(key) { providers.set(key, value, &mut insert) } else { Ok(()) };
         if let Some(path) = &self.command_config {
             client_file::apply_shared(path, &mut add)?;
         }

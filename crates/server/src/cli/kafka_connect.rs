@@ -5,8 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use ottla_config::Settings;
-use ottla_connect::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, read_connector, start, with_values};
+use ottla_connect::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, read_connector, start};
 use ottla_connect_api::config::Config;
 use ottla_env::fs;
 use ottla_tools::client_file;
@@ -58,19 +57,10 @@ async fn begin(command: &KafkaConnectCommand) -> anyhow::Result<Worker> {
         }
         KafkaConnectCommand::Distributed(service) => (service.read(PREFIX)?, Mode::Distributed),
     };
-    let config = worker_config(&settings).await?;
-    Ok(start(Options { config, mode, plugins: Plugins::default() }).await?)
-}
-
-/// Makes the configuration of the worker. References in its properties are replaced by values first.
-async fn worker_config(settings: &Settings) -> anyhow::Result<WorkerConfig> {
-    let given = settings.iter().map(|(name, setting)| (name.to_owned(), setting.value.trim().to_owned()));
-    let given = with_values(&Config(given.collect())).await?;
     let mut config = WorkerConfig::default();
-    let value = |name: &str| given.0.get(name).map(String::as_str).unwrap_or_default();
-    service::apply(settings, |name, _| config.set(name, value(name)))?;
+    service::apply(&settings, |name, value| config.set(name, value))?;
     config.start_audit_log(forward::start);
-    Ok(config)
+    Ok(start(Options { config, mode, plugins: Plugins::default() }).await?)
 }
 
 /// Reads the configuration of a connector.

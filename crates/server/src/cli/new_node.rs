@@ -58,6 +58,8 @@ pub(super) fn check_new(dir: &Path) -> anyhow::Result<()> {
 fn config(text: &str) -> anyhow::Result<BrokerConfig> {
     let mut settings = Settings::empty();
     settings.add_file(FILE, text.as_bytes())?;
+    // The text can contain overrides that a joining node has sent, so its references must not be resolved here.
+    crate::config_providers::skip_references(&mut settings)?;
     Ok(BrokerConfig::from_settings(&settings)?.0)
 }
 

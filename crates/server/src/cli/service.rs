@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::Args;
 use ottla_client::config::ConfigError;
+use ottla_client::config::providers::Providers;
 use ottla_config::Settings;
 use ottla_config::settings::Origin;
 use ottla_env::fs;
@@ -81,9 +82,14 @@ impl ServiceFlags {
     }
 }
 
-/// Passes the properties to `set`, and logs warnings.
-pub(super) fn apply(settings: &Settings, set: impl FnMut(&str, &str) -> Result<(), ConfigError>) -> anyhow::Result<()> {
-    settings.apply(set)?.iter().for_each(|warning| tracing::warn!("{warning}"));
+/// Passes the properties to `set` with their references resolved, and logs warnings.
+pub(super) fn apply(
+    settings: &Settings,
+    mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
+) -> anyhow::Result<()> {
+    let providers = Providers::of(settings)?;
+    let warnings = settings.apply(|name, value| providers.set(name, value, &mut set))?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     Ok(())
 }
 

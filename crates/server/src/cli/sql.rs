@@ -80,7 +80,7 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
     };
     let mut properties = BTreeMap::new();
     if let Some(file) = &args.config_file {
-        properties.extend(client_file::read(file)?.into_iter().map(|property| (property.key, property.value)));
+        properties.extend(client_file::read_resolved(file)?);
     }
     let (ssl, properties) = properties.into_iter().partition(|(name, _)| name.starts_with("ssl."));
     let client = Client::new(&args.server, login.as_deref(), ssl)?;

@@ -78,7 +78,7 @@ pub(super) async fn run(args: StorageArgs) -> anyhow::Result<()> {
 }
 
 fn load(path: &Path) -> anyhow::Result<BrokerConfig> {
-    let (config, warnings) = BrokerConfig::from_settings(&properties_file::read(path)?)?;
+    let (config, warnings) = crate::config_providers::broker_config(properties_file::read(path)?)?;
     for warning in warnings {
         eprintln!("warning: {warning}");
     }

@@ -8,7 +8,7 @@ use ottla_env::fs;
 use ottla_metadata::config::{BrokerConfig, Settings};
 
 use super::{ServerArgs, secrets};
-use crate::properties_file;
+use crate::{config_providers, properties_file};
 
 /// Whether a start formats empty log directories. Kafka has no such property, so its table does not list it.
 pub(crate) const AUTO_FORMAT: &str = "ottla.auto.format.enable";
@@ -59,7 +59,7 @@ fn merge(
         }
     }
     refuse_zookeeper(&settings)?;
-    let (broker, mut warnings) = BrokerConfig::from_settings(&settings).context("invalid configuration")?;
+    let (broker, mut warnings) = config_providers::broker_config(settings).context("invalid configuration")?;
     warnings.retain(|warning| !warning.contains(AUTO_FORMAT));
     Ok((broker, warnings, boolean(auto_format.as_deref())?))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::config::{IsolationLevel, OffsetReset};
+use ottla_client::config::{IsolationLevel, OffsetReset, providers};
 use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig, TopicPartition};
 use ottla_config::effect::{name_in_use, no_effect, refused, renamed};
 use ottla_config::typed::{millis, optional};
@@ -217,6 +217,18 @@ impl StreamsConfig {
             Some(_) => Ok(()),
             None => self.set_other(name, value),
         }
+    }
+
+    /// Sets properties, and resolves references such as `${env:PASSWORD}` with the `config.providers` among them.
+    /// Use [`Self::set`] for untrusted properties, because providers read files and environment variables.
+    ///
+    /// # Errors
+    /// Those of [`Self::set`], and when a reference cannot be resolved.
+    pub fn set_with_providers(
+        &mut self,
+        properties: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
+    ) -> Result<(), ConfigError> {
+        providers::set_all(properties, |name, value| self.set(name, value))
     }
 
     fn set_other(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {

@@ -102,7 +102,7 @@ pub(super) async fn add(connect: &Connect, options: &Add) -> anyhow::Result<()> 
     let file = file.context(
         "You must supply the configuration file of the controller you are adding when using add-controller.",
     )?;
-    let controller = Controller::of(&read_properties(file)?.into_iter().collect())?;
+    let controller = Controller::of(&crate::client_file::read_resolved(file)?)?;
     if !options.dry_run {
         send(connect, &controller).await?;
     }

@@ -83,13 +83,15 @@ properties! {
         pub(crate) own_urls: AllowedUrls = AllowedUrls::default(),
         /// Whether clients of the worker log in with an AWS or Azure identity of its machine.
         pub(crate) has_cloud_identity: bool = false,
+        /// The values of `sasl.kerberos.kinit.cmd` in the worker's own properties.
+        pub(crate) own_programs: Vec<String> = Vec::new(),
         /// `config.storage.topic`. It has one partition.
         pub config_topic: StorageTopic = StorageTopic::new(1),
         /// `offset.storage.topic`.
         pub offset_topic: StorageTopic = StorageTopic::new(25),
         /// `status.storage.topic`.
         pub status_topic: StorageTopic = StorageTopic::new(5),
-        /// `config.providers` with their properties, without `config.`.
+        /// `config.providers` with their properties.
         pub(crate) providers: Config = Config::default(),
         producer: Config = Config::default(),
         consumer: Config = Config::default(),
@@ -165,6 +167,7 @@ impl WorkerConfig {
         let value = value.trim();
         let Some(name) = name_in_use(&[UNSERVED, HttpConfig::UNSERVED], name, value)? else { return Ok(()) };
         self.has_cloud_identity |= SecurityConfig::gives_cloud_identity(name, value);
+        self.own_programs.extend(SecurityConfig::program(name, value).map(str::to_owned));
         urls::add_own(&mut self.own_urls, name, value);
         if CONVERTERS.iter().any(|converter| name.starts_with(converter)) {
             self.converters.0.insert(name.to_owned(), value.to_owned());
@@ -230,8 +233,8 @@ impl WorkerConfig {
     }
 
     fn set_client(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
-        if let Some(own) = name.strip_prefix("config.").filter(|own| own.starts_with("providers")) {
-            self.providers.0.insert(own.to_owned(), value.to_owned());
+        if name.starts_with("config.providers") {
+            self.providers.0.insert(name.to_owned(), value.to_owned());
         } else if let Some(own) = name.strip_prefix("producer.") {
             ProducerConfig::default().set(own, value)?;
             self.producer.0.insert(own.to_owned(), value.to_owned());

@@ -1,6 +1,6 @@
 //! Quotas, metrics and telemetry.
 
-use crate::config::refusals::{PLUGIN, PROVIDERS};
+use crate::config::refusals::PLUGIN;
 use crate::config::row::rows;
 
 rows! {
@@ -53,6 +53,6 @@ rows! {
         yes("broker::telemetry::a_push_may_be_too_large"),
         "Maximum size of a client's metrics push.";
     "config.providers": List = "" where Any, Low, ClusterWide,
-        Refuse(PROVIDERS),
+        yes("server::config_providers::a_strimzi_configuration_starts"),
         "Names of providers that resolve `${…}` in values.";
 }

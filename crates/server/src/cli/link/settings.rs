@@ -30,7 +30,7 @@ impl SourceArgs {
         let mut properties = ClientProperties::default();
         if let Some(path) = &self.source_config {
             let set = |name: &str, value: &str| if Schemas::has(name) { Ok(()) } else { properties.set(name, value) };
-            client_file::apply_shared(path, set)?;
+            client_file::apply_resolved(path, set)?;
         }
         let address = self.source.as_deref().or(properties.bootstrap_servers()).or(default_address).map(str::to_owned);
         let Some(address) = address else { anyhow::bail!("specify the source cluster with --source HOST:PORT") };

@@ -9,6 +9,7 @@ use std::path::Path;
 use anyhow::{Context as _, bail, ensure};
 use ottla_metadata::config::Settings;
 use ottla_metadata::config::listeners::Address;
+use ottla_metadata::config::settings::has_reference;
 use ottla_tools::mismatch;
 
 use super::{Overrides, Template};
@@ -193,13 +194,17 @@ impl NewNode<'_> {
         if let Some(name) = self.overrides.unset.iter().find(|n| !template.values.contains_key(*n) && *n != AUTO_JOIN) {
             bail!("--unset {name}: the existing node does not set this property");
         }
-        let mut copied = Properties::new();
+        let (mut copied, mut references) = (Properties::new(), Vec::new());
         let [mut hidden, mut keys, mut specific, mut unknown, mut files] = [const { Vec::<&str>::new() }; 5];
         for (name, value) in &template.values {
             let is_of_disabled_server = HTTP_LISTENERS.iter().any(|s| name.starts_with(s) && !own.contains_key(*s));
             match value {
                 _ if own.contains_key(name) || REPLACED.contains(&name.as_str()) || self.is_unset(name) => {}
                 _ if is_node_specific(name) || is_of_disabled_server => specific.push(name),
+                Some(value) if has_reference(value) => {
+                    references.push(name.as_str());
+                    copied.insert(name.clone(), value.clone());
+                }
                 _ if name.ends_with("ssl.keystore.key") => keys.push(name),
                 None if check_known(name).is_err() => unknown.push(name),
                 None => hidden.push(name),
@@ -220,6 +225,7 @@ impl NewNode<'_> {
             ("not copied because they are specific to one node (use --set to add them)", specific),
             ("not copied because they are unknown and their values are hidden", unknown),
             ("these properties refer to files that must exist on the new machine", files),
+            ("config providers must supply the values of these properties on the new machine", references),
         ];
         let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
         notes.extend(lists.map(|(reason, names)| format!("{reason}: {}", names.join(", "))));

@@ -8,6 +8,7 @@ use ottla_client::Admin;
 use ottla_client::admin::QuorumDescription;
 use ottla_client::cluster::Lane;
 use ottla_client::connection::Address;
+use ottla_metadata::config::settings::has_reference;
 use ottla_metadata::config::{ConfigSource, broker};
 use ottla_tools::mismatch::{self, Values};
 
@@ -39,6 +40,15 @@ const ONLY_OF_CONTROLLER: [&str; 4] = [
     "delete.topic.enable",
     "leader.imbalance.check.interval.seconds",
     "unclean.leader.election.enable",
+];
+
+/// Properties whose actual values determine the listeners and controllers of a new node.
+const TOPOLOGY: [&str; 5] = [
+    VOTERS,
+    BOOTSTRAP_SERVERS,
+    "controller.listener.names",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
 ];
 
 /// The settings of an existing node. Cluster-wide dynamic values are absent: a new node reads them from the metadata.
@@ -95,7 +105,8 @@ impl Template {
                 ));
             }
             match dynamic.or_else(|| set_in(ConfigSource::StaticBroker)) {
-                Some(place) => drop(self.values.insert(name, place.value.clone())),
+                // The new node would resolve a reference that somebody has stored with AlterConfigs.
+                Some(place) => drop(self.values.insert(name, place.value.clone().filter(|text| !has_reference(text)))),
                 None => drop(self.defaults.insert(name)),
             }
         }
@@ -118,6 +129,13 @@ impl Template {
     /// Adds the properties of a file that the running node hides or does not describe.
     pub(in crate::cli) fn add_file(&mut self, path: &Path) -> anyhow::Result<()> {
         let settings = properties_file::read(path)?;
+        // The running node describes resolved values, but the new node receives the references.
+        for (name, setting) in settings.iter() {
+            let is_copied = !is_node_specific(name) && !TOPOLOGY.contains(&name);
+            if let Some(value) = self.values.get_mut(name).filter(|_| is_copied && has_reference(&setting.value)) {
+                *value = None;
+            }
+        }
         let hidden = self.values.iter().filter(|(name, value)| value.is_none() && settings.get(name).is_some());
         let hidden: Vec<&str> = hidden.map(|(name, _)| name.as_str()).collect();
         if !hidden.is_empty() {

@@ -97,3 +97,28 @@ fn the_running_broker_takes_precedence_over_its_file() {
     assert_eq!(file.map(|(name, _)| existing.get(name)), [Some("-1"), None, Some("User:a")]);
     assert_eq!(existing.notes.len(), 2);
 }
+
+#[test]
+fn references_are_copied_instead_of_their_values() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("server.properties");
+    let lines = "config.providers=env\nconfig.providers.env.class=EnvVarConfigProvider\nsuper.users=${env:PATH}\n\
+                 num.partitions=${env:UNSET_NUMBER}\nssl.key.password=${env:UNSET_PASSWORD}\n";
+    fs::write_atomically(&file, lines).unwrap();
+    let mut running = template(&[
+        "config.providers=env",
+        "config.providers.env.class",
+        "super.users=User:a",
+        "num.partitions=3",
+        "ssl.key.password",
+    ]);
+    assert!(join(&running, &[]).unwrap_err().contains("--from-file"));
+    running.add_file(&file).unwrap();
+    assert_eq!(running.get("num.partitions"), Some("${env:UNSET_NUMBER}"));
+    let (config, notes) = join(&running, &["broker.rack=${env:PATH}"]).unwrap();
+    for name in ["super.users", "broker.rack"] {
+        assert_eq!(config.settings.get(name).unwrap().value, "${env:PATH}");
+    }
+    assert!(notes.contains("on the new machine: num.partitions, ssl.key.password, super.users"), "{notes}");
+    assert!(join(&running, &["log.dirs=${env:HOME}"]).unwrap_err().contains("formats the directory"));
+}

@@ -42,14 +42,14 @@ pub(super) struct Welcome {
 
 /// The configuration in a directory of `ottla security init`.
 pub(super) fn first_node(dir: &Path) -> anyhow::Result<BrokerConfig> {
-    Ok(BrokerConfig::from_settings(&properties_file::read(&dir.join("server.properties"))?)?.0)
+    Ok(crate::config_providers::broker_config(properties_file::read(&dir.join("server.properties"))?)?.0)
 }
 
 /// Connects as the administrator of `ottla security init`.
 pub(super) async fn admin(dir: &Path, timeout_ms: &str) -> anyhow::Result<Admin> {
     let mut config = ClientConfig::default();
     config.set("default.api.timeout.ms", timeout_ms)?;
-    client_file::apply_shared(&dir.join("admin.properties"), |key, value| config.set(key, value))?;
+    client_file::apply_resolved(&dir.join("admin.properties"), |key, value| config.set(key, value))?;
     Ok(Admin::connect(&config).await?)
 }
 

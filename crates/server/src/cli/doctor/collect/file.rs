@@ -2,15 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
+use ottla_client::config::providers::Providers;
 use ottla_config::ConfigError;
+use ottla_config::secrets::{Secrets, is_secret};
 use ottla_controller::format::{self, DirectoryState};
 use ottla_metadata::config::{BrokerConfig, Settings, broker};
 use ottla_schema_registry::{Policy, RegistryConfig};
 
 use super::super::facts::{Config, Facts, FirstStart, Node, Source, Start};
 use super::machine;
+use crate::config_providers::{Resolved, is_valid};
 use crate::serve::founding::Founding;
 use crate::{formatting, neighbours, properties_file};
+
+/// The server may have files and environment variables that this command does not have.
+const UNRESOLVED: &str = "the value was not checked, and the server starts only if it can resolve it";
 
 /// Reads a properties file, and looks at the directories that it names.
 ///
@@ -19,13 +25,15 @@ use crate::{formatting, neighbours, properties_file};
 pub(in super::super) async fn read(path: &Path) -> anyhow::Result<Facts> {
     let name = path.display().to_string();
     let settings = properties_file::read(path)?;
-    if let Some(start) = of_service(&name, &settings) {
+    if let Some(start) = of_service(&name, &settings, &Providers::of(&settings)?) {
         return Ok(Facts { start: Some(start), ..Facts::default() });
     }
-    let (mut problems, mut warnings, first) = match BrokerConfig::from_settings(&settings) {
+    let resolved = Resolved::new(settings.clone())?;
+    let (mut problems, mut warnings, first) = match resolved.validate() {
         Ok((config, warnings)) => (Vec::new(), warnings, first_start(&config).await),
         Err(refused) => (refused.problems, settings.remarks().to_vec(), None),
     };
+    warnings.extend(resolved.failures.iter().map(|failure| format!("{failure}; {UNRESOLVED}")));
     for (key, setting) in settings.iter() {
         // The broker passes these names to the storage manager without checking them.
         if let Some(name) = key.strip_prefix("rsm.config.")
@@ -35,7 +43,13 @@ pub(in super::super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         }
         problems.extend(missing_feature(key).filter(|_| key.ends_with(".listener") && !setting.value.is_empty()));
     }
-    let config = effective(&settings);
+    let mut config = effective(&settings);
+    // Findings quote values, so they get only the resolved values that DescribeConfigs would also return.
+    for (key, setting) in resolved.settings.iter() {
+        if is_valid(key, &setting.value) && !is_secret(key, &setting.value) {
+            config.0.insert(key.to_owned(), setting.value.clone());
+        }
+    }
     let key = if config.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
     let dirs = config.list(key);
     let running = dirs.iter().find_map(|dir| machine::process_of(&PathBuf::from(dir), name.clone()));
@@ -50,17 +64,15 @@ pub(in super::super) async fn read(path: &Path) -> anyhow::Result<Facts> {
 }
 
 /// Checks the file of a SQL server, schema registry, Connect worker or REST proxy. Returns `None` for other files.
-fn of_service(file: &str, settings: &Settings) -> Option<Start> {
+fn of_service(file: &str, settings: &Settings, providers: &Providers) -> Option<Start> {
     let has = |prefix: &str| settings.iter().any(|(key, _)| key.starts_with(prefix));
     let check = |set: &dyn Fn(&str, &str) -> Result<(), ConfigError>| {
         let mut start = Start { file: file.to_owned(), warnings: settings.remarks().to_vec(), ..Start::default() };
         for (key, setting) in settings.iter() {
-            if let Err(error) = set(key, &setting.value) {
+            if let Err(error) = providers.resolve(&setting.value, &mut Secrets::default()) {
+                start.warnings.push(format!("{}: `{key}`: {error}; {UNRESOLVED}", setting.origin));
+            } else if let Err(error) = providers.set(key, &setting.value, set) {
                 let is_unknown = matches!(error, ConfigError::Unknown { .. });
-                // A Connect worker resolves `${provider:…}` before it checks the value.
-                if !is_unknown && has("config.providers") && setting.value.contains("${") {
-                    continue;
-                }
                 let messages = if is_unknown { &mut start.warnings } else { &mut start.problems };
                 messages.push(format!("{}: {error}", setting.origin));
             }
