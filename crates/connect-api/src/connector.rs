@@ -224,6 +224,11 @@ pub trait OffsetReader: Debug + Send + Sync {
 pub trait Guard: Debug + Send + Sync {
     /// Refuses a server that the configuration of a connector does not name, such as another node of a cluster.
     fn check<'a>(&'a self, host: &'a str, port: u16) -> Work<'a, Result<(), DataError>>;
+    /// Refuses a local file that another server names, such as the location of a table in a catalog.
+    fn check_file(&self, path: &str) -> Result<(), DataError> {
+        let _ = path;
+        Ok(())
+    }
 }
 
 /// What happens to an open transaction.

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod allowed_paths;
 mod distributed;
 mod kept;
 mod numbers;

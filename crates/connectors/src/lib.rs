@@ -49,6 +49,7 @@ pub mod generator;
 pub mod http;
 pub mod iceberg;
 pub mod jdbc;
+mod local_files;
 mod login;
 pub mod mirror;
 pub mod mongodb;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ottla_client::config::SecurityConfig;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::Guard;
+use ottla_connect_api::connector::{Guard, Plugin};
 use ottla_connect_api::{DataError, Work};
 
 use super::config::WorkerConfig;
@@ -21,13 +21,31 @@ pub(crate) async fn check(context: &Context, name: &str, config: &Config) -> Res
     let plugin = context.plugins.of(config)?;
     let refused = |cause: String| Fault::new(400, cause);
     let resolved = context.providers.resolve(config).await.map_err(|error| refused(error.to_string()))?;
-    let known = match context.journal.state().connector(name).map(|(_, config)| config.clone()) {
-        Some(known) => context.providers.resolve(&known).await.unwrap_or_default(),
-        None => Config::default(),
-    };
+    let known = existing(context, name, plugin).await;
     check_cloud_identity(&context.config, &resolved).map_err(refused)?;
-    files::check(&context.config, plugin, &resolved, &known).map_err(refused)?;
+    let kept = files::kept(plugin, &known, &resolved);
+    files::check(&context.config, plugin, (config, &resolved), kept).map_err(|refusal| refused(refusal.message))?;
     urls::check(&context.config, plugin.servers(), &resolved, &known).await.map_err(refused)
+}
+
+/// Checks only files and programs. This precedes validation, because plugins open certificates to validate them.
+/// Validation reports unknown classes and unresolved references.
+pub(crate) async fn check_files(context: &Context, name: &str, config: &Config) -> Result<(), files::Refusal> {
+    let (Ok(plugin), Ok(resolved)) = (context.plugins.of(config), context.providers.resolve(config).await) else {
+        return Ok(());
+    };
+    let kept = files::kept(plugin, &existing(context, name, plugin).await, &resolved);
+    files::check(&context.config, plugin, (config, &resolved), kept)
+}
+
+/// The resolved configuration of an existing connector. It is empty if the connector has another class, because
+/// properties that this class ignores have not been checked.
+async fn existing(context: &Context, name: &str, plugin: &dyn Plugin) -> Config {
+    let stored = context.journal.state().connector(name).map(|(_, config)| config.clone());
+    match stored.filter(|stored| context.plugins.of(stored).is_ok_and(|old| old.class() == plugin.class())) {
+        Some(stored) => context.providers.resolve(&stored).await.unwrap_or_default(),
+        None => Config::default(),
+    }
 }
 
 /// Refuses to start a connector whose references, such as `${file:…}`, lead to something that the worker does not
@@ -42,11 +60,9 @@ pub(crate) async fn check_references(
         return Ok(());
     }
     check_cloud_identity(&context.config, resolved).map_err(DataError)?;
-    if config == resolved {
-        return Ok(());
-    }
     let plugin = context.plugins.of(connector).map_err(|fault| DataError::new(fault.message))?;
-    files::check(&context.config, plugin, resolved, config).map_err(DataError)?;
+    let literal = files::named(plugin, config);
+    files::check(&context.config, plugin, (config, resolved), literal).map_err(|refusal| DataError(refusal.message))?;
     match context.config.allowed_urls {
         // Connectors of earlier releases go on.
         None => Ok(()),
@@ -71,20 +87,32 @@ fn check_cloud_identity(worker: &WorkerConfig, config: &Config) -> Result<(), St
     }
 }
 
-/// The guard of a task.
-pub(crate) fn guard(context: &Context, connector: &Config) -> Arc<dyn Guard> {
+/// The guard of a task. `own_files` are the files of its configuration, which have been checked already.
+pub(crate) fn guard(context: &Context, connector: &Config, own_files: Vec<String>) -> Arc<dyn Guard> {
     let limits = (!context.own_connectors.contains(connector)).then(|| Arc::clone(&context.config));
-    Arc::new(TaskGuard(limits))
+    Arc::new(TaskGuard { limits, own_files })
 }
 
 /// The limits of a task, if it has any.
 #[derive(Debug)]
-struct TaskGuard(Option<Arc<WorkerConfig>>);
+struct TaskGuard {
+    limits: Option<Arc<WorkerConfig>>,
+    own_files: Vec<String>,
+}
 
 impl Guard for TaskGuard {
+    fn check_file(&self, path: &str) -> Result<(), DataError> {
+        let is_allowed = self.limits.as_ref().is_none_or(|worker| files::is_below(path, &worker.allowed_paths));
+        if is_allowed || files::is_below(path, &self.own_files) {
+            Ok(())
+        } else {
+            Err(DataError(files::not_allowed(path)))
+        }
+    }
+
     fn check<'a>(&'a self, host: &'a str, port: u16) -> Work<'a, Result<(), DataError>> {
         Box::pin(async move {
-            match &self.0 {
+            match &self.limits {
                 Some(worker) => urls::check_server(worker, host, port).await.map_err(DataError),
                 None => Ok(()),
             }

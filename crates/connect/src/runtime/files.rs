@@ -1,8 +1,8 @@
-//! Files of a worker's machine that connectors may use.
+//! Files and programs of a worker's machine that connectors may use.
 
 use std::path::{Component, Path};
 
-use ottla_client::config::SecurityConfig;
+use ottla_client::config::{SecurityConfig, providers};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Plugin;
 
@@ -11,33 +11,83 @@ use super::config::WorkerConfig;
 /// The worker's property with the directories, separated by commas.
 pub(crate) const ALLOWED: &str = "connector.allowed.paths";
 
-/// Refuses a connector that would use a file outside of the allowed directories, unless it is known to use the file.
-pub(crate) fn check(worker: &WorkerConfig, plugin: &dyn Plugin, config: &Config, known: &Config) -> Result<(), String> {
-    let known = named(plugin, known);
-    let is_refused = |path: &String| !known.contains(path) && !is_below(path, &worker.allowed_paths);
-    match named(plugin, config).into_iter().find(is_refused) {
-        None => Ok(()),
-        Some(path) => Err(format!(
-            "Connectors are not allowed to use the file {path}: add its directory to {ALLOWED} on the worker"
-        )),
-    }
+/// A file or program that a connector is not allowed to use.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    /// The property that names it.
+    pub(crate) property: String,
+    pub(crate) message: String,
 }
 
-/// The files of a connector, and those that its Kafka clients use for a token endpoint.
-fn named(plugin: &dyn Plugin, config: &Config) -> Vec<String> {
-    let of_clients = config.0.iter().flat_map(|(name, value)| SecurityConfig::token_endpoint_files(name, value));
+/// Refuses a connector that chooses a program, or names a file outside the allowed directories. `resolved` is `given`
+/// with its references resolved. Each entry of `exempt` allows one use of a file.
+pub(crate) fn check(
+    worker: &WorkerConfig,
+    plugin: &dyn Plugin,
+    (given, resolved): (&Config, &Config),
+    mut exempt: Vec<String>,
+) -> Result<(), Refusal> {
+    for (name, value) in &resolved.0 {
+        if SecurityConfig::program(name, value).is_some_and(|path| worker.own_programs.iter().all(|own| own != path)) {
+            let message = format!(
+                "Connectors are not allowed to choose a program: remove {name}, or set sasl.kerberos.kinit.cmd to the \
+                 same value on the worker"
+            );
+            return Err(Refusal { property: name.clone(), message });
+        }
+    }
+    for path in named(plugin, resolved) {
+        if let Some(index) = exempt.iter().position(|known| *known == path) {
+            exempt.swap_remove(index);
+        } else if !is_below(&path, &worker.allowed_paths) {
+            let source = resolved.0.iter().find(|(_, value)| value.contains(&path));
+            let property = source.map_or("connector.class", |(name, _)| name).to_owned();
+            // What a config provider returns may be a secret.
+            let shown = if named(plugin, given).contains(&path) { path } else { format!("in {property}") };
+            return Err(Refusal { property, message: not_allowed(&shown) });
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn not_allowed(path: &str) -> String {
+    format!("Connectors are not allowed to use the file {path}: add its directory to {ALLOWED} on the worker")
+}
+
+/// The files of a connector, and those of its Kafka, schema registry and HTTP clients.
+pub(super) fn named(plugin: &dyn Plugin, config: &Config) -> Vec<String> {
+    let of_clients = config.0.iter().flat_map(|(name, value)| SecurityConfig::files(name, value));
     plugin.files(config).into_iter().chain(of_clients).collect()
 }
 
-fn is_below(path: &str, allowed: &[String]) -> bool {
-    let path = Path::new(path);
-    let is_plain = path.is_absolute() && !path.components().any(|component| component == Component::ParentDir);
-    is_plain && allowed.iter().any(|allowed| path.starts_with(allowed))
+/// The files that an existing connector keeps through unchanged properties. A file cannot move to another property,
+/// where a keystore could become a file to copy or overwrite.
+pub(super) fn kept(plugin: &dyn Plugin, old: &Config, new: &Config) -> Vec<String> {
+    let (mut unchanged, before) = (old.clone(), named(plugin, old));
+    unchanged.0.retain(|name, value| new.0.get(name) == Some(value));
+    named(plugin, &unchanged).into_iter().filter(|path| before.contains(path)).collect()
+}
+
+pub(super) fn is_below(path: &str, allowed: &[String]) -> bool {
+    let has_parent = Path::new(path).components().any(|component| component == Component::ParentDir);
+    Path::new(path).is_absolute() && !has_parent && providers::is_below(path, allowed)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_existing_connector_keeps_a_file_only_in_the_same_property() {
+        let plugin = &ottla_connectors::file::FileStreamSource;
+        let old = Config([("producer.override.ssl.keystore.location".to_owned(), "/keys/a".to_owned())].into());
+        for (name, is_allowed) in [("topic", true), ("file", false)] {
+            let mut new = old.clone();
+            new.0.insert(name.to_owned(), "/keys/a".to_owned());
+            let outcome = check(&WorkerConfig::default(), plugin, (&new, &new), kept(plugin, &old, &new));
+            assert_eq!(outcome.is_ok(), is_allowed, "{name}");
+        }
+    }
 
     #[test]
     fn a_file_is_below_an_allowed_directory_or_refused() {

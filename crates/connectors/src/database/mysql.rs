@@ -119,10 +119,15 @@ impl Login {
     }
 }
 
+/// The path of a keystore or truststore, which may be given as a `file:` URL.
+pub(crate) fn store_path(location: &str) -> &str {
+    let path = location.strip_prefix("file:").unwrap_or(location);
+    path.strip_prefix("//").unwrap_or(path)
+}
+
 /// The content of a PEM file, which may have the prefix of a URL.
 fn pem(path: &str) -> io::Result<Vec<u8>> {
-    let path = path.strip_prefix("file:").unwrap_or(path);
-    let path = path.strip_prefix("//").unwrap_or(path);
+    let path = store_path(path);
     let bytes = fs::read(path).map_err(|error| io::Error::new(error.kind(), format!("cannot read {path}: {error}")))?;
     if !bytes.windows(5).any(|letters| letters == b"-----") {
         let cause = format!("{path} is not a PEM file: use `keytool -exportcert -rfc` to export one from a keystore");

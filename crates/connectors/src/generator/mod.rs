@@ -56,4 +56,8 @@ impl Plugin for Datagen {
     fn source_task(&self, config: Config, offsets: Arc<dyn OffsetReader>) -> Result<Box<dyn SourceTask>, DataError> {
         Ok(Box::new(Generator::new(Settings::new(&config)?, offsets)))
     }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&SCHEMA_FILE])
+    }
 }

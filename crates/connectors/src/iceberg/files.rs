@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_connect_api::DataError;
+use ottla_connect_api::connector::Guard;
 use ottla_object_store::path::Path;
 use ottla_object_store::{
     Error, ObjectStore, ObjectStoreConfig, ObjectStoreExt as _, ObjectWriter, PutOptions, PutPayload, S3Config, open,
@@ -35,6 +36,8 @@ pub(super) struct Files {
     properties: BTreeMap<String, String>,
     /// By bucket; the empty name is that of this machine.
     stores: Arc<Mutex<BTreeMap<String, Place>>>,
+    /// Restricts the local paths that catalogs and table metadata name.
+    pub(super) guard: Option<Arc<dyn Guard>>,
 }
 
 /// Without the properties and the stores, which have credentials.
@@ -99,7 +102,7 @@ fn s3(bucket: &str, properties: &BTreeMap<String, String>) -> S3Config {
 
 impl Files {
     pub(super) fn new(reach: Reach, properties: BTreeMap<String, String>) -> Self {
-        Self { reach, properties, stores: Arc::default() }
+        Self { reach, properties, stores: Arc::default(), guard: None }
     }
 
     /// The same with the properties that a catalog gives: defaults, and others that come before those of the connector,
@@ -108,7 +111,11 @@ impl Files {
         let is_meant = |(name, _): &(&String, &String)| name.starts_with("s3.") || name.starts_with("client.");
         let all = defaults.iter().chain(&self.properties).chain(others).filter(is_meant);
         let properties = all.map(|(name, value)| (name.clone(), value.clone())).collect();
-        if properties == self.properties { self.clone() } else { Self::new(self.reach, properties) }
+        if properties == self.properties {
+            self.clone()
+        } else {
+            Self { guard: self.guard.clone(), ..Self::new(self.reach, properties) }
+        }
     }
 
     fn locate(&self, location: &str) -> Result<Located, DataError> {
@@ -118,6 +125,9 @@ impl Files {
             return Err(refused("iceberg.catalog.io-impl is S3FileIO"));
         }
         let path = Path::parse(path.trim_start_matches('/')).map_err(|error| refused(&error.to_string()))?;
+        if let Some(guard) = self.guard.as_ref().filter(|_| bucket.is_empty()) {
+            guard.check_file(&format!("/{path}"))?;
+        }
         let mut stores = self.stores.lock();
         if !stores.contains_key(bucket) {
             let config = if bucket.is_empty() {
@@ -146,7 +156,7 @@ impl Files {
 
     /// Reads a file of metadata.
     pub(super) async fn read(&self, location: &str) -> Result<Bytes, Error> {
-        let Located { store, path, .. } = self.locate(location).map_err(generic)?;
+        let Located { store, path, .. } = self.locate(location).map_err(|error| refusal(location, error))?;
         let found = store.get(&path).await?;
         if found.meta.size > MAX_METADATA {
             return Err(generic(DataError::new(format!("{location} is longer than {MAX_METADATA} bytes"))));
@@ -156,7 +166,7 @@ impl Files {
 
     /// Writes a file at once. With `is_new`, fails if there is one.
     pub(super) async fn write(&self, location: &str, content: Vec<u8>, is_new: bool) -> Result<(), Error> {
-        let Located { store, path, .. } = self.locate(location).map_err(generic)?;
+        let Located { store, path, .. } = self.locate(location).map_err(|error| refusal(location, error))?;
         let mode = if is_new { ottla_object_store::PutMode::Create } else { ottla_object_store::PutMode::Overwrite };
         let options = PutOptions { mode, ..PutOptions::default() };
         store.put_opts(&path, PutPayload::from(content), options).await.map(drop)
@@ -164,7 +174,7 @@ impl Files {
 
     /// The names of the files in a directory.
     pub(super) async fn names(&self, location: &str) -> Result<Vec<String>, Error> {
-        let Located { store, path, .. } = self.locate(location).map_err(generic)?;
+        let Located { store, path, .. } = self.locate(location).map_err(|error| refusal(location, error))?;
         let listed = store.list_with_delimiter(Some(&path)).await?;
         Ok(listed.objects.iter().filter_map(|object| Some(object.location.filename()?.to_owned())).collect())
     }
@@ -178,6 +188,11 @@ impl Files {
             }
         }
     }
+}
+
+/// The error for a location that cannot be used. It fails the task instead of causing retries.
+fn refusal(location: &str, error: DataError) -> Error {
+    Error::PermissionDenied { path: location.to_owned(), source: error.into() }
 }
 
 fn generic(error: DataError) -> Error {

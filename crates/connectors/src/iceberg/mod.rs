@@ -53,7 +53,8 @@ impl Plugin for IcebergSink {
         // A secret key of AWS can begin with a slash, too.
         let is_secret =
             |name: &str| properties::ALL.iter().any(|key| key.name == name && key.kind == ConfigType::Password);
-        let locations = config.0.iter().filter(|(name, _)| !is_secret(name)).map(|(_, value)| value);
+        let locations =
+            config.0.iter().filter(|(name, _)| !is_secret(name)).map(|(_, value)| crate::local_files::trimmed(value));
         let local = locations.filter(|value| value.starts_with("file:") || value.starts_with('/'));
         local.map(|location| format!("/{}", location.trim_start_matches("file:").trim_start_matches('/'))).collect()
     }

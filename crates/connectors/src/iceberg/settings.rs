@@ -34,7 +34,7 @@ pub(super) const TASK: &str = "task.id";
 #[derive(Debug)]
 pub(super) struct Settings {
     catalog: CatalogOptions,
-    files: Files,
+    pub(super) files: Files,
     pub(super) routes: Routes,
     /// The properties of new tables, if tables are created.
     pub(super) creates: Option<BTreeMap<String, String>>,

@@ -1,9 +1,10 @@
 //! [`IcebergTask`]: writes the records of its partitions into files, and adds these to their tables at intervals.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::connector::{Errant, Offsets, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Guard, Offsets, SinkRecord, SinkTask};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time::{self, Instant};
@@ -170,6 +171,11 @@ impl IcebergTask {
 }
 
 impl SinkTask for IcebergTask {
+    fn guard(&mut self, guard: Arc<dyn Guard>) {
+        self.settings.files.guard = Some(guard);
+        self.catalog = self.settings.catalog();
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             for (place, record) in records.iter().enumerate() {

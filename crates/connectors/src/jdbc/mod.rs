@@ -61,12 +61,10 @@ async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
     refused.map(|error| login::refused(config, &URL, error.message)).into_iter().collect()
 }
 
-/// The file of an SQLite database.
-fn database_file(config: &Config) -> Vec<String> {
-    match config.string(&URL).ok().and_then(|url| url.parse().ok()) {
-        Some(DatabaseUrl::Sqlite(path)) => vec![path],
-        _ => Vec::new(),
-    }
+/// The SQLite database, or the certificates and keys, that `connection.url` names.
+fn url_files(config: &Config) -> Vec<String> {
+    let url = config.string(&URL).ok().and_then(|url| url.parse::<DatabaseUrl>().ok());
+    url.map(|url| url.files()).unwrap_or_default()
 }
 
 impl Plugin for JdbcSink {
@@ -87,7 +85,7 @@ impl Plugin for JdbcSink {
     }
 
     fn files(&self, config: &Config) -> Vec<String> {
-        database_file(config)
+        url_files(config)
     }
 
     fn unserved(&self) -> &'static [Unserved] {
@@ -125,7 +123,7 @@ impl Plugin for JdbcSource {
     }
 
     fn files(&self, config: &Config) -> Vec<String> {
-        database_file(config)
+        url_files(config)
     }
 
     fn unserved(&self) -> &'static [Unserved] {

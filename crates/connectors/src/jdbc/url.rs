@@ -9,6 +9,10 @@ use crate::database::mysql;
 
 /// PostgreSQL's port.
 const POSTGRES_PORT: u16 = 5432;
+/// Parameters of MySQL and MariaDB that name the trusted certificates.
+pub(super) const MYSQL_TRUSTED: &[&str] = &["serverSslCert", "trustCertificateKeyStoreUrl", "trustStore"];
+/// Parameters of MySQL and MariaDB that name the client's certificate and key.
+pub(super) const MYSQL_IDENTITY: &[&str] = &["clientCertificateKeyStoreUrl"];
 
 /// `connection.url`, as JDBC drivers read it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +41,30 @@ pub(super) struct ServerUrl {
 impl std::fmt::Debug for ServerUrl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ServerUrl").field("hosts", &self.hosts).field("database", &self.database).finish()
+    }
+}
+
+impl DatabaseUrl {
+    /// The local files that a connection opens.
+    pub(super) fn files(&self) -> Vec<String> {
+        match self {
+            Self::Sqlite(path) => vec![path.clone()],
+            Self::Postgres(url) => url.values(&["sslrootcert", "sslcert", "sslkey"]).map(str::to_owned).collect(),
+            Self::Mysql(url) | Self::MariaDb(url) => url
+                .values(MYSQL_TRUSTED)
+                .chain(url.values(MYSQL_IDENTITY))
+                .map(mysql::store_path)
+                .map(str::to_owned)
+                .collect(),
+        }
+    }
+}
+
+impl ServerUrl {
+    fn values(&self, names: &'static [&str]) -> impl Iterator<Item = &str> {
+        let named =
+            self.parameters.iter().filter(move |(name, _)| names.iter().any(|known| known.eq_ignore_ascii_case(name)));
+        named.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
     }
 }
 

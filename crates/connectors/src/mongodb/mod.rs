@@ -120,4 +120,8 @@ impl Plugin for Mongo {
             Self::Sink => Ok(Box::new(sink::MongoSinkTask::new(config)?)),
         }
     }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::TRUST_STORE, &properties::KEY_STORE])
+    }
 }

@@ -67,6 +67,10 @@ impl Plugin for MqttSource {
             CaptureTask::new(SourceKey::new(), MAX_BATCH, |output| Box::pin(source::run(settings, offsets, output)));
         Ok(Box::new(task))
     }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::TRUST_STORE, &properties::KEY_STORE])
+    }
 }
 
 impl Plugin for MqttSink {
@@ -81,5 +85,9 @@ impl Plugin for MqttSink {
 
     fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
         Ok(Box::new(MqttSinkTask::new(SinkSettings::new(&config)?)))
+    }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::TRUST_STORE, &properties::KEY_STORE])
     }
 }

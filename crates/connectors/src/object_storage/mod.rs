@@ -95,6 +95,10 @@ impl Plugin for ObjectSink {
     fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
         Ok(Box::new(ObjectTask::new(Settings::new(*self, &config)?)?))
     }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::GCS_CREDENTIALS_PATH])
+    }
 }
 
 /// `io.confluent.connect.s3.source.S3SourceConnector`.

@@ -79,6 +79,10 @@ impl Plugin for RedisSink {
     fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
         Ok(Box::new(RedisSinkTask::new(SinkSettings::new(&config)?)?))
     }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::CA, &properties::KEY, &properties::KEY_CERT])
+    }
 }
 
 impl Plugin for RedisStreamSource {
@@ -116,6 +120,10 @@ impl Plugin for RedisStreamSource {
         let task = CaptureTask::new(SourceKey::new(), batch, |output| Box::pin(stream::run(settings, offsets, output)));
         Ok(Box::new(task))
     }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::CA, &properties::KEY, &properties::KEY_CERT])
+    }
 }
 
 impl Plugin for RedisKeysSource {
@@ -141,5 +149,9 @@ impl Plugin for RedisKeysSource {
         let batch = settings.batch_size;
         let task = CaptureTask::new(SourceKey::new(), batch, |output| Box::pin(keys::run(settings, output)));
         Ok(Box::new(task))
+    }
+
+    fn files(&self, config: &Config) -> Vec<String> {
+        crate::local_files::named(config, &[&properties::CA, &properties::KEY, &properties::KEY_CERT])
     }
 }

@@ -14,6 +14,7 @@ use super::unserved::refused_properties;
 use super::{DEAD_LETTERS, HEADER_CONVERTER, KEY_CONVERTER, Shown, TOPICS, TOPICS_REGEX, VALUE_CONVERTER, common};
 use crate::runtime::config::{OVERRIDES, WorkerConfig};
 use crate::runtime::context::Context;
+use crate::runtime::files::Refusal;
 use crate::runtime::secrets;
 
 /// A property with its value.
@@ -74,12 +75,21 @@ pub(crate) fn describe(error: &InvalidConfig) -> String {
 }
 
 /// Checks a configuration with the values that it refers to. The result has the references instead.
-pub(crate) async fn check(context: &Context, plugin: &dyn Plugin, config: &Config) -> Vec<Checked> {
+/// With a `refusal`, it skips the checks of plugins, which may open the refused file.
+pub(crate) async fn check(
+    context: &Context,
+    plugin: &dyn Plugin,
+    config: &Config,
+    refusal: Option<Refusal>,
+) -> Vec<Checked> {
     let resolved = match context.providers.resolve(config).await {
         Ok(resolved) => resolved,
         Err(error) => return vec![Checked::unexpected("config.providers", error.to_string())],
     };
-    let mut all = check_resolved(plugin, &resolved, &context.config);
+    let mut all = check_each(plugin, &resolved, &context.config);
+    if refusal.is_none() {
+        add_errors(&mut all, check_together(plugin, &resolved, &context.config));
+    }
     let secrets = secrets::of(context.plugins, config, &resolved);
     for checked in &mut all {
         // Errors of other properties may name a word that happens to be a password.
@@ -96,11 +106,12 @@ pub(crate) async fn check(context: &Context, plugin: &dyn Plugin, config: &Confi
                 .for_each(|error| *error = format!("The value that {reference} resolves to is invalid"));
         }
     }
+    add_errors(&mut all, refusal.map(|refusal| (refusal.property, refusal.message)));
     all
 }
 
-/// Checks all properties of a connector's configuration, and says what is wrong with each.
-fn check_resolved(plugin: &dyn Plugin, config: &Config, worker: &WorkerConfig) -> Vec<Checked> {
+/// Checks each property of a connector's configuration against its definition.
+fn check_each(plugin: &dyn Plugin, config: &Config, worker: &WorkerConfig) -> Vec<Checked> {
     let mut all: Vec<Checked> = common(plugin.direction())
         .map(|common| {
             let definition = Shown::of_common(common);
@@ -114,6 +125,11 @@ fn check_resolved(plugin: &dyn Plugin, config: &Config, worker: &WorkerConfig) -
         .collect();
     all.extend(parts(config));
     all.extend(plugin.properties().iter().map(|key| Checked::new(Shown::of(key), key, config)));
+    all
+}
+
+/// The errors that the plugins and the worker find in the whole configuration, by property.
+fn check_together(plugin: &dyn Plugin, config: &Config, worker: &WorkerConfig) -> Vec<(String, String)> {
     let refused = refused_properties(plugin, config).into_iter();
     let invalid = refused.chain(plugin.check(config)).chain(errors(config, worker));
     let mut others: Vec<(String, String)> = invalid.map(|error| (error.name.clone(), describe(&error))).collect();
@@ -122,8 +138,7 @@ fn check_resolved(plugin: &dyn Plugin, config: &Config, worker: &WorkerConfig) -
         Direction::Source => transactions(plugin, config, worker),
     });
     others.extend(overrides(config, worker));
-    add_errors(&mut all, others);
-    all
+    others
 }
 
 /// Adds errors to the properties with these names.

@@ -110,7 +110,7 @@ pub(crate) async fn check(context: &Context, config: &Config) -> Result<(), Faul
     if !config.0.contains_key(CLASS.name) {
         return Err(Fault::new(400, "Connector config contains no connector type"));
     }
-    let checked = definitions::check(context, context.plugins.of(config)?, config).await;
+    let checked = definitions::check(context, context.plugins.of(config)?, config, None).await;
     let errors: Vec<&String> = checked.iter().flat_map(|checked| &checked.errors).collect();
     if errors.is_empty() { Ok(()) } else { Err(Fault::invalid(errors.into_iter())) }
 }
@@ -149,6 +149,7 @@ async fn create(context: &Context, call: &Call<'_>) -> Result<Answer, Fault> {
     };
     let name = name.trim().to_owned();
     let config = named(&name, config.into_config())?;
+    access::check_files(context, &name, &config).await.map_err(|refusal| Fault::new(400, refusal.message))?;
     check(context, &config).await?;
     access::check(context, &name, &config).await?;
     login::check(context, &config).await?;
@@ -170,6 +171,7 @@ fn created_answer(context: &Context, name: &str) -> Result<Answer, Fault> {
 }
 
 async fn configure(context: &Context, name: &str, config: Config) -> Result<Answer, Fault> {
+    access::check_files(context, name, &config).await.map_err(|refusal| Fault::new(400, refusal.message))?;
     check(context, &config).await?;
     access::check(context, name, &config).await?;
     login::check(context, &config).await?;
@@ -207,8 +209,12 @@ async fn take_tasks(context: &Context, name: &str, tasks: Vec<Given>) -> Result<
         return Err(Fault::new(400, format!("{name} generated more than {MAX_TASKS} tasks")));
     }
     for task in &tasks {
+        // A task runs with the class of its connector, whichever class its own properties name.
+        let mut task = task.clone();
+        task.0.insert(CLASS.name.to_owned(), connector.get(&CLASS).unwrap_or_default().to_owned());
+        access::check_files(context, name, &task).await.map_err(|refusal| Fault::new(400, refusal.message))?;
         let mut all = Config::clone(&connector);
-        all.0.extend(task.0.clone());
+        all.0.extend(task.0);
         access::check(context, name, &all).await?;
     }
     let name = name.to_owned();

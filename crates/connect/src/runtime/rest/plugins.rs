@@ -55,8 +55,9 @@ async fn validate(context: &Context, name: &str, config: Given) -> Result<Answer
         let cause = format!("Included connector type {included} does not match request type {name}");
         return Err(Fault::new(400, cause));
     }
-    let mut checked = definitions::check(context, plugin, &config).await;
     let connector = config.0.get(NAME.name).cloned().unwrap_or_default();
+    let refusal = access::check_files(context, &connector, &config).await.err();
+    let mut checked = definitions::check(context, plugin, &config, refusal).await;
     // A worker connects only to what the connector could use.
     if checked.iter().all(|checked| checked.errors.is_empty())
         && access::check(context, &connector, &config).await.is_ok()

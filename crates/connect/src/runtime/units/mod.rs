@@ -105,7 +105,7 @@ async fn run_once(
     };
     let (references, task) = (task, context.providers.resolve(task).await?);
     access::check_references(context, &spec.connector, references, &task).await.map_err(Halt::lasting)?;
-    let (guard, configs) = (access::guard(context, &spec.connector), (&connector, &task));
+    let (guard, configs) = (access::guard(context, &spec.connector, plugin.files(&task)), (&connector, &task));
     match plugin.direction() {
         Direction::Source => source::run(context, unit, plugin, configs, guard, spec.generation, wishes).await,
         Direction::Sink => sink::run(context, unit, plugin, configs, guard, wishes).await,

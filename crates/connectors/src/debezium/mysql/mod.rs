@@ -95,7 +95,8 @@ impl Plugin for MysqlSource {
     }
 
     fn files(&self, config: &Config) -> Vec<String> {
-        files(config)
+        let stores = crate::local_files::named(config, &[&properties::TRUST_STORE, &properties::KEY_STORE]);
+        stores.iter().map(|store| crate::database::mysql::store_path(store).to_owned()).chain(files(config)).collect()
     }
 
     fn servers(&self) -> &'static [(&'static str, &'static str)] {

@@ -85,7 +85,11 @@ impl Plugin for PostgresSource {
     }
 
     fn files(&self, config: &Config) -> Vec<String> {
-        files(config)
+        let certificates = crate::local_files::named(
+            config,
+            &[&properties::SSL_ROOT_CERT, &properties::SSL_CERT, &properties::SSL_KEY],
+        );
+        [certificates, files(config)].concat()
     }
 
     fn servers(&self) -> &'static [(&'static str, &'static str)] {

@@ -1,6 +1,7 @@
 //! Tasks that write into tables of a directory. `rest.rs` has those with a server.
 
 mod exactly_once;
+mod guard;
 mod properties;
 mod rest;
 mod server;

@@ -149,6 +149,10 @@ fn select(
 ) -> Result<(), DatabaseError> {
     let connection = open(path)?;
     let mut statement = connection.prepare(sql)?;
+    // ATTACH and VACUUM INTO would open files outside `connector.allowed.paths`.
+    if statement.column_count() == 0 {
+        return Err(DatabaseError::lasting("the query does not return any columns"));
+    }
     let mut columns =
         (0..statement.column_count()).map(|place| column(&statement, place)).collect::<Result<Vec<_>, _>>()?;
     let values = parameters.iter().map(stored).collect::<Result<Vec<Value>, _>>()?;
@@ -292,6 +296,16 @@ mod tests {
         ];
         for (declared, expected) in cases {
             assert_eq!(kind(declared), expected, "{declared}");
+        }
+    }
+
+    #[test]
+    fn a_query_cannot_create_another_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let (database, other) = (directory.path().join("a.db"), directory.path().join("b.db"));
+        for sql in [format!("VACUUM INTO '{}'", other.display()), format!("ATTACH '{}' AS b", other.display())] {
+            assert!(select(&database, &sql, &[], oneshot::channel().0, &mpsc::channel(1).0).is_err(), "{sql}");
+            assert!(!ottla_env::fs::exists(&other), "{sql}");
         }
     }
 

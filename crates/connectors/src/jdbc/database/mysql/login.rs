@@ -1,7 +1,7 @@
 //! The parameters of a URL, as the drivers of MySQL and MariaDB read them.
 
 use super::super::super::unserved::UTC_NAMES;
-use super::super::super::url::ServerUrl;
+use super::super::super::url::{MYSQL_IDENTITY, MYSQL_TRUSTED, ServerUrl};
 use super::super::{Credentials, DatabaseError};
 use super::values::{Reading, ZeroDates};
 use crate::database::mysql::{Login, SslMode};
@@ -79,8 +79,8 @@ pub(super) fn read(
         password: text(&credentials.password, "password"),
         database: url.database.clone(),
         ssl_mode: ssl_mode(parameter, is_mariadb)?,
-        trusted: file(&["serverSslCert", "trustCertificateKeyStoreUrl", "trustStore"]),
-        identity: file(&["clientCertificateKeyStoreUrl"]),
+        trusted: file(MYSQL_TRUSTED),
+        identity: file(MYSQL_IDENTITY),
         max_packet: None,
     };
     Ok((login, Reading { zero_dates, clock: credentials.clock.clone() }))
