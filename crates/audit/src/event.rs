@@ -10,6 +10,9 @@ const MAX_TEXT: usize = 1 << 10;
 /// Maximum size of the details of an event as JSON, in bytes.
 const MAX_DETAILS: usize = 16 << 10;
 
+/// The name that stands for all resources or users beyond a limit.
+pub const OTHERS: &str = "(others)";
+
 /// The category of an event.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -159,8 +162,10 @@ fn truncate(text: &mut String, max: usize) {
 /// A series of files with its own size limit, so that frequent events cannot displace changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Series {
-    /// Changes that took effect, or may have.
+    /// Changes that took effect.
     Changes,
+    /// Changes with an unknown outcome. Their client may not have been authorized.
+    Unconfirmed,
     /// Changes that standalone servers have sent.
     Services,
     /// Logins, denials and rejected changes.
@@ -170,12 +175,13 @@ pub(crate) enum Series {
 }
 
 impl Series {
-    pub(crate) const ALL: [Self; 4] = [Self::Changes, Self::Services, Self::Attempts, Self::Access];
+    pub(crate) const ALL: [Self; 5] = [Self::Changes, Self::Unconfirmed, Self::Services, Self::Attempts, Self::Access];
 
     pub(crate) fn of(event: &Event) -> Self {
         match (event.kind, event.outcome) {
             (Kind::Access, _) => Self::Access,
             (Kind::Login | Kind::Denial, _) | (Kind::Change, Outcome::Denied | Outcome::Failed) => Self::Attempts,
+            (Kind::Change, Outcome::Unknown) => Self::Unconfirmed,
             (Kind::Change, _) if event.reported_by.is_none() => Self::Changes,
             (Kind::Change | Kind::Gap, _) => Self::Services,
         }
@@ -184,6 +190,7 @@ impl Series {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Changes => "changes",
+            Self::Unconfirmed => "unconfirmed",
             Self::Services => "services",
             Self::Attempts => "attempts",
             Self::Access => "access",
@@ -194,6 +201,7 @@ impl Series {
     pub(crate) fn description(self) -> &'static str {
         match self {
             Self::Changes => "changes",
+            Self::Unconfirmed => "changes with an unknown outcome",
             Self::Services => "changes of standalone servers",
             Self::Attempts => "logins, denials and rejected changes",
             Self::Access => "reads, writes and offset commits",

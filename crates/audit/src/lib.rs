@@ -19,7 +19,7 @@ mod traffic;
 
 #[doc(hidden)]
 pub use {
-    event::{Action, Event, Kind, Outcome},
+    event::{Action, Event, Kind, OTHERS, Outcome},
     log::{AuditLog, Pending},
     search::{DEFAULT_LIMIT, MAX_LIMIT, Query, Report, Request, Warning},
 };

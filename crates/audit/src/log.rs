@@ -20,8 +20,10 @@ use crate::traffic::Traffic;
 
 /// Interval at which the counts of repeated events are written.
 const COUNT_INTERVAL: Duration = Duration::from_secs(600);
-/// Maximum time from a write to its sync, and the interval between retries.
+/// Maximum time from a write to its sync, and the first delay after a failure.
 const SYNC_DELAY: Duration = Duration::from_secs(1);
+/// The delay after a failure doubles up to this limit.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Maximum time that a change waits for the log. A failing disk must not prevent deleting a topic.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum time that a shutdown waits for the log.
@@ -77,7 +79,7 @@ impl AuditLog {
         let (files, interrupted) = task::blocking_here(|| Files::open(dir, max_bytes))?;
         let shared = Shared::new(Some((node, Mutex::new(files))));
         for event in &interrupted {
-            shared.update(|queue| queue.push(Series::Changes, event));
+            shared.update(|queue| queue.push(Series::Unconfirmed, event));
         }
         let write = |shared: Arc<Shared>, syncs| task::blocking("audit log", move || shared.write(syncs));
         task::spawn("audit log", Arc::clone(&shared).run(write));
@@ -298,6 +300,7 @@ impl Shared {
     /// The writer. It calls `write` whenever there is something new, and tells it whether to sync.
     async fn run<F: Future<Output = io::Result<()>>>(self: Arc<Self>, write: impl Fn(Arc<Self>, bool) -> F) {
         let (mut count_at, mut sync_at) = (Instant::now() + COUNT_INTERVAL, None::<Instant>);
+        let mut retry_delay = SYNC_DELAY;
         loop {
             let wait = sync_at.unwrap_or(count_at).saturating_duration_since(Instant::now());
             let _ = time::timeout(wait, self.wake.notified()).await;
@@ -318,8 +321,11 @@ impl Shared {
                 return;
             }
             if has_failed {
-                time::sleep(SYNC_DELAY).await;
+                let mut progress = self.progress.subscribe();
+                let _ =
+                    time::timeout(retry_delay, async { progress.wait_for(|now| now.is_closing).await.is_ok() }).await;
             }
+            retry_delay = if has_failed { (2 * retry_delay).min(MAX_RETRY_DELAY) } else { SYNC_DELAY };
             if has_failed || has_more {
                 self.wake.notify_one();
             }

@@ -21,9 +21,10 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, count: u64, time_ms: i64) {
-        if self.count == 0 {
-            self.first_ms = time_ms;
+    fn add(&mut self, count: u64, first_ms: Option<i64>, time_ms: i64) {
+        let first_ms = first_ms.unwrap_or(time_ms);
+        if self.count == 0 || first_ms < self.first_ms {
+            self.first_ms = first_ms;
         }
         (self.count, self.last_ms) = (self.count.saturating_add(count), time_ms);
     }
@@ -64,7 +65,7 @@ impl Queue {
         if unwritten.len() + line.len() <= MAX_UNWRITTEN {
             unwritten.push_str(&line);
         } else {
-            self.dropped[series as usize].add(event.count, event.time_ms);
+            self.dropped[series as usize].add(event.count, event.first_time_ms, event.time_ms);
             self.total_dropped = self.total_dropped.saturating_add(event.count);
         }
     }
@@ -72,16 +73,17 @@ impl Queue {
     /// Adds a line for the first occurrence of an event, and counts the later ones.
     pub(crate) fn count(&mut self, series: Series, mut event: Event) {
         let (time_ms, count) = (take(&mut event.time_ms), take(&mut event.count));
+        let first_time_ms = event.first_time_ms.take();
         let key = (series, event.line());
         if let Some(tally) = self.counted.get_mut(&key) {
-            return tally.add(count, time_ms);
+            return tally.add(count, first_time_ms, time_ms);
         }
         if self.counted_bytes + key.1.len() > MAX_COUNTED {
             self.push_counts();
         }
         self.counted_bytes += key.1.len();
         self.counted.insert(key, Tally::default());
-        self.push(series, &Event { time_ms, count, ..event });
+        self.push(series, &Event { time_ms, count, first_time_ms, ..event });
     }
 
     /// Adds a line for each event that was repeated, and starts counting again.
@@ -90,7 +92,7 @@ impl Queue {
         for ((series, line), tally) in take(&mut self.counted).into_iter().filter(|(_, tally)| tally.count > 0) {
             match serde_json::from_str(&line) {
                 Ok(event) => self.push(series, &tally.apply(event)),
-                Err(_) => self.dropped[series as usize].add(tally.count, tally.last_ms),
+                Err(_) => self.dropped[series as usize].add(tally.count, Some(tally.first_ms), tally.last_ms),
             }
         }
     }

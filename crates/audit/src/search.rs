@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_env::fs;
 use serde::{Deserialize, Serialize};
 
-use crate::event::{Event, Kind, Outcome, Series};
+use crate::event::{Event, Kind, OTHERS, Outcome, Series};
 use crate::files::Segment;
 
 /// The number of events that a search returns by default.
@@ -70,7 +70,9 @@ impl Query {
             None => action.resource == name,
         };
         let is_principal = |name: &str| principal == name || principal.strip_prefix("User:") == Some(name);
-        let is_operation = |part: &str| action.operation.to_lowercase().contains(&part.to_lowercase());
+        let is_operation = |part: &str| {
+            part.len() <= action.operation.len() && action.operation.to_lowercase().contains(&part.to_lowercase())
+        };
         self.overlaps(event)
             && self.kind.is_none_or(|kind| kind == event.kind)
             && self.outcome.is_none_or(|outcome| outcome == event.outcome)
@@ -176,8 +178,19 @@ impl Scan<'_> {
                 let cause = event.error.as_deref().unwrap_or_default();
                 self.warn(format!("events were not recorded: {cause}"), Some(event.time_ms));
             }
+            if event.action.resource == OTHERS && event.outcome == Outcome::Unknown {
+                let message =
+                    format!("an interrupted request of {} had more resources than were recorded", event.principal);
+                self.warn(message, Some(event.time_ms));
+            }
             if self.query.matches(&event) {
                 self.found_bytes += line.len();
+                if self.found_bytes > MAX_FOUND {
+                    self.warn(
+                        "the result reached its size limit, and omits older events".to_owned(),
+                        Some(event.time_ms),
+                    );
+                }
                 if self.report.events.len() >= self.query.limit() || self.found_bytes > MAX_FOUND {
                     self.report.truncated = true;
                     return;

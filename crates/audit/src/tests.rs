@@ -184,7 +184,8 @@ fn a_search_returns_the_newest_matches_and_reports_further_ones() {
             let found: Vec<i64> = report.events.iter().map(|event| event.time_ms).collect();
             assert_eq!((found, report.truncated), (times, truncated), "{query}");
         }
-        assert!(everything(&log).await.truncated, "the size of a result is limited");
+        let report = everything(&log).await;
+        assert!(report.truncated && report.warnings[0].message.contains("size limit"));
     });
 }
 

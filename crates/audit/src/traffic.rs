@@ -5,16 +5,16 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use hashbrown::HashTable;
 use ottla_env::collections::SeededState;
+use ottla_env::time;
 use parking_lot::Mutex;
 
-use crate::event::{Action, Event, Kind, Outcome};
+use crate::event::{Action, Event, Kind, OTHERS, Outcome};
 
 const SHARDS: usize = 16;
 /// Above this number of entries, a shard counts new topics as [`OTHERS`]; above twice the number, also new clients.
 pub(crate) const MAX_ENTRIES: usize = if cfg!(test) { 3 } else { 1024 };
 /// The maximum length of a valid topic name.
 const MAX_TOPIC: usize = 249;
-const OTHERS: &str = "(others)";
 
 #[derive(Debug)]
 struct Entry {
@@ -25,6 +25,7 @@ struct Entry {
     topic: Box<str>,
     /// Occurrences after the first.
     repeats: u64,
+    first_ms: i64,
 }
 
 impl Entry {
@@ -71,15 +72,25 @@ impl Traffic {
             } else if shard.len() >= 2 * MAX_ENTRIES && (user, bits) != (OTHERS, 0) {
                 (user, address) = (OTHERS, Ipv4Addr::UNSPECIFIED.into());
             } else {
-                let entry = Entry { hash, user: user.into(), address, is_write, topic: topic.into(), repeats: 0 };
+                let entry = Entry {
+                    hash,
+                    user: user.into(),
+                    address,
+                    is_write,
+                    topic: topic.into(),
+                    repeats: 0,
+                    first_ms: time::wall_clock_ms(),
+                };
                 return Some(Box::new(shard.insert_unique(hash, entry, |entry| entry.hash).get().event(1)));
             }
         }
     }
 
-    /// Removes all entries, and returns an event for each that was repeated.
+    /// Removes all entries, and returns an event for each that was repeated. Only the time of the first access is known.
     pub(crate) fn drain(&self) -> impl Iterator<Item = Event> {
         let entries = self.shards.iter().flat_map(|shard| std::mem::take(&mut *shard.0.lock()));
-        entries.filter(|entry| entry.repeats > 0).map(|entry| entry.event(entry.repeats))
+        entries
+            .filter(|entry| entry.repeats > 0)
+            .map(|entry| Event { first_time_ms: Some(entry.first_ms), ..entry.event(entry.repeats) })
     }
 }

@@ -7,20 +7,26 @@ mod requests;
 mod responses;
 
 use std::net::SocketAddr;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use ottla_audit::{Action, AuditLog, Event, Kind, Outcome, Pending};
+use ottla_env::task;
 use ottla_metadata::config::listeners::Listener;
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::frame::{self, LENGTH_BYTES};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::context::{CloseReason, HandlerResult, RequestContext, server_name};
 use crate::security::Principal;
 use crate::server_context::ServerContext;
 use changes::Changes;
 pub(crate) use requests::is_change;
+
+/// The suffixes of the topics from which Streams and delayed delivery continually delete processed records.
+const PURGED: [&str; 4] =
+    ["-repartition", "-subscription-registration-topic", "-subscription-response-topic", ".later"];
 
 type Handled = Result<HandlerResult, CloseReason>;
 
@@ -51,14 +57,18 @@ pub(crate) fn record(cx: RequestContext, handle: fn(RequestContext) -> Handled) 
     // Later requests of the connection must not overtake this one while it waits for the log.
     Ok(HandlerResult::Exclusive(Box::pin(async move {
         let pending = server.audit.begin(changes.intended()).await;
-        let result = handle(cx)?.finished().await?;
-        if let HandlerResult::Reply(response) = &result
-            && let Some(frame) = response.bytes.get(LENGTH_BYTES..)
-            && let Ok((_, body_at)) = frame::read_response_head(frame, api.code(), version)
-        {
-            finish(&server.audit, pending, changes, &frame[body_at..]).await;
-        }
-        Ok(result)
+        // In a separate task, so that the outcome is recorded even if the client disconnects.
+        let recorded = task::spawn("audited request", async move {
+            let result = handle(cx)?.finished().await?;
+            if let HandlerResult::Reply(response) = &result
+                && let Some(frame) = response.bytes.get(LENGTH_BYTES..)
+                && let Ok((_, body_at)) = frame::read_response_head(frame, api.code(), version)
+            {
+                finish(&server.audit, pending, changes, &frame[body_at..]).await;
+            }
+            Ok(result)
+        });
+        recorded.await.unwrap_or_else(|error| resume_unwind(Box::new(error.to_string())))
     })))
 }
 
@@ -74,7 +84,13 @@ fn changes_of(cx: &RequestContext, api: ApiKey, version: i16, body: &[u8]) -> Re
 
 async fn finish(log: &AuditLog, pending: Pending, mut changes: Changes, response: &[u8]) {
     if responses::read(&mut changes, response).is_ok() {
-        changes.into_events().for_each(|event| log.record(event));
+        let deletes_records = changes.api == ApiKey::DeleteRecords;
+        for event in changes.into_events() {
+            match deletes_records && PURGED.iter().any(|suffix| event.action.resource.ends_with(suffix)) {
+                true => log.count(Event { action: event.action.with(Value::Null), ..event }),
+                false => log.record(event),
+            }
+        }
         pending.discard();
         log.written().await;
     }

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ottla_audit::Outcome;
 use ottla_client::config::ConfigError;
 use ottla_client::{Admin, ClientConfig};
-use ottla_http::{Incoming, Request, url_for_member};
+use ottla_http::{Auditor, Incoming, Request, url_for_member};
 use ottla_records::{Decoder, Records, Schemas};
 use parking_lot::Mutex;
 
@@ -55,6 +56,7 @@ impl Cluster {
         if let (None, Some(claimed)) = (&user.name, user.claimed_name()) {
             user.name = Some(claimed.to_owned());
             self.admin(&user)?.cluster().any_broker().await?;
+            Auditor { user: user.name.clone(), ..Auditor::of(request) }.login("Basic", Outcome::Success);
         }
         Ok(user)
     }

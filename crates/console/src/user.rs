@@ -44,7 +44,6 @@ impl User {
     /// Chooses the identity of a request. With an authorizer, a user who has logged in never gets another one.
     pub(crate) async fn of<B: Sync>(request: &Request<B>, node: &dyn Node) -> Self {
         let known = if let Caller::User(user) = Caller::of(request) { Some(user) } else { None };
-        let mut name = known.as_ref().map(|user| user.name.clone());
         let token = request.extensions().get::<Bearer>();
         let anonymous = node.entrance().filter(|entrance| entrance.mechanism.is_none());
         // Without ACLs, a password may be meant for a user file or a proxy instead of the cluster.
@@ -52,20 +51,31 @@ impl User {
             node.has_authorizer() || anonymous.is_none() || known.as_ref().is_some_and(|user| user.password.is_some());
         let login = header_text(request, header::AUTHORIZATION).and_then(Login::from_header);
         let login = login.filter(|login| is_for_cluster && login.is_complete());
-        let route = if let Some(client) = node.client() {
-            Ok(Route::Client(Box::new(client)))
-        } else if let Some(entrance) = login.as_ref().and_then(|login| node.entrance_of(&login.user)) {
-            // A password takes precedence over a certificate.
-            name = name.filter(|name| login.as_ref().is_some_and(|login| login.user == *name));
-            Ok(Route::Listener(entrance, login))
-        } else if let Some(user) = known.filter(|_| token.is_some() || node.has_authorizer()) {
-            let refused = |cause| {
-                let message = format!("log in as a Kafka user: the console cannot connect as {}: {cause}", user.name);
-                (StatusCode::UNAUTHORIZED, message)
-            };
-            node.connect_as(&user, token).await.map(|client| Route::Client(Box::new(client))).map_err(refused)
-        } else {
-            anonymous.map(|entrance| Route::Listener(entrance, None)).ok_or_else(|| no_listener(node))
+        let by_password = login.as_ref().and_then(|login| node.entrance_of(&login.user));
+        // A password takes precedence over a certificate.
+        let known =
+            known.filter(|user| by_password.is_none() || login.as_ref().is_some_and(|login| login.user == user.name));
+        let by_token = match &known {
+            Some(user) if token.is_some() || node.has_authorizer() && user.password.is_none() => {
+                Some(node.connect_as(user, token).await)
+            }
+            _ => None,
+        };
+        let name = known.map(|user| user.name);
+        let route = match (node.client().map(Ok).or(by_token), by_password) {
+            (Some(Ok(client)), _) => Ok(Route::Client(Box::new(client))),
+            (_, Some(entrance)) => Ok(Route::Listener(entrance, login)),
+            (Some(Err(cause)), None) => {
+                let name = name.as_deref().unwrap_or_default();
+                Err((
+                    StatusCode::UNAUTHORIZED,
+                    format!("log in as a Kafka user: the console cannot connect as {name}: {cause}"),
+                ))
+            }
+            (None, None) => {
+                let anonymous = anonymous.filter(|_| name.is_none() || !node.has_authorizer());
+                anonymous.map(|entrance| Route::Listener(entrance, None)).ok_or_else(|| no_listener(node))
+            }
         };
         Self { name, groups: Groups::of(request), route }
     }

@@ -13,7 +13,7 @@ use ottla_security::sasl::provider_keys::ProviderKeys;
 use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::SslConfig;
 
-/// The prefix of the properties, as in Confluent's servers.
+/// The prefix of the properties.
 pub(crate) const PREFIX: &str = "oauthbearer.";
 // The defaults of Kafka's `sasl.oauthbearer.*` properties.
 const CLOCK_SKEW_S: i64 = 30;

@@ -64,13 +64,13 @@ fn wants_certificates(config: &BrokerConfig, key: &str, listener: &HttpListener)
 }
 
 /// Whether users need delegation tokens that the cluster does not have.
-fn lacks_tokens(config: &BrokerConfig) -> bool {
+pub(crate) fn lacks_tokens(config: &BrokerConfig) -> bool {
     let has_key = config.settings.get(TOKEN_KEY).is_some_and(|setting| !setting.value.trim().is_empty());
     !config.authorizer_class_name.is_empty() && !has_key
 }
 
 /// Whether the nodes connect to each other without a login, so that the cluster gives them no delegation tokens.
-fn lacks_logins(config: &BrokerConfig) -> bool {
+pub(crate) fn lacks_logins(config: &BrokerConfig) -> bool {
     let mut between_nodes =
         config.broker_listeners().filter(|listener| listener.name == config.inter_broker_listener_name);
     // A node shows its certificate to a listener that only requests one.

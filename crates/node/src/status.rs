@@ -26,7 +26,7 @@ use ottla_security::ClientSecurity;
 use ottla_security::sasl::token_verifier::TokenVerifier;
 use parking_lot::Mutex;
 
-use crate::admission::admits_strangers;
+use crate::admission::{admits_strangers, lacks_logins, lacks_tokens};
 use crate::budgets::Budgets;
 use crate::catch_up::{CatchUp, quorum_lag, replica_lag};
 use crate::metrics;
@@ -216,12 +216,15 @@ impl Status {
         self.usable(choose).find(|entrance| entrance.mechanism.is_some())
     }
 
-    /// The broker listeners with OAUTHBEARER, with their verifiers. Those that read groups come first, so that a token
-    /// that several accept keeps its groups.
+    /// The broker listeners with OAUTHBEARER, with their verifiers. One that ignores groups is omitted if another reads
+    /// them from the same issuer, because it would bypass ACLs that deny a group.
     pub(crate) fn token_verifiers(&self) -> impl Iterator<Item = (&str, &TokenVerifier)> {
         let all =
             self.entrances.iter().filter_map(|(_, name, _)| Some((name.as_str(), self.security.token_verifier(name)?)));
-        let (with_groups, others): (Vec<_>, Vec<_>) = all.partition(|(_, verifier)| verifier.groups_claim.is_some());
+        let (with_groups, mut others): (Vec<_>, Vec<_>) =
+            all.partition(|(_, verifier)| verifier.groups_claim.is_some());
+        let differ = |a: &TokenVerifier, b: &TokenVerifier| matches!((&a.policy.issuer, &b.policy.issuer), (Some(a), Some(b)) if a != b);
+        others.retain(|(_, other)| with_groups.iter().all(|(_, verifier)| differ(verifier, other)));
         with_groups.into_iter().chain(others)
     }
 
@@ -360,6 +363,9 @@ impl Node for Status {
             let (users, broker) = ready.ok_or("the node is not serving clients yet")?;
             match token {
                 Some(token) => users.bearers.connect(token).map(|connection| connection.client),
+                None if lacks_tokens(&self.config) || lacks_logins(&self.config) => {
+                    Err("that requires delegation.token.secret.key, and authentication between brokers".to_owned())
+                }
                 None => users.delegated(broker, user).await.map(|(client, _)| client),
             }
         })

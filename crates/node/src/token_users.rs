@@ -47,10 +47,6 @@ impl TokenUsers {
         for (listener, verifier) in self.status.token_verifiers() {
             match verifier.verify(token) {
                 Ok((identity, groups)) => return Ok((listener, identity, groups)),
-                // A listener that ignores groups must not admit a user whose groups are unknown.
-                Err(TokenError::Claim(name)) if verifier.groups_claim.as_ref() == Some(&name) => {
-                    return Err(TokenError::Claim(name));
-                }
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }

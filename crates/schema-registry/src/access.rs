@@ -66,11 +66,15 @@ impl Access {
     /// The subject that a request for this one means, if the sender may do this to both.
     pub(crate) fn subject(&self, state: &State, operation: Operation, subject: &Subject) -> Result<Subject, Fault> {
         self.check(operation, subject)?;
-        let alias = state.configs.get(subject).and_then(|config| config.alias.as_deref());
-        let Some(alias) = alias.map(Subject::parse) else { return Ok(subject.clone()) };
+        let Some(alias) = alias_of(state, subject) else { return Ok(subject.clone()) };
         self.check(operation, &alias)?;
         Ok(alias)
     }
+}
+
+/// The subject for which this one is an alias.
+pub(crate) fn alias_of(state: &State, subject: &Subject) -> Option<Subject> {
+    state.configs.get(subject)?.alias.as_deref().map(Subject::parse)
 }
 
 #[cfg(test)]

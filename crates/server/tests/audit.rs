@@ -194,7 +194,7 @@ fn a_standalone_server_sends_its_events_once_it_is_allowed_to() {
         let created = send_as("", address, "POST /connectors", &connector).await;
         assert_eq!(created.status, 201, "{created:?}");
         assert!(worker.log().contains("CreateConnector"));
-        let warning = "User:alice needs the Write permission on the topic __ottla_audit";
+        let warning = "User:alice sent events without the Write permission on the topic __ottla_audit";
         eventually("the search warns", async || run(server, "admin", "audit").stderr.contains(warning)).await;
         succeeds(server, "admin", "acl add alice write __ottla_audit");
         eventually("the event arrives", async || !search(server, "admin", "copy").is_empty()).await;

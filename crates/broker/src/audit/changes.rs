@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_audit::{Action, Event, Outcome};
+use ottla_audit::{Action, Event, OTHERS, Outcome};
 use ottla_protocol::ErrorCode;
 use ottla_protocol::acl::{Operation, PatternType, PermissionType, ResourceType};
 use ottla_protocol::api::ApiKey;
@@ -16,7 +16,6 @@ const MAX_INTENDED: usize = if cfg!(test) { 1 } else { 1_000 };
 const MAX_DETAILS: usize = if cfg!(test) { 2 } else { 50_000 };
 /// Bytes of a client ID, which each event repeats.
 const MAX_CLIENT_ID: usize = 256;
-const OTHERS: &str = "(others)";
 
 /// A parameter of a change.
 pub(super) type Detail = (String, Value);
@@ -149,7 +148,8 @@ impl Changes {
                 Some(_) if has_success => Outcome::Partial,
                 Some(error) => outcome_of(error),
                 None if has_success => Outcome::Success,
-                None => Outcome::Unknown,
+                // The response omits a resource for which the request asks nothing.
+                None => Outcome::Failed,
             };
             Event { action, ..client.clone() }.with(outcome, error.map(|error| error.name().to_owned()))
         };
@@ -230,7 +230,7 @@ mod tests {
             (&[0, invalid], Outcome::Partial),
             (&[invalid, timeout, invalid], Outcome::Unknown),
             (&[invalid], Outcome::Failed),
-            (&[], Outcome::Unknown),
+            (&[], Outcome::Failed),
         ] {
             let mut changes = request();
             changes.add("Topic", "orders", []);

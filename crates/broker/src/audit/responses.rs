@@ -1,5 +1,6 @@
 //! Reads the results of administrative requests from their responses.
 
+use ottla_protocol::Uuid;
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::{
     add_raft_voter_response::AddRaftVoterResponse, alter_client_quotas_response::AlterClientQuotasResponse,
@@ -37,8 +38,10 @@ pub(super) fn read(changes: &mut Changes, body: &[u8]) -> Result<(), DecodeError
             let response: DeleteTopicsResponse<'_> = decode(body, version)?;
             for result in &response.responses {
                 let id = ("TopicId", result.topic_id.to_string());
-                let (kind, name) =
-                    result.name.filter(|_| !changes.contains(&id)).map_or((id.0, &*id.1), |name| ("Topic", name));
+                let (kind, name) = result
+                    .name
+                    .filter(|_| result.topic_id == Uuid::default() || !changes.contains(&id))
+                    .map_or((id.0, &*id.1), |name| ("Topic", name));
                 changes.result(kind, name, result.error_code);
             }
         }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use ottla_audit::{Action, Kind, Outcome};
+use ottla_audit::{Action, Kind, OTHERS, Outcome};
 use ottla_protocol::api::ApiKey;
 
 use super::{RequestContext, server_name};
@@ -60,7 +60,7 @@ impl RequestContext {
                     .reject(&self.server, server_name(&client.listener));
             }),
             MAX_DENIALS => {
-                let action = Action::new(operation.name(), resource.kind().name(), "(others)");
+                let action = Action::new(operation.name(), resource.kind().name(), OTHERS);
                 self.server.audit.record(client.event(Kind::Denial, action).with(Outcome::Denied, None));
             }
             _ => {}

@@ -194,6 +194,16 @@ impl NodeSecurity {
             let client = security.connect(settings, name, config.controller_protocol, mechanism);
             security.controller = client.map_err(|cause| SecurityError { listener: name.clone(), cause })?;
         }
+        let ignores_groups =
+            |name: &&String| security.token_verifier(name).is_some_and(|tokens| tokens.groups_claim.is_none());
+        for listener in security.listeners.keys().filter(|_| security.reads_groups()).filter(ignores_groups) {
+            tracing::warn!(
+                event = "group_acls_ignored",
+                listener,
+                property = super::groups::CLAIM,
+                "this listener ignores ACLs for groups, because the property is set only for others"
+            );
+        }
         Ok(Arc::new(security))
     }
 

@@ -162,11 +162,13 @@ impl DynamicBrokerConfig {
 #[must_use]
 pub fn in_effect(broker: &BrokerConfig, layers: &Layers<'_>) -> Settings {
     let mut settings = Settings::clone(&broker.settings);
+    let has_providers = settings.get("config.providers").is_some()
+        || layers.dynamic().any(|(_, values)| values.contains_key("config.providers"));
     for (id, values) in layers.dynamic() {
         for (name, text) in values {
             let row = broker::dynamic_row(name).or_else(|| of_listener::row(name)).filter(|row| is_dynamic(row));
             // Kafka may have stored a reference, whose text must not become a password.
-            if row.is_some_and(|row| row.parse(text).is_ok()) && !has_reference(text) {
+            if row.is_some_and(|row| row.parse(text).is_ok()) && !(has_providers && has_reference(text)) {
                 settings.insert(name, text, Origin::Dynamic { broker: id });
             }
         }

@@ -80,7 +80,8 @@ fn hosts_have_limits_of_their_own() {
 #[test]
 fn a_stored_reference_to_a_config_provider_is_not_taken_literally() {
     let stored = [(None, "errors.deadletterqueue.topic.name.prefix", "${env:PREFIX}")];
-    assert_eq!(resolved(&[], &stored).dead_letter_topic_prefix, "dlq.");
+    assert_eq!(resolved(&[], &stored).dead_letter_topic_prefix, "${env:PREFIX}", "without providers, it is text");
+    assert_eq!(resolved(&[], &[stored[0], (None, "config.providers", "env")]).dead_letter_topic_prefix, "dlq.");
 }
 
 #[test]

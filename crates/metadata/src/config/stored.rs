@@ -19,7 +19,13 @@ pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<Conf
         }
         let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
         for (property, _) in values.filter(|(name, text)| has_reference(text) && link::row(name).is_none()) {
-            tracing::warn!(kind, name = resource.name, property, reason = REFERENCE, "ignoring a stored config");
+            tracing::warn!(
+                kind,
+                name = resource.name,
+                property,
+                reason = REFERENCE,
+                "a stored config is ignored on nodes with config.providers"
+            );
         }
     }
 }

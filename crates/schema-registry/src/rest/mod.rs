@@ -91,7 +91,7 @@ impl Api for Rest {
             _ => Default::default(),
         };
         let call = Call { method, path, params, access, auditor, body: &body };
-        let pending = call.auditor.begin(audit::action(&call)).await;
+        let pending = call.auditor.begin(audit::action(&self.registry, &call).await).await;
         let result = route(&self.registry, &call).await;
         call.auditor.finish(pending, &result).await;
         Ok(result?.reply(content_type))

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use ottla_audit::Action;
 use ottla_client::rights::Operation::{Read, Write};
 use ottla_http::{Answer, Method};
 use ottla_schemas::SchemaType;
@@ -17,9 +16,9 @@ use crate::content::{Content, Metadata, Reference, or_empty, rules};
 use crate::fault::Fault;
 use crate::lookup::{Submission, Wanted};
 use crate::registry::Registry;
-use crate::rest::Call;
 use crate::rest::params::Params;
 use crate::rest::shown::{Shown, text};
+use crate::rest::{Call, audit};
 use crate::settings::Level;
 use crate::state::State;
 use crate::subject::Subject;
@@ -153,7 +152,7 @@ async fn register(registry: &Registry, call: &Call<'_>, subject: Subject) -> Res
         id: posted.id.filter(|id| *id >= 0),
         version: posted.version.filter(|version| *version > 0),
     };
-    let mut pending = call.auditor.begin([Action::new("RegisterSchema", "Subject", &subject.to_string())]).await;
+    let mut pending = call.auditor.begin([audit::on_schemas(registry, "RegisterSchema", &subject).await]).await;
     // The journal decides again after a write with an unknown outcome, and may then find the schema.
     let mut is_new = false;
     let access = call.access.clone();

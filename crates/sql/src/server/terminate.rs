@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_audit::Action;
 use ottla_client::rights::Actor;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
+use ottla_http::Auditor;
 use ottla_pattern::Budget;
 
 use super::clean_up::clean_up;
@@ -28,17 +30,17 @@ const EMPTY: &str = "Empty";
 impl Engine {
     /// Terminates all queries, and deletes the command topic and those topics of `CREATE … AS SELECT` whose names match
     /// one of the expressions. Returns the offset of the last command. The servers go on without streams and tables.
-    pub(crate) async fn terminate_cluster(self: &Arc<Self>, topics: &[String]) -> Result<i64, Fault> {
+    pub(crate) async fn terminate_cluster(self: &Arc<Self>, topics: &[String], auditor: Auditor) -> Result<i64, Fault> {
         let mut budget = Budget::new(pattern::MAX_BYTES, MAX_PATTERNS);
         let expression = |topic: &String| pattern::compile(topic, true, &mut budget).map_err(Fault::request);
         let expressions = topics.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
         let engine = Arc::clone(self);
         // As for a statement: the server goes on when the client leaves.
-        let ended = task::spawn("terminate", async move { engine.end_service(&expressions).await });
+        let ended = task::spawn("terminate", async move { engine.end_service(&expressions, &auditor).await });
         ended.await.map_err(Fault::server)?
     }
 
-    async fn end_service(self: &Arc<Self>, expressions: &[Pattern]) -> Result<i64, Fault> {
+    async fn end_service(self: &Arc<Self>, expressions: &[Pattern], auditor: &Auditor) -> Result<i64, Fault> {
         self.journal.refresh().await?;
         let state = self.journal.state();
         let mut topics = results(&state, expressions)?;
@@ -51,7 +53,10 @@ impl Engine {
         self.await_end(&state).await?;
         topics.insert(self.config.command_topic());
         let topics: Vec<String> = topics.into_iter().collect();
-        self.delete_topics(&topics).await?;
+        let pending = auditor.begin(topics.iter().map(|topic| Action::new("DeleteTopics", "Topic", topic))).await;
+        let deleted = self.delete_topics(&topics).await;
+        auditor.finish(pending, &deleted).await;
+        deleted?;
         schemas::delete(self.schemas.clone(), &schemas::subjects(&state.catalog, &topics, &Actor::server())).await?;
         self.journal.refresh().await?;
         Ok(sequence)

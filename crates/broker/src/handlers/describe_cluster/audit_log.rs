@@ -59,7 +59,9 @@ async fn append(cx: &RequestContext, lines: &str) -> Result<HandlerResult, Close
         log.record(event.with(Outcome::Failed, Some(cause.to_owned())));
     };
     if !cx.authorized(Operation::Write, Resource::Topic(APPEND_TOPIC)) {
-        let cause = format!("the standalone server {sender} needs the Write permission on the topic {APPEND_TOPIC}");
+        let cause = format!(
+            "{sender} sent events without the Write permission on the topic {APPEND_TOPIC}, which only trusted servers should have"
+        );
         gap(&cause);
         return refuse(cx, ErrorCode::TopicAuthorizationFailed, Some(&cause));
     }

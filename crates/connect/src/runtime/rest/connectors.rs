@@ -139,6 +139,8 @@ fn list(context: &Context, call: &Call<'_>) -> Result<Answer, Fault> {
 }
 
 async fn create(context: &Context, call: &Call<'_>) -> Result<Answer, Fault> {
+    // Serde would also read the fields from an array, in which the audit log would not find them.
+    call.read::<serde_json::Map<String, Value>>()?;
     let Posted { name, config, initial_state } = call.read()?;
     let target = match initial_state.map(|state| state.to_ascii_uppercase()).as_deref() {
         None => None,

@@ -11,5 +11,5 @@ rows! {
         "Directory for the audit log. Each node needs its own. Default: the metadata log directory.";
     "ottla.audit.log.max.bytes": Long = "268435456" where AtLeast(1_048_576), Medium, ReadOnly,
         yes("server::audit::the_log_stays_within_its_size_limit"),
-        "Maximum disk space for the audit log, in bytes. A quarter is reserved for changes that took effect.";
+        "Maximum disk space for the audit log, in bytes. A fifth is reserved for changes that took effect.";
 }

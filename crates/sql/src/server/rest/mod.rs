@@ -178,7 +178,7 @@ impl Rest {
         let terminate: Terminate = read(&read_body(request.into_body(), MAX_BODY).await?)?;
         let action = Action::new("TerminateCluster", "SqlService", &self.engine.config.service_id);
         let pending = auditor.begin([action.with(json!({ "delete_topics": terminate.delete_topic_list }))]).await;
-        let result = self.engine.terminate_cluster(&terminate.delete_topic_list).await;
+        let result = self.engine.terminate_cluster(&terminate.delete_topic_list, auditor.clone()).await;
         auditor.finish(pending, &result).await;
         let sequence = result?;
         let status = json!({ "status": "SUCCESS", "message": "The cluster is terminated.", "queryId": null });
