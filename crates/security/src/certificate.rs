@@ -1,132 +1,116 @@
-//! The parts of an X.509 certificate that the trust store, the principal and the check of host names need.
+//! X.509 certificates: host names, and distinguished names in Java's format. `x509-parser` decodes them.
 
 use std::net::IpAddr;
+use std::ops::Deref;
 
-use crate::der::{BIT_STRING, BOOLEAN, Der, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, UTF8_STRING, context, dotted};
+use x509_parser::asn1_rs::{Any, FromBer as _, FromDer as _, Tag, ToDer as _};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+use x509_parser::oid_registry::OID_X509_EXT_SUBJECT_ALT_NAME;
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-const COMMON_NAME: &[u8] = &[0x55, 4, 3];
-const SUBJECT_ALTERNATIVE_NAME: &[u8] = &[0x55, 0x1d, 0x11];
+use crate::log_text::printable;
 
-/// A certificate that was taken apart. It borrows the encoded one.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Certificate<'a> {
-    /// The part that the issuer signed.
-    pub(crate) signed: &'a [u8],
-    /// Identifier and parameters of the signature's algorithm.
-    pub(crate) signature_algorithm: &'a [u8],
-    pub(crate) signature: &'a [u8],
-    /// 1 for version 1, which has no extensions.
-    pub(crate) version: u32,
-    pub(crate) issuer: &'a [u8],
-    pub(crate) subject: &'a [u8],
-    not_before: (u8, &'a [u8]),
-    not_after: (u8, &'a [u8]),
-    /// The whole SubjectPublicKeyInfo.
-    pub(crate) public_key_info: &'a [u8],
-    extensions: &'a [u8],
+/// The value of a certificate's extension, by its variant of `ParsedExtension`.
+macro_rules! extension {
+    ($certificate:expr, $variant:ident) => {
+        $certificate.extensions().iter().find_map(|extension| match extension.parsed_extension() {
+            x509_parser::extensions::ParsedExtension::$variant(value) => Some(value),
+            _ => None,
+        })
+    };
+}
+pub(crate) use extension;
+
+/// A decoded certificate.
+#[derive(Debug, Clone)]
+pub(crate) struct Certificate<'a>(X509Certificate<'a>);
+
+impl<'a> Deref for Certificate<'a> {
+    type Target = X509Certificate<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
 }
 
 impl<'a> Certificate<'a> {
-    /// Takes an encoded certificate apart; `None` if it is malformed.
+    /// Returns `None` if the certificate is malformed.
     pub(crate) fn parse(encoded: &'a [u8]) -> Option<Self> {
-        let mut outer = Der(encoded).enter(SEQUENCE)?;
-        let signed = outer.any().filter(|element| element.tag == SEQUENCE)?;
-        let signature_algorithm = outer.take(SEQUENCE)?;
-        let signature = outer.take(BIT_STRING)?.strip_prefix(&[0])?;
-        let mut body = Der(signed.content);
-        let version = match body.enter(context(0)) {
-            Some(mut version) => version.number()? + 1,
-            None => 1,
-        };
-        body.take(INTEGER)?;
-        body.take(SEQUENCE)?;
-        let issuer = body.take(SEQUENCE)?;
-        let mut validity = body.enter(SEQUENCE)?;
-        let (not_before, not_after) = (validity.any()?, validity.any()?);
-        let subject = body.take(SEQUENCE)?;
-        let public_key_info = body.any().filter(|element| element.tag == SEQUENCE)?.encoded;
-        let mut extensions: &[u8] = &[];
-        while let Some(element) = body.any() {
-            if element.tag == context(3) {
-                extensions = Der(element.content).take(SEQUENCE)?;
-            }
-        }
-        Some(Self {
-            signed: signed.encoded,
-            signature_algorithm,
-            signature,
-            version,
-            issuer,
-            subject,
-            not_before: (not_before.tag, not_before.content),
-            not_after: (not_after.tag, not_after.content),
-            public_key_info,
-            extensions,
-        })
+        X509Certificate::from_der(encoded).ok().map(|(_, certificate)| Self(certificate))
     }
 
-    /// Whether the certificate is valid at a time, in seconds since 1970.
-    pub(crate) fn is_valid_at(&self, now_s: u64) -> bool {
-        let seconds = |(tag, text): (u8, &[u8])| seconds_since_1970(tag, text);
-        let (Some(from), Some(to)) = (seconds(self.not_before), seconds(self.not_after)) else { return false };
-        i64::try_from(now_s).is_ok_and(|now| (from..=to).contains(&now))
+    /// The subject, for messages.
+    pub(crate) fn label(&self) -> String {
+        printable(&distinguished_name(&self.subject))
     }
 
-    /// Key identifier and bits of the public key.
-    pub(crate) fn public_key(&self) -> Option<(&'a [u8], &'a [u8])> {
-        let mut info = Der(self.public_key_info).enter(SEQUENCE)?;
-        let algorithm = info.take(SEQUENCE)?;
-        Some((algorithm, info.take(BIT_STRING)?.strip_prefix(&[0])?))
+    pub(crate) fn is_self_issued(&self) -> bool {
+        canonical(&self.subject) == canonical(&self.issuer)
     }
 
-    /// Content of the extension with this identifier.
-    fn extension(&self, oid: &[u8]) -> Option<&'a [u8]> {
-        let mut all = Der(self.extensions);
-        while let Some(mut extension) = all.enter(SEQUENCE) {
-            let is_it = extension.take(OID)? == oid;
-            extension.take(BOOLEAN);
-            let value = extension.take(OCTET_STRING)?;
-            if is_it {
-                return Some(value);
-            }
-        }
-        None
+    pub(crate) fn alternative_names(&self) -> &[GeneralName<'a>] {
+        extension!(self, SubjectAlternativeName).map_or(&[], |names| &names.general_names)
     }
 
-    /// Subject alternative names as tag and content: 2 for DNS names, 7 for IP addresses.
-    pub(crate) fn alternative_names(&self) -> Vec<(u8, &'a [u8])> {
-        let Some(mut names) = self.extension(SUBJECT_ALTERNATIVE_NAME).and_then(|value| Der(value).enter(SEQUENCE))
-        else {
-            return Vec::new();
-        };
-        std::iter::from_fn(|| names.any()).map(|name| (name.tag & 0x1f, name.content)).collect()
+    /// The subject alternative names as tag and content.
+    pub(crate) fn encoded_alternative_names(&self) -> impl Iterator<Item = (u8, Vec<u8>)> {
+        let extension = self.get_extension_unique(&OID_X509_EXT_SUBJECT_ALT_NAME).ok().flatten();
+        let names = fields(extension.map_or(&[], |extension| extension.value));
+        names.filter_map(|name| Some((u8::try_from(name.tag().0).ok()?, name.data.to_vec())))
+    }
+
+    /// The most specific common name of the subject.
+    pub(crate) fn common_name(&self) -> Option<String> {
+        text(self.subject.iter_common_name().last()?.attr_value())
+    }
+
+    /// The content of the signature's AlgorithmIdentifier, by which rustls identifies algorithms.
+    pub(crate) fn signature_algorithm_id(&self) -> &[u8] {
+        fields(self.as_raw()).nth(1).map_or(&[], |field| field.data)
+    }
+
+    /// The content of the public key's AlgorithmIdentifier.
+    pub(crate) fn key_algorithm_id(&self) -> &[u8] {
+        fields(self.subject_pki.raw).next().map_or(&[], |field| field.data)
     }
 
     /// Whether the certificate belongs to a host: by its alternative names, or by its common name if it has no DNS name
     /// among them. Java's clients do the same for `ssl.endpoint.identification.algorithm=https`.
     pub(crate) fn is_for_host(&self, host: &str) -> bool {
         const DNS: u8 = 2;
-        const IP: u8 = 7;
         let names = self.alternative_names();
-        if let Ok(address) = host.parse::<IpAddr>() {
-            let octets = match address {
-                IpAddr::V4(address) => address.octets().to_vec(),
-                IpAddr::V6(address) => address.octets().to_vec(),
-            };
-            return names.iter().any(|(tag, name)| *tag == IP && *name == octets);
+        if let Some(address) = octets(host) {
+            return names.contains(&GeneralName::IPAddress(&address));
         }
-        let dns: Vec<&[u8]> = names.iter().filter(|(tag, _)| *tag == DNS).map(|(_, name)| *name).collect();
-        if dns.is_empty() {
-            let common = attributes(self.subject).into_iter().rfind(|(oid, ..)| *oid == COMMON_NAME);
-            return common.and_then(|(_, tag, value)| text(tag, value)).is_some_and(|name| matches_host(&name, host));
+        if !self.encoded_alternative_names().any(|(tag, _)| tag == DNS) {
+            return self.common_name().is_some_and(|name| matches_host(&name, host));
         }
-        dns.into_iter().any(|name| std::str::from_utf8(name).is_ok_and(|name| matches_host(name, host)))
+        names.iter().any(|name| matches!(name, GeneralName::DNSName(name) if matches_host(name, host)))
     }
+}
+
+/// The fields of an encoded SEQUENCE, up to the first malformed one.
+pub(crate) fn fields(sequence: &[u8]) -> impl Iterator<Item = Any<'_>> {
+    let mut rest = Any::from_der(sequence).map_or(&[][..], |(_, sequence)| sequence.data);
+    std::iter::from_fn(move || {
+        let (after, field) = Any::from_ber(rest).ok()?;
+        rest = after;
+        Some(field)
+    })
+}
+
+/// The bytes of an IP address; `None` for any other text.
+pub(crate) fn octets(host: &str) -> Option<Vec<u8>> {
+    Some(match host.parse().ok()? {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    })
 }
 
 /// Whether a name of a certificate stands for a host. `*` may be the first label, and stands for one label.
 fn matches_host(name: &str, host: &str) -> bool {
-    let (name, host) = (name.trim_end_matches('.'), host.trim_end_matches('.'));
+    let host = host.trim_end_matches('.');
     match name.strip_prefix("*.") {
         Some(domain) if domain.contains('.') => {
             host.split_once('.').is_some_and(|(label, rest)| !label.is_empty() && rest.eq_ignore_ascii_case(domain))
@@ -135,37 +119,16 @@ fn matches_host(name: &str, host: &str) -> bool {
     }
 }
 
-/// The attributes of a distinguished name in their order: type, tag and value.
-fn attributes(name: &[u8]) -> Vec<(&[u8], u8, &[u8])> {
-    let mut found = Vec::new();
-    let mut sets = Der(name);
-    while let Some(mut set) = sets.enter(SET) {
-        while let Some(mut attribute) = set.enter(SEQUENCE) {
-            if let (Some(oid), Some(value)) = (attribute.take(OID), attribute.any()) {
-                found.push((oid, value.tag, value.content));
-            }
-        }
-    }
-    found
-}
-
 /// Decodes the string types of a name.
-fn text(tag: u8, content: &[u8]) -> Option<String> {
-    const NUMERIC: u8 = 0x12;
-    const PRINTABLE: u8 = 0x13;
-    const TELETEX: u8 = 0x14;
-    const IA5: u8 = 0x16;
-    const UNIVERSAL: u8 = 0x1c;
-    const BMP: u8 = 0x1e;
-    match tag {
-        UTF8_STRING => String::from_utf8(content.to_vec()).ok(),
-        NUMERIC | PRINTABLE | TELETEX | IA5 => Some(content.iter().map(|byte| char::from(*byte)).collect()),
-        BMP => {
-            String::from_utf16(&content.chunks_exact(2).map(|c| u16::from_be_bytes([c[0], c[1]])).collect::<Vec<_>>())
-                .ok()
+fn text(value: &Any<'_>) -> Option<String> {
+    match value.tag() {
+        Tag::Utf8String => String::from_utf8(value.data.to_vec()).ok(),
+        Tag::PrintableString | Tag::T61String | Tag::Ia5String | Tag::GeneralString => {
+            Some(value.data.iter().copied().map(char::from).collect())
         }
-        UNIVERSAL => {
-            content.chunks_exact(4).map(|c| char::from_u32(u32::from_be_bytes([c[0], c[1], c[2], c[3]]))).collect()
+        Tag::BmpString => {
+            let (units, []) = value.data.as_chunks() else { return None };
+            char::decode_utf16(units.iter().copied().map(u16::from_be_bytes)).collect::<Result<_, _>>().ok()
         }
         _ => None,
     }
@@ -173,7 +136,7 @@ fn text(tag: u8, content: &[u8]) -> Option<String> {
 
 /// The keywords of RFC 2253. Java writes other types as numbers, with the encoded value in hexadecimal digits.
 const KEYWORDS: [(&[u8], &str); 9] = [
-    (COMMON_NAME, "CN"),
+    (&[0x55, 4, 3], "CN"),
     (&[0x55, 4, 6], "C"),
     (&[0x55, 4, 7], "L"),
     (&[0x55, 4, 8], "ST"),
@@ -185,73 +148,56 @@ const KEYWORDS: [(&[u8], &str); 9] = [
 ];
 
 /// A distinguished name as `X500Principal.getName` of Java writes it: RFC 2253, the last element first.
-pub(crate) fn distinguished_name(name: &[u8]) -> Option<String> {
-    let mut sets = Der(name);
-    let mut parts = Vec::new();
-    while !sets.is_empty() {
-        let set = sets.take(SET)?;
-        let mut inner = Der(set);
-        let mut attributes = Vec::new();
-        while !inner.is_empty() {
-            let mut attribute = inner.enter(SEQUENCE)?;
-            attributes.push(written(attribute.take(OID)?, attribute.any()?));
-        }
-        parts.push(attributes.join("+"));
-    }
+pub(crate) fn distinguished_name(name: &X509Name<'_>) -> String {
+    let mut parts: Vec<_> = name.iter().map(|part| part.iter().map(written).collect::<Vec<_>>().join("+")).collect();
     parts.reverse();
-    Some(parts.join(","))
+    parts.join(",")
 }
 
-fn written(oid: &[u8], value: crate::der::Element<'_>) -> String {
-    let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
-    match (keyword, text(value.tag, value.content)) {
+/// The elements of a distinguished name in a form for comparisons, which ignore case and extra spaces.
+pub(crate) fn canonical(name: &X509Name<'_>) -> Vec<Vec<String>> {
+    let attribute = |attribute: &AttributeTypeAndValue<'_>| {
+        let value = attribute.attr_value();
+        let text = text(value).filter(|_| matches!(value.tag(), Tag::Utf8String | Tag::PrintableString));
+        let Some(text) = text else { return format!("{}#{}", attribute.attr_type(), hexadecimal(value)) };
+        let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
+        format!("{}={}", attribute.attr_type(), words.join(" ").to_uppercase().to_lowercase())
+    };
+    let mut parts: Vec<Vec<_>> = name.iter().map(|part| part.iter().map(attribute).collect()).collect();
+    parts.iter_mut().for_each(|part| part.sort());
+    parts
+}
+
+fn written(attribute: &AttributeTypeAndValue<'_>) -> String {
+    let (oid, value) = (attribute.attr_type(), attribute.attr_value());
+    let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid.as_bytes()).map(|(_, keyword)| *keyword);
+    // Java 17 prints the bytes of every string type as UTF-8, so a BMPString is a different principal.
+    let strings =
+        [Tag::Utf8String, Tag::PrintableString, Tag::T61String, Tag::Ia5String, Tag::GeneralString, Tag::BmpString];
+    match (keyword, strings.contains(&value.tag()).then(|| String::from_utf8_lossy(value.data))) {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
         (keyword, _) => {
-            let name = keyword.map_or_else(|| dotted(oid), str::to_owned);
-            let digits: String = value.encoded.iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("{name}=#{digits}")
+            format!("{}=#{}", keyword.map_or_else(|| oid.to_id_string(), str::to_owned), hexadecimal(value))
         }
     }
+}
+
+fn hexadecimal(value: &Any<'_>) -> String {
+    value.to_der_vec().unwrap_or_default().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn escaped(text: &str) -> String {
-    let last = text.chars().count().saturating_sub(1);
+    const PADDING: [char; 2] = [' ', '\r'];
+    let inner = text.len() - text.trim_start_matches(PADDING).len()..text.trim_end_matches(PADDING).len();
     let mut out = String::with_capacity(text.len());
-    for (at, c) in text.chars().enumerate() {
-        if ",=+<>#;\"\\".contains(c) || (c == ' ' && (at == 0 || at == last)) {
-            out.push('\\');
+    for (at, c) in text.char_indices() {
+        match c {
+            '\0' => out.push_str("\\00"),
+            _ if ",=+<>#;\"\\".contains(c) || !inner.contains(&at) => out.extend(['\\', c]),
+            _ => out.push(c),
         }
-        out.push(c);
     }
     out
-}
-
-/// Reads UTCTime (tag 0x17, two digits for the year) or GeneralizedTime.
-fn seconds_since_1970(tag: u8, text: &[u8]) -> Option<i64> {
-    const UTC_TIME: u8 = 0x17;
-    let text = std::str::from_utf8(text).ok()?.strip_suffix('Z')?;
-    if !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let (year, rest) = if tag == UTC_TIME {
-        let (year, rest) = text.split_at_checked(2)?;
-        let year: i64 = year.parse().ok()?;
-        (if year >= 50 { 1900 + year } else { 2000 + year }, rest)
-    } else {
-        let (year, rest) = text.split_at_checked(4)?;
-        (year.parse().ok()?, rest)
-    };
-    let field = |at: usize| rest.get(at..at + 2).map_or(Some(0), |digits| digits.parse::<i64>().ok());
-    let (month, day) = (field(0)?, field(2)?);
-    let of_day = field(4)? * 3600 + field(6)? * 60 + field(8)?;
-    Some(days_since_1970(year, month, day) * 86_400 + of_day)
-}
-
-/// Days from 1970-01-01 in the Gregorian calendar. A year begins in March here, so the leap day is its last one.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + of_year - 719_468
 }
 
 #[cfg(test)]
@@ -272,19 +218,11 @@ mod tests {
              070c02233131133011060355040a130a41636d652c20496e632e310c300a060355040b1303783d79310c300a0603550403130361\
              2062",
         );
-        let name = distinguished_name(Der(&all).take(SEQUENCE).unwrap()).unwrap();
+        let name = distinguished_name(&X509Name::from_der(&all).unwrap().1);
         let expected = r"CN=a b,OU=x\=y,O=Acme\, Inc.,L=\#1,ST=q,C=US,1.2.840.113549.1.9.1=#16056140622e63,UID=u,DC=d,STREET=s,2.5.4.12=#13057469746c65,2.5.4.5=#130135,CN=é\<\>\+\;\\'*";
         assert_eq!(name, expected);
         let joined = bytes("3022310a3008060355040a1301633114300806035504031301613008060355040b130162");
-        assert_eq!(distinguished_name(Der(&joined).take(SEQUENCE).unwrap()).unwrap(), "CN=a+OU=b,O=c");
-    }
-
-    #[test]
-    fn times_are_read() {
-        assert_eq!(seconds_since_1970(0x17, b"700101000000Z"), Some(0));
-        assert_eq!(seconds_since_1970(0x17, b"261220224256Z"), Some(1_797_806_576));
-        assert_eq!(seconds_since_1970(0x18, b"20500301000000Z"), Some(2_529_705_600));
-        assert_eq!(seconds_since_1970(0x17, b"26122022425"), None);
+        assert_eq!(distinguished_name(&X509Name::from_der(&joined).unwrap().1), "CN=a+OU=b,O=c");
     }
 
     #[test]

@@ -15,10 +15,9 @@ pub mod aws;
 mod certificate;
 mod client_security;
 mod crypto;
-#[cfg(feature = "tls")]
-mod der;
 #[doc(hidden)]
 pub mod http;
+mod log_text;
 mod low_water_mark;
 mod provider_request;
 mod renewing;
@@ -33,6 +32,7 @@ pub mod ssl;
 mod ssl_transport;
 #[cfg(feature = "tls")]
 mod store;
+mod substitution;
 mod transport;
 #[cfg(not(feature = "tls"))]
 mod without_tls;

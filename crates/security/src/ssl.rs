@@ -1,7 +1,13 @@
 //! TLS: configurations from `ssl.*` properties, trust, and the principal of a client certificate.
 
 pub mod config;
+#[doc(hidden)]
+pub mod expiry;
+mod name_constraints;
+mod path;
 pub mod principal;
+pub(crate) mod rejection;
+mod restrictions;
 mod trust;
 
 pub use config::{CertificateNames, ClientAuth, SslConfig, SslError};

@@ -13,7 +13,10 @@ use ottla_env::net::TcpStream;
 use parking_lot::Mutex;
 use rustls::Connection;
 
+use crate::certificate::Certificate;
 use crate::low_water_mark::low_water_mark;
+use crate::ssl::expiry::{Expiry, KEYSTORE};
+use crate::ssl::rejection;
 
 /// Most bytes of one read of the socket, and of one read of a file.
 const PIECE: usize = 64 << 10;
@@ -87,6 +90,15 @@ impl SslTransport {
     pub(crate) fn peer_certificate(&self) -> Option<Vec<u8>> {
         let session = self.session.lock();
         session.tls.peer_certificates()?.first().map(|certificate| certificate.to_vec())
+    }
+
+    /// When the certificates that the peer has sent expire.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peer_expiries(&self) -> Vec<Expiry> {
+        let session = self.session.lock();
+        let chain = session.tls.peer_certificates().unwrap_or_default();
+        Expiry::of(KEYSTORE, chain.iter().filter_map(|encoded| Certificate::parse(encoded)))
     }
 
     pub(crate) async fn readable(&self) -> io::Result<()> {
@@ -201,8 +213,7 @@ impl Session {
             if self.tls.read_tls(&mut encrypted)? == 0 {
                 break;
             }
-            let state =
-                self.tls.process_new_packets().map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+            let state = self.tls.process_new_packets().map_err(rejection::explained)?;
             self.plaintext = state.plaintext_bytes_to_read();
             self.is_closed |= state.peer_has_closed();
             taken += self.take_plaintext(max - taken, take);

@@ -3,11 +3,11 @@
 //! The first bytes of a file tell its format. Java reads both JKS and PKCS #12 with either type, so `ssl.keystore.type`
 //! does not decide.
 
+mod asn1;
 mod encryption;
 mod jks;
 mod pem;
 mod pkcs12;
-mod rc2;
 
 use encryption::Refusal;
 

@@ -4,6 +4,7 @@
 mod any_bytes;
 #[path = "../../../fuzz/src/edited.rs"]
 mod edited;
+mod kafka;
 mod stores;
 mod support;
 mod transport;

@@ -1,6 +1,10 @@
 //! Stores that keytool and OpenSSL wrote (`data/make.sh`) are served, and trusted, as Java does.
 
-use crate::support::{config, connect, run};
+use std::process::Command;
+
+use ottla_env::fs;
+
+use crate::support::{config, connect, data, run};
 
 const KEY_STORES: [(&str, &str); 4] =
     [("@keytool.jks", "JKS"), ("@keytool.p12", "PKCS12"), ("@openssl.p12", "PKCS12"), ("@legacy.p12", "PKCS12")];
@@ -84,4 +88,31 @@ fn the_host_has_to_match_unless_the_check_is_off() {
     let error = trusts(&server, &[trusted], "other.example").unwrap_err();
     assert!(error.contains("not valid for name") || error.contains("NotValidForName"), "{error}");
     assert_eq!(trusts(&server, &[trusted, ("ssl.endpoint.identification.algorithm", "")], "other.example"), Ok(()));
+}
+
+#[test]
+fn the_encryption_options_of_openssl_are_read() {
+    let openssl = |arguments: &str| Command::new("openssl").args(arguments.split(' ')).current_dir(data("")).output();
+    if !openssl("list -providers -provider legacy").is_ok_and(|output| output.status.success()) {
+        println!("NOT RUN: OpenSSL 3 with its legacy provider is not installed");
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("store").display().to_string();
+    let ciphers =
+        "NONE PBE-SHA1-3DES PBE-SHA1-RC2-40 PBE-SHA1-RC2-128 DES-EDE3-CBC AES-128-CBC AES-192-CBC AES-256-CBC";
+    let macs = ["-nomac", "-nomaciter", "-macalg sha224", "-macalg sha384", "-macalg sha512", "-LMK -CSP x -keyex"];
+    let stores =
+        ciphers.split(' ').map(|cipher| format!("-keypbe {cipher} -certpbe {cipher}")).chain(macs.map(String::from));
+    let stores =
+        stores.map(|options| format!("pkcs12 -export -legacy -inkey key.pem -in broker.pem -iter 3 {options}"));
+    let keys = [1, 256, 384, 512].map(|bits| format!("pkcs8 -topk8 -in key.pem -v2 aes128 -v2prf hmacWithSHA{bits}"));
+    for command in stores.chain(keys) {
+        let password = "sécret🔑";
+        let output = openssl(&format!("{command} -passout pass:{password}")).unwrap();
+        assert!(output.status.success(), "{command}");
+        let rest = if command.starts_with("pkcs8") { fs::read(data("broker.pem")).unwrap() } else { b"\n".to_vec() };
+        fs::write_atomically(&file, [output.stdout, rest].concat()).unwrap();
+        config(&key_store(&file, password)).server().unwrap_or_else(|error| panic!("{command}: {error}"));
+    }
 }

@@ -9,13 +9,10 @@ use ottla_protocol::messages::alter_user_scram_credentials_request::{
 };
 use ottla_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use ottla_security::Secret;
-use ottla_security::sasl::scram::ScramMechanism;
+use ottla_security::sasl::scram::{SALT_BYTES, ScramMechanism};
 
 use super::Admin;
 use crate::error::{Error, check};
-
-/// Bytes of a salt.
-const SALT_BYTES: usize = 24;
 
 /// Mechanisms and iterations of a user's credentials.
 pub type UserCredentials = Vec<(ScramMechanism, i32)>;

@@ -88,10 +88,23 @@ impl Pattern {
     /// # Errors
     /// When the expression is invalid or does not fit the budget.
     pub fn with(text: &str, options: Options, budget: &mut Budget) -> Result<Self, PatternError> {
+        Self::compile(text, options, false, budget)
+    }
+
+    /// Compiles an expression that decides an identity, with Java's defaults: `\w`, `\d`, `\s` and `(?i)` are ASCII,
+    /// and `.` and `$` recognize all of Java's line terminators.
+    ///
+    /// # Errors
+    /// As [`Self::with`].
+    pub fn exact(text: &str, is_whole: bool, budget: &mut Budget) -> Result<Self, PatternError> {
+        Self::compile(text, Options { is_whole, ..Options::default() }, true, budget)
+    }
+
+    fn compile(text: &str, options: Options, is_exact: bool, budget: &mut Budget) -> Result<Self, PatternError> {
         let invalid =
             |cause: &dyn Display| PatternError(format!("Cannot compile the regular expression {text}: {cause}"));
         budget.parsable(text).map_err(|error| invalid(&error))?;
-        let translated = syntax::translate(text, options).map_err(|cause| invalid(&cause))?;
+        let translated = syntax::translate(text, options, is_exact).map_err(|cause| invalid(&cause))?;
         budget.parsable(&translated).map_err(|error| invalid(&error))?;
         let tree = Expr::parse_tree(&translated).map_err(|error| invalid(&cause(&error)))?.expr;
         // The library copies a group for each call, 19 levels deep.

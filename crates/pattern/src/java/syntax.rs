@@ -24,11 +24,11 @@ const POSIX: [(&str, &str); 13] = [
 ];
 
 /// Returns the translation, or the cause for which the expression is invalid.
-pub(super) fn translate(text: &str, options: Options) -> Result<String, String> {
+pub(super) fn translate(text: &str, options: Options, is_exact: bool) -> Result<String, String> {
     let text = unquoted(text);
     let mut escapes = text.split('\\').skip(1);
     let has_references = escapes.any(|after| after.starts_with(|next| matches!(next, '1'..='9' | 'k')));
-    let mut reader = Reader { rest: &text, options, has_references, ..Reader::default() };
+    let mut reader = Reader { rest: &text, options, is_exact, has_references, ..Reader::default() };
     reader.sequence(0)?;
     let (flags, out) = (if options.ignores_case { "(?i)" } else { "" }, reader.out);
     Ok(if options.is_whole { format!(r"{flags}\A(?:{out})\z") } else { format!("{flags}{out}") })
@@ -86,6 +86,45 @@ impl Item {
 struct Flags {
     comments: bool,
     unicode_classes: bool,
+    // Only an exact translation sets the following flags.
+    ignores_case: bool,
+    unicode_case: bool,
+    dot_all: bool,
+    multiline: bool,
+    unix_lines: bool,
+}
+
+impl Flags {
+    /// The items that a class needs to also match the ASCII letters of a range in their other case.
+    fn other_case(self, first: char, last: char) -> String {
+        let letters = (first..=last.min('z')).filter(|letter| self.ignores_case && letter.is_ascii_alphabetic());
+        letters.flat_map(|letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()]).collect()
+    }
+
+    /// Applies `(?iu)` to a character or class.
+    fn folded(self, text: String) -> String {
+        if self.ignores_case && self.unicode_case { format!("(?i:{text})") } else { text }
+    }
+
+    fn letter(self, letter: char) -> String {
+        self.folded(format!("[{letter}{}]", self.other_case(letter, letter)))
+    }
+
+    /// Translates `.`, `^` or `$`.
+    fn line_sign(self, sign: char) -> String {
+        let (ends, pair, outside_pair) = match self.unix_lines {
+            true => (r"\n", "", ""),
+            false => (r"\n\r\x{85}\x{2028}\x{2029}", r"\r\n|", r"(?!(?<=\r)\n)"),
+        };
+        match sign {
+            '.' if self.dot_all => "(?s:.)".to_owned(),
+            '.' => format!("[^{ends}]"),
+            '^' if self.multiline => format!(r"(?:(?<![^{ends}])(?!\z){outside_pair})"),
+            '^' => r"\A".to_owned(),
+            _ if self.multiline => format!("(?:(?![^{ends}]){outside_pair})"),
+            _ => format!(r"(?:(?=(?:{pair}[{ends}])?\z){outside_pair})"),
+        }
+    }
 }
 
 #[derive(Default)]
@@ -93,6 +132,8 @@ struct Reader<'t> {
     rest: &'t str,
     out: String,
     options: Options,
+    /// See `Pattern::exact`.
+    is_exact: bool,
     flags: Flags,
     /// `fancy-regex` refuses numbered references next to named groups, so with references every group gets a name.
     has_references: bool,
@@ -140,10 +181,24 @@ impl<'t> Reader<'t> {
                 Some(')') if depth == 0 => return Err("unmatched closing )".to_owned()),
                 Some(')') => return Ok(()),
                 Some('(') => self.group(deeper(depth)?)?,
-                Some('[') => self.class(deeper(depth)?)?,
+                Some('[') => {
+                    let start = self.out.len();
+                    self.class(deeper(depth)?)?;
+                    let class = self.flags.folded(self.out.split_off(start));
+                    self.out.push_str(&class);
+                }
+                Some(sign @ ('.' | '^' | '$')) if self.is_exact => self.out.push_str(&self.flags.line_sign(sign)),
+                Some(letter) if self.flags.ignores_case && letter.is_alphabetic() => {
+                    self.out.push_str(&self.flags.letter(letter));
+                }
                 Some('{') if !self.options.allows_braces => self.repetition()?,
                 Some('\\') => {
-                    let text = self.escape()?.text();
+                    let text = match self.escape()? {
+                        Item::Character(letter) if self.flags.ignores_case && letter.is_alphabetic() => {
+                            self.flags.letter(letter)
+                        }
+                        item => item.text(),
+                    };
                     self.out.push_str(&text);
                 }
                 Some(sign @ ('*' | '+' | '?')) if self.out.is_empty() => {
@@ -209,7 +264,13 @@ impl<'t> Reader<'t> {
         loop {
             match self.character() {
                 Some('x') => self.flags.comments = is_on,
+                Some('U') if self.is_exact => (self.flags.unicode_classes, self.flags.unicode_case) = (is_on, is_on),
                 Some('U') => self.flags.unicode_classes = is_on,
+                Some('i') if self.is_exact => self.flags.ignores_case = is_on,
+                Some('u') if self.is_exact => self.flags.unicode_case = is_on,
+                Some('s') if self.is_exact => self.flags.dot_all = is_on,
+                Some('m') if self.is_exact => self.flags.multiline = is_on,
+                Some('d') if self.is_exact => self.flags.unix_lines = is_on,
                 // Case folding is always Unicode, and only `\n` ends a line.
                 Some('?' | 'u' | 'd') => {}
                 Some(flag @ ('i' | 'm' | 's' | '-')) => {
@@ -237,6 +298,10 @@ impl<'t> Reader<'t> {
         let opening = if self.eat("^") { "[^" } else { "[" };
         self.out.push_str(opening);
         let start = self.out.len();
+        // Java has no `[:alpha:]`. A second colon keeps the library from reading it as a named class.
+        if self.is_exact && self.rest.starts_with(':') {
+            self.out.push(':');
+        }
         loop {
             let after_name = self
                 .rest
@@ -244,7 +309,9 @@ impl<'t> Reader<'t> {
                 .map(|rest| rest.trim_start_matches(|next| matches!(next, 'a'..='z' | '^')));
             let text = match self.significant().ok_or("a closing ] is missing")? {
                 ']' if self.out.len() > start => break,
-                '[' if after_name.is_some_and(|rest| rest.starts_with(":]")) => format!("[{}]", self.until(']')?),
+                '[' if !self.is_exact && after_name.is_some_and(|rest| rest.starts_with(":]")) => {
+                    format!("[{}]", self.until(']')?)
+                }
                 '[' => {
                     self.class(deeper(depth)?)?;
                     continue;
@@ -263,17 +330,20 @@ impl<'t> Reader<'t> {
         let first = if first == '\\' { self.escape()? } else { Item::Character(first) };
         let Item::Character(first) = first else { return Ok(first.text()) };
         if self.rest.starts_with("-]") || self.rest.starts_with("-[") || !self.eat("-") {
-            return Ok(literal(first));
+            return Ok(literal(first) + &self.flags.other_case(first, first));
         }
         let last = self.significant().ok_or("a closing ] is missing")?;
         match if last == '\\' { self.escape()? } else { Item::Character(last) } {
-            Item::Character(last) if first <= last => Ok(format!("{}-{}", literal(first), literal(last))),
+            Item::Character(last) if first <= last => {
+                Ok(format!("{}-{}{}", literal(first), literal(last), self.flags.other_case(first, last)))
+            }
             _ => Err(format!("invalid character range after {first}")),
         }
     }
 
     fn escape(&mut self) -> Result<Item, String> {
         let letter = self.character().ok_or("the expression ends with a backslash")?;
+        let is_ascii = self.is_exact && !self.flags.unicode_classes;
         let code = match letter {
             'a' => Some(0x07),
             't' => Some(0x09),
@@ -288,6 +358,14 @@ impl<'t> Reader<'t> {
             'u' => self.utf16(),
             'h' | 'H' => return Ok(bracketed(HORIZONTAL_SPACE, letter == 'H')),
             'v' | 'V' => return Ok(bracketed(VERTICAL_SPACE, letter == 'V')),
+            'w' | 'W' if is_ascii => return Ok(bracketed("0-9A-Za-z_", letter == 'W')),
+            'd' | 'D' if is_ascii => return Ok(bracketed("0-9", letter == 'D')),
+            's' | 'S' if is_ascii => return Ok(bracketed(r"\t-\r\x{20}", letter == 'S')),
+            'Z' if self.is_exact => return Ok(Item::Other(Flags { multiline: false, ..self.flags }.line_sign('$'))),
+            '1'..='9' | 'k' if self.flags.ignores_case => {
+                return Err("a back reference is not supported with (?i)".to_owned());
+            }
+            'G' if self.is_exact => return Err(r"\G is not supported".to_owned()),
             'p' | 'P' => return self.property(letter),
             '1'..='9' => return Ok(self.reference(letter as usize - '0' as usize)),
             'X' => return Err(r"\X is not supported".to_owned()),
@@ -331,6 +409,11 @@ impl<'t> Reader<'t> {
         let name: String =
             if self.eat("{") { self.until('}')?.to_owned() } else { self.character().into_iter().collect() };
         let bare = name.strip_prefix("Is").unwrap_or(&name);
+        if self.flags.ignores_case
+            && ["Lower", "Upper", "Title", "Ll", "Lu", "Lt"].iter().any(|case| bare.contains(case))
+        {
+            return Err(format!(r"\{letter}{{{name}}} is not supported with (?i)"));
+        }
         let characters = match (POSIX.iter().find(|(posix, _)| *posix == bare), bare) {
             (Some((_, unicode)), _) if self.flags.unicode_classes || bare != name => *unicode,
             (Some(_), _) => return Ok(bracketed(&format!("[:{}:]", bare.to_lowercase()), letter == 'P')),

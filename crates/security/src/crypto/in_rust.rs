@@ -69,25 +69,25 @@ pub(crate) mod hmac {
 pub(crate) mod pbkdf2 {
     use std::num::NonZeroU32;
 
-    use super::{Algorithm, hmac};
+    use hmac::Hmac;
+    use sha2::{Sha256, Sha512};
+
+    use super::Algorithm;
 
     pub(crate) const PBKDF2_HMAC_SHA256: Algorithm = Algorithm::Sha256;
     pub(crate) const PBKDF2_HMAC_SHA512: Algorithm = Algorithm::Sha512;
 
-    /// Fills `out`, which has the length of a digest (RFC 8018, 5.2: the first block).
     pub(crate) fn derive(algorithm: Algorithm, iterations: NonZeroU32, salt: &[u8], secret: &[u8], out: &mut [u8]) {
-        let key = hmac::Key::new(algorithm, secret);
-        let mut last = hmac::sign(&key, &[salt, &[0, 0, 0, 1]].concat());
-        out.copy_from_slice(last.as_ref());
-        for _ in 1..iterations.get() {
-            last = hmac::sign(&key, last.as_ref());
-            out.iter_mut().zip(last.as_ref()).for_each(|(out, byte)| *out ^= byte);
-        }
+        let derive = match algorithm {
+            Algorithm::Sha256 => pbkdf2::pbkdf2::<Hmac<Sha256>>,
+            Algorithm::Sha512 => pbkdf2::pbkdf2::<Hmac<Sha512>>,
+        };
+        derive(secret, salt, iterations.get(), out).expect("keys have any length");
     }
 }
 
 pub(crate) mod constant_time {
-    use std::hint::black_box;
+    use subtle::ConstantTimeEq as _;
 
     /// Two slices differ.
     #[derive(Debug)]
@@ -95,9 +95,7 @@ pub(crate) mod constant_time {
 
     /// Compares all bytes, wherever the first difference is.
     pub(crate) fn verify_slices_are_equal(one: &[u8], other: &[u8]) -> Result<(), Different> {
-        let pairs = one.iter().zip(other);
-        let differences = pairs.fold(0, |found, (one, other)| black_box(found | (one ^ other)));
-        if one.len() == other.len() && differences == 0 { Ok(()) } else { Err(Different) }
+        if one.ct_eq(other).into() { Ok(()) } else { Err(Different) }
     }
 }
 

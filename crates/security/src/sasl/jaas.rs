@@ -5,10 +5,11 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::iter::Peekable;
 use std::str::Chars;
 
 use crate::secret::Secret;
+
+const QUOTES: [char; 2] = ['"', '\''];
 
 /// The text is not a login module with options. The message has no part of the text, which contains passwords.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +30,8 @@ impl JaasConfig {
     /// # Errors
     /// [`JaasError`].
     pub fn parse(text: &str) -> Result<Self, JaasError> {
-        Self::only(Self::all(text)?)
+        let read = |syntax| Self::only(Self::all(tokens(text, syntax, ";=")?.into_iter())?);
+        read(Syntax::Java).or_else(|_| read(Syntax::Extended))
     }
 
     fn only(mut modules: Vec<Self>) -> Result<Self, JaasError> {
@@ -40,12 +42,11 @@ impl JaasConfig {
         }
     }
 
-    fn all(text: &str) -> Result<Vec<Self>, JaasError> {
-        let mut chars = text.chars().peekable();
+    fn all(mut tokens: impl Iterator<Item = Token>) -> Result<Vec<Self>, JaasError> {
         let mut modules = Vec::new();
-        while let Some(first) = token(&mut chars)? {
+        while let Some(first) = tokens.next() {
             let Token::Word(module) = first else { return Err(JaasError("the login module is missing")) };
-            modules.push(Self { module, options: options(&mut chars)? });
+            modules.push(Self { module, options: options(&mut tokens)? });
         }
         Ok(modules)
     }
@@ -64,16 +65,26 @@ impl JaasConfig {
     /// # Errors
     /// [`JaasError`].
     pub fn modules(text: &str, name: &str) -> Result<Option<Vec<Self>>, JaasError> {
-        let text = without_comments(text);
-        let mut rest = text.as_str();
-        while let Some((head, body)) = split_unquoted(rest, '{') {
-            let (modules, after) = split_unquoted(body, '}').ok_or(JaasError("a section is not closed"))?;
-            if head.trim_matches(|c: char| c.is_whitespace() || ";\"".contains(c)) == name {
-                return Self::all(modules).map(Some);
+        let read = |syntax| {
+            let mut tokens = tokens(text, syntax, ";={}")?.into_iter();
+            let mut is_wanted = false;
+            while let Some(token) = tokens.next() {
+                if token == Token::Sign('{') {
+                    let len = tokens.as_slice().iter().position(|token| *token == Token::Sign('}'));
+                    let body = tokens.by_ref().take(len.ok_or(JaasError("a section is not closed"))?);
+                    if is_wanted {
+                        return Self::all(body).map(Some);
+                    }
+                    body.for_each(drop);
+                }
+                is_wanted = matches!(token, Token::Word(word) if word == name);
             }
-            rest = after;
+            Ok(None)
+        };
+        match read(Syntax::Java) {
+            Ok(None) => read(Syntax::Extended).or(Ok(None)),
+            found => found.or_else(|_| read(Syntax::Extended)),
         }
-        Ok(None)
     }
 
     /// The value of an option.
@@ -101,106 +112,114 @@ impl JaasConfig {
 }
 
 /// Reads what follows the name of a login module, up to the semicolon.
-fn options(chars: &mut Peekable<Chars<'_>>) -> Result<BTreeMap<String, Secret>, JaasError> {
-    let mut next = || token(chars);
+fn options(tokens: &mut impl Iterator<Item = Token>) -> Result<BTreeMap<String, Secret>, JaasError> {
     let flags = ["required", "requisite", "sufficient", "optional"];
-    match next()? {
+    match tokens.next() {
         Some(Token::Word(flag)) if flags.iter().any(|known| known.eq_ignore_ascii_case(&flag)) => {}
         _ => return Err(JaasError("`required` is missing after the login module")),
     }
     let mut options = BTreeMap::new();
     loop {
-        match next()? {
-            Some(Token::End) => return Ok(options),
+        match tokens.next() {
+            Some(Token::Sign(';')) => return Ok(options),
             Some(Token::Word(key)) => {
-                let (Some(Token::Equals), Some(Token::Word(value))) = (next()?, next()?) else {
+                let (Some(Token::Sign('=')), Some(Token::Word(value))) = (tokens.next(), tokens.next()) else {
                     return Err(JaasError("an option is not key=\"value\""));
                 };
                 options.insert(key, Secret::from(value));
             }
-            Some(Token::Equals) => return Err(JaasError("an option has no name")),
+            Some(Token::Sign(_)) => return Err(JaasError("an option has no name")),
             None => return Err(JaasError("the terminating semicolon is missing")),
         }
     }
 }
 
-/// Removes comments as those of Java: `// …` and `/* … */`, but not between quotation marks.
-fn without_comments(text: &str) -> String {
-    let (mut out, mut rest, mut quote, mut is_escaped) = (String::with_capacity(text.len()), text.chars(), None, false);
-    while let Some(c) = rest.next() {
-        let after = rest.as_str();
-        match quote {
-            _ if is_escaped => is_escaped = false,
-            Some(_) if c == '\\' => is_escaped = true,
-            Some(open) if c == open => quote = None,
-            Some(_) => {}
-            None if c == '/' && after.starts_with(['/', '*']) => {
-                let end = if after.starts_with('/') { "\n" } else { "*/" };
-                rest = after.get(1..).and_then(|inner| inner.split_once(end)).map_or("", |(_, after)| after).chars();
-                out.push('\n');
-                continue;
-            }
-            None if "\"'".contains(c) => quote = Some(c),
-            None => {}
-        }
-        out.push(c);
-    }
-    out
-}
-
-/// The parts of a text before and after a character that is not between quotation marks.
-fn split_unquoted(text: &str, separator: char) -> Option<(&str, &str)> {
-    let (mut quote, mut is_escaped) = (None, false);
-    for (at, c) in text.char_indices() {
-        match quote {
-            _ if is_escaped => is_escaped = false,
-            Some(_) if c == '\\' => is_escaped = true,
-            Some(open) if c == open => quote = None,
-            Some(_) => {}
-            None if c == separator => return Some((text.get(..at)?, text.get(at + c.len_utf8()..)?)),
-            None if "\"'".contains(c) => quote = Some(c),
-            None => {}
-        }
-    }
-    None
-}
-
+#[derive(PartialEq, Eq)]
 enum Token {
     Word(String),
-    Equals,
-    End,
+    Sign(char),
 }
 
-/// Reads the next token, as Java's `ConfigFile` does.
-fn token(chars: &mut Peekable<Chars<'_>>) -> Result<Option<Token>, JaasError> {
-    while chars.next_if(|c| c.is_whitespace()).is_some() {}
-    Ok(match chars.next() {
-        None => None,
-        Some(';') => Some(Token::End),
-        Some('=') => Some(Token::Equals),
-        Some(quote @ ('"' | '\'')) => Some(Token::Word(quoted(chars, quote)?)),
-        Some(first) => {
-            let mut word = String::from(first);
-            word.extend(std::iter::from_fn(|| chars.next_if(|c| !c.is_whitespace() && !";=\"'".contains(*c))));
-            Some(Token::Word(word))
-        }
-    })
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Syntax {
+    /// As Java's `StreamTokenizer`: even a single slash starts a comment, and a line break ends a quoted value.
+    Java,
+    /// For text that Java rejects: an unquoted value can be a path or URL, and a quoted value can span lines.
+    Extended,
 }
 
-fn quoted(chars: &mut Peekable<Chars<'_>>, quote: char) -> Result<String, JaasError> {
+/// Splits a text into words and the given signs, without comments.
+fn tokens(text: &str, syntax: Syntax, signs: &str) -> Result<Vec<Token>, JaasError> {
+    let is_space = |c: char| c <= ' ' || (syntax == Syntax::Extended && c.is_whitespace());
+    let (mut tokens, mut rest) = (Vec::new(), text);
+    while let Some(first) = rest.chars().next() {
+        let is_value = tokens.last() == Some(&Token::Sign('='));
+        let starts_comment = |at: usize| match syntax {
+            Syntax::Extended if is_value => {
+                (rest[at..].starts_with("//") || rest[at..].starts_with("/*")) && !rest[..at].ends_with([':', '/'])
+            }
+            _ => rest[at..].starts_with('/'),
+        };
+        let after = &rest[first.len_utf8()..];
+        rest = if is_space(first) {
+            after
+        } else if let Some(comment) = rest.strip_prefix("/*") {
+            comment.split_once("*/").map_or("", |(_, after)| after)
+        } else if starts_comment(0) {
+            rest.trim_start_matches(|c| c != '\n' && c != '\r')
+        } else if first == '#' && !is_value {
+            return Err(JaasError("a comment starts with //, not with #"));
+        } else if signs.contains(first) {
+            tokens.push(Token::Sign(first));
+            after
+        } else if QUOTES.contains(&first) {
+            let mut chars = after.chars();
+            let word = quoted(&mut chars, first, syntax).ok_or(JaasError("a quotation mark is not closed"))?;
+            tokens.push(Token::Word(word));
+            chars.as_str()
+        } else {
+            let ends = |(at, c): &(usize, char)| {
+                is_space(*c) || signs.contains(*c) || QUOTES.contains(c) || starts_comment(*at)
+            };
+            let (word, after) = rest.split_at(rest.char_indices().find(ends).map_or(rest.len(), |(at, _)| at));
+            tokens.push(Token::Word(word.to_owned()));
+            after
+        };
+    }
+    Ok(tokens)
+}
+
+fn quoted(chars: &mut Chars<'_>, quote: char, syntax: Syntax) -> Option<String> {
     let mut word = String::new();
     loop {
-        match chars.next().ok_or(JaasError("a quotation mark is not closed"))? {
-            c if c == quote => return Ok(word),
-            '\\' => word.push(match chars.next().ok_or(JaasError("a quotation mark is not closed"))? {
-                'n' => '\n',
-                't' => '\t',
-                'r' => '\r',
-                other => other,
-            }),
+        match chars.next()? {
+            c if c == quote => return Some(word),
+            '\n' | '\r' if syntax == Syntax::Java => return Some(word),
+            '\\' => word.push(escape(chars)?),
             c => word.push(c),
         }
     }
+}
+
+/// Reads what follows a backslash.
+fn escape(chars: &mut Chars<'_>) -> Option<char> {
+    let text = chars.as_str();
+    Some(match chars.next()? {
+        '0'..='7' => {
+            let (len, code) =
+                (1..=3).rev().find_map(|len| Some((len, u8::from_str_radix(text.get(..len)?, 8).ok()?)))?;
+            *chars = text[len..].chars();
+            char::from(code)
+        }
+        'a' => '\x07',
+        'b' => '\x08',
+        't' => '\t',
+        'n' => '\n',
+        'v' => '\x0b',
+        'f' => '\x0c',
+        'r' => '\r',
+        other => other,
+    })
 }
 
 #[cfg(test)]

@@ -3,14 +3,15 @@
 //!
 //! Only asymmetric algorithms are accepted. The key decides which one, never the token alone.
 
-use std::collections::BTreeSet;
-use std::fmt;
+mod json;
+mod keys;
 
-#[cfg(feature = "tls")]
-use aws_lc_rs::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use std::collections::BTreeSet;
+
 use serde_json::Value;
+
+use crate::log_text::printable;
+pub use keys::Jwks;
 
 /// Longest token.
 const TOKEN_MAX: usize = 16 << 10;
@@ -35,101 +36,33 @@ pub enum TokenError {
     Claim(String),
 }
 
-/// The keys of an identity provider.
-#[derive(Clone, Default)]
-pub struct Jwks {
-    keys: Vec<Key>,
-}
-
-impl fmt::Debug for Jwks {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Jwks").field("keys", &self.keys.len()).finish()
-    }
-}
-
-#[derive(Clone)]
-#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "nothing verifies signatures"))]
-struct Key {
-    id: Option<String>,
-    material: Material,
-}
-
-#[derive(Clone)]
-#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "nothing verifies signatures"))]
-enum Material {
-    Rsa {
-        n: Vec<u8>,
-        e: Vec<u8>,
-    },
-    /// An uncompressed point, with the name of its curve.
-    Ec {
-        curve: String,
-        point: Vec<u8>,
-    },
-}
-
-impl Jwks {
-    /// Parses a JWKS document. Keys of other kinds than RSA and EC are left out.
+impl TokenError {
+    /// A message for the log, with the remedy and the unverified subject of the token.
+    #[doc(hidden)]
     #[must_use]
-    pub fn parse(document: &[u8]) -> Option<Self> {
-        let document: Value = serde_json::from_slice(document).ok()?;
-        let keys = document.get("keys")?.as_array()?.iter().filter_map(parse_key);
-        Some(Self { keys: keys.collect() })
-    }
-
-    /// Whether there is no key.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.keys.is_empty()
-    }
-}
-
-fn parse_key(key: &Value) -> Option<Key> {
-    let text = |name: &str| key.get(name)?.as_str();
-    let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(name)?).ok();
-    if text("use").is_some_and(|purpose| purpose != "sig") {
-        return None;
-    }
-    let material = match text("kty")? {
-        "RSA" => Material::Rsa { n: bytes("n")?, e: bytes("e")? },
-        "EC" => Material::Ec { curve: text("crv")?.to_owned(), point: [vec![4], bytes("x")?, bytes("y")?].concat() },
-        _ => return None,
-    };
-    Some(Key { id: text("kid").map(str::to_owned), material })
-}
-
-impl Key {
-    /// A program without the feature `tls` is no server, and accepts no token.
-    #[cfg(not(feature = "tls"))]
-    fn verify(&self, _: &str, _: &[u8], _: &[u8]) -> bool {
-        false
-    }
-
-    #[cfg(feature = "tls")]
-    fn verify(&self, algorithm: &str, message: &[u8], signature: &[u8]) -> bool {
-        match &self.material {
-            Material::Rsa { n, e } => {
-                let parameters: &RsaParameters = match algorithm {
-                    "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
-                    "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
-                    "RS512" => &signature::RSA_PKCS1_2048_8192_SHA512,
-                    "PS256" => &signature::RSA_PSS_2048_8192_SHA256,
-                    "PS384" => &signature::RSA_PSS_2048_8192_SHA384,
-                    "PS512" => &signature::RSA_PSS_2048_8192_SHA512,
-                    _ => return false,
-                };
-                RsaPublicKeyComponents { n, e }.verify(parameters, message, signature).is_ok()
+    pub fn explain(&self, token: &str) -> String {
+        let remedy = match self {
+            Self::Malformed => "use a signed JWT of at most 16 KiB, without a `crit` header or repeated names",
+            Self::UnknownKey => "check that sasl.oauthbearer.jwks.endpoint.url lists its `kid` as a signing key",
+            Self::Signature => {
+                "check that it has a `kid`, and is signed with RSA of 2048 bits or more, ECDSA or Ed25519"
             }
-            Material::Ec { curve, point } => {
-                let parameters: &'static dyn VerificationAlgorithm = match (algorithm, curve.as_str()) {
-                    ("ES256", "P-256") => &signature::ECDSA_P256_SHA256_FIXED,
-                    ("ES384", "P-384") => &signature::ECDSA_P384_SHA384_FIXED,
-                    ("ES512", "P-521") => &signature::ECDSA_P521_SHA512_FIXED,
-                    _ => return false,
-                };
-                UnparsedPublicKey::new(parameters, point).verify(message, signature).is_ok()
-            }
+            Self::Time => "obtain a new token, and check the clocks and sasl.oauthbearer.clock.skew.seconds",
+            Self::Claim(name) if name == "aud" => "check sasl.oauthbearer.expected.audience",
+            Self::Claim(name) if name == "iss" => "check sasl.oauthbearer.expected.issuer",
+            Self::Claim(_) => "correct the claim at the identity provider",
+        };
+        match token.split('.').nth(1).and_then(json::object).unwrap_or_default()["sub"].as_str() {
+            Some(subject) => format!("{self} (unverified subject `{}`); {remedy}", printable(subject)),
+            None => format!("{self}; {remedy}"),
         }
+    }
+
+    /// As [`Self::explain`], for the OAUTHBEARER message that contains the token.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn explain_message(&self, message: &[u8]) -> String {
+        self.explain(super::bearer::parse(message).map_or("", |(token, _)| token))
     }
 }
 
@@ -181,77 +114,82 @@ impl TokenPolicy {
         if token.len() > TOKEN_MAX {
             return Err(TokenError::Malformed);
         }
-        let decode = |part: &str| URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Malformed);
-        let json = |part: &str| serde_json::from_slice::<Value>(&decode(part)?).map_err(|_| TokenError::Malformed);
-        let header = json(header)?;
-        let algorithm = header.get("alg").and_then(Value::as_str).ok_or(TokenError::Malformed)?;
-        let id = header.get("kid").and_then(Value::as_str);
-        let fitting = |key: &&Key| id.is_none() || key.id.as_deref() == id;
-        let mut candidates = keys.keys.iter().filter(fitting).peekable();
-        candidates.peek().ok_or(TokenError::UnknownKey)?;
-        let signature = decode(signature)?;
-        let signed = token.get(..token.len() - signature_len(token)).unwrap_or_default();
-        if !candidates.any(|key| key.verify(algorithm, signed.as_bytes(), &signature)) {
-            return Err(TokenError::Signature);
-        }
-        let claims = json(payload)?;
+        let signed = &token[..header.len() + 1 + payload.len()];
+        let header = json::object(header).filter(is_supported).ok_or(TokenError::Malformed)?;
+        keys.verify(&header, signed.as_bytes(), json::base64(signature).ok_or(TokenError::Malformed)?)?;
+        let claims = json::object(payload).ok_or(TokenError::Malformed)?;
         Ok((self.accept(&claims, now_ms)?, claims))
     }
 
     fn accept(&self, claims: &Value, now_ms: i64) -> Result<TokenIdentity, TokenError> {
-        let missing = |name: &str| TokenError::Claim(name.to_owned());
-        let seconds = |name: &str| claims.get(name).and_then(Value::as_f64).map(|seconds| seconds as i64);
-        let now_s = now_ms / 1000;
-        let expires_s = seconds("exp").ok_or_else(|| missing("exp"))?;
-        if now_s > expires_s.saturating_add(self.clock_skew_s)
-            || seconds("nbf").is_some_and(|from| now_s < from.saturating_sub(self.clock_skew_s))
-        {
-            return Err(TokenError::Time);
+        let expires_s = self.check_times(claims, now_ms / 1000)?;
+        let require = |name: &str, holds: bool| if holds { Ok(()) } else { Err(TokenError::Claim(name.to_owned())) };
+        for name in ["iss", "sub", "jti"] {
+            require(name, is_optional_string(&claims[name]))?;
         }
-        seconds("iat").ok_or_else(|| missing("iat"))?;
-        if let Some(issuer) = &self.issuer
-            && claims.get("iss").and_then(Value::as_str) != Some(issuer)
-        {
-            return Err(missing("iss"));
-        }
-        let audiences: Vec<&str> = match claims.get("aud") {
-            Some(Value::Array(all)) => all.iter().filter_map(Value::as_str).collect(),
-            Some(Value::String(one)) => vec![one],
-            _ => Vec::new(),
-        };
-        if !self.audiences.is_empty() && !self.audiences.iter().any(|expected| audiences.contains(&expected.as_str())) {
-            return Err(missing("aud"));
-        }
-        if !claims.get(&self.scope_claim).is_none_or(are_scopes) {
-            return Err(missing(&self.scope_claim));
-        }
-        let user =
-            claims.get(&self.subject_claim).and_then(Value::as_str).map(str::trim).filter(|user| !user.is_empty());
-        let user = user.ok_or_else(|| missing(&self.subject_claim))?.to_owned();
-        Ok(TokenIdentity { user, expires_ms: expires_s.saturating_mul(1000) })
+        require("iss", self.issuer.as_ref().is_none_or(|issuer| claims["iss"] == *issuer))?;
+        let audiences = elements(&claims["aud"]);
+        let is_expected = audiences.iter().all(is_optional_string)
+            && audiences.iter().any(|audience| self.audiences.iter().any(|expected| audience == expected));
+        require("aud", self.audiences.is_empty() || is_expected)?;
+        require(&self.scope_claim, are_scopes(&claims[&self.scope_claim]))?;
+        let user = trim(claims[&self.subject_claim].as_str().unwrap_or_default());
+        require(&self.subject_claim, !user.is_empty())?;
+        Ok(TokenIdentity { user: user.to_owned(), expires_ms: expires_s * 1000 })
     }
+
+    /// Returns the expiry in seconds since 1970.
+    fn check_times(&self, claims: &Value, now_s: i64) -> Result<i64, TokenError> {
+        let seconds = |name: &str, least: i64| {
+            let seconds = claims[name].as_f64().map(|seconds| seconds as i64);
+            seconds
+                .filter(|seconds| (least..=i64::MAX / 1000).contains(seconds))
+                .ok_or_else(|| TokenError::Claim(name.to_owned()))
+        };
+        let (expires_s, issued_s) = (seconds("exp", 0)?, seconds("iat", 0)?);
+        let from_s = if claims["nbf"].is_null() { 0 } else { seconds("nbf", i64::MIN / 1000)? };
+        let valid = from_s.saturating_sub(self.clock_skew_s)..expires_s.saturating_add(self.clock_skew_s);
+        if valid.contains(&now_s) && expires_s >= issued_s.max(from_s) { Ok(expires_s) } else { Err(TokenError::Time) }
+    }
+}
+
+/// Rejects critical extensions (RFC 7515, section 4.1.11), unencoded payloads and nested tokens.
+fn is_supported(header: &Value) -> bool {
+    let is_nested = |kind: &str| ["jwt", "application/jwt"].iter().any(|nested| kind.eq_ignore_ascii_case(nested));
+    (header["crit"].is_null() || header["crit"].as_array().is_some_and(Vec::is_empty))
+        && header["b64"] != false
+        && ["kid", "cty", "x5t", "x5t#S256"].iter().all(|name| is_optional_string(&header[name]))
+        && !header["cty"].as_str().is_some_and(is_nested)
+}
+
+/// Java's `String.trim`. Removing other Unicode spaces would merge users that Kafka distinguishes.
+fn trim(text: &str) -> &str {
+    text.trim_matches(|c| c <= ' ')
+}
+
+fn is_optional_string(value: &Value) -> bool {
+    value.is_null() || value.is_string()
+}
+
+/// The elements of an array, or any other value itself.
+fn elements(claim: &Value) -> &[Value] {
+    claim.as_array().map_or(std::slice::from_ref(claim), Vec::as_slice)
 }
 
 /// Whether scopes are different and not empty. As in Apache Kafka, values of other types count as no scopes.
 fn are_scopes(claim: &Value) -> bool {
-    let scopes: Vec<&str> = match claim {
-        Value::String(one) => vec![one.trim()],
-        Value::Array(all) => all.iter().filter_map(Value::as_str).map(str::trim).collect(),
-        _ => return true,
-    };
-    let different: BTreeSet<&str> = scopes.iter().copied().collect();
+    let scopes: Option<Vec<_>> = elements(claim).iter().map(Value::as_str).collect();
+    let Some(scopes) = scopes else { return !claim.is_array() };
+    let different: BTreeSet<&str> = scopes.iter().copied().map(trim).collect();
     different.len() == scopes.len() && !different.contains("")
-}
-
-/// Length of the last part of a token with the dot before it.
-fn signature_len(token: &str) -> usize {
-    token.rsplit('.').next().map_or(0, |signature| signature.len() + 1)
 }
 
 #[cfg(test)]
 mod tests {
     use aws_lc_rs::rand::SystemRandom;
     use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+    use base64::Engine as _;
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
     use super::*;
 

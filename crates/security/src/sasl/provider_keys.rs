@@ -54,11 +54,10 @@ impl ProviderKeys {
     pub async fn run(self: Arc<Self>, report: impl Fn(&io::Error)) {
         let mut retry = self.retry.0;
         loop {
-            let fetched = self.fetch().await;
+            let fetched = self.renew().await;
             *self.fetched_ms.lock() = time::monotonic_ms();
             let pause = match fetched {
-                Ok(keys) => {
-                    *self.keys.lock() = Arc::new(keys);
+                Ok(()) => {
                     retry = self.retry.0;
                     self.refresh
                 }
@@ -74,7 +73,8 @@ impl ProviderKeys {
         }
     }
 
-    async fn fetch(&self) -> io::Result<Jwks> {
+    /// An empty key set is reported, and still replaces the current one: the provider has withdrawn those keys.
+    async fn renew(&self) -> io::Result<()> {
         let document = match file_path(&self.url) {
             Some(path) => ottla_config::text::read(path, fs::read)?.into_bytes(),
             None => ProviderRequest::get(&self.url, self.ssl.clone())
@@ -83,7 +83,27 @@ impl ProviderKeys {
                 .await?
                 .into_bytes(),
         };
-        let keys = Jwks::parse(&document).filter(|keys| !keys.is_empty());
-        keys.ok_or_else(|| io::Error::other("the document has no keys"))
+        let keys = Arc::new(Jwks::parse(&document).ok_or_else(|| io::Error::other("the document is not a key set"))?);
+        *self.keys.lock() = Arc::clone(&keys);
+        if keys.is_empty() { Err(io::Error::other("the document has no keys for signatures")) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_set_withdraws_the_keys_but_an_error_page_does_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("keys.json");
+        let keys = ProviderKeys::new(format!("file:{}", file.display()), None, Duration::ZERO, Default::default());
+        let renew = |document: &str| {
+            fs::write_atomically(&file, document).unwrap();
+            (ottla_env::task::wait(keys.renew()).is_ok(), keys.current().is_empty())
+        };
+        assert_eq!(renew(r#"{"keys":[{"kty":"RSA","n":"AQ","e":"AQAB"}]}"#), (true, false));
+        assert_eq!(renew("<html>"), (false, false));
+        assert_eq!(renew(r#"{"keys":[]}"#), (false, true));
     }
 }

@@ -25,6 +25,9 @@ use crate::secret::Secret;
 pub const ITERATIONS_MIN: i32 = 4096;
 /// Most iterations that Kafka accepts.
 pub const ITERATIONS_MAX: i32 = 16_384;
+/// The length of the salts that Ottla generates, and of the salt that an unknown user receives.
+#[doc(hidden)]
+pub const SALT_BYTES: usize = 24;
 /// Most iterations that a client carries out for a server.
 const CLIENT_ITERATIONS_MAX: u32 = 1 << 18;
 /// Longest message: names and nonces are short.
@@ -84,7 +87,7 @@ impl ScramMechanism {
 
     /// A salt that depends on the user alone, so that it tells nobody whether the user exists.
     pub(super) fn salt_of(self, user: &str, server_secret: &[u8]) -> Vec<u8> {
-        self.hmac(server_secret, user.as_bytes())
+        self.hmac(server_secret, user.as_bytes())[..SALT_BYTES].to_vec()
     }
 
     /// `Hi` of RFC 5802: the salted password.
@@ -135,7 +138,7 @@ impl ScramCredential {
     /// A credential that no password fits. Its salt depends on the user alone, as that of a stored one.
     fn of_nobody(mechanism: ScramMechanism, user: &str, server_secret: &[u8]) -> Self {
         let salt = mechanism.salt_of(user, server_secret);
-        let mut stored_key = vec![0; salt.len()];
+        let mut stored_key = mechanism.hash(&salt);
         random::fill(&mut stored_key);
         Self { salt, server_key: stored_key.clone(), stored_key, iterations: ITERATIONS_MIN }
     }
@@ -381,6 +384,7 @@ mod tests {
         assert_eq!(exchange("y", Some(credential("x"))), Err(SaslError::InvalidScramCredentials(SHA)));
         assert_eq!(exchange("x", None), Err(SaslError::InvalidScramCredentials(SHA)));
         let salt = || ScramServer::start(SHA, b"n,,n=nobody,r=x", b"secret", |_, _| None).unwrap().0.credential.salt;
+        assert_eq!(salt().len(), SALT_BYTES);
         assert_eq!(salt(), salt(), "an unknown user has the same salt each time");
     }
 

@@ -11,13 +11,15 @@ use ottla_env::fs;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs as provider};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 
-use super::trust::{AnyServer, ClientVerifier, ServerVerifier, Trust};
+use super::expiry::{Expiry, KEYSTORE, TRUSTSTORE};
+use super::path::Trust;
+use super::trust::{AnyServer, ClientVerifier, ServerVerifier};
 use crate::certificate::{Certificate, distinguished_name};
+use crate::sasl::jaas::JaasConfig;
 use crate::secret::Secret;
 use crate::store::{self, Entries, KeyEntry, StoreError};
 
@@ -194,7 +196,7 @@ impl SslConfig {
         let builder = match self.client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             ClientAuth::Requested | ClientAuth::Required => {
-                builder.with_client_cert_verifier(Arc::new(self.client_verifier(provider)?))
+                builder.with_client_cert_verifier(Arc::new(self.client_verifier(&provider)?))
             }
         };
         Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)))))
@@ -206,8 +208,38 @@ impl SslConfig {
     /// [`SslError`].
     pub fn client(&self) -> Result<Arc<ClientConfig>, SslError> {
         let trust = self.trust(&self.provider()?)?;
-        let verifier = ServerVerifier { trust, checks_host: self.checks_host, own: None };
+        let verifier = ServerVerifier { trust, system: None, checks_host: self.checks_host, own: None };
         self.client_with(verifier, self.certified_key()?)
+    }
+
+    /// The configuration with which a listener connects to its identity provider. As in Kafka, the `ssl.*` options of
+    /// the login module apply if it has any. Otherwise, both the listener's and the system's authorities are trusted.
+    ///
+    /// # Errors
+    /// [`SslError`].
+    #[doc(hidden)]
+    pub fn client_of_provider(&self, module: Option<&JaasConfig>) -> Result<Arc<ClientConfig>, SslError> {
+        self.client_of_provider_with(module, &Self::default())
+    }
+
+    fn client_of_provider_with(
+        &self,
+        module: Option<&JaasConfig>,
+        system: &Self,
+    ) -> Result<Arc<ClientConfig>, SslError> {
+        if let Some(module) = module.filter(|module| module.options().any(|(name, _)| name.starts_with("ssl."))) {
+            let own = Self::read(|name| Some(module.option(name)?.reveal().to_owned()));
+            return Self { checks_host: true, ..own }.client();
+        }
+        if !self.has_trust_store() {
+            return Self { checks_host: true, ..self.clone() }.client();
+        }
+        let provider = self.provider()?;
+        let (trust, system) = (self.trust(&provider)?, system.trust(&provider).ok());
+        self.client_with(
+            ServerVerifier { trust, system, checks_host: self.checks_host, own: None },
+            self.certified_key()?,
+        )
     }
 
     /// The configuration of a client that encrypts its connections, and does not verify the server. For protocols whose
@@ -231,12 +263,10 @@ impl SslConfig {
         let provider = self.provider()?;
         let key = self.certified_key()?.ok_or(SslError::NoKeyStore)?;
         // A server that checks no certificates needs no trust store.
-        let trust = self.trust(&provider).unwrap_or_else(|_| Trust {
-            roots: Arc::new(RootCertStore::empty()),
-            certificates: Vec::new(),
-            algorithms: provider.signature_verification_algorithms,
-        });
-        let verifier = ServerVerifier { trust, checks_host: self.checks_host, own: key.cert.first().cloned() };
+        let trust =
+            self.trust(&provider).unwrap_or_else(|_| Trust::new([], provider.signature_verification_algorithms));
+        let verifier =
+            ServerVerifier { trust, system: None, checks_host: self.checks_host, own: key.cert.first().cloned() };
         self.client_with(verifier, Some(key).filter(|_| shows_certificate))
     }
 
@@ -264,13 +294,30 @@ impl SslConfig {
         let Some(key) = self.certified_key()? else { return Ok(None) };
         let certificate = key.cert.first().and_then(|own| Certificate::parse(own));
         Ok(certificate.map(|certificate| CertificateNames {
-            distinguished_name: distinguished_name(certificate.subject).unwrap_or_default(),
-            alternative_names: certificate
-                .alternative_names()
-                .iter()
-                .map(|(tag, name)| (*tag, name.to_vec()))
-                .collect(),
+            distinguished_name: distinguished_name(&certificate.subject),
+            alternative_names: certificate.encoded_alternative_names().collect(),
         }))
+    }
+
+    /// When the certificates of the configured stores expire, and the errors of stores that cannot be read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expiries(&self) -> (Vec<Expiry>, Vec<SslError>) {
+        let (mut found, mut errors) = (Vec::new(), Vec::new());
+        match self.key_entry() {
+            Ok(entry) => {
+                let chain = entry.iter().flat_map(|(entry, _)| &entry.chain);
+                found = Expiry::of(KEYSTORE, chain.filter_map(|encoded| Certificate::parse(encoded)));
+            }
+            Err(error) => errors.push(error),
+        }
+        if self.has_trust_store() {
+            match self.trust(&provider::default_provider()) {
+                Ok(trust) => found.extend(Expiry::of(TRUSTSTORE, trust.certificates())),
+                Err(error) => errors.push(error),
+            }
+        }
+        (found, errors)
     }
 
     /// A digest of all files that the configuration names, to notice that one was renewed. A missing file counts as
@@ -330,8 +377,9 @@ impl SslConfig {
     #[doc(hidden)]
     pub fn pem_properties(&self) -> Result<Vec<(&'static str, Secret)>, SslError> {
         let mut properties = Vec::new();
-        if self.trust_store.location.is_some() || self.trust_store.certificates.is_some() {
-            let trusted = self.trust(&self.provider()?)?.certificates;
+        if self.has_trust_store() {
+            let trust = self.trust(&self.provider()?)?;
+            let trusted: Vec<_> = trust.certificates().map(|entry| entry.as_raw()).collect();
             properties.push(("ssl.truststore.certificates", pem("CERTIFICATE", &trusted)));
         }
         if let Some((entry, _)) = self.key_entry()? {
@@ -373,7 +421,7 @@ impl SslConfig {
         let key = provider::sign::any_supported_type(&key).map_err(|error| invalid(property, error))?;
         let chain: Vec<CertificateDer<'static>> = entry.chain.into_iter().map(CertificateDer::from).collect();
         let of_certificate =
-            chain.first().and_then(|own| Certificate::parse(own)).map(|own| own.public_key_info.to_vec());
+            chain.first().and_then(|own| Certificate::parse(own)).map(|own| own.subject_pki.raw.to_vec());
         if let Some(of_key) = key.public_key()
             && of_certificate.as_deref() != Some(of_key.as_ref())
         {
@@ -392,25 +440,21 @@ impl SslConfig {
         // As in Java, the certificate of a key counts too.
         let of_keys = entries.keys.into_iter().filter_map(|entry| entry.chain.into_iter().next());
         let all = entries.certificates.into_iter().chain(of_keys);
-        let certificates: Vec<CertificateDer<'static>> = all.map(CertificateDer::from).collect();
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates.iter().cloned());
-        if roots.is_empty() {
+        let trust = Trust::new(all, provider.signature_verification_algorithms);
+        if trust.certificates().next().is_none() {
             return Err(SslError::Lacks { property, missing: "trusted certificate" });
         }
-        let algorithms = provider.signature_verification_algorithms;
-        Ok(Trust { roots: Arc::new(roots), certificates, algorithms })
+        Ok(trust)
     }
 
-    fn client_verifier(&self, provider: Arc<CryptoProvider>) -> Result<ClientVerifier, SslError> {
-        let trust = self.trust(&provider)?;
-        let builder = WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.roots), provider);
-        let builder = match self.client_auth {
-            ClientAuth::Required => builder,
-            ClientAuth::Requested | ClientAuth::None => builder.allow_unauthenticated(),
-        };
-        let chains = builder.build().map_err(|error| invalid("ssl.truststore.location", error))?;
-        Ok(ClientVerifier { trust, chains })
+    fn has_trust_store(&self) -> bool {
+        self.trust_store.location.is_some() || self.trust_store.certificates.is_some()
+    }
+
+    fn client_verifier(&self, provider: &CryptoProvider) -> Result<ClientVerifier, SslError> {
+        let trust = self.trust(provider)?;
+        let subjects = trust.certificates().map(|entry| entry.subject.as_raw().to_vec().into()).collect();
+        Ok(ClientVerifier { trust, is_required: self.client_auth == ClientAuth::Required, subjects })
     }
 }
 
@@ -466,4 +510,57 @@ fn java_name(suite: rustls::SupportedCipherSuite) -> String {
 
 fn is_supported_suite(name: &str) -> bool {
     provider::ALL_CIPHER_SUITES.iter().any(|suite| java_name(*suite) == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::{ClientConnection, Connection, ServerConnection};
+
+    use super::*;
+
+    fn file(name: &str) -> String {
+        format!("{}/tests/data/{name}", env!("CARGO_MANIFEST_DIR"))
+    }
+
+    fn trusting(name: &str) -> SslConfig {
+        let config = SslConfig::read(|property| (property == "ssl.truststore.location").then(|| file(name)));
+        SslConfig { checks_host: false, ..config }
+    }
+
+    /// Whether a client accepts a server for `localhost` whose authority is `ca.pem`.
+    fn accepts(client: Arc<ClientConfig>, host: &'static str) -> bool {
+        let key_store = StoreConfig {
+            location: Some(file("keytool.jks")),
+            password: Some("store-secret".into()),
+            certificates: None,
+        };
+        let server = SslConfig { key_store, ..SslConfig::default() }.server().unwrap();
+        let mut server = Connection::from(ServerConnection::new(server).unwrap());
+        let mut client = Connection::from(ClientConnection::new(client, host.try_into().unwrap()).unwrap());
+        let send = |from: &mut Connection, to: &mut Connection| {
+            let mut bytes = Vec::new();
+            from.write_tls(&mut bytes).unwrap();
+            bytes.chunks(1024).all(|mut chunk| to.read_tls(&mut chunk).is_ok() && to.process_new_packets().is_ok())
+        };
+        send(&mut client, &mut server) && send(&mut server, &mut client) && !client.is_handshaking()
+    }
+
+    #[test]
+    fn the_login_module_decides_who_vouches_for_the_identity_provider() {
+        let (right, wrong) = ("ca.pem", "self.pem");
+        for (module, listener, system, host, is_accepted) in [
+            (Some(right), wrong, wrong, "localhost", true),
+            (Some(right), right, right, "other", false),
+            (Some(wrong), right, right, "localhost", false),
+            (None, right, wrong, "other", true),
+            (None, wrong, right, "localhost", true),
+            (None, wrong, right, "other", false),
+            (None, wrong, wrong, "localhost", false),
+        ] {
+            let option = module.map(|name| format!("ssl.truststore.location='{}'", file(name))).unwrap_or_default();
+            let jaas = JaasConfig::parse(&format!("M required {option};")).unwrap();
+            let client = trusting(listener).client_of_provider_with(Some(&jaas), &trusting(system)).unwrap();
+            assert_eq!(accepts(client, host), is_accepted, "{module:?} {listener} {system} {host}");
+        }
+    }
 }

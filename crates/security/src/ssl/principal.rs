@@ -5,9 +5,11 @@
 //!   DEFAULT                          the distinguished name itself
 //! ```
 
-use ottla_pattern::Regex;
+use ottla_pattern::java::Pattern;
 
 use crate::certificate::{Certificate, distinguished_name};
+use crate::log_text::printable;
+use crate::substitution::{MissingGroup, Substitution, whole};
 
 /// The rules cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +34,7 @@ enum Case {
 #[derive(Debug, Clone)]
 enum Rule {
     Default,
-    Pattern { pattern: Regex, replacement: String, case: Case },
+    Pattern { pattern: Box<Pattern>, substitution: Substitution, case: Case },
 }
 
 /// Maps distinguished names to names of principals.
@@ -70,25 +72,29 @@ impl PrincipalMapper {
     /// # Errors
     /// [`NoMatchingRule`].
     pub fn name_of(&self, certificate: &[u8]) -> Result<String, NoMatchingRule> {
-        let name = Certificate::parse(certificate).and_then(|certificate| distinguished_name(certificate.subject));
+        let name = Certificate::parse(certificate).map(|certificate| distinguished_name(&certificate.subject));
         let name = name.ok_or_else(|| NoMatchingRule("a certificate without a readable name".to_owned()))?;
-        self.apply(&name).ok_or(NoMatchingRule(name))
+        match self.apply(&name) {
+            Ok(Some(mapped)) => Ok(mapped),
+            Ok(None) => Err(NoMatchingRule(format!("{}; add a rule for it, or DEFAULT", printable(&name)))),
+            Err(cause) => Err(NoMatchingRule(format!("{}: {cause}; simplify the rule", printable(&name)))),
+        }
     }
 
-    fn apply(&self, name: &str) -> Option<String> {
-        self.rules.iter().find_map(|rule| match rule {
-            Rule::Default => Some(name.to_owned()),
-            Rule::Pattern { pattern, replacement, case } => {
-                let captures = pattern.captures(name)?;
-                let mut mapped = String::new();
-                captures.expand(replacement, &mut mapped);
-                Some(match case {
+    /// Fails if a rule exceeds its limits, because a later rule could yield another principal.
+    fn apply(&self, name: &str) -> Result<Option<String>, String> {
+        for rule in &self.rules {
+            let Rule::Pattern { pattern, substitution, case } = rule else { return Ok(Some(name.to_owned())) };
+            if pattern.is_match(name)? {
+                let mapped = substitution.apply(name)?;
+                return Ok(Some(match case {
                     Case::Kept => mapped,
                     Case::Lower => mapped.to_lowercase(),
                     Case::Upper => mapped.to_uppercase(),
-                })
+                }));
             }
-        })
+        }
+        Ok(None)
     }
 }
 
@@ -111,10 +117,9 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), InvalidRule> {
         Some('U') => (Case::Upper, &rest[1..]),
         _ => (Case::Kept, rest),
     };
-    // As with Java's `matches`, the pattern must fit the whole name.
-    let pattern =
-        ottla_pattern::compile(&format!("^(?:{pattern})$")).map_err(|error| invalid(text, format!(": {error}")))?;
-    Ok((Rule::Pattern { pattern, replacement: braced(replacement), case }, rest))
+    let invalid = |cause| invalid(text, format!(": {cause}"));
+    let substitution = Substitution::new(pattern, replacement, true, MissingGroup::Literal).map_err(invalid)?;
+    Ok((Rule::Pattern { pattern: whole(pattern).map_err(invalid)?, substitution, case }, rest))
 }
 
 /// Splits at the first `/` that has no backslash before it.
@@ -128,31 +133,12 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((text.get(..at)?, text.get(at + 1..)?))
 }
 
-/// Writes Java's `$1` as `${1}`: in this regex library a name of a group ends only at a character that no name has.
-fn braced(replacement: &str) -> String {
-    let mut out = String::with_capacity(replacement.len() + 2);
-    let mut chars = replacement.chars().peekable();
-    while let Some(c) = chars.next() {
-        match c {
-            '$' if chars.peek().is_some_and(char::is_ascii_digit) => {
-                out.push_str("${");
-                out.extend(std::iter::from_fn(|| chars.next_if(char::is_ascii_digit)));
-                out.push('}');
-            }
-            '$' => out.push_str("$$"),
-            '\\' => out.extend(chars.next()),
-            c => out.push(c),
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn map(rules: &str, name: &str) -> Option<String> {
-        PrincipalMapper::parse(rules).unwrap().apply(name)
+        PrincipalMapper::parse(rules).unwrap().apply(name).unwrap()
     }
 
     /// The examples of Kafka's documentation.
@@ -165,14 +151,22 @@ mod tests {
         assert_eq!(mapped("CN=adminUser,OU=Admin,O=Unknown,L=Unknown,ST=Unknown,C=Unknown"), "adminuser@admin");
         assert_eq!(mapped("OU=x,CN=Duke.1,C=y"), "duke.1");
         assert_eq!(mapped("O=only"), "O=only");
-        assert_eq!(map("RULE:CN=(\\w+)/$1x\\/$$/U", "CN=a").as_deref(), Some("AX/$$"));
+        assert_eq!(map("RULE:CN=(\\w+)/$1x\\/\\$\\$/U", "CN=a").as_deref(), Some("AX/$$"));
         assert_eq!(map("RULE:CN=a/b/", "CN=ab"), None, "the whole name has to match");
         assert_eq!(map("", "CN=a").as_deref(), Some("CN=a"));
     }
 
     #[test]
+    fn a_rule_that_exceeds_its_limits_does_not_fall_through() {
+        let mapper = PrincipalMapper::parse(r"RULE:(a|aa|(?=a)a)+\1b/x/,DEFAULT").unwrap();
+        assert!(mapper.apply(&("a".repeat(60) + "cb")).is_err());
+    }
+
+    #[test]
     fn other_text_is_refused() {
-        for bad in ["default", "RULE:a/b", "RULE:a/b/X", "RULE:(/b/", "DEFAULT DEFAULT"] {
+        for bad in
+            ["default", "RULE:a/b", "RULE:a/b/X", "RULE:(/b/", "RULE:(a)/$/", "RULE:(a)/${n}/", "DEFAULT DEFAULT"]
+        {
             assert!(PrincipalMapper::parse(bad).is_err(), "{bad}");
         }
     }

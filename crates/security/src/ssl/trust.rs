@@ -1,90 +1,57 @@
-//! Verifies certificates of peers as Java does.
-//!
-//! `webpki` verifies chains. Java also accepts two kinds of certificates that it refuses, and that many Kafka clusters
-//! have: one that is itself in the trust store, and one of X.509 version 1, which `openssl x509 -req` issues without an
-//! extension file.
-
-use std::sync::Arc;
+//! The certificate verifiers that rustls calls during a handshake.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
+use super::path::{SUPPORTED_KEYS, Trust};
+use super::rejection::Rejection;
+use super::restrictions::Peer;
 use crate::certificate::Certificate;
 
-/// Trusted certificates.
-#[derive(Debug)]
-pub(super) struct Trust {
-    pub(super) roots: Arc<RootCertStore>,
-    pub(super) certificates: Vec<CertificateDer<'static>>,
-    pub(super) algorithms: WebPkiSupportedAlgorithms,
+/// Replaces the function of rustls, which rejects version 1 certificates and some critical extensions.
+fn verify_tls12_signature(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> Result<HandshakeSignatureValid, Error> {
+    let certificate = Certificate::parse(certificate).ok_or_else(Rejection::malformed)?;
+    let key = &certificate.subject_pki.subject_public_key.data;
+    let is_valid = (algorithms.mapping.iter())
+        .filter(|(scheme, _)| *scheme == signed.scheme)
+        .flat_map(|(_, algorithms)| *algorithms)
+        .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == certificate.key_algorithm_id())
+        .any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok());
+    if is_valid { Ok(HandshakeSignatureValid::assertion()) } else { Err(bad_signature(&certificate)) }
 }
 
-impl Trust {
-    /// Verifies a certificate that `webpki` refuses; `None` if it is not of such a kind.
-    fn verify_unusual(&self, end_entity: &CertificateDer<'_>, now: UnixTime) -> Option<Result<(), Error>> {
-        let certificate = Certificate::parse(end_entity)?;
-        let is_trusted = self.certificates.iter().any(|trusted| trusted.as_ref() == end_entity.as_ref());
-        if !is_trusted && certificate.version != 1 {
-            return None;
-        }
-        let issuers = self.certificates.iter().filter_map(|trusted| Certificate::parse(trusted));
-        let verdict = if !certificate.is_valid_at(now.as_secs()) {
-            Err(CertificateError::Expired.into())
-        } else if is_trusted || issuers.into_iter().any(|issuer| self.is_issued_by(&certificate, &issuer, now)) {
-            Ok(())
-        } else {
-            Err(CertificateError::UnknownIssuer.into())
-        };
-        Some(verdict)
-    }
+fn verify_tls13_signature(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> Result<HandshakeSignatureValid, Error> {
+    let certificate = Certificate::parse(certificate).ok_or_else(Rejection::malformed)?;
+    verify_tls13_signature_with_raw_key(message, &certificate.subject_pki.raw.into(), signed, algorithms)
+        .map_err(|_| bad_signature(&certificate))
+}
 
-    fn is_issued_by(&self, certificate: &Certificate<'_>, issuer: &Certificate<'_>, now: UnixTime) -> bool {
-        let Some((key_algorithm, key)) = issuer.public_key() else { return false };
-        let fits = |algorithm: &&&dyn SignatureVerificationAlgorithm| {
-            algorithm.public_key_alg_id().as_ref() == key_algorithm
-                && algorithm.signature_alg_id().as_ref() == certificate.signature_algorithm
-        };
-        issuer.subject == certificate.issuer
-            && issuer.is_valid_at(now.as_secs())
-            && self
-                .algorithms
-                .all
-                .iter()
-                .filter(fits)
-                .any(|algorithm| algorithm.verify_signature(key, certificate.signed, certificate.signature).is_ok())
-    }
-
-    /// Verifies the signature of a handshake by a version 1 certificate; `None` for other versions.
-    fn verify_v1_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Option<Result<HandshakeSignatureValid, Error>> {
-        let certificate = Certificate::parse(certificate).filter(|certificate| certificate.version == 1)?;
-        let (key_algorithm, key) = certificate.public_key()?;
-        let (_, algorithms) = self.algorithms.mapping.iter().find(|(scheme, _)| *scheme == signed.scheme)?;
-        let is_valid = algorithms
-            .iter()
-            .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == key_algorithm)
-            .any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok());
-        Some(if is_valid {
-            Ok(HandshakeSignatureValid::assertion())
-        } else {
-            Err(CertificateError::BadSignature.into())
-        })
-    }
+fn bad_signature(certificate: &Certificate<'_>) -> Error {
+    let problem =
+        format!("did not sign the handshake; check that the peer has its key, and that it is {SUPPORTED_KEYS}");
+    Rejection::new(CertificateError::BadSignature, certificate, problem).into()
 }
 
 /// Verifies the certificates of servers.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     pub(super) trust: Trust,
+    /// The authorities of the system, if they are trusted too. Anyone can obtain a certificate from them, so the host
+    /// name is always verified.
+    pub(super) system: Option<Trust>,
     /// `ssl.endpoint.identification.algorithm=https`.
     pub(super) checks_host: bool,
     /// The certificate of this process itself. It is valid under every address, and after its expiry: no other process
@@ -104,15 +71,13 @@ impl ServerCertVerifier for ServerVerifier {
         if self.own.as_ref().is_some_and(|own| own.as_ref() == end_entity.as_ref()) {
             return Ok(ServerCertVerified::assertion());
         }
-        let Trust { roots, algorithms, .. } = &self.trust;
-        self.trust.verify_unusual(end_entity, now).unwrap_or_else(|| {
-            let parsed = ParsedCertificate::try_from(end_entity)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms.all)
-        })?;
         let host = server_name.to_str();
-        if self.checks_host && !Certificate::parse(end_entity).is_some_and(|certificate| certificate.is_for_host(&host))
-        {
-            return Err(CertificateError::NotValidForName.into());
+        let verify = |trust: &Trust, host| trust.verify(end_entity, intermediates, Peer::Server(host), now);
+        if let Err(rejection) = verify(&self.trust, self.checks_host.then_some(&*host)) {
+            match &self.system {
+                Some(system) if rejection.error == CertificateError::UnknownIssuer => verify(system, Some(&*host))?,
+                _ => return Err(rejection.into()),
+            }
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -123,8 +88,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let unusual = self.trust.verify_v1_signature(message, certificate, signed);
-        unusual.unwrap_or_else(|| verify_tls12_signature(message, certificate, signed, &self.trust.algorithms))
+        verify_tls12_signature(message, certificate, signed, &self.trust.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -133,8 +97,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let unusual = self.trust.verify_v1_signature(message, certificate, signed);
-        unusual.unwrap_or_else(|| verify_tls13_signature(message, certificate, signed, &self.trust.algorithms))
+        verify_tls13_signature(message, certificate, signed, &self.trust.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -187,17 +150,18 @@ impl ServerCertVerifier for AnyServer {
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     pub(super) trust: Trust,
-    /// Verifies ordinary chains.
-    pub(super) chains: Arc<dyn ClientCertVerifier>,
+    pub(super) is_required: bool,
+    /// The subjects in the truststore, by which a client selects its certificate.
+    pub(super) subjects: Vec<DistinguishedName>,
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.chains.client_auth_mandatory()
+        self.is_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.chains.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -206,10 +170,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match self.trust.verify_unusual(end_entity, now) {
-            Some(verdict) => verdict.map(|()| ClientCertVerified::assertion()),
-            None => self.chains.verify_client_cert(end_entity, intermediates, now),
-        }
+        self.trust.verify(end_entity, intermediates, Peer::Client, now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -218,8 +180,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let unusual = self.trust.verify_v1_signature(message, certificate, signed);
-        unusual.unwrap_or_else(|| self.chains.verify_tls12_signature(message, certificate, signed))
+        verify_tls12_signature(message, certificate, signed, &self.trust.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -228,11 +189,10 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let unusual = self.trust.verify_v1_signature(message, certificate, signed);
-        unusual.unwrap_or_else(|| self.chains.verify_tls13_signature(message, certificate, signed))
+        verify_tls13_signature(message, certificate, signed, &self.trust.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        self.trust.algorithms.supported_schemes()
     }
 }

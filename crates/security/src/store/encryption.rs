@@ -3,12 +3,17 @@
 use std::num::NonZeroU32;
 
 use aws_lc_rs::cipher::{AES_128, AES_192, AES_256, Algorithm, DecryptingKey, DecryptionContext, UnboundCipherKey};
-use aws_lc_rs::digest;
 use aws_lc_rs::iv::FixedLength;
 use aws_lc_rs::pbkdf2;
+use cbc::cipher::{Array, BlockModeDecrypt as _, InnerIvInit as _};
+use der::asn1::OctetString;
+use pkcs12::cms::cert::x509::spki::AlgorithmIdentifierOwned;
+use pkcs12::kdf::{Pkcs12KeyType, derive_key};
+use pkcs12::pbe_params::{EncryptedPrivateKeyInfo, Pbes2Params, Pkcs12PbeParams};
+use rc2::Rc2;
+use sha1::Sha1;
 
-use super::rc2;
-use crate::der::{Der, OCTET_STRING, OID, SEQUENCE, dotted};
+use super::asn1::{decode, field};
 
 /// Most iterations of a key derivation: a damaged file must not keep the node busy for minutes.
 const ITERATIONS_MAX: u32 = 10_000_000;
@@ -24,51 +29,56 @@ pub(crate) enum Refusal {
 
 /// Decrypts EncryptedPrivateKeyInfo (`BEGIN ENCRYPTED PRIVATE KEY`) into PrivateKeyInfo.
 pub(super) fn decrypt_key(encoded: &[u8], password: &str) -> Result<Vec<u8>, Refusal> {
-    let mut info = Der(encoded).enter(SEQUENCE).ok_or(Refusal::Malformed)?;
-    let scheme = info.enter(SEQUENCE).ok_or(Refusal::Malformed)?;
-    let encrypted = info.take(OCTET_STRING).ok_or(Refusal::Malformed)?;
-    decrypt(scheme, encrypted, password)
+    let info: EncryptedPrivateKeyInfo = decode(encoded)?;
+    decrypt(&info.encryption_algorithm, info.encrypted_data.as_bytes(), password)
 }
 
 /// Decrypts with the scheme of an AlgorithmIdentifier.
-pub(super) fn decrypt(mut scheme: Der<'_>, encrypted: &[u8], password: &str) -> Result<Vec<u8>, Refusal> {
+pub(super) fn decrypt(scheme: &AlgorithmIdentifierOwned, encrypted: &[u8], password: &str) -> Result<Vec<u8>, Refusal> {
     const PBES2: &str = "1.2.840.113549.1.5.13";
-    let oid = dotted(scheme.take(OID).ok_or(Refusal::Malformed)?);
-    let mut parameters = scheme.enter(SEQUENCE).ok_or(Refusal::Malformed)?;
-    if oid == PBES2 {
-        return decrypt_pbes2(parameters, encrypted, password);
+    let parameters = scheme.parameters.as_ref();
+    if scheme.oid.to_string() == PBES2 {
+        return decrypt_pbes2(&field(parameters)?, encrypted, password);
     }
-    let salt = parameters.take(OCTET_STRING).ok_or(Refusal::Malformed)?;
-    let iterations = bounded(parameters.number())?;
+    let Pkcs12PbeParams { salt, iterations } = field(parameters)?;
+    bounded(iterations)?;
     let derive =
-        |purpose, len| derive_pkcs12(&digest::SHA1_FOR_LEGACY_USE_ONLY, purpose, salt, iterations, password, len);
-    let iv = derive(Purpose::Iv, 8);
-    match oid.as_str() {
-        "1.2.840.113549.1.12.1.3" => triple_des(&derive(Purpose::Key, 24), &iv, encrypted),
-        "1.2.840.113549.1.12.1.5" => unpadded(rc2::decrypt_cbc(&derive(Purpose::Key, 16), &iv, encrypted), 8),
-        "1.2.840.113549.1.12.1.6" => unpadded(rc2::decrypt_cbc(&derive(Purpose::Key, 5), &iv, encrypted), 8),
-        _ => Err(Refusal::Unsupported(format!("encryption {oid}"))),
+        |purpose, len| derive_key::<Sha1>(&pkcs12_password(password), salt.as_bytes(), purpose, iterations, len);
+    let (key, iv) = (|len| derive(Pkcs12KeyType::EncryptionKey, len), derive(Pkcs12KeyType::Iv, 8)?);
+    match scheme.oid {
+        pkcs12::PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC => triple_des(&key(24)?, &iv, encrypted),
+        pkcs12::PKCS_12_PBE_WITH_SHAAND128_BIT_RC2_CBC => unpadded(rc2(&key(16)?, &iv, encrypted), 8),
+        pkcs12::PKCS_12_PBEWITH_SHAAND40_BIT_RC2_CBC => unpadded(rc2(&key(5)?, &iv, encrypted), 8),
+        oid => Err(Refusal::Unsupported(format!("encryption {oid}"))),
     }
 }
 
-fn bounded(iterations: Option<u32>) -> Result<NonZeroU32, Refusal> {
-    iterations.filter(|n| *n <= ITERATIONS_MAX).and_then(NonZeroU32::new).ok_or(Refusal::Malformed)
+/// Encodes a password for the key derivation of PKCS #12. The library's own conversion rejects surrogate pairs.
+pub(super) fn pkcs12_password(password: &str) -> Vec<u8> {
+    password.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect()
 }
 
-fn decrypt_pbes2(mut parameters: Der<'_>, encrypted: &[u8], password: &str) -> Result<Vec<u8>, Refusal> {
-    let malformed = Refusal::Malformed;
-    let (mut kdf, mut cipher) =
-        parameters.enter(SEQUENCE).zip(parameters.enter(SEQUENCE)).ok_or_else(|| malformed.clone())?;
-    let kdf_oid = dotted(kdf.take(OID).ok_or_else(|| malformed.clone())?);
-    if kdf_oid != "1.2.840.113549.1.5.12" {
-        return Err(Refusal::Unsupported(format!("key derivation {kdf_oid}")));
+pub(super) fn bounded(iterations: i32) -> Result<NonZeroU32, Refusal> {
+    u32::try_from(iterations).ok().filter(|n| *n <= ITERATIONS_MAX).and_then(NonZeroU32::new).ok_or(Refusal::Malformed)
+}
+
+/// RFC 8018, appendix A.2. The type in `pkcs12` requires `prf`, which is absent if it is HMAC-SHA-1.
+#[derive(der::Sequence)]
+struct Pbkdf2Params {
+    salt: OctetString,
+    iterations: i32,
+    key_length: Option<u32>,
+    prf: Option<AlgorithmIdentifierOwned>,
+}
+
+fn decrypt_pbes2(parameters: &Pbes2Params, encrypted: &[u8], password: &str) -> Result<Vec<u8>, Refusal> {
+    let Pbes2Params { kdf, encryption } = parameters;
+    if kdf.oid.to_string() != "1.2.840.113549.1.5.12" {
+        return Err(Refusal::Unsupported(format!("key derivation {}", kdf.oid)));
     }
-    let mut kdf = kdf.enter(SEQUENCE).ok_or_else(|| malformed.clone())?;
-    let salt = kdf.take(OCTET_STRING).ok_or_else(|| malformed.clone())?;
-    let iterations = bounded(kdf.number())?;
-    // The length of the key is optional, and follows from the cipher.
-    kdf.number();
-    let prf = kdf.enter(SEQUENCE).and_then(|mut prf| prf.take(OID)).map(dotted);
+    let kdf: Pbkdf2Params = field(kdf.parameters.as_ref())?;
+    let (salt, iterations) = (kdf.salt.as_bytes(), bounded(kdf.iterations)?);
+    let prf = kdf.prf.map(|prf| prf.oid.to_string());
     let prf = match prf.as_deref() {
         None | Some("1.2.840.113549.2.7") => pbkdf2::PBKDF2_HMAC_SHA1,
         Some("1.2.840.113549.2.9") => pbkdf2::PBKDF2_HMAC_SHA256,
@@ -76,8 +86,8 @@ fn decrypt_pbes2(mut parameters: Der<'_>, encrypted: &[u8], password: &str) -> R
         Some("1.2.840.113549.2.11") => pbkdf2::PBKDF2_HMAC_SHA512,
         Some(other) => return Err(Refusal::Unsupported(format!("pseudo-random function {other}"))),
     };
-    let cipher_oid = dotted(cipher.take(OID).ok_or_else(|| malformed.clone())?);
-    let iv = cipher.take(OCTET_STRING).ok_or(malformed)?;
+    let cipher_oid = encryption.oid.to_string();
+    let iv = encryption.parameters.as_ref().ok_or(Refusal::Malformed)?.value();
     let key = |len: usize| {
         let mut key = vec![0; len];
         pbkdf2::derive(prf, iterations, salt, password.as_bytes(), &mut key);
@@ -102,6 +112,14 @@ fn triple_des(key: &[u8], iv: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, Refusa
     const TRIPLE_DES: &Algorithm = &aws_lc_rs::cipher::DES_EDE3_FOR_LEGACY_USE_ONLY;
     let iv: [u8; 8] = iv.try_into().map_err(|_| Refusal::Malformed)?;
     cbc(TRIPLE_DES, key, DecryptionContext::Iv64(FixedLength::from(iv)), encrypted, 8)
+}
+
+/// Java 8 and OpenSSL 1 encrypt the certificates of a PKCS #12 store with RC2.
+fn rc2(key: &[u8], iv: &[u8], encrypted: &[u8]) -> Option<Vec<u8>> {
+    let mut buffer = encrypted.to_vec();
+    let (blocks, []) = Array::slice_as_chunks_mut(&mut buffer) else { return None };
+    cbc::Decryptor::inner_iv_slice_init(Rc2::new_with_eff_key_len(key, key.len() * 8), iv).ok()?.decrypt_blocks(blocks);
+    Some(buffer)
 }
 
 fn cbc(
@@ -132,51 +150,4 @@ fn unpadded(buffer: Option<Vec<u8>>, block: usize) -> Result<Vec<u8>, Refusal> {
     }
     buffer.truncate(buffer.len() - padding);
     Ok(buffer)
-}
-
-/// What a derived value is for (RFC 7292, appendix B.3).
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Purpose {
-    Key = 1,
-    Iv = 2,
-    Mac = 3,
-}
-
-/// Derives bytes from a password as in RFC 7292, appendix B.2. The names are those of the steps there.
-pub(super) fn derive_pkcs12(
-    algorithm: &'static digest::Algorithm,
-    purpose: Purpose,
-    salt: &[u8],
-    iterations: NonZeroU32,
-    password: &str,
-    len: usize,
-) -> Vec<u8> {
-    let v = algorithm.block_len();
-    let repeated =
-        |bytes: &[u8]| -> Vec<u8> { bytes.iter().copied().cycle().take(v * bytes.len().div_ceil(v)).collect() };
-    let password: Vec<u8> = password.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect();
-    let diversifier = vec![purpose as u8; v];
-    let mut i = [repeated(salt), repeated(&password)].concat();
-    let mut out = Vec::with_capacity(len + v);
-    loop {
-        let mut a = digest::digest(algorithm, &[&diversifier[..], &i].concat());
-        for _ in 1..iterations.get() {
-            a = digest::digest(algorithm, a.as_ref());
-        }
-        out.extend_from_slice(a.as_ref());
-        if out.len() >= len {
-            out.truncate(len);
-            return out;
-        }
-        let b: Vec<u8> = a.as_ref().iter().copied().cycle().take(v).collect();
-        for block in i.chunks_exact_mut(v) {
-            // I_j = (I_j + B + 1) mod 2^v
-            let mut carry = 1u16;
-            for (byte, add) in block.iter_mut().zip(&b).rev() {
-                let sum = u16::from(*byte) + u16::from(*add) + carry;
-                *byte = (sum & 0xff) as u8;
-                carry = sum >> 8;
-            }
-        }
-    }
 }

@@ -5,10 +5,11 @@
 //! ```
 
 use aws_lc_rs::{constant_time, digest};
+use pkcs12::pbe_params::EncryptedPrivateKeyInfo;
 
+use super::asn1::decode;
 use super::encryption::Refusal;
 use super::{Entries, KeyEntry};
-use crate::der::{Der, OCTET_STRING, OID, SEQUENCE, dotted};
 
 /// The first bytes of a store.
 pub(super) const MAGIC: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
@@ -63,12 +64,8 @@ fn read_entries(cursor: &mut Cursor<'_>, password: Option<&str>) -> Option<Resul
 
 /// Decrypts a private key: XOR with a chain of digests, and a checksum at the end.
 fn unprotect(protected: &[u8], password: &str) -> Result<Vec<u8>, Refusal> {
-    let parsed = || {
-        let mut info = Der(protected).enter(SEQUENCE)?;
-        let algorithm = dotted(info.enter(SEQUENCE)?.take(OID)?);
-        Some((algorithm, info.take(OCTET_STRING)?))
-    };
-    let (algorithm, bytes) = parsed().ok_or(Refusal::Malformed)?;
+    let info: EncryptedPrivateKeyInfo = decode(protected)?;
+    let (algorithm, bytes) = (info.encryption_algorithm.oid.to_string(), info.encrypted_data.as_bytes());
     if algorithm != KEY_PROTECTOR {
         return Err(Refusal::Unsupported(format!("key protection {algorithm}")));
     }

@@ -6,15 +6,22 @@
 //!       └─ macData: checks the password
 //! ```
 
-use std::num::NonZeroU32;
+use aws_lc_rs::hmac;
+use der::asn1::OctetString;
+use der::{AnyRef, Decode as _};
+use pkcs12::cms::encrypted_data::EncryptedData;
+use pkcs12::kdf::{Pkcs12KeyType, derive_key};
+use pkcs12::safe_bag::SafeContents;
+use pkcs12::{AuthenticatedSafe, CertBag, MacData, Pfx, SafeBag};
+use sha1::Sha1;
+use sha2::{Sha256, Sha384, Sha512};
 
-use aws_lc_rs::{constant_time, digest, hmac};
-
-use super::encryption::{self, Purpose, Refusal, derive_pkcs12};
+use super::asn1::{decode, field};
+use super::encryption::{self, Refusal, bounded, pkcs12_password};
 use super::{Entries, KeyEntry};
 use crate::certificate::Certificate;
-use crate::der::{Der, INTEGER, OCTET_STRING, OID, SEQUENCE, SET, context, dotted};
 
+const LOCAL_KEY_ID: &str = "1.2.840.113549.1.9.21";
 const DATA: &str = "1.2.840.113549.1.7.1";
 const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
 /// Certificates of a chain, root included.
@@ -30,22 +37,24 @@ struct Bags {
 
 /// Reads a store. `key_password` opens the private keys; keytool uses the store's password for both.
 pub(super) fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&str>) -> Result<Entries, Refusal> {
-    let safes = authenticated(bytes, password).ok_or(Refusal::Malformed)??;
+    let pfx: Pfx = decode(bytes)?;
+    if pfx.auth_safe.content_type.to_string() != DATA {
+        return Err(Refusal::Unsupported("a public-key signature".to_owned()));
+    }
+    let safes: OctetString = field(Some(&pfx.auth_safe.content))?;
+    if let (Some(password), Some(mac)) = (password, &pfx.mac_data) {
+        verify_mac(mac, safes.as_bytes(), password)?;
+    }
     let mut bags = Bags::default();
-    let mut safes = Der(safes).enter(SEQUENCE).ok_or(Refusal::Malformed)?;
-    while let Some(mut info) = safes.enter(SEQUENCE) {
-        let kind = info.take(OID).map(dotted);
-        let mut content = info.enter(context(0)).ok_or(Refusal::Malformed)?;
-        match kind.as_deref() {
-            Some(DATA) => {
-                let inner = content.take(OCTET_STRING).ok_or(Refusal::Malformed)?;
-                read_bags(inner, &mut bags, password, key_password)?;
-            }
-            Some(ENCRYPTED_DATA) => {
+    for safe in decode::<AuthenticatedSafe<'_>>(safes.as_bytes())? {
+        match safe.content_type.to_string().as_str() {
+            DATA => read_bags(safe.content.value(), &mut bags, password, key_password)?,
+            ENCRYPTED_DATA => {
                 // Without a password, keytool reads only the parts that are not encrypted.
                 let Some(password) = password else { continue };
-                let (scheme, encrypted) = encrypted(content).ok_or(Refusal::Malformed)?;
-                let inner = encryption::decrypt(scheme, encrypted, password)?;
+                let info = field::<EncryptedData>(Some(&safe.content))?.enc_content_info;
+                let encrypted = info.encrypted_content.ok_or(Refusal::Malformed)?;
+                let inner = encryption::decrypt(&info.content_enc_alg, encrypted.as_bytes(), password)?;
                 read_bags(&inner, &mut bags, Some(password), key_password)?;
             }
             _ => return Err(Refusal::Unsupported("public-key encryption".to_owned())),
@@ -54,55 +63,30 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>, key_password: Option<&s
     Ok(entries(bags))
 }
 
-/// Returns the content of authSafe, after its check against the password. `None` if it is malformed.
-fn authenticated<'a>(bytes: &'a [u8], password: Option<&str>) -> Option<Result<&'a [u8], Refusal>> {
-    let mut pfx = Der(bytes).enter(SEQUENCE)?;
-    pfx.take(INTEGER)?;
-    let mut safe = pfx.enter(SEQUENCE)?;
-    if dotted(safe.take(OID)?) != DATA {
-        return Some(Err(Refusal::Unsupported("a public-key signature".to_owned())));
-    }
-    let content = safe.enter(context(0))?.take(OCTET_STRING)?;
-    let (Some(password), Some(mut mac)) = (password, pfx.enter(SEQUENCE)) else { return Some(Ok(content)) };
-    let mut digest_info = mac.enter(SEQUENCE)?;
-    let algorithm = dotted(digest_info.enter(SEQUENCE)?.take(OID)?);
-    let expected = digest_info.take(OCTET_STRING)?;
-    let salt = mac.take(OCTET_STRING)?;
-    let iterations = NonZeroU32::new(mac.number().unwrap_or(1))?;
-    let (digest, hmac) = match algorithm.as_str() {
-        "1.3.14.3.2.26" => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
-        "2.16.840.1.101.3.4.2.1" => (&digest::SHA256, hmac::HMAC_SHA256),
-        "2.16.840.1.101.3.4.2.2" => (&digest::SHA384, hmac::HMAC_SHA384),
-        "2.16.840.1.101.3.4.2.3" => (&digest::SHA512, hmac::HMAC_SHA512),
+fn verify_mac(mac: &MacData, content: &[u8], password: &str) -> Result<(), Refusal> {
+    type Derive = fn(&[u8], &[u8], Pkcs12KeyType, i32, usize) -> der::Result<Vec<u8>>;
+    let (derive, algorithm): (Derive, _) = match mac.mac.algorithm.oid.to_string().as_str() {
+        "1.3.14.3.2.26" => (derive_key::<Sha1>, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
+        "2.16.840.1.101.3.4.2.1" => (derive_key::<Sha256>, hmac::HMAC_SHA256),
+        "2.16.840.1.101.3.4.2.2" => (derive_key::<Sha384>, hmac::HMAC_SHA384),
+        "2.16.840.1.101.3.4.2.3" => (derive_key::<Sha512>, hmac::HMAC_SHA512),
         // A wrong password also shows when the keys are decrypted.
-        _ => return Some(Ok(content)),
+        _ => return Ok(()),
     };
-    let key = derive_pkcs12(digest, Purpose::Mac, salt, iterations, password, digest.output_len());
-    let found = hmac::sign(&hmac::Key::new(hmac, &key), content);
-    let matches = constant_time::verify_slices_are_equal(found.as_ref(), expected).is_ok();
-    Some(if matches { Ok(content) } else { Err(Refusal::WrongPassword) })
-}
-
-/// Returns scheme and encrypted bytes of EncryptedData.
-fn encrypted(mut content: Der<'_>) -> Option<(Der<'_>, &[u8])> {
-    /// `[0] IMPLICIT OCTET STRING`.
-    const IMPLICIT: u8 = 0x80;
-    let mut data = content.enter(SEQUENCE)?;
-    data.take(INTEGER)?;
-    let mut info = data.enter(SEQUENCE)?;
-    info.take(OID)?;
-    Some((info.enter(SEQUENCE)?, info.take(IMPLICIT)?))
+    bounded(mac.iterations)?;
+    let len = algorithm.digest_algorithm().output_len();
+    let key = derive(&pkcs12_password(password), mac.mac_salt.as_bytes(), Pkcs12KeyType::Mac, mac.iterations, len)?;
+    hmac::verify(&hmac::Key::new(algorithm, &key), content, mac.mac.digest.as_bytes())
+        .map_err(|_| Refusal::WrongPassword)
 }
 
 fn read_bags(bytes: &[u8], bags: &mut Bags, password: Option<&str>, key_password: Option<&str>) -> Result<(), Refusal> {
-    let mut all = Der(bytes).enter(SEQUENCE).ok_or(Refusal::Malformed)?;
-    while let Some(mut bag) = all.enter(SEQUENCE) {
-        let kind = bag.take(OID).map(dotted).ok_or(Refusal::Malformed)?;
-        let value = bag.take(context(0)).ok_or(Refusal::Malformed)?;
-        let id = local_key_id(bag).unwrap_or_default().to_vec();
-        match kind.as_str() {
-            "1.2.840.113549.1.12.10.1.1" => bags.keys.push((value.to_vec(), id)),
-            "1.2.840.113549.1.12.10.1.2" => {
+    for bag in decode::<SafeContents>(bytes)? {
+        let value = AnyRef::from_der(&bag.bag_value)?.value();
+        let id = local_key_id(&bag).unwrap_or_default().to_vec();
+        match bag.bag_id {
+            pkcs12::PKCS_12_KEY_BAG_OID => bags.keys.push((value.to_vec(), id)),
+            pkcs12::PKCS_12_PKCS8_KEY_BAG_OID => {
                 let key = match (key_password, password) {
                     (None, None) => return Err(Refusal::WrongPassword),
                     (Some(own), Some(of_store)) => {
@@ -112,9 +96,8 @@ fn read_bags(bytes: &[u8], bags: &mut Bags, password: Option<&str>, key_password
                 };
                 bags.keys.push((key?, id));
             }
-            "1.2.840.113549.1.12.10.1.3" => {
-                let certificate = certificate(value).ok_or(Refusal::Malformed)?;
-                bags.certificates.push((certificate.to_vec(), id));
+            pkcs12::PKCS_12_CERT_BAG_OID => {
+                bags.certificates.push((decode::<CertBag>(value)?.cert_value.as_bytes().to_vec(), id))
             }
             // Revocation lists and secrets.
             _ => {}
@@ -123,21 +106,10 @@ fn read_bags(bytes: &[u8], bags: &mut Bags, password: Option<&str>, key_password
     Ok(())
 }
 
-fn certificate(value: &[u8]) -> Option<&[u8]> {
-    let mut bag = Der(value).enter(SEQUENCE)?;
-    bag.take(OID)?;
-    bag.enter(context(0))?.take(OCTET_STRING)
-}
-
 /// The attribute that a key shares with its certificate.
-fn local_key_id(mut bag: Der<'_>) -> Option<&[u8]> {
-    let mut attributes = bag.enter(SET)?;
-    while let Some(mut attribute) = attributes.enter(SEQUENCE) {
-        if dotted(attribute.take(OID)?) == "1.2.840.113549.1.9.21" {
-            return attribute.enter(SET)?.take(OCTET_STRING);
-        }
-    }
-    None
+fn local_key_id(bag: &SafeBag) -> Option<&[u8]> {
+    let attribute = bag.bag_attributes.as_ref()?.iter().find(|attribute| attribute.oid.to_string() == LOCAL_KEY_ID)?;
+    Some(attribute.values.iter().next()?.value())
 }
 
 /// Joins keys with their chains. All certificates without a key are trusted ones.

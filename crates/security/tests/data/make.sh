@@ -26,3 +26,11 @@ keytool -genkeypair -alias self -keyalg EC -dname "CN=localhost, OU=Self" -valid
   -storepass store-secret -keypass key-secret 2>/dev/null
 keytool -exportcert -rfc -alias self -keystore self.jks -storepass store-secret -file self.pem 2>/dev/null
 rm -f request.pem ca.srl ca-key.pem
+# Weak algorithms: a certificate for key.pem, followed by its authority.
+for weak in sha1:2048:sha1 md5:2048:md5 rsa1024:1024:sha256; do
+  IFS=: read -r name bits digest <<<"$weak"
+  openssl req -x509 -newkey "rsa:$bits" -nodes -keyout weak-key.pem -out weak.pem -days $days -subj "/CN=Weak CA" 2>/dev/null
+  openssl req -new -key key.pem -subj "/CN=$name" |
+    openssl x509 -req "-$digest" -CA weak.pem -CAkey weak-key.pem -days $days 2>/dev/null | cat - weak.pem >"$name.pem"
+done
+rm weak.pem weak-key.pem

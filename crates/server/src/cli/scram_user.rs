@@ -12,7 +12,7 @@ use ottla_controller::scram;
 use ottla_env::random;
 use ottla_metadata::records::UserScramCredentialRecord;
 use ottla_security::Secret;
-use ottla_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism};
+use ottla_security::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN, SALT_BYTES, ScramCredential, ScramMechanism};
 
 /// Parses a credential. Errors do not show it, since it contains a password.
 pub(super) fn parse(text: &str) -> anyhow::Result<UserScramCredentialRecord> {
@@ -41,7 +41,11 @@ pub(super) fn parse(text: &str) -> anyhow::Result<UserScramCredentialRecord> {
     let salted = decode("saltedpassword").context("--add-scram: `saltedpassword` is not Base64")?;
     let (salt, salted) = match (field("password"), salt, salted) {
         (Some(password), salt, None) => {
-            let salt = salt.unwrap_or_else(|| random::bytes16().to_vec());
+            let salt = salt.unwrap_or_else(|| {
+                let mut salt = vec![0; SALT_BYTES];
+                random::fill(&mut salt);
+                salt
+            });
             let rounds = NonZeroU32::new(iterations.unsigned_abs()).context(expected)?;
             let salted = mechanism.salt(&Secret::from(password), &salt, rounds);
             (salt, salted)

@@ -38,7 +38,7 @@ impl Provider {
     fn claims(user: &str, audience: &str, lifetime_s: i64) -> serde_json::Value {
         let now = time::wall_clock_ms() / 1000;
         serde_json::json!({
-            "name": user, "iss": "https://id.example", "aud": audience, "iat": now, "exp": now + lifetime_s,
+            "name": user, "iss": "https://id.example", "aud": audience, "iat": now - 600, "exp": now + lifetime_s,
         })
     }
 

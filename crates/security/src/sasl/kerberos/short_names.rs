@@ -9,7 +9,9 @@
 //!
 //! The first rule that applies counts.
 
-use regex::{Captures, Regex};
+use ottla_pattern::java::Pattern;
+
+use crate::substitution::{MissingGroup, Piece, Substitution, expand, whole};
 
 /// A rule cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,16 +41,9 @@ struct Format {
     /// Number of parts before the realm.
     parts: usize,
     format: Vec<Piece>,
-    pattern: Option<Regex>,
+    pattern: Option<Box<Pattern>>,
     substitution: Option<Substitution>,
     case: Case,
-}
-
-#[derive(Debug, Clone)]
-struct Substitution {
-    pattern: Regex,
-    text: Vec<Piece>,
-    is_global: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -56,13 +51,6 @@ enum Case {
     Kept,
     Lower,
     Upper,
-}
-
-/// A piece of a text with references such as `$1`.
-#[derive(Debug, Clone)]
-enum Piece {
-    Text(char),
-    Reference(usize),
 }
 
 impl ShortNames {
@@ -93,11 +81,11 @@ impl ShortNames {
         }
         let short = self.rules.iter().find_map(|rule| match rule {
             Rule::Default => {
-                (realm == self.default_realm).then(|| parts.get(1).copied().unwrap_or_default().to_owned())
+                (realm == self.default_realm).then(|| Ok(parts.get(1).copied().unwrap_or_default().to_owned()))
             }
-            Rule::Format(format) => format.apply(&parts),
+            Rule::Format(format) => format.apply(&parts).transpose(),
         });
-        match short {
+        match short.transpose()? {
             Some(short) if short.contains(['/', '@']) => Err(format!(
                 "`sasl.kerberos.principal.to.local.rules` maps {principal} to {short}, which is not a short name"
             )),
@@ -116,17 +104,14 @@ impl Format {
         let parts = format.0.parse().map_err(|_| malformed())?;
         let mut pattern = None;
         if let Some((text, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
-            // As with Java's `matches`, the pattern must fit the whole text.
-            pattern = Some(regex(&format!(r"\A(?:{})\z", unquoted(text)))?);
+            pattern = Some(whole(text)?);
             rest = after;
         }
         let mut substitution = None;
         if let Some((from, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
             let (to, after) = after.split_once('/').ok_or_else(malformed)?;
             let is_global = after.starts_with('g');
-            let pattern = regex(&unquoted(from))?;
-            substitution =
-                Some(Substitution { text: replacement(to, pattern.captures_len() - 1)?, pattern, is_global });
+            substitution = Some(Substitution::new(from, to, is_global, MissingGroup::Invalid)?);
             rest = after.strip_prefix('g').unwrap_or(after);
         }
         let case = match rest.strip_prefix('/').unwrap_or(rest) {
@@ -138,51 +123,25 @@ impl Format {
         Ok(Self { parts, format: references(format.1, parts)?, pattern, substitution, case })
     }
 
-    fn apply(&self, parts: &[&str]) -> Option<String> {
+    fn apply(&self, parts: &[&str]) -> Result<Option<String>, String> {
         if parts.len() != self.parts + 1 {
-            return None;
+            return Ok(None);
         }
-        let text = expand(&self.format, |at| parts.get(at).copied());
-        if self.pattern.as_ref().is_some_and(|pattern| !pattern.is_match(&text)) {
-            return None;
+        let mut text = expand(&self.format, |at| parts.get(at).copied());
+        if let Some(pattern) = &self.pattern
+            && !pattern.is_match(&text)?
+        {
+            return Ok(None);
         }
-        let text = self.substitution.as_ref().map_or_else(|| text.clone(), |substitution| substitution.apply(&text));
-        Some(match self.case {
+        if let Some(substitution) = &self.substitution {
+            text = substitution.apply(&text)?;
+        }
+        Ok(Some(match self.case {
             Case::Kept => text,
             Case::Lower => text.to_lowercase(),
             Case::Upper => text.to_uppercase(),
-        })
+        }))
     }
-}
-
-impl Substitution {
-    fn apply(&self, text: &str) -> String {
-        let replace = |captures: &Captures<'_>| expand(&self.text, |at| captures.get(at).map(|group| group.as_str()));
-        self.pattern.replacen(text, usize::from(!self.is_global), replace).into_owned()
-    }
-}
-
-fn regex(pattern: &str) -> Result<Regex, String> {
-    ottla_pattern::compile(pattern).map_err(|error| error.to_string())
-}
-
-/// A pattern of Java without `\Q…\E`, which quotes a text.
-fn unquoted(pattern: &str) -> String {
-    let (mut out, mut rest) = (String::new(), pattern);
-    while let Some(at) = rest.find('\\') {
-        let (head, escaped) = rest.split_at(at);
-        out.push_str(head);
-        if let Some(quoted) = escaped.strip_prefix(r"\Q") {
-            let (text, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
-            out.push_str(&regex::escape(text));
-            rest = after;
-        } else {
-            let (one, after) = escaped.split_at(escaped.chars().take(2).map(char::len_utf8).sum());
-            out.push_str(one);
-            rest = after;
-        }
-    }
-    out + rest
 }
 
 /// Reads `$n` in a format, where n is at most `last`.
@@ -201,43 +160,6 @@ fn references(format: &str, last: usize) -> Result<Vec<Piece>, String> {
     Ok(pieces)
 }
 
-/// Reads Java's replacement text: `$12` is group 12 if there is one, else group 1 and a 2.
-fn replacement(text: &str, groups: usize) -> Result<Vec<Piece>, String> {
-    let (mut pieces, mut chars) = (Vec::new(), text.chars().peekable());
-    while let Some(c) = chars.next() {
-        pieces.push(match c {
-            '\\' => Piece::Text(chars.next().ok_or("trailing backslash")?),
-            '$' => {
-                let mut group = None;
-                while let Some(digit) = chars.peek().and_then(|c| c.to_digit(10)) {
-                    let next = group.unwrap_or(0) * 10 + usize::try_from(digit).unwrap_or(0);
-                    if next > groups {
-                        break;
-                    }
-                    group = Some(next);
-                    chars.next();
-                }
-                Piece::Reference(
-                    group.ok_or_else(|| format!("a $ reference does not match any of the {groups} groups"))?,
-                )
-            }
-            c => Piece::Text(c),
-        });
-    }
-    Ok(pieces)
-}
-
-fn expand<'t>(pieces: &[Piece], value: impl Fn(usize) -> Option<&'t str>) -> String {
-    let mut out = String::new();
-    for piece in pieces {
-        match piece {
-            Piece::Text(c) => out.push(*c),
-            Piece::Reference(at) => out.push_str(value(*at).unwrap_or_default()),
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -248,7 +170,6 @@ mod tests {
         let names = ShortNames::parse("OTHER", rules).unwrap();
         assert_eq!(names.name_of("alice@EXAMPLE.COM"), Ok("alice".to_owned()));
         assert!(names.name_of("alice@EXAMPLE-COM").is_err());
-        assert_eq!(unquoted(r"a\\Q\.\Q(\E\Q)"), r"a\\Q\.\(\)");
     }
 
     /// Rules, a principal, and the answer of `KerberosShortNamer` of Apache Kafka 4.4; "" where it has none.
