@@ -12,6 +12,7 @@ const BORDERS_US: [u64; 11] =
 pub fn write_metrics(servers: &[(&str, &Budget)], out: &mut Exposition) {
     resources(servers, out);
     requests(servers, out);
+    ottla_security::ssl::expiry::write_metric(out);
     for (_, budget) in servers {
         budget.measure_handler(out);
     }

@@ -2,11 +2,14 @@
 //! restart.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_env::log_limit::LogLimit;
 use ottla_env::net::TcpStream;
 use ottla_env::{task, time};
+use ottla_security::ssl::expiry::Expiries;
 use ottla_security::ssl::{PrincipalMapper, SslConfig, SslError};
 use ottla_security::{TlsServerConfig, Transport};
 use parking_lot::Mutex;
@@ -27,6 +30,24 @@ pub(crate) struct Tls {
     /// The names of users in their certificates.
     rules: PrincipalMapper,
     current: Mutex<Arc<TlsServerConfig>>,
+    expiries: Mutex<Arc<Expiries>>,
+}
+
+fn expiries(ssl: &SslConfig) -> Arc<Expiries> {
+    let expiries = Expiries::register("https", ssl.expiries().0);
+    expiries.warn();
+    expiries
+}
+
+/// Logs a rejected handshake or certificate, but not a closed connection.
+fn report(peer: io::Result<SocketAddr>, cause: &io::Error) {
+    static LINES: LogLimit = LogLimit::new();
+    if cause.kind() == io::ErrorKind::InvalidData
+        && let Some(suppressed) = LINES.allow("handshake")
+    {
+        let peer = peer.ok().map(tracing::field::display);
+        tracing::warn!(peer, %cause, suppressed, "the TLS handshake with an HTTP client failed");
+    }
 }
 
 fn read(ssl: &SslConfig) -> Result<Arc<TlsServerConfig>, SslError> {
@@ -43,20 +64,23 @@ impl Tls {
         }
         let fingerprint = ssl.fingerprint();
         let current = Mutex::new(read(&ssl)?);
-        Ok(Self { ssl, fingerprint, rules, current })
+        Ok(Self { expiries: Mutex::new(expiries(&ssl)), ssl, fingerprint, rules, current })
     }
 
     /// Does the handshake with a client.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Transport> {
         let config = Arc::clone(&self.current.lock());
+        let peer = stream.peer_addr();
         let accepted = time::timeout(PATIENCE, Transport::accept(stream, config)).await;
-        accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        accepted.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).inspect_err(|cause| report(peer, cause))
     }
 
     /// The name of the user whose certificate a client has shown; `None` without one.
     pub(crate) fn user(&self, client: &Transport) -> io::Result<Option<String>> {
         let name = client.peer_certificate().map(|certificate| self.rules.name_of(&certificate));
-        name.transpose().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        name.transpose()
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+            .inspect_err(|cause| report(client.peer_addr(), cause))
     }
 
     /// Reads the files again whenever they have changed.
@@ -64,6 +88,7 @@ impl Tls {
         let mut known = self.fingerprint;
         loop {
             time::sleep(RELOAD).await;
+            self.expiries.lock().warn();
             let tls = Arc::clone(&self);
             let look = task::blocking("http certificate", move || {
                 let found = tls.ssl.fingerprint();
@@ -83,6 +108,7 @@ impl Tls {
 
     fn reload(&self) -> Result<(), SslError> {
         *self.current.lock() = read(&self.ssl)?;
+        *self.expiries.lock() = expiries(&self.ssl);
         Ok(())
     }
 }

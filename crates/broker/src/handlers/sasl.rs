@@ -120,7 +120,7 @@ async fn authenticate(
             return answer(cx, &reply, 0);
         }
         Ok(Step::Refused { reply, cause }) => {
-            report(cx, mechanism.name(), None, &cause);
+            report(cx, mechanism.name(), None, &cause.explain_message(request.auth_bytes));
             session.begin(exchange);
             return answer(cx, &reply, 0);
         }

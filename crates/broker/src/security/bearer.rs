@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_env::task;
 use ottla_metadata::config::Settings;
+use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::jwt::TokenPolicy;
 use ottla_security::sasl::provider_keys::ProviderKeys;
@@ -13,6 +14,7 @@ use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::SslConfig;
 use ottla_security::{Secret, TlsClientConfig};
 
+use super::logins::optional_jaas;
 use super::node_security::Cause;
 
 const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
@@ -29,13 +31,14 @@ fn value<'s>(settings: &'s Settings, listener: &str, name: &str) -> Option<&'s s
     value.map(str::trim).filter(|value| !value.is_empty())
 }
 
-/// TLS for a URL that needs it. Its `ssl.*` properties are those of the listener.
+/// TLS for a URL that needs it.
 fn ssl(settings: &Settings, listener: &str, url: &str) -> Result<Option<Arc<TlsClientConfig>>, Cause> {
     if !url.starts_with("https:") {
         return Ok(None);
     }
     let of_listener = settings.of_listener(listener);
-    Ok(Some(SslConfig::read(|name| of_listener.or_default(name).map(str::to_owned)).client()?))
+    let ssl = SslConfig::read(|name| of_listener.or_default(name).map(str::to_owned));
+    Ok(Some(ssl.client_of_provider(optional_jaas(settings, listener, Mechanism::OAuthBearer)?.as_ref())?))
 }
 
 impl BearerTokens {

@@ -25,16 +25,27 @@ pub(super) fn mechanism(name: &str) -> Result<Mechanism, Cause> {
     })
 }
 
-/// The login module of a mechanism on a listener.
-fn jaas(settings: &Settings, listener: &str, mechanism: Mechanism) -> Result<JaasConfig, Cause> {
-    let lower = |name: &str| name.to_ascii_lowercase();
-    let property = format!("listener.name.{}.{}.sasl.jaas.config", lower(listener), lower(mechanism.name()));
+fn jaas_property(listener: &str, mechanism: Mechanism) -> String {
+    format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_ascii_lowercase()
+}
+
+/// The login module of a mechanism on a listener, if one is configured.
+pub(super) fn optional_jaas(
+    settings: &Settings,
+    listener: &str,
+    mechanism: Mechanism,
+) -> Result<Option<JaasConfig>, Cause> {
     if let Some(text) = settings.of_listener(listener).of_mechanism(mechanism.name(), "sasl.jaas.config") {
-        return JaasConfig::parse(text).map_err(|error| Cause::Jaas { property, error });
+        let property = jaas_property(listener, mechanism);
+        return JaasConfig::parse(text).map(Some).map_err(|error| Cause::Jaas { property, error });
     }
-    let sections = [&*format!("{}.KafkaServer", lower(listener)), "KafkaServer"];
-    let module = login_file::module(&sections, mechanism).map_err(Cause::Sasl)?;
-    module.ok_or_else(|| {
+    let sections = [&*format!("{}.KafkaServer", listener.to_ascii_lowercase()), "KafkaServer"];
+    login_file::module(&sections, mechanism).map_err(Cause::Sasl)
+}
+
+fn jaas(settings: &Settings, listener: &str, mechanism: Mechanism) -> Result<JaasConfig, Cause> {
+    optional_jaas(settings, listener, mechanism)?.ok_or_else(|| {
+        let property = jaas_property(listener, mechanism);
         let hint =
             if mechanism == Mechanism::Gssapi { " (GSSAPI is the default of `sasl.enabled.mechanisms`)" } else { "" };
         Cause::Sasl(format!("`{property}` is not set{hint}"))

@@ -322,6 +322,7 @@ impl NodeSecurity {
     /// Uses renewed certificates when their files change. Returns at once for a node without TLS.
     pub async fn watch_files(self: Arc<Self>) {
         while !self.reloading.is_empty() {
+            ReloadingSsl::warn_of_expiries(&self.reloading);
             time::sleep(RENEWAL_INTERVAL).await;
             let security = Arc::clone(&self);
             task::blocking("certificates", move || {

@@ -1,9 +1,11 @@
 //! [`ReloadingSsl`]: the TLS configuration of one listener, which follows its properties and files.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
 use ottla_metadata::config::Settings;
+use ottla_security::ssl::expiry::Expiries;
 use ottla_security::ssl::{CertificateNames, ClientAuth, SslConfig, SslError};
 use ottla_security::{ClientSecurity, LoginSource, TlsClientConfig, TlsServerConfig};
 use parking_lot::Mutex;
@@ -27,6 +29,7 @@ struct State {
     /// For the console, which connects to this listener.
     within: Option<Arc<TlsClientConfig>>,
     names: Option<CertificateNames>,
+    expiries: Arc<Expiries>,
 }
 
 impl ReloadingSsl {
@@ -37,7 +40,17 @@ impl ReloadingSsl {
         if !unsupported.is_empty() {
             tracing::warn!(listener, unsupported, "ignoring unsupported TLS versions and cipher suites");
         }
+        let property = format!("listener.name.{}.ssl.client.auth", listener.to_ascii_lowercase());
+        if has_sasl && config.client_auth != ClientAuth::None && settings.get(&property).is_none() {
+            tracing::warn!(
+                listener,
+                property,
+                "ssl.client.auth applies to this SASL_SSL listener, whereas Apache Kafka \
+                ignores it without the listener prefix; set the prefixed property to required, requested or none"
+            );
+        }
         let state = State {
+            expiries: Expiries::register(listener, config.expiries().0),
             fingerprint: config.fingerprint(),
             server: Some(config.server()?),
             within: within(&config, has_sasl)?,
@@ -55,7 +68,9 @@ impl ReloadingSsl {
     ) -> Result<(Arc<Self>, Arc<ClientSecurity>), SslError> {
         let config = read(settings, listener);
         let client = Arc::new(ClientSecurity::new(Some(config.client()?), login));
-        let state = State { fingerprint: config.fingerprint(), server: None, within: None, names: None, config };
+        let expiries = Expiries::register(listener, config.expiries().0);
+        let state =
+            State { expiries, fingerprint: config.fingerprint(), server: None, within: None, names: None, config };
         let ssl = Self {
             listener: listener.to_owned(),
             state: Mutex::new(state),
@@ -92,7 +107,10 @@ impl ReloadingSsl {
         };
         match replaced {
             Ok(()) => {
-                state.config = config;
+                state.config = config.clone();
+                drop(state);
+                let expiries = Expiries::register(&self.listener, config.expiries().0);
+                self.state.lock().expiries = expiries;
                 tracing::info!(
                     event = "certificates_reloaded",
                     listener = self.listener,
@@ -101,6 +119,14 @@ impl ReloadingSsl {
             }
             Err(cause) => tracing::error!(event = "certificates_refused", listener = self.listener, %cause,
                 "the updated TLS configuration cannot be used; new connections use the previous one"),
+        }
+    }
+
+    /// Logs the certificates that expire soon. The server and the client of a listener share theirs.
+    pub(super) fn warn_of_expiries(all: &[Arc<Self>]) {
+        let mut listeners = BTreeSet::new();
+        for ssl in all.iter().filter(|ssl| listeners.insert(ssl.listener.clone())) {
+            ssl.state.lock().expiries.warn();
         }
     }
 
