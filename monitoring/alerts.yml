@@ -126,6 +126,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot record all audit events"
           runbook: docs/operate/alerts.md#kafkaauditlog
+      - alert: KafkaCertificateExpiry
+        expr: min by (job, instance, store, subject) (ottla_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} in a {{ $labels.store }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
+          runbook: docs/operate/alerts.md#kafkacertificateexpiry
       - alert: KafkaLinkBehind
         expr: max by (job, link) (ottla_link_lag_seconds) > 300
         for: 5m

@@ -105,6 +105,20 @@ tests:
             exp_annotations:
               summary: "the clock of behind is 10s off from Prometheus"
               runbook: "docs/operate/alerts.md#kafkaclock"
+  - name: a certificate expires soon, and is renewed
+    interval: 1m
+    input_series:
+      - {series: 'ottla_certificate_expiry_timestamp_seconds{instance="a",listener="A",store="keystore",subject="CN=node"}', values: '87000x15 9000000x15'}
+      - {series: 'ottla_certificate_expiry_timestamp_seconds{instance="a",listener="A",store="truststore",subject="CN=ca"}', values: '2600000x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: KafkaCertificateExpiry
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, store: keystore, subject: CN=node}
+            exp_annotations:
+              summary: "CN=node in a keystore of a has 1d 0h 0m 0s left"
+              runbook: "docs/operate/alerts.md#kafkacertificateexpiry"
+      - {eval_time: 20m, alertname: KafkaCertificateExpiry}
   - name: a link with a stopped topic falls behind
     interval: 1m
     input_series:

@@ -67,7 +67,8 @@ pub(super) async fn run(args: DoctorArgs) -> anyhow::Result<ExitCode> {
         Some(file) => {
             let facts = collect::file::read(file).await?;
             let findings = checks::run(&facts);
-            (facts, Report { findings, not_checked: Vec::new() })
+            let not_checked = facts.certificates.iter().flat_map(|of_file| of_file.not_checked.clone()).collect();
+            (facts, Report { findings, not_checked })
         }
         None => {
             let timeouts = [("socket.connection.setup.timeout.ms", SETUP_TIMEOUT_MS)];

@@ -1,10 +1,13 @@
 //! TLS of a node: stores, client certificates, versions, renewed certificates.
 
 use std::path::Path;
+use std::time::Duration;
 
 use ottla_client::admin::{ConfigChange, ConfigResource};
 use ottla_client::{Admin, ClientConfig, Error, Producer, ProducerConfig, ProducerRecord};
-use ottla_env::fs;
+use ottla_env::task::Runtime;
+use ottla_env::{fs, time};
+use ottla_testkit::process::free_port;
 
 use crate::support::{Node, eventually, ottla, with_node};
 
@@ -179,4 +182,59 @@ fn a_renewed_certificate_is_served_at_once() {
         fs::write_atomically(new_key, fs::read(old_key).unwrap()).unwrap();
         eventually("the file is read again", async || trusts(old_ca).await).await;
     });
+}
+
+#[test]
+fn an_expiring_certificate_is_reported_by_the_log_and_by_doctor() {
+    let dir = tempfile::tempdir().unwrap();
+    let (file, key) = (dir.path().join("node.pem").display().to_string(), rcgen::KeyPair::generate().unwrap());
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "soon");
+    params.not_after = rcgen::date_time_ymd(1970, 1, 21) + Duration::from_millis(time::wall_clock_ms().unsigned_abs());
+    fs::write_atomically(&file, key.serialize_pem() + &params.self_signed(&key).unwrap().pem()).unwrap();
+    let http = format!("127.0.0.1:{}", Runtime::new(1).unwrap().block_on(free_port()).unwrap());
+    let trusting = &*format!("ssl.ca.location={file}");
+    for http in [&*http, ""] {
+        let stores = [
+            ("listener.name.clients.ssl.keystore.location", &*file),
+            ("ssl.truststore.location", &file),
+            ("ottla.http.listener", http),
+        ];
+        with_node(&secured(SSL, &stores), |node| async move {
+            let is_warning = |line: &str| line.contains("a certificate expires soon") && line.contains("CN=soon");
+            eventually("the expiry is logged", async || node.server.log().lines().any(is_warning)).await;
+            let found = |text: &str| {
+                ["keystore", "truststore"].map(|store| text.contains(&format!("`CN=soon` in a {store} expires")))
+            };
+            let of_file = ottla(["doctor".as_ref(), node.server.properties_file().as_os_str()]).stdout;
+            assert_eq!(found(&of_file), [true, true], "{of_file}");
+            let address = node.server.address().to_string();
+            let live =
+                ottla(["doctor", "--bootstrap-server", &address, "-X", "security.protocol=SSL", "-X", trusting]).stdout;
+            assert_eq!(found(&live), [true, !http.is_empty()], "{live}");
+            assert_eq!(live.contains("not checked: certificates"), http.is_empty(), "{live}");
+        });
+    }
+}
+
+#[test]
+fn client_auth_without_a_prefix_causes_a_warning_on_sasl_ssl() {
+    let (jks, ca) = (store("keytool.jks"), store("ca.pem"));
+    for (property, warns) in [("ssl.client.auth", true), ("listener.name.clients.ssl.client.auth", false)] {
+        let properties = [
+            (property, "required"),
+            ("ssl.keystore.location", &jks),
+            ("ssl.keystore.password", "store-secret"),
+            ("ssl.truststore.location", &ca),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+            (
+                "listener.name.clients.plain.sasl.jaas.config",
+                "PlainLoginModule required username=a password=b user_a=b;",
+            ),
+        ];
+        with_node(&secured("CLIENTS:SASL_SSL,CONTROLLER:PLAINTEXT", &properties), |node| async move {
+            assert_eq!(node.server.log().contains("applies to this SASL_SSL listener"), warns);
+        });
+    }
 }

@@ -1,6 +1,7 @@
 //! The checks of `ottla doctor`: pure functions from facts to findings.
 
 mod addresses;
+mod certificates;
 mod clocks;
 mod configuration;
 mod disks;
@@ -31,6 +32,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     machine::check,
     clocks::check,
     security::check,
+    certificates::check,
     topics::check,
     configuration::check,
 ];

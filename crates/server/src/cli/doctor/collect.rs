@@ -1,6 +1,7 @@
 //! Reads facts of a cluster as a client. The report names facts that a broker did not give, and the checks skip them.
 
 mod broker;
+mod certificates;
 pub(super) mod file;
 mod machine;
 

@@ -1,9 +1,10 @@
 //! [`Facts`]: what the checks of `ottla doctor` judge. Plain values, which `collect` reads and tests write down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::QuorumDescription;
 use ottla_console::report::LostMajority;
+use ottla_security::ssl::expiry::Expiry;
 
 /// All facts of a run. What was not read is empty.
 #[derive(Debug, Clone, Default)]
@@ -19,6 +20,7 @@ pub(in crate::cli) struct Facts {
     /// Set while no controller is active.
     pub(super) lost_majority: Option<LostMajority>,
     pub(super) clocks: Vec<Clock>,
+    pub(super) certificates: Vec<Certificates>,
     pub(super) disks: Vec<Disk>,
     /// Running nodes of this machine.
     pub(super) processes: Vec<Process>,
@@ -156,6 +158,16 @@ pub(super) struct Clock {
     pub(super) ahead_ms: i64,
     /// Error of the measurement.
     pub(super) tolerance_ms: i64,
+}
+
+/// The certificates of a broker or a properties file.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Certificates {
+    pub(super) node: String,
+    /// When they were read.
+    pub(super) now_ms: i64,
+    pub(super) expiries: BTreeSet<Expiry>,
+    pub(super) not_checked: Vec<String>,
 }
 
 /// A log directory.

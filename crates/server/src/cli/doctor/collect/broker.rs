@@ -11,8 +11,8 @@ use ottla_env::time;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use ottla_tools::mismatch::AUTHORIZER;
 
-use super::super::facts::{self, Broker, Clock, Disk, Kernel, Node, Process, Reach, Source};
-use super::{Collected, machine};
+use super::super::facts::{self, Broker, Certificates, Clock, Disk, Kernel, Node, Process, Reach, Source};
+use super::{Collected, certificates, machine};
 use crate::cli::configs;
 use crate::cli::http;
 
@@ -22,6 +22,7 @@ pub(super) struct Seen {
     node: Option<Node>,
     disks: Vec<Disk>,
     clock: Option<Clock>,
+    certificates: Certificates,
     process: Option<Process>,
     kernel: Option<Kernel>,
     not_checked: Vec<String>,
@@ -37,6 +38,8 @@ impl Seen {
         facts.processes.extend(self.process);
         facts.kernel = facts.kernel.take().or(self.kernel);
         collected.not_checked.extend(self.not_checked);
+        collected.not_checked.extend(self.certificates.not_checked.clone());
+        facts.certificates.push(self.certificates);
     }
 }
 
@@ -48,6 +51,7 @@ pub(super) async fn look(admin: Admin, cluster_id: String, found: DescribedBroke
         node: None,
         disks: Vec::new(),
         clock: None,
+        certificates: Certificates::default(),
         process: None,
         kernel: None,
         not_checked: Vec::new(),
@@ -72,7 +76,10 @@ pub(super) async fn look(admin: Admin, cluster_id: String, found: DescribedBroke
                 Err(error) => seen.skip("replicas", &error),
             }
         }
-        seen.read_clock(&address, is_local, admin.cluster().config()).await;
+        let config = admin.cluster().config();
+        let metrics = seen.read_metrics(&address, is_local, config).await.unwrap_or_default();
+        seen.certificates =
+            certificates::of_broker(facts::broker(id), seen.node.as_ref(), &metrics, &address, config).await;
     }
     seen
 }
@@ -142,19 +149,19 @@ impl Seen {
         }
     }
 
-    /// Reads the time from the HTTP address. Apache Kafka has none.
-    async fn read_clock(&mut self, address: &Address, is_local: bool, config: &ClientConfig) {
+    /// Reads the metrics, including the time, from the HTTP address. Apache Kafka has none.
+    async fn read_metrics(&mut self, address: &Address, is_local: bool, config: &ClientConfig) -> Option<String> {
         let listener = self.node.as_ref().and_then(|node| node.config.get("ottla.http.listener")).unwrap_or_default();
-        let Some(target) = http::target(listener, &address.host, is_local) else { return };
+        let target = http::target(listener, &address.host, is_local)?;
         let asked_ms = time::wall_clock_ms();
         let metrics = target.get("/metrics", config).await.unwrap_or_default();
         let answered_ms = time::wall_clock_ms();
         let seconds = metrics.lines().find_map(|line| line.strip_prefix("ottla_time_seconds ")?.parse::<f64>().ok());
-        let Some(seconds) = seconds else { return };
-        self.clock = Some(Clock {
+        self.clock = seconds.map(|seconds| Clock {
             node: facts::broker(self.broker.id),
             ahead_ms: (seconds * 1000.0) as i64 - i64::midpoint(asked_ms, answered_ms),
             tolerance_ms: (answered_ms - asked_ms) / 2 + 1,
         });
+        Some(metrics)
     }
 }

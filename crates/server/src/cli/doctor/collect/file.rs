@@ -26,7 +26,11 @@ pub(in super::super) async fn read(path: &Path) -> anyhow::Result<Facts> {
     let name = path.display().to_string();
     let settings = properties_file::read(path)?;
     if let Some(start) = of_service(&name, &settings, &Providers::of(&settings)?) {
-        return Ok(Facts { start: Some(start), ..Facts::default() });
+        return Ok(Facts {
+            start: Some(start),
+            certificates: vec![super::certificates::of_file(&name, &settings)],
+            ..Facts::default()
+        });
     }
     let resolved = Resolved::new(settings.clone())?;
     let (mut problems, mut warnings, first) = match resolved.validate() {
@@ -58,6 +62,7 @@ pub(in super::super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         processes: vec![running.unwrap_or_else(|| machine::process_from_here(&name))],
         kernel: Some(machine::kernel()),
         start: Some(Start { file: name.clone(), problems, warnings, first }),
+        certificates: vec![super::certificates::of_file(&name, &resolved.settings)],
         nodes: vec![Node { source: Source::File(name), config }],
         ..Facts::default()
     })
