@@ -125,6 +125,19 @@ fn any_certificate_has_a_name_or_none() {
 }
 
 #[test]
+fn any_store_is_read_or_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("store").display().to_string();
+    let stores = ["legacy.p12", "trust.p12", "trust.jks"].map(|name| ottla_env::fs::read(data(name)).unwrap());
+    let tested = TestRunner::new(cases(200)).run(&edited(stores.to_vec()), |store| {
+        ottla_env::fs::write_atomically(&file, &store).unwrap();
+        let _ = in_time(&store, || config(&[("ssl.truststore.location", &file)]).expiries());
+        Ok(())
+    });
+    tested.unwrap();
+}
+
+#[test]
 fn any_bytes_end_a_handshake_or_continue_it() {
     let store = [("ssl.keystore.location", "@keytool.p12"), ("ssl.keystore.password", "store-secret")];
     let server = config(&store).server().unwrap();

@@ -108,6 +108,7 @@ fn verdicts_and_principals_are_those_of_kafka() {
 
 #[test]
 fn a_rejection_names_the_subject_and_the_remedy() {
+    // Without the limit on signatures, the search would try each permutation of these authorities.
     let repeated = format!("client | dn=CN=a {}< ca", "< ca dn=CN=b key=P256 issuer=CN=b ".repeat(9));
     let names = ["dns:a"; 320].join(",");
     for (case, subject, remedy) in [
@@ -116,6 +117,7 @@ fn a_rejection_names_the_subject_and_the_remedy() {
         ("client | dn=CN=a < ca unsent < ca", "`CN=a`", "add that authority to the truststore"),
         ("client | @sha1.pem", "`CN=sha1`", "reissue it with SHA-256"),
         ("server | dn=CN=a < ca | b", "`CN=a`", "add that host"),
+        (&format!("client | dn=CN=a {}", "< ca ".repeat(11)), "`CN=a`", "more than 10 certificates"),
         (&repeated, "`CN=a`", "limit of 6 intermediates"),
         (&format!("client | dn=CN=a san={names} < ca permit={names} < ca"), "`CN=a`", "too many names"),
         ("rule | CN=a | RULE:b/c/", "CN=a", "add a rule"),

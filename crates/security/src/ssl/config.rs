@@ -545,6 +545,23 @@ mod tests {
         send(&mut client, &mut server) && send(&mut server, &mut client) && !client.is_handshaking()
     }
 
+    /// Java's clients select their certificate by these names.
+    #[test]
+    fn a_server_names_every_entry_of_its_truststore() {
+        // The system's bundle, if there is one, has a wide variety of certificates.
+        let system = SslConfig::default();
+        for config in [trusting("ca.pem")].into_iter().chain(system.client().is_ok().then_some(system)) {
+            let mut roots = rustls::RootCertStore::empty();
+            roots.add_parsable_certificates(
+                config.trust_store.read_trusted("").unwrap().certificates.into_iter().map(Into::into),
+            );
+            let subjects = config.client_verifier(&provider::default_provider()).unwrap().subjects;
+            assert!(
+                roots.subjects().iter().all(|expected| subjects.iter().any(|own| own.as_ref() == expected.as_ref()))
+            );
+        }
+    }
+
     #[test]
     fn the_login_module_decides_who_vouches_for_the_identity_provider() {
         let (right, wrong) = ("ca.pem", "self.pem");
