@@ -61,7 +61,10 @@ impl Trust {
         let now_s = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         restrictions::check_validity(&own, now_s)?;
         if !self.with_subject(&canonical(&own.subject)).iter().any(|entry| entry.as_raw() == own.as_raw()) {
-            let sent: Option<Vec<_>> = sent.iter().map(|encoded| Certificate::parse(encoded)).collect();
+            let sent: Option<Vec<_>> = sent
+                .iter()
+                .map(|encoded| Certificate::parse(encoded).map(|one| (canonical(&one.subject), one)))
+                .collect();
             let sent = sent.ok_or_else(|| Rejection::malformed().of_peer(&own))?;
             let mut search = Search { trust: self, sent: &sent, peer, now_s, signatures: 0 };
             search.extend(&[], &own).map_err(|rejection| rejection.of_peer(&own))?;
@@ -72,7 +75,8 @@ impl Trust {
 
 struct Search<'a> {
     trust: &'a Trust,
-    sent: &'a [Certificate<'a>],
+    /// Each certificate with its canonical subject.
+    sent: &'a [(Vec<Vec<String>>, Certificate<'a>)],
     peer: Peer<'a>,
     now_s: i64,
     signatures: usize,
@@ -92,7 +96,7 @@ impl Search<'_> {
             }
         }
         let is_unused = |next: &Certificate<'_>| path.iter().all(|used| used.as_raw() != next.as_raw());
-        for next in sent.iter().filter(|next| is_unused(next) && canonical(&next.subject) == issuer) {
+        for (_, next) in sent.iter().filter(|(subject, next)| is_unused(next) && *subject == issuer) {
             if path.len() > MAX_INTERMEDIATES {
                 let problem =
                     format!("exceeds the limit of {MAX_INTERMEDIATES} intermediates; add it to the truststore");
