@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::ops::Deref;
+use std::sync::OnceLock;
 
 use x509_parser::asn1_rs::{Any, FromBer as _, FromDer as _, Tag, ToDer as _};
 use x509_parser::certificate::X509Certificate;
@@ -22,31 +23,53 @@ macro_rules! extension {
 }
 pub(crate) use extension;
 
-/// A decoded certificate.
+/// The result of [`canonical`].
+pub(crate) type CanonicalName = Vec<Vec<String>>;
+
+/// A decoded certificate. Its names are formatted at most once, because a peer chooses their size.
 #[derive(Debug, Clone)]
-pub(crate) struct Certificate<'a>(X509Certificate<'a>);
+pub(crate) struct Certificate<'a> {
+    decoded: X509Certificate<'a>,
+    label: OnceLock<String>,
+    canonical_subject: OnceLock<CanonicalName>,
+    canonical_issuer: OnceLock<CanonicalName>,
+}
 
 impl<'a> Deref for Certificate<'a> {
     type Target = X509Certificate<'a>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
+        &self.decoded
     }
 }
 
 impl<'a> Certificate<'a> {
     /// Returns `None` if the certificate is malformed.
     pub(crate) fn parse(encoded: &'a [u8]) -> Option<Self> {
-        X509Certificate::from_der(encoded).ok().map(|(_, certificate)| Self(certificate))
+        let (_, decoded) = X509Certificate::from_der(encoded).ok()?;
+        (is_complete(&decoded.subject) && is_complete(&decoded.issuer)).then(|| Self {
+            decoded,
+            label: OnceLock::new(),
+            canonical_subject: OnceLock::new(),
+            canonical_issuer: OnceLock::new(),
+        })
     }
 
     /// The subject, for messages.
     pub(crate) fn label(&self) -> String {
-        printable(&distinguished_name(&self.subject))
+        self.label.get_or_init(|| printable(&distinguished_name(&self.subject))).clone()
+    }
+
+    pub(crate) fn canonical_subject(&self) -> &CanonicalName {
+        self.canonical_subject.get_or_init(|| canonical(&self.subject))
+    }
+
+    pub(crate) fn canonical_issuer(&self) -> &CanonicalName {
+        self.canonical_issuer.get_or_init(|| canonical(&self.issuer))
     }
 
     pub(crate) fn is_self_issued(&self) -> bool {
-        canonical(&self.subject) == canonical(&self.issuer)
+        self.canonical_subject() == self.canonical_issuer()
     }
 
     pub(crate) fn alternative_names(&self) -> &[GeneralName<'a>] {
@@ -97,6 +120,29 @@ pub(crate) fn fields(sequence: &[u8]) -> impl Iterator<Item = Any<'_>> {
         let (after, field) = Any::from_ber(rest).ok()?;
         rest = after;
         Some(field)
+    })
+}
+
+/// Splits the content of a SEQUENCE or SET. Returns `None` if any bytes are left over.
+pub(crate) fn elements(mut content: &[u8]) -> Option<Vec<Any<'_>>> {
+    let mut all = Vec::new();
+    while !content.is_empty() {
+        let (rest, element) = Any::from_der(content).ok()?;
+        all.push(element);
+        content = rest;
+    }
+    Some(all)
+}
+
+/// Whether every byte of a name was decoded. The parser stops at a malformed element without an error.
+pub(crate) fn is_complete(name: &X509Name<'_>) -> bool {
+    fn exactly<'a>(len: usize, parent: &Any<'a>) -> Option<Vec<Any<'a>>> {
+        elements(parent.data).filter(|all| all.len() == len)
+    }
+    let sets = Any::from_der(name.as_raw()).ok().and_then(|(_, sequence)| exactly(name.iter().count(), &sequence));
+    let Some(sets) = sets else { return false };
+    sets.iter().zip(name.iter()).all(|(set, part)| {
+        exactly(part.iter().count(), set).is_some_and(|pairs| pairs.iter().all(|pair| exactly(2, pair).is_some()))
     })
 }
 
@@ -155,7 +201,7 @@ pub(crate) fn distinguished_name(name: &X509Name<'_>) -> String {
 }
 
 /// The elements of a distinguished name in a form for comparisons, which ignore case and extra spaces.
-pub(crate) fn canonical(name: &X509Name<'_>) -> Vec<Vec<String>> {
+pub(crate) fn canonical(name: &X509Name<'_>) -> CanonicalName {
     let attribute = |attribute: &AttributeTypeAndValue<'_>| {
         let value = attribute.attr_value();
         let text = text(value).filter(|_| matches!(value.tag(), Tag::Utf8String | Tag::PrintableString));
@@ -171,10 +217,8 @@ pub(crate) fn canonical(name: &X509Name<'_>) -> Vec<Vec<String>> {
 fn written(attribute: &AttributeTypeAndValue<'_>) -> String {
     let (oid, value) = (attribute.attr_type(), attribute.attr_value());
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid.as_bytes()).map(|(_, keyword)| *keyword);
-    // Java 17 prints the bytes of every string type as UTF-8, so a BMPString is a different principal.
-    let strings =
-        [Tag::Utf8String, Tag::PrintableString, Tag::T61String, Tag::Ia5String, Tag::GeneralString, Tag::BmpString];
-    match (keyword, strings.contains(&value.tag()).then(|| String::from_utf8_lossy(value.data))) {
+    // Java 17.0.15 reads every string type as UTF-8, which gives different subjects the same principal.
+    match (keyword, text(value)) {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
         (keyword, _) => {
             format!("{}=#{}", keyword.map_or_else(|| oid.to_id_string(), str::to_owned), hexadecimal(value))

@@ -5,13 +5,13 @@
 //!   sasl.* properties ─> SaslServer, SaslClient                  the messages of one authentication, without sockets
 //! ```
 //!
-//! Without the feature `tls` no C compiler is needed: clients have connections without TLS, with SASL.
+//! Without the features `tls` and `client-tls` no C compiler is needed: clients use SASL on plaintext connections.
 //!
 //! Passwords and keys are [`Secret`]s, which do not show in logs. Comparisons of secrets take constant time.
 
 #[doc(hidden)]
 pub mod aws;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 mod certificate;
 mod client_security;
 mod crypto;
@@ -23,32 +23,32 @@ mod provider_request;
 mod renewing;
 pub mod sasl;
 mod secret;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 mod sha1;
 mod sha256;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 pub mod ssl;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 mod ssl_transport;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 mod store;
 mod substitution;
 mod transport;
-#[cfg(not(feature = "tls"))]
+#[cfg(not(feature = "client-tls"))]
 mod without_tls;
 
 pub use client_security::{ClientSecurity, LoginSource};
 pub use secret::Secret;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 pub use sha1::sha1;
 pub use sha256::sha256;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 pub use ssl_transport::SslTransport;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 pub use store::StoreError;
 pub use transport::Transport;
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 pub use rustls::{ClientConfig as TlsClientConfig, ServerConfig as TlsServerConfig};
-#[cfg(not(feature = "tls"))]
+#[cfg(not(feature = "client-tls"))]
 pub use without_tls::{SslTransport, TlsClientConfig};

@@ -1,5 +1,7 @@
 //! TLS: configurations from `ssl.*` properties, trust, and the principal of a client certificate.
 
+#[doc(hidden)]
+pub mod anchors;
 pub mod config;
 #[doc(hidden)]
 pub mod expiry;

@@ -6,13 +6,13 @@
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 use std::sync::Arc;
 
 use bytes::BufMut;
 use ottla_env::fs::File;
 use ottla_env::net::TcpStream;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, pki_types::ServerName};
 
 use crate::SslTransport;
@@ -38,7 +38,7 @@ impl Transport {
     ///
     /// # Errors
     /// Errors of the connection; `InvalidData` if the handshake fails.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "client-tls")]
     pub async fn accept(stream: TcpStream, config: Arc<ServerConfig>) -> io::Result<Self> {
         let session = ServerConnection::new(config).map_err(io::Error::other)?;
         Ok(Self::Ssl(Box::new(SslTransport::handshake(stream, session.into()).await?)))
@@ -48,7 +48,7 @@ impl Transport {
     ///
     /// # Errors
     /// As [`Self::accept`].
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "client-tls")]
     pub async fn connect(stream: TcpStream, config: Arc<ClientConfig>, host: &str) -> io::Result<Self> {
         let name = ServerName::try_from(host.to_owned());
         let name =

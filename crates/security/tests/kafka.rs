@@ -93,6 +93,10 @@ fn verdicts_and_principals_are_those_of_kafka() {
             let holds = match section.split_once(": ") {
                 Some(("stricter", phrase)) => own == REJECTED && kafka != REJECTED && manual.contains(phrase),
                 Some(("extension", phrase)) => own != REJECTED && kafka == REJECTED && manual.contains(phrase),
+                Some(("different", phrase)) => {
+                    let expected = text.rsplit(" | ").next().map(unescaped);
+                    own == answer(vec![expected]) && own != kafka && manual.contains(phrase)
+                }
                 _ => own == kafka,
             };
             if !holds {
@@ -108,7 +112,8 @@ fn verdicts_and_principals_are_those_of_kafka() {
 
 #[test]
 fn a_rejection_names_the_subject_and_the_remedy() {
-    // Without the limit on signatures, the search would try each permutation of these authorities.
+    // Without the limit on its steps, the search would try each permutation of these authorities.
+    let permuted = format!("client | dn=CN=a {}< ca", "< ca dn=CN=b issuer=CN=b ".repeat(9));
     let repeated = format!("client | dn=CN=a {}< ca", "< ca dn=CN=b key=P256 issuer=CN=b ".repeat(9));
     let names = ["dns:a"; 320].join(",");
     for (case, subject, remedy) in [
@@ -118,7 +123,14 @@ fn a_rejection_names_the_subject_and_the_remedy() {
         ("client | @sha1.pem", "`CN=sha1`", "reissue it with SHA-256"),
         ("server | dn=CN=a < ca | b", "`CN=a`", "add that host"),
         (&format!("client | dn=CN=a {}", "< ca ".repeat(11)), "`CN=a`", "more than 10 certificates"),
-        (&repeated, "`CN=a`", "limit of 6 intermediates"),
+        (&format!("client | dn=CN=a {}", "< ca ".repeat(8)), "`CN=a`", "limit of 6 intermediates"),
+        (&permuted, "`CN=a`", "too many possible issuers"),
+        (&repeated, "`CN=a`", "unknown issuer `CN=b`"),
+        // The forged signature of the peer is not examined before its issuer is authenticated.
+        ("client | dn=CN=a forged < ca issuer=CN=b < ca", "`CN=a`", "unknown issuer `CN=b`"),
+        ("client | forged < ca forged < ca", "`CN=ca1` has no valid signature", "check that the truststore"),
+        ("client | padding=33000 < ca", "32768 bytes", "smaller certificates"),
+        ("jaas | M required a=b/c%{a};", "unquoted value", "in quotes"),
         (&format!("client | dn=CN=a san={names} < ca permit={names} < ca"), "`CN=a`", "too many names"),
         ("rule | CN=a | RULE:b/c/", "CN=a", "add a rule"),
         (r#"token | ES256 | | aud="x""#, "`alice`", "sasl.oauthbearer.expected.audience"),
@@ -127,6 +139,20 @@ fn a_rejection_names_the_subject_and_the_remedy() {
             let message = result.unwrap_err();
             assert!(message.contains(subject) && message.contains(remedy), "{case}: {message}");
         }
+    }
+}
+
+#[test]
+fn a_driver_gets_only_authorities_or_a_single_self_signed_certificate() {
+    let pem = |chain: &str| certificates::chain(chain)["trusted"].as_str().unwrap().to_owned();
+    let select = |files: &[&str]| ottla_security::ssl::anchors::select(files.concat().as_bytes());
+    let [authority, old_root, own, other, issued] = ["ca", "v1", "notca", "notca", "notca trusted < ca"].map(pem);
+    assert_eq!(select(&[&authority, &old_root]).unwrap().len(), 2);
+    assert_eq!(select(&[&own, &own]).unwrap().len(), 1);
+    assert_eq!(select(&[&issued, &authority]).unwrap(), select(&[&authority]).unwrap());
+    assert!(select(&[&issued]).unwrap_err().contains("no authority"));
+    for second in [&other, &authority] {
+        assert!(select(&[&own, second]).unwrap_err().contains("is not an authority"));
     }
 }
 

@@ -77,7 +77,7 @@ pub(super) async fn fetch(plan: &Plan, environment: &Environment) -> Fetched<Cre
     Ok(current)
 }
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 fn request(url: &str, environment: &Environment) -> io::Result<ProviderRequest> {
     let mut ssl = crate::ssl::SslConfig::default();
     ssl.trust_store.location = environment.get("AWS_CA_BUNDLE").map(str::to_owned);
@@ -85,7 +85,7 @@ fn request(url: &str, environment: &Environment) -> io::Result<ProviderRequest> 
     Ok(ProviderRequest::get(url, tls))
 }
 
-#[cfg(not(feature = "tls"))]
+#[cfg(not(feature = "client-tls"))]
 fn request(url: &str, _: &Environment) -> io::Result<ProviderRequest> {
     Ok(ProviderRequest::get(url, None))
 }

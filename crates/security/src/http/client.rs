@@ -17,7 +17,7 @@ use super::connection::Connection;
 use super::received::{Idle, ReceivedBody};
 use super::socks::Socks5;
 use super::stream::HyperStream;
-#[cfg(feature = "tls")]
+#[cfg(feature = "client-tls")]
 use crate::ssl::{SslConfig, SslError};
 use crate::{TlsClientConfig, Transport};
 
@@ -51,7 +51,7 @@ pub enum InvalidServer {
     #[error("the address {0} is not http://HOST:PORT or https://HOST:PORT")]
     Address(String),
     /// Its certificate could not be checked.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "client-tls")]
     #[error(transparent)]
     Ssl(#[from] SslError),
 }
@@ -111,7 +111,7 @@ impl HttpClient {
     ///
     /// # Errors
     /// [`InvalidServer`].
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "client-tls")]
     pub fn new(url: &str, authorization: Option<&str>) -> Result<Self, InvalidServer> {
         Self::with_ssl(url, authorization, &SslConfig::default())
     }
@@ -120,7 +120,7 @@ impl HttpClient {
     ///
     /// # Errors
     /// [`InvalidServer`].
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "client-tls")]
     pub fn with_ssl(url: &str, authorization: Option<&str>, ssl: &SslConfig) -> Result<Self, InvalidServer> {
         Self::with_tls(url, authorization, || ssl.client())
     }
@@ -129,7 +129,7 @@ impl HttpClient {
     ///
     /// # Errors
     /// [`InvalidServer`].
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "client-tls")]
     pub fn with_tls(
         url: &str,
         authorization: Option<&str>,

@@ -10,6 +10,9 @@ use std::str::Chars;
 use crate::secret::Secret;
 
 const QUOTES: [char; 2] = ['"', '\''];
+const FILE_SIGNS: &str = ";={}";
+const NEEDS_QUOTES: JaasError =
+    JaasError("an unquoted value contains a slash; put the value in quotes, or a space before a comment");
 
 /// The text is not a login module with options. The message has no part of the text, which contains passwords.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -30,8 +33,7 @@ impl JaasConfig {
     /// # Errors
     /// [`JaasError`].
     pub fn parse(text: &str) -> Result<Self, JaasError> {
-        let read = |syntax| Self::only(Self::all(tokens(text, syntax, ";=")?.into_iter())?);
-        read(Syntax::Java).or_else(|_| read(Syntax::Extended))
+        read(text, ";=", |tokens| Self::only(Self::all(tokens.into_iter())?))
     }
 
     fn only(mut modules: Vec<Self>) -> Result<Self, JaasError> {
@@ -65,8 +67,8 @@ impl JaasConfig {
     /// # Errors
     /// [`JaasError`].
     pub fn modules(text: &str, name: &str) -> Result<Option<Vec<Self>>, JaasError> {
-        let read = |syntax| {
-            let mut tokens = tokens(text, syntax, ";={}")?.into_iter();
+        let find = |tokens: Vec<Token>| {
+            let mut tokens = tokens.into_iter();
             let mut is_wanted = false;
             while let Some(token) = tokens.next() {
                 if token == Token::Sign('{') {
@@ -81,9 +83,9 @@ impl JaasConfig {
             }
             Ok(None)
         };
-        match read(Syntax::Java) {
-            Ok(None) => read(Syntax::Extended).or(Ok(None)),
-            found => found.or_else(|_| read(Syntax::Extended)),
+        match read(text, FILE_SIGNS, find) {
+            Ok(None) => scan(text, Syntax::Extended, FILE_SIGNS).and_then(|all| find(all.tokens)).or(Ok(None)),
+            found => found,
         }
     }
 
@@ -148,24 +150,56 @@ enum Syntax {
     Extended,
 }
 
+/// Parses a text with Java's syntax, or else with the extended one. An unquoted value is never truncated.
+fn read<T>(text: &str, signs: &str, parse: impl Fn(Vec<Token>) -> Result<T, JaasError>) -> Result<T, JaasError> {
+    if let Ok(java) = scan(text, Syntax::Java, signs)
+        && let Ok(parsed) = parse(java.tokens)
+    {
+        if !java.truncates_value {
+            return Ok(parsed);
+        }
+        if java.has_only_java_words {
+            return Err(NEEDS_QUOTES);
+        }
+    }
+    parse(scan(text, Syntax::Extended, signs)?.tokens)
+}
+
+struct Scanned {
+    tokens: Vec<Token>,
+    /// A slash in an unquoted value started a comment.
+    truncates_value: bool,
+    /// Kafka does not start if any unquoted word is a number or contains other punctuation.
+    has_only_java_words: bool,
+}
+
+fn is_java_word(word: &str) -> bool {
+    !word.starts_with(|c: char| c.is_ascii_digit() || ".-".contains(c))
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || !c.is_ascii() || "._-$*".contains(c))
+}
+
+/// Whether a part of an unquoted value was probably meant as a comment.
+fn has_comment(value: &str, is_in_file: bool) -> bool {
+    ["//", "/*"]
+        .iter()
+        .any(|start| value.ends_with(start) || (is_in_file && value.contains(start) && !value.contains("://")))
+}
+
 /// Splits a text into words and the given signs, without comments.
-fn tokens(text: &str, syntax: Syntax, signs: &str) -> Result<Vec<Token>, JaasError> {
+fn scan(text: &str, syntax: Syntax, signs: &str) -> Result<Scanned, JaasError> {
+    let (mut truncates_value, mut has_only_java_words) = (false, true);
     let is_space = |c: char| c <= ' ' || (syntax == Syntax::Extended && c.is_whitespace());
     let (mut tokens, mut rest) = (Vec::new(), text);
     while let Some(first) = rest.chars().next() {
         let is_value = tokens.last() == Some(&Token::Sign('='));
-        let starts_comment = |at: usize| match syntax {
-            Syntax::Extended if is_value => {
-                (rest[at..].starts_with("//") || rest[at..].starts_with("/*")) && !rest[..at].ends_with([':', '/'])
-            }
-            _ => rest[at..].starts_with('/'),
-        };
+        let starts_comment = |c: char| c == '/' && (syntax == Syntax::Java || !is_value);
         let after = &rest[first.len_utf8()..];
         rest = if is_space(first) {
             after
         } else if let Some(comment) = rest.strip_prefix("/*") {
             comment.split_once("*/").map_or("", |(_, after)| after)
-        } else if starts_comment(0) {
+        } else if starts_comment(first) {
+            truncates_value |= is_value && !after.starts_with('/');
             rest.trim_start_matches(|c| c != '\n' && c != '\r')
         } else if first == '#' && !is_value {
             return Err(JaasError("a comment starts with //, not with #"));
@@ -178,15 +212,18 @@ fn tokens(text: &str, syntax: Syntax, signs: &str) -> Result<Vec<Token>, JaasErr
             tokens.push(Token::Word(word));
             chars.as_str()
         } else {
-            let ends = |(at, c): &(usize, char)| {
-                is_space(*c) || signs.contains(*c) || QUOTES.contains(c) || starts_comment(*at)
-            };
-            let (word, after) = rest.split_at(rest.char_indices().find(ends).map_or(rest.len(), |(at, _)| at));
+            let ends = |c: char| is_space(c) || signs.contains(c) || QUOTES.contains(&c) || starts_comment(c);
+            let (word, after) = rest.split_at(rest.find(ends).unwrap_or(rest.len()));
+            if has_comment(word, signs == FILE_SIGNS) {
+                return Err(NEEDS_QUOTES);
+            }
+            truncates_value |= is_value && after.starts_with('/');
+            has_only_java_words &= is_java_word(word);
             tokens.push(Token::Word(word.to_owned()));
             after
         };
     }
-    Ok(tokens)
+    Ok(Scanned { tokens, truncates_value, has_only_java_words })
 }
 
 fn quoted(chars: &mut Chars<'_>, quote: char, syntax: Syntax) -> Option<String> {

@@ -3,26 +3,32 @@
 //! `webpki` implements the rules of public web servers, which differ from Java's in both directions. This module
 //! verifies the signatures of a path with the algorithms of rustls, and `restrictions` checks the rest.
 
+use std::collections::BTreeMap;
+use std::iter::once;
+use std::ops::ControlFlow::{self, Break, Continue};
+
 use rustls::CertificateError::{BadSignature, UnknownIssuer};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::rejection::Rejection;
 use super::restrictions::{self, Peer};
-use crate::certificate::{Certificate, canonical, distinguished_name, extension};
+use crate::certificate::{CanonicalName, Certificate, canonical, distinguished_name, extension};
 use crate::log_text::printable;
 
 /// The default of Java's `jdk.tls.maxCertificateChainLength`.
 const MAX_SENT: usize = 10;
 const MAX_INTERMEDIATES: usize = 6;
-/// Limits the search among certificates that have signed each other.
-const MAX_SIGNATURES: usize = 100;
+/// The default of Java's `jdk.tls.maxHandshakeMessageSize`.
+const MAX_CHAIN_BYTES: usize = 32 * 1024;
+/// The limit for the candidate issuers and signature verifications of one search, together.
+const MAX_STEPS: usize = 100;
 
 /// The entries of a truststore.
 #[derive(Debug)]
 pub(super) struct Trust {
     /// Each certificate with its canonical subject.
-    entries: Vec<(Vec<Vec<String>>, Vec<u8>)>,
+    entries: Vec<(CanonicalName, Vec<u8>)>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -53,6 +59,9 @@ impl Trust {
         peer: Peer<'_>,
         now: UnixTime,
     ) -> Result<(), Rejection> {
+        if once(own).chain(sent).map(|encoded| encoded.len()).sum::<usize>() > MAX_CHAIN_BYTES {
+            return Err(Rejection::too_large(MAX_CHAIN_BYTES));
+        }
         let own = Certificate::parse(own).ok_or_else(Rejection::malformed)?;
         if sent.len() >= MAX_SENT {
             let problem = format!("has a chain of more than {MAX_SENT} certificates; remove the unused ones");
@@ -60,72 +69,29 @@ impl Trust {
         }
         let now_s = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         restrictions::check_validity(&own, now_s)?;
-        if !self.with_subject(&canonical(&own.subject)).iter().any(|entry| entry.as_raw() == own.as_raw()) {
-            let sent: Option<Vec<_>> = sent
-                .iter()
-                .map(|encoded| Certificate::parse(encoded).map(|one| (canonical(&one.subject), one)))
-                .collect();
+        if !self.with_subject(own.canonical_subject()).iter().any(|entry| entry.as_raw() == own.as_raw()) {
+            let sent: Option<Vec<_>> = sent.iter().map(|encoded| Certificate::parse(encoded)).collect();
             let sent = sent.ok_or_else(|| Rejection::malformed().of_peer(&own))?;
-            let mut search = Search { trust: self, sent: &sent, peer, now_s, signatures: 0 };
-            search.extend(&[], &own).map_err(|rejection| rejection.of_peer(&own))?;
+            let chain: Vec<_> = once(&own).chain(&sent).collect();
+            let anchors: Vec<_> = chain.iter().map(|one| self.with_subject(one.canonical_issuer())).collect();
+            let search = Search {
+                trust: self,
+                chain: &chain,
+                anchors: &anchors,
+                peer,
+                now_s,
+                steps: 0,
+                signatures: BTreeMap::new(),
+                rejection: None,
+            };
+            search.run().map_err(|rejection| rejection.of_peer(&own))?;
         }
         restrictions::check_host(&own, peer)
     }
-}
 
-struct Search<'a> {
-    trust: &'a Trust,
-    /// Each certificate with its canonical subject.
-    sent: &'a [(Vec<Vec<String>>, Certificate<'a>)],
-    peer: Peer<'a>,
-    now_s: i64,
-    signatures: usize,
-}
-
-impl Search<'_> {
-    /// Tries every issuer of `last`. `below` is the path from the peer's certificate up to `last`, exclusive.
-    fn extend(&mut self, below: &[&Certificate<'_>], last: &Certificate<'_>) -> Result<(), Rejection> {
-        let path = [below, &[last]].concat();
-        let (trust, sent, issuer) = (self.trust, self.sent, canonical(&last.issuer));
-        let mut rejections = Vec::new();
-        for anchor in trust.with_subject(&issuer).iter().filter(|anchor| has_issuer_id(last, anchor)) {
-            let signed = self.check_signature(last, anchor);
-            match signed.and_then(|()| restrictions::check_path(&path, anchor, self.peer, self.now_s)) {
-                Ok(()) => return Ok(()),
-                Err(rejection) => rejections.push(rejection),
-            }
-        }
-        let is_unused = |next: &Certificate<'_>| path.iter().all(|used| used.as_raw() != next.as_raw());
-        for (_, next) in sent.iter().filter(|(subject, next)| is_unused(next) && *subject == issuer) {
-            if path.len() > MAX_INTERMEDIATES {
-                let problem =
-                    format!("exceeds the limit of {MAX_INTERMEDIATES} intermediates; add it to the truststore");
-                rejections.push(Rejection::new(UnknownIssuer, next, problem));
-                break;
-            }
-            match self.check_signature(last, next).and_then(|()| self.extend(&path, next)) {
-                Ok(()) => return Ok(()),
-                Err(rejection) => rejections.push(rejection),
-            }
-        }
-        // A violated restriction says more than an attempt with the wrong issuer.
-        let best =
-            rejections.into_iter().min_by_key(|rejection| matches!(rejection.error, UnknownIssuer | BadSignature));
-        Err(best.unwrap_or_else(|| {
-            let issuer = printable(&distinguished_name(&last.issuer));
-            let remedy =
-                "add that authority to the truststore, or the intermediate certificates to the peer's keystore";
-            Rejection::new(UnknownIssuer, last, format!("has the unknown issuer `{issuer}`; {remedy}"))
-        }))
-    }
-
-    fn check_signature(&mut self, certificate: &Certificate<'_>, issuer: &Certificate<'_>) -> Result<(), Rejection> {
+    fn check_signature(&self, certificate: &Certificate<'_>, issuer: &Certificate<'_>) -> Result<(), Rejection> {
         let reject = |problem: &str| Rejection::new(BadSignature, certificate, problem);
-        self.signatures += 1;
-        if self.signatures > MAX_SIGNATURES {
-            return Err(reject("has too many possible issuers; remove unused certificates from its chain"));
-        }
-        let mut algorithms = (self.trust.algorithms.all.iter())
+        let mut algorithms = (self.algorithms.all.iter())
             .filter(|algorithm| algorithm.signature_alg_id().as_ref() == certificate.signature_algorithm_id())
             .peekable();
         if algorithms.peek().is_none() || certificate.signature != certificate.signature_algorithm {
@@ -144,6 +110,99 @@ impl Search<'_> {
             ))
         })
     }
+}
+
+/// Builds paths by name, and verifies those that reach the truststore. A path consists of indexes into `chain`.
+/// `Break` ends the whole search with its verdict.
+struct Search<'a> {
+    trust: &'a Trust,
+    /// The certificates from the handshake, starting with the peer's.
+    chain: &'a [&'a Certificate<'a>],
+    /// For each certificate, the truststore entries with the name of its issuer.
+    anchors: &'a [Vec<Certificate<'a>>],
+    peer: Peer<'a>,
+    now_s: i64,
+    steps: usize,
+    /// The results so far, by certificate and public key.
+    signatures: BTreeMap<(usize, &'a [u8]), Result<(), Rejection>>,
+    /// The most informative failure so far.
+    rejection: Option<Rejection>,
+}
+
+impl<'a> Search<'a> {
+    fn run(mut self) -> Result<(), Rejection> {
+        match self.extend(&[], 0) {
+            Break(verdict) => verdict,
+            Continue(()) => Err(self.rejection.unwrap_or_else(|| unknown_issuer(self.chain[0]))),
+        }
+    }
+
+    /// Tries every issuer of `last`. `below` is the path from the peer's certificate up to `last`, exclusive.
+    fn extend(&mut self, below: &[usize], last: usize) -> ControlFlow<Result<(), Rejection>> {
+        let (chain, anchors, path) = (self.chain, self.anchors, [below, &[last]].concat());
+        for anchor in anchors[last].iter().filter(|anchor| has_issuer_id(chain[last], anchor)) {
+            self.step()?;
+            match self.check(&path, anchor) {
+                Ok(()) => return Break(Ok(())),
+                Err(rejection) => self.record(rejection),
+            }
+        }
+        let identity = |at: usize| (chain[at].subject_pki.raw, chain[at].canonical_subject());
+        for (at, next) in chain.iter().enumerate() {
+            if next.canonical_subject() != chain[last].canonical_issuer()
+                || path.iter().any(|used| identity(*used) == identity(at))
+            {
+                continue;
+            }
+            if path.len() > MAX_INTERMEDIATES {
+                let problem =
+                    format!("exceeds the limit of {MAX_INTERMEDIATES} intermediates; add it to the truststore");
+                self.record(Rejection::new(UnknownIssuer, next, problem));
+                break;
+            }
+            self.step()?;
+            self.extend(&path, at)?;
+        }
+        self.rejection.get_or_insert_with(|| unknown_issuer(chain[last]));
+        Continue(())
+    }
+
+    fn step(&mut self) -> ControlFlow<Result<(), Rejection>> {
+        self.steps += 1;
+        if self.steps + self.signatures.len() > MAX_STEPS {
+            let problem = "has too many possible issuers; remove unused certificates from its chain";
+            return Break(Err(Rejection::new(UnknownIssuer, self.chain[0], problem)));
+        }
+        Continue(())
+    }
+
+    /// Verifies from the truststore down, so that no key from the peer is used before it is authenticated.
+    fn check(&mut self, path: &[usize], anchor: &'a Certificate<'a>) -> Result<(), Rejection> {
+        let mut issuer = anchor;
+        for &at in path.iter().rev() {
+            let certificate = self.chain[at];
+            let known = self.signatures.entry((at, issuer.subject_pki.raw));
+            known.or_insert_with(|| self.trust.check_signature(certificate, issuer)).clone()?;
+            if at > 0 {
+                restrictions::check_authority(certificate)?;
+            }
+            issuer = certificate;
+        }
+        let path: Vec<_> = path.iter().map(|at| self.chain[*at]).collect();
+        restrictions::check_path(&path, anchor, self.peer, self.now_s)
+    }
+
+    /// A violated restriction says more than an attempt with the wrong issuer.
+    fn record(&mut self, rejection: Rejection) {
+        let both = self.rejection.take().into_iter().chain([rejection]);
+        self.rejection = both.min_by_key(|rejection| matches!(rejection.error, UnknownIssuer | BadSignature));
+    }
+}
+
+fn unknown_issuer(certificate: &Certificate<'_>) -> Rejection {
+    let issuer = printable(&distinguished_name(&certificate.issuer));
+    let remedy = "add that authority to the truststore, or the intermediate certificates to the peer's keystore";
+    Rejection::new(UnknownIssuer, certificate, format!("has the unknown issuer `{issuer}`; {remedy}"))
 }
 
 pub(super) const SUPPORTED_KEYS: &str = "RSA with 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519";

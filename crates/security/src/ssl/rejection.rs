@@ -14,7 +14,7 @@ thread_local! {
     static EXPLANATION: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Rejection {
     pub(super) error: CertificateError,
     explanation: String,
@@ -28,6 +28,11 @@ impl Rejection {
 
     pub(super) fn malformed() -> Self {
         Self { error: CertificateError::BadEncoding, explanation: "a certificate is malformed; reissue it".to_owned() }
+    }
+
+    pub(super) fn too_large(limit: usize) -> Self {
+        let explanation = format!("the certificate chain exceeds {limit} bytes; use fewer or smaller certificates");
+        Self { error: CertificateError::BadEncoding, explanation }
     }
 
     /// Adds the subject of the peer, if the problem is with one of its issuers.

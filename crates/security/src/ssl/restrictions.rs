@@ -6,10 +6,11 @@ use rustls::CertificateError::{
     BadEncoding, Expired, InvalidPurpose, NotValidForName, NotValidYet, UnhandledCriticalExtension,
 };
 use x509_parser::extensions::ParsedExtension;
+use x509_parser::oid_registry::OID_X509_EXT_CERT_TYPE;
 use x509_parser::x509::X509Version;
 
 use super::expiry::date;
-use super::name_constraints;
+use super::name_constraints::{self, CommonName};
 use super::rejection::Rejection;
 use crate::certificate::{Certificate, extension};
 
@@ -52,11 +53,8 @@ pub(super) fn check_path(
     peer: Peer<'_>,
     now_s: i64,
 ) -> Result<(), Rejection> {
-    // A version 1 root has no extension that could mark it as an authority.
-    if anchor.version != X509Version::V1 || !anchor.is_self_issued() {
-        check_authority(anchor)?;
-    }
-    name_constraints::check(anchor, path, peer)?;
+    check_anchor(anchor)?;
+    name_constraints::check(anchor, path, peer, CommonName::Ignored)?;
     for (at, certificate) in path.iter().enumerate() {
         check_validity(certificate, now_s)?;
         check_extensions(certificate)?;
@@ -70,7 +68,7 @@ pub(super) fn check_path(
         let below = path[1..at].iter().filter(|intermediate| !intermediate.is_self_issued()).count();
         let problem = "has more authorities below it than its pathlen allows; use a shorter chain";
         require(limit.is_none_or(|limit| below <= limit as usize), certificate, problem)?;
-        name_constraints::check(certificate, &path[..at], peer)?;
+        name_constraints::check(certificate, &path[..at], peer, CommonName::Constrained)?;
     }
     check_policies(path)
 }
@@ -79,7 +77,13 @@ fn require(holds: bool, certificate: &Certificate<'_>, problem: &str) -> Result<
     if holds { Ok(()) } else { Err(Rejection::new(InvalidPurpose, certificate, problem)) }
 }
 
-fn check_authority(certificate: &Certificate<'_>) -> Result<(), Rejection> {
+/// Checks that a truststore entry may issue certificates.
+pub(super) fn check_anchor(anchor: &Certificate<'_>) -> Result<(), Rejection> {
+    // A version 1 root has no extension that could mark it as an authority.
+    if anchor.version == X509Version::V1 && anchor.is_self_issued() { Ok(()) } else { check_authority(anchor) }
+}
+
+pub(super) fn check_authority(certificate: &Certificate<'_>) -> Result<(), Rejection> {
     let may_issue = matches!(certificate.basic_constraints(), Ok(Some(basic)) if basic.value.ca)
         && certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
     let problem = "may not issue certificates; use an authority with basicConstraints=CA:TRUE and keyUsage=keyCertSign";
@@ -129,9 +133,12 @@ fn check_extended_usage(certificate: &Certificate<'_>, peer: Peer<'_>) -> Result
 fn check_own_usage(certificate: &Certificate<'_>, peer: Peer<'_>) -> Result<(), Rejection> {
     let may_sign = extension!(certificate, KeyUsage).is_none_or(|usage| usage.digital_signature());
     require(may_sign, certificate, "may not sign a handshake; add digitalSignature to its keyUsage")?;
-    let has_type = extension!(certificate, NSCertType)
-        .is_none_or(|kind| if peer == Peer::Client { kind.ssl_client() } else { kind.ssl_server() });
-    require(has_type, certificate, "has an nsCertType for another purpose; reissue it without that extension")
+    let has_type = match extension!(certificate, NSCertType) {
+        Some(kind) if peer == Peer::Client => kind.ssl_client(),
+        Some(kind) => kind.ssl_server(),
+        None => certificate.extensions().iter().all(|extension| extension.oid != OID_X509_EXT_CERT_TYPE),
+    };
+    require(has_type, certificate, "has an nsCertType that is malformed or for another purpose; reissue it without one")
 }
 
 /// Enforces `requireExplicitPolicy`. Every policy is acceptable, so the lowest level of the policy tree is sufficient.

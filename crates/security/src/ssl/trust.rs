@@ -74,8 +74,9 @@ impl ServerCertVerifier for ServerVerifier {
         let host = server_name.to_str();
         let verify = |trust: &Trust, host| trust.verify(end_entity, intermediates, Peer::Server(host), now);
         if let Err(rejection) = verify(&self.trust, self.checks_host.then_some(&*host)) {
-            match &self.system {
-                Some(system) if rejection.error == CertificateError::UnknownIssuer => verify(system, Some(&*host))?,
+            match self.system.as_ref().map(|system| verify(system, Some(&*host))) {
+                Some(Ok(())) => {}
+                Some(Err(other)) if other.error != CertificateError::UnknownIssuer => return Err(other.into()),
                 _ => return Err(rejection.into()),
             }
         }
@@ -194,5 +195,24 @@ impl ClientCertVerifier for ClientVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.trust.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_truststore_entry_with_the_same_name_does_not_hide_the_authorities_of_the_system() {
+        let [old, new] = [(); 2].map(|()| rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap().cert);
+        let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
+        let trust = |entry: &rcgen::Certificate| Trust::new([entry.der().to_vec()], algorithms);
+        let now = UnixTime::since_unix_epoch(std::time::Duration::from_secs(1_000_000_000));
+        let verify = |system| {
+            let verifier = ServerVerifier { trust: trust(&old), system, checks_host: true, own: None };
+            verifier.verify_server_cert(new.der(), &[], &"a".try_into().unwrap(), &[], now).err()
+        };
+        assert_eq!(verify(None), Some(CertificateError::BadSignature.into()));
+        assert_eq!(verify(Some(trust(&new))), None);
     }
 }

@@ -41,13 +41,19 @@ fn oid(dotted: &str) -> Vec<u8> {
     ObjectIdentifier::new(dotted).unwrap().to_der().unwrap()
 }
 
+fn bytes(hex: &str) -> Vec<u8> {
+    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+}
+
 /// Encodes a name such as `O=a/OU=b+CN:bmp=c`, whose most significant element comes first.
+/// An attribute without `=`, and the value after `:hex=`, are encoded bytes in hexadecimal.
 fn name(text: &str) -> Vec<u8> {
     let attribute = |text: &str| {
-        let (kind, value) = text.split_once('=').unwrap();
+        let Some((kind, value)) = text.split_once('=') else { return bytes(text) };
         let ((kind, encoding), value) = (kind.split_once(':').unwrap_or((kind, "12")), unescaped(value));
         let known = [("CN", "2.5.4.3"), ("O", "2.5.4.10"), ("OU", "2.5.4.11"), ("EMAIL", "1.2.840.113549.1.9.1")];
         let value = match encoding {
+            "hex" => bytes(&value),
             "bmp" => tagged(30, value.encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<_>>()),
             "universal" => tagged(28, value.chars().flat_map(|c| u32::from(c).to_be_bytes()).collect::<Vec<_>>()),
             tag => tagged(tag.parse().unwrap(), value),
@@ -117,6 +123,9 @@ fn extension(word: &str) -> Option<Vec<u8>> {
         "aki" => ("2.5.29.35", sequence([tagged(0x80, value)])),
         "akiSerial" => ("2.5.29.35", sequence([tagged(0xa1, general_name("dir:CN=ca1")), number(0x82, value)])),
         "crl" => ("2.5.29.31", sequence([sequence([tagged(0xa0, tagged(0xa0, general_name("uri:urn:crl")))])])),
+        "nsHex" => ("2.16.840.1.113730.1.1", bytes(value)),
+        "bounds" => ("2.5.29.30", sequence([tagged(0xa0, sequence([general_name("dns:example"), bytes(value)]))])),
+        "padding" => ("1.2.3.4", tagged(4, vec![0; value.parse().unwrap()])),
         "null" => (value, tagged(5, [])),
         _ => panic!("unknown option {word}"),
     };

@@ -20,7 +20,7 @@ impl fmt::Debug for Jwks {
 }
 
 #[derive(Clone)]
-#[cfg_attr(not(feature = "jwt"), allow(dead_code, reason = "nothing verifies signatures"))]
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "nothing verifies signatures"))]
 struct Key {
     parameters: Value,
     /// The signature algorithms for its type and curve.
@@ -29,7 +29,7 @@ struct Key {
 }
 
 #[derive(Clone)]
-#[cfg_attr(not(feature = "jwt"), allow(dead_code, reason = "nothing verifies signatures"))]
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "nothing verifies signatures"))]
 enum Material {
     Rsa {
         n: Vec<u8>,
@@ -93,13 +93,13 @@ impl Key {
         };
         let is_well_formed = ["kid", "alg", "x5t", "x5t#S256", "x5u"].iter().all(|name| is_optional_string(&key[name]));
         let key = (may_verify && is_well_formed).then(|| Self { parameters: key.clone(), algorithms, material });
-        #[cfg(feature = "jwt")]
+        #[cfg(feature = "tls")]
         let key = key.and_then(Self::with_certificate);
         key
     }
 
     /// Checks that the certificate in `x5c`, if any, contains this key, and adds its missing thumbprints.
-    #[cfg(feature = "jwt")]
+    #[cfg(feature = "tls")]
     fn with_certificate(mut self) -> Option<Self> {
         use base64::Engine as _;
         use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -126,13 +126,13 @@ impl Key {
         agrees("kid") && ["x5t", "x5t#S256"].into_iter().all(|name| self.parameters[name].is_null() || agrees(name))
     }
 
-    /// A program without the feature `jwt` is not a server, and accepts no token.
-    #[cfg(not(feature = "jwt"))]
+    /// A program without the feature `tls` is not a server, and accepts no token.
+    #[cfg(not(feature = "tls"))]
     fn verify(&self, _: &str, _: &[u8], _: Vec<u8>) -> Option<()> {
         None
     }
 
-    #[cfg(feature = "jwt")]
+    #[cfg(feature = "tls")]
     fn verify(&self, algorithm: &str, message: &[u8], signature: Vec<u8>) -> Option<()> {
         use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED, UnparsedPublicKey};
         use jsonwebtoken::DecodingKey;

@@ -1,0 +1,26 @@
+//! Selects the truststore entries for a driver that treats every entry as an authority.
+
+use super::restrictions::check_anchor;
+use crate::certificate::Certificate;
+use crate::store;
+
+/// Returns the authorities in a PEM file, or its only self-signed certificate, as DER.
+///
+/// # Errors
+/// The file is malformed, has neither, or has a self-signed certificate whose owner could impersonate other servers.
+pub fn select(pem: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    // Text between the blocks can have any encoding.
+    let entries = store::read(format!("\n{}", String::from_utf8_lossy(pem)).as_bytes(), None, None);
+    let mut encoded = entries.map_err(|error| error.to_string())?.certificates;
+    encoded.sort();
+    encoded.dedup();
+    let mut usable: Vec<_> = encoded.iter().filter_map(|entry| Certificate::parse(entry)).collect();
+    usable.retain(|entry| entry.is_self_issued() || check_anchor(entry).is_ok());
+    match usable.iter().find(|entry| check_anchor(entry).is_err()) {
+        Some(entry) if usable.len() > 1 => {
+            Err(format!("`{}` is not an authority; remove it, or make it the only certificate", entry.label()))
+        }
+        None if usable.is_empty() => Err("no authority found; add the issuer of the server's certificate".to_owned()),
+        _ => Ok(usable.iter().map(|entry| entry.as_raw().to_vec()).collect()),
+    }
+}
