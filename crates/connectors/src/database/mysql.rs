@@ -6,6 +6,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder, SslOpts};
 use ottla_env::{fs, time};
+use ottla_security::ssl::anchors;
 
 use super::DatabaseError;
 
@@ -107,11 +108,16 @@ impl Login {
     }
 
     fn ssl(&self) -> io::Result<SslOpts> {
-        let trusted = self.trusted.as_deref().map(pem).transpose()?;
         let identity = self.identity.as_deref().map(pem).transpose()?;
         let checks = matches!(self.ssl_mode, SslMode::VerifyCa | SslMode::VerifyIdentity);
+        let trusted = match self.trusted.as_deref() {
+            Some(path) if checks => anchors::select(&pem(path)?)
+                .map_err(|cause| io::Error::new(ErrorKind::InvalidInput, format!("truststore {path}: {cause}")))?,
+            Some(path) => vec![pem(path)?],
+            None => Vec::new(),
+        };
         Ok(SslOpts::default()
-            .with_disable_built_in_roots(trusted.is_some())
+            .with_disable_built_in_roots(self.trusted.is_some())
             .with_root_certs(trusted.into_iter().map(Into::into).collect())
             .with_client_identity(identity.map(|pem| ClientIdentity::new(pem.clone().into(), pem.into())))
             .with_danger_accept_invalid_certs(!checks)
