@@ -86,7 +86,8 @@ impl Traffic {
         }
     }
 
-    /// Removes all entries, and returns an event for each that was repeated. Only the time of the first access is known.
+    /// Removes all entries, and returns an event for each that was repeated. Only the time of the first access is
+    /// known.
     pub(crate) fn drain(&self) -> impl Iterator<Item = Event> {
         let entries = self.shards.iter().flat_map(|shard| std::mem::take(&mut *shard.0.lock()));
         entries

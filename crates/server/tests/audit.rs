@@ -1,5 +1,7 @@
 //! The audit log of nodes and standalone servers, and `ottla audit`.
 
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
 use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_http::basic_authorization;

@@ -10,8 +10,9 @@ macro_rules! settable {
                 Self::ROWS.iter().map(|row| row.name).chain(<$Part>::names()).collect()
             }
 
-            /// Sets properties, and resolves references such as `${env:PASSWORD}` with the `config.providers` among them.
-            /// Use [`Self::set`] for untrusted properties, because providers read files and environment variables.
+            /// Sets properties, and resolves references such as `${env:PASSWORD}` with the `config.providers` among
+            /// them. Use [`Self::set`] for untrusted properties, because providers read files and environment
+            /// variables.
             ///
             /// # Errors
             /// Those of [`Self::set`], and when a reference cannot be resolved.

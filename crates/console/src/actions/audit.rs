@@ -78,7 +78,8 @@ pub async fn search_audit_log(admin: &Admin, mut conditions: Value) -> Result<Re
     serde_json::from_slice(&response).map_err(|error| Fault::new(StatusCode::BAD_GATEWAY, error.to_string()))
 }
 
-/// Describes an action for the audit log. Properties are listed by name, because only their server knows the secret ones.
+/// Describes an action for the audit log. Properties are listed by name, because only their server knows the secret
+/// ones.
 pub(crate) fn audited(action: &Action, arguments: Option<&Arguments>) -> ottla_audit::Action {
     let Some(arguments) = arguments else { return ottla_audit::Action::new(action.name, "", "") };
     let Value::Object(mut details) = shown(action, arguments, &Secrets::default()) else {

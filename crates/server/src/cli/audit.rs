@@ -61,7 +61,8 @@ pub(super) async fn run(args: AuditArgs) -> anyhow::Result<ExitCode> {
         "resource": args.resource, "principal": args.user, "operation": args.operation, "kind": args.kind,
         "outcome": args.outcome, "since_ms": args.since, "until_ms": args.until, "limit": args.limit,
     });
-    let report = search_audit_log(&args.connect.admin().await?, conditions).await?;
+    let admin = args.connect.admin().await?;
+    let report = search_audit_log(&admin, conditions).await?;
     args.output.show(&report, || vec![table(&report)])?;
     if report.truncated {
         note("more events match: raise --limit, or set --until to see older ones");

@@ -124,7 +124,7 @@ fn group_acls_apply_on_brokers_and_controllers() {
             assert_eq!(deleted.unwrap_err().code(), Some(ErrorCode::TopicAuthorizationFailed), "{groups:?}");
             assert_eq!(user.create_delegation_token(None, &[], None).await.is_err(), groups.contains(&"interns"));
         }
-        let sees_topic = async || member.metadata(None).await.unwrap().topics.contains_key("orders");
+        let sees_topic = async || !member.list_topics().await.unwrap().is_empty();
         eventually("the member sees the topic", &sees_topic).await;
         security.set_bearer_token(issuer.token(&[]).into());
         eventually("the next token replaces the groups", async || !sees_topic().await).await;
