@@ -12,6 +12,8 @@ use crate::event::{Event, Series};
 
 /// The changes that were running when the file was last written.
 const RUNNING: &str = "audit-running.jsonl";
+/// Exists while events are missing from the files. It is empty, so that it can be created on a full disk.
+const INCOMPLETE: &str = "audit-incomplete";
 /// Minimum number of files in a full series.
 const MIN_FILES: u64 = 8;
 /// Maximum size of a file, in bytes. A search reads one file at a time.
@@ -27,6 +29,7 @@ pub(crate) struct Files {
     unsynced: BTreeSet<PathBuf>,
     has_new_files: bool,
     has_running: bool,
+    pub(crate) is_incomplete: bool,
 }
 
 /// A file of a series.
@@ -51,6 +54,7 @@ impl Files {
             unsynced: BTreeSet::new(),
             has_new_files: false,
             has_running: !running.is_empty(),
+            is_incomplete: fs::exists(dir.join(INCOMPLETE)),
         };
         for (series, number) in fs::read_dir(dir)?.iter().filter_map(|entry| parse_name(&entry.name)) {
             let bytes = fs::file_len(files.path(series, number))?;
@@ -127,6 +131,17 @@ impl Files {
         Ok(())
     }
 
+    /// Notes for the next start whether events are missing.
+    pub(crate) fn set_incomplete(&mut self, is_incomplete: bool) -> io::Result<()> {
+        match (self.is_incomplete, is_incomplete) {
+            (false, true) => mark_incomplete(&self.dir)?,
+            (true, false) => self.sync().and_then(|()| unless_missing(fs::remove_file(self.dir.join(INCOMPLETE))))?,
+            _ => {}
+        }
+        self.is_incomplete = is_incomplete;
+        Ok(())
+    }
+
     /// Makes the appended lines durable.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         while let Some(path) = self.unsynced.pop_first() {
@@ -134,6 +149,10 @@ impl Files {
         }
         if std::mem::take(&mut self.has_new_files) { fs::sync_dir(&self.dir) } else { Ok(()) }
     }
+}
+
+pub(crate) fn mark_incomplete(dir: &Path) -> io::Result<()> {
+    File::create(dir.join(INCOMPLETE)).and_then(|_| fs::sync_dir(dir))
 }
 
 fn parse_name(name: &str) -> Option<(Series, u64)> {

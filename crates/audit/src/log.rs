@@ -12,14 +12,16 @@ use ottla_metrics::{Exposition, Kind as MetricKind};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
-use crate::event::{Event, Kind, Outcome, Series};
-use crate::files::Files;
+use crate::event::{Action, Event, Kind, Outcome, Series};
+use crate::files::{Files, mark_incomplete};
 use crate::queue::{Queue, log_lines};
 use crate::search::{self, Query, Report, Warning};
 use crate::traffic::Traffic;
 
 /// Interval at which the counts of repeated events are written.
 const COUNT_INTERVAL: Duration = Duration::from_secs(600);
+/// The same for a standalone server, whose counts a search cannot request.
+const FORWARDED_COUNT_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time from a write to its sync, and the first delay after a failure.
 const SYNC_DELAY: Duration = Duration::from_secs(1);
 /// The delay after a failure doubles up to this limit.
@@ -77,13 +79,31 @@ impl AuditLog {
     /// If the directory cannot be created or read.
     pub fn open(node: i32, dir: &Path, max_bytes: u64) -> io::Result<Self> {
         let (files, interrupted) = task::blocking_here(|| Files::open(dir, max_bytes))?;
+        let was_incomplete = files.is_incomplete;
         let shared = Shared::new(Some((node, Mutex::new(files))));
+        if was_incomplete {
+            let cause = "the audit log was disabled or could not be written before the node restarted".to_owned();
+            let action = Action::new("DropEvents", "AuditLog", "");
+            let gap = shared.stamp(Event { kind: Kind::Gap, action, error: Some(cause), count: 1, ..Event::default() });
+            for series in [Series::Changes, Series::Attempts, Series::Access] {
+                shared.update(|queue| queue.push(series, &gap));
+            }
+        }
         for event in &interrupted {
             shared.update(|queue| queue.push(Series::Unconfirmed, event));
         }
         let write = |shared: Arc<Shared>, syncs| task::blocking("audit log", move || shared.write(syncs));
         task::spawn("audit log", Arc::clone(&shared).run(write));
         Ok(Self(Some(shared)))
+    }
+
+    /// A disabled log. If it is enabled again in this directory, searches report the gap.
+    #[must_use]
+    pub fn disabled(dir: &Path) -> Self {
+        if let Err(error) = task::blocking_here(|| mark_incomplete(dir)) {
+            tracing::warn!(%error, "cannot record that the audit log is disabled");
+        }
+        Self::default()
     }
 
     /// Starts the log of a standalone server. Events go to the server log, and as JSON lines to `send`, which is
@@ -124,6 +144,10 @@ impl AuditLog {
         let event = shared.stamp(event);
         shared.update(|queue| match (event.kind, event.outcome) {
             (Kind::Change, Outcome::Success | Outcome::Partial) => queue.push(Series::Changes, &event),
+            // Searches for logins do not read the series with the changes.
+            (Kind::Gap, _) => {
+                [Series::Services, Series::Attempts].into_iter().for_each(|series| queue.count(series, event.clone()))
+            }
             _ => queue.count(Series::of(&event), event),
         });
     }
@@ -299,14 +323,15 @@ impl Shared {
 
     /// The writer. It calls `write` whenever there is something new, and tells it whether to sync.
     async fn run<F: Future<Output = io::Result<()>>>(self: Arc<Self>, write: impl Fn(Arc<Self>, bool) -> F) {
-        let (mut count_at, mut sync_at) = (Instant::now() + COUNT_INTERVAL, None::<Instant>);
+        let interval = if self.node.is_some() { COUNT_INTERVAL } else { FORWARDED_COUNT_INTERVAL };
+        let (mut count_at, mut sync_at) = (Instant::now() + interval, None::<Instant>);
         let mut retry_delay = SYNC_DELAY;
         loop {
             let wait = sync_at.unwrap_or(count_at).saturating_duration_since(Instant::now());
             let _ = time::timeout(wait, self.wake.notified()).await;
             let now = Instant::now();
             if now >= count_at {
-                count_at = now + COUNT_INTERVAL;
+                count_at = now + interval;
                 self.push_counts();
             }
             let is_closing = self.progress.borrow().is_closing;
@@ -354,6 +379,12 @@ impl Shared {
     fn write(&self, syncs: bool) -> io::Result<()> {
         let Some((_, files)) = &self.node else { return Ok(()) };
         let mut files = files.lock();
+        let written = self.write_to(&mut files, syncs);
+        let is_incomplete = self.has_unwritten() && (written.is_err() || files.is_incomplete);
+        written.and(files.set_incomplete(is_incomplete))
+    }
+
+    fn write_to(&self, files: &mut Files, syncs: bool) -> io::Result<()> {
         let max_bytes = usize::try_from(files.max_file_bytes()).unwrap_or(usize::MAX);
         // A change that is no longer running at this point is among the lines that are appended first.
         let running = self.queue.lock().running();

@@ -37,7 +37,7 @@ pub enum Request {
 pub struct Query {
     /// The category; `None` for all.
     pub kind: Option<Kind>,
-    /// The name of the resource, or a prefix followed by `*`.
+    /// The name of the resource in any case, or a prefix followed by `*`. `TYPE:` may precede it.
     pub resource: Option<String>,
     /// The principal, with or without `User:`.
     pub principal: Option<String>,
@@ -65,13 +65,22 @@ impl Query {
 
     fn matches(&self, event: &Event) -> bool {
         let Event { action, principal, .. } = event;
-        let is_resource = |name: &str| match name.strip_suffix('*') {
-            Some(prefix) => action.resource.starts_with(prefix),
-            None => action.resource == name,
+        let is_named = |name: &str| match name.strip_suffix('*') {
+            Some(prefix) => action.resource.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix)),
+            None => action.resource.eq_ignore_ascii_case(name),
+        };
+        let is_resource = |text: &str| {
+            let typed = text
+                .split_at_checked(action.resource_type.len())
+                .filter(|(kind, _)| kind.eq_ignore_ascii_case(&action.resource_type));
+            is_named(text) || typed.and_then(|(_, rest)| rest.strip_prefix(':')).is_some_and(is_named)
         };
         let is_principal = |name: &str| principal == name || principal.strip_prefix("User:") == Some(name);
+        // `DeleteTopics` also finds the console's `delete_topic`.
+        let letters = |name: &str| name.replace('_', "").to_lowercase();
         let is_operation = |part: &str| {
-            part.len() <= action.operation.len() && action.operation.to_lowercase().contains(&part.to_lowercase())
+            part.len() <= 2 * action.operation.len()
+                && letters(&action.operation).contains(letters(part).trim_end_matches('s'))
         };
         self.overlaps(event)
             && self.kind.is_none_or(|kind| kind == event.kind)
@@ -116,7 +125,11 @@ impl Report {
     /// Adds another result, and keeps the newest events.
     pub fn merge(&mut self, other: Self, query: &Query) {
         self.events.extend(other.events);
-        self.warnings.extend(other.warnings);
+        for warning in other.warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
         self.unavailable.extend(other.unavailable);
         self.truncated |= other.truncated;
         // Up to half of the events are copies, which `finish` removes.
@@ -144,6 +157,8 @@ impl Report {
 
     fn keep_newest(&mut self, limit: usize) {
         self.events.sort_by_key(|event| event.time_ms);
+        // Several series report the same gap.
+        self.events.dedup_by(|later, earlier| later.kind == Kind::Gap && later == earlier);
         self.truncated |= self.events.len() > limit;
         self.events.drain(..self.events.len().saturating_sub(limit));
     }

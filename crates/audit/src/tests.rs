@@ -166,6 +166,29 @@ fn events_are_kept_while_the_files_cannot_be_written() {
 }
 
 #[test]
+fn a_restart_reports_that_the_log_was_disabled_or_failing() {
+    for was_disabled in [true, false] {
+        in_directory(async |dir| {
+            let log = if was_disabled { AuditLog::disabled(dir) } else { AuditLog::open(1, dir, LIMIT).unwrap() };
+            let obstacle = dir.join("audit-changes-0000000000.jsonl");
+            fs::create_dir_all(&obstacle).unwrap();
+            log.record(deletion("orders", Outcome::Success));
+            log.close().await;
+            fs::remove_dir_all(obstacle).unwrap();
+            for kind in [Kind::Change, Kind::Login] {
+                let log = AuditLog::open(1, dir, LIMIT).unwrap();
+                let report = log.search(&Query { kind: Some(kind), ..Query::default() }).await.unwrap();
+                assert!(
+                    matches!(&report.warnings[..], [only] if only.message.contains("disabled or could not be written"))
+                );
+                log.close().await;
+            }
+            assert!(!fs::exists(dir.join("audit-incomplete")));
+        });
+    }
+}
+
+#[test]
 fn a_search_returns_the_newest_matches_and_reports_further_ones() {
     in_directory(async |dir| {
         let line = |n| Event { time_ms: n, ..deletion(&format!("topic-{n}"), Outcome::Success) }.line();
@@ -176,6 +199,8 @@ fn a_search_returns_the_newest_matches_and_reports_further_ones() {
             (json!({ "limit": 2 }), vec![1998, 1999], true),
             (json!({ "resource": "topic-7", "principal": "alice", "operation": "delete" }), vec![7], false),
             (json!({ "resource": "topic-7*", "since_ms": 8, "until_ms": 71, "limit": 2 }), vec![70, 71], false),
+            (json!({ "resource": "topic:TOPIC-7", "operation": "delete_topic" }), vec![7], false),
+            (json!({ "resource": "Group:topic-7" }), vec![], false),
             (json!({ "principal": "User:bob" }), vec![], false),
             (json!({ "outcome": "denied" }), vec![], false),
             (json!({ "kind": "login" }), vec![], false),

@@ -38,6 +38,8 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
     let mut omitted = Omitted::default();
     requests::write(&server.counters, now_ms, out);
     cluster::write(server, out);
+    out.metric("ottla_oauthbearer_keys_missing", Kind::Gauge, "1 if a listener has no keys of its identity provider.")
+        .plain(server.security.lacks_provider_keys());
     if let Some(broker) = broker {
         let mut online = broker.replicas.online();
         online.sort_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));

@@ -79,7 +79,7 @@ impl Api {
             outcome
         };
         let outcome = Box::pin(run).await;
-        if pending.is_none() && outcome.as_ref().is_err_and(|fault| fault.status() == StatusCode::FORBIDDEN) {
+        if outcome.as_ref().is_err_and(|fault| fault.status() == StatusCode::FORBIDDEN) {
             auditor.log.record(auditor.event(Kind::Denial, audited).with(Outcome::Denied, None));
         }
         auditor.finish(pending, &outcome).await;

@@ -164,7 +164,7 @@ impl Users {
         let failure = |user, cause: &str| Failure { mechanism: BEARER, user, cause: cause.to_owned() };
         let tokens =
             self.tokens.as_ref().ok_or_else(|| failure(None, "authentication.method does not include BEARER"))?;
-        let (identity, groups) = tokens.verify(token).map_err(|error| failure(None, &error.explain(token)))?;
+        let (identity, groups) = tokens.verify(token).map_err(|error| failure(None, &tokens.explain(&error, token)))?;
         if !self.roles.is_empty() && !self.roles.iter().any(|role| groups.contains(role)) {
             return Err(failure(Some(identity.user), "the token has none of the groups in authentication.roles"));
         }

@@ -27,6 +27,11 @@ pub trait Tokens: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// If the token is not accepted.
     fn verify(&self, token: &str) -> Result<(TokenIdentity, Arc<[String]>), TokenError>;
+
+    /// The cause of a rejection and its remedy, for the log.
+    fn explain(&self, error: &TokenError, token: &str) -> String {
+        error.explain(token)
+    }
 }
 
 /// The verified token of a request, in its extensions.
@@ -86,6 +91,19 @@ impl Provider {
 impl Tokens for Provider {
     fn verify(&self, token: &str) -> Result<(TokenIdentity, Arc<[String]>), TokenError> {
         self.verifier.verify(token)
+    }
+
+    fn explain(&self, error: &TokenError, token: &str) -> String {
+        if self.verifier.keys.current().is_empty() {
+            return format!(
+                "no keys have been fetched; check {PREFIX}jwks.endpoint.url and {PREFIX}ssl.truststore.location"
+            );
+        }
+        if *error == TokenError::Time {
+            error.to_string()
+        } else {
+            error.explain(token).replace("sasl.oauthbearer.", PREFIX)
+        }
     }
 }
 

@@ -12,10 +12,10 @@ pub(crate) fn open(config: &BrokerConfig) -> anyhow::Result<AuditLog> {
         let given = config.settings.get(name).map(|setting| setting.value.trim()).filter(|value| !value.is_empty());
         given.or_else(|| broker::row(name)?.default)
     };
-    if value("ottla.audit.log.enable").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
-        return Ok(AuditLog::default());
-    }
     let dir = value("ottla.audit.log.dir").unwrap_or(&config.metadata_log_dir);
+    if value("ottla.audit.log.enable").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
+        return Ok(AuditLog::disabled(Path::new(dir)));
+    }
     let max_bytes =
         value("ottla.audit.log.max.bytes").unwrap_or_default().parse().context("ottla.audit.log.max.bytes")?;
     AuditLog::open(config.node_id, Path::new(dir), max_bytes)

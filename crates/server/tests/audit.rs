@@ -86,6 +86,7 @@ fn changes_name_their_author_also_after_a_crash() {
             search(server, "admin", "orders --operation config")[0]["details"],
             json!({ "retention.ms": "5000" })
         );
+        assert_eq!(search(server, "admin", "kitchen --operation commit")[0]["details"]["orders-0"], 0);
         let refused = run(server, "alice", "audit");
         assert!(refused.code == Some(1) && refused.stderr.contains("Alter permission"), "{}", refused.stderr);
     });

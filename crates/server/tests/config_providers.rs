@@ -110,10 +110,10 @@ fn errors_do_not_contain_resolved_values() {
         ("server", node),
         ("doctor", node),
         ("storage info --config", node),
-        ("schema-registry", "kafkastore.timeout.ms"),
-        ("doctor", "kafkastore.timeout.ms"),
+        ("schema-registry", "kafkastore.topic.replication.factor"),
+        ("doctor", "kafkastore.topic.replication.factor"),
         ("rest-proxy", "consumer.request.timeout.ms"),
-        ("sql-server", "ksql.streams.commit.interval.ms"),
+        ("sql-server", "ksql.internal.topic.replicas"),
         ("connect distributed", "offset.flush.interval.ms"),
         ("topic list --command-config", "request.timeout.ms"),
     ] {

@@ -19,6 +19,7 @@ use ottla_protocol::messages::offset_commit_request::{
 use ottla_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
+use serde_json::Value;
 
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::security::authorizer::{Operation, Resource};
@@ -36,13 +37,31 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         let commit = commit_of(cx, &request, topics);
         fill(&mut verdicts, cx.broker.groups.request(request.group_id, commit).await);
     }
-    // An offset reset is the same request as a commit of a consumer that has not joined its group.
-    if request.generation_id_or_member_epoch < 0 && verdicts.iter().flatten().any(|code| *code == Some(ErrorCode::None))
-    {
-        let action = Action::new(cx.api.name(), "Group", request.group_id);
-        cx.server.audit.count(cx.connection.event(Kind::Change, action).with(Outcome::Success, None));
+    if request.generation_id_or_member_epoch < 0 && cx.server.audit.is_enabled() {
+        audit(cx, &request, &verdicts);
     }
     answer(cx, &request, &verdicts)
+}
+
+/// An offset reset is the same request as a commit of a consumer that has not joined its group. The offsets are recorded
+/// only for the client IDs of administrative tools, so that the commits of a consumer share one event.
+fn audit(cx: &BrokerRequest, request: &OffsetCommitRequest<'_>, verdicts: &Verdicts) {
+    let is_tool =
+        cx.client_id().is_some_and(|id| id.starts_with("adminclient-") || ["ottla", "ottla-console"].contains(&id));
+    let (image, mut details) = (cx.server.image(), Value::Null);
+    for (topic, row) in request.topics.iter().zip(verdicts) {
+        let name = image.topics.by_id(topic.topic_id).map_or(topic.name, |known| &known.name);
+        for (partition, _) in topic.partitions.iter().zip(row).filter(|(_, code)| **code == Some(ErrorCode::None)) {
+            match is_tool {
+                true => details[format!("{name}-{}", partition.partition_index)] = partition.committed_offset.into(),
+                false => details[name] = "committed".into(),
+            }
+        }
+    }
+    if !details.is_null() {
+        let action = Action::new(cx.api.name(), "Group", request.group_id).with(details);
+        cx.server.audit.count(cx.connection.event(Kind::Change, action).with(Outcome::Success, None));
+    }
 }
 
 /// Separates unknown and unauthorized partitions from those to commit.

@@ -146,6 +146,14 @@ impl NodeSecurity {
         Some(&self.listeners.get(listener)?.sasl.as_ref()?.bearer.as_ref()?.0)
     }
 
+    /// Whether a listener rejects all tokens, because it has no keys of its identity provider.
+    pub(crate) fn lacks_provider_keys(&self) -> bool {
+        self.listeners
+            .keys()
+            .filter_map(|name| self.token_verifier(name))
+            .any(|tokens| tokens.keys.current().is_empty())
+    }
+
     /// Whether any listener reads the groups of tokens.
     pub(crate) fn reads_groups(&self) -> bool {
         self.listeners.keys().filter_map(|name| self.token_verifier(name)).any(|tokens| tokens.groups_claim.is_some())

@@ -9,8 +9,8 @@ const parameters = (details = {}) => typeof details === "object" ? Object.entrie
 const warning = (text) => h("p", { class: "notice warn", role: "alert" }, text);
 
 const COLUMNS = [
-  { name: "Time", value: (e) => e.time_ms, cell: (e) => time(e.time_ms) },
-  { name: "Principal", value: (e) => e.principal || "–", class: "name" },
+  { name: "Local time", value: (e) => e.time_ms, cell: (e) => time(e.time_ms) },
+  { name: "Principal", value: (e) => e.principal || "–" },
   { name: "Address", value: (e) => e.address ?? "–", wide: true },
   { name: "Server", value: (e) => e.reported_by ? `${e.server} (reported by ${e.reported_by})` : `${e.server} ${e.node ?? ""}`, wide: true },
   { name: "Operation", value: (e) => e.operation },
@@ -27,6 +27,7 @@ export async function show() {
   const kinds = Object.entries(KINDS).map(([value, text]) => h("option", { value, selected: value === given.get("kind") }, text));
   const form = h("form", { class: "bar", submit(event) { event.preventDefault(); search(); } },
     input("resource", "Resource", "orders, or orders*"), input("principal", "Principal", "alice"), input("operation", "Operation", "delete"),
+    h("label", {}, "Outcome", h("select", { name: "outcome", change: () => search() }, ["", ...Object.keys(COLORS)].map((value) => h("option", { value, selected: value === given.get("outcome") }, value || "any")))),
     h("label", {}, "Kind", h("select", { name: "kind", change: () => search() }, kinds)), h("button", { class: "main" }, "Search"));
   let latest = 0;
   async function search(limit) {

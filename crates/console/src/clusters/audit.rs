@@ -141,8 +141,7 @@ fn of_one(kind: Option<Kind>, value: &Value) -> Value {
 /// A text up to its first possible secret, such as a statement with the password of a connector.
 fn of_text(value: &Value) -> Value {
     let Some(text) = value.as_str() else { return value.clone() };
-    let end =
-        secret_at(text).into_iter().chain(connector_properties_at(text)).fold(text.len().min(LONGEST), usize::min);
+    let end = secret_at(text).into_iter().chain(private_part_at(text)).fold(text.len().min(LONGEST), usize::min);
     let end = (0..=end).rev().find(|end| text.is_char_boundary(*end)).unwrap_or_default();
     match text.split_at(end) {
         (_, "") => value.clone(),
@@ -151,8 +150,16 @@ fn of_text(value: &Value) -> Value {
     }
 }
 
+/// Position of the first connector properties or inserted values in SQL statements.
+pub(super) fn private_part_at(text: &str) -> Option<usize> {
+    let lowercase = text.to_ascii_lowercase();
+    let mut ends = lowercase.match_indices("values").map(|(at, word)| at + word.len());
+    let values = ends.find(|end| text[*end..].starts_with(|next: char| next.is_whitespace() || "(/".contains(next)));
+    values.into_iter().chain(connector_properties_at(text)).min()
+}
+
 /// Position of the properties in a `CREATE CONNECTOR` statement. The console does not parse SQL, so it hides them all.
-pub(super) fn connector_properties_at(text: &str) -> Option<usize> {
+fn connector_properties_at(text: &str) -> Option<usize> {
     let text = text.to_ascii_lowercase();
     ["create", "connector", "("].iter().try_fold(0, |at, word| Some(at + text.get(at..)?.find(word)? + word.len()))
 }
@@ -165,6 +172,12 @@ mod tests {
     fn logged(action: &str, arguments: &Value) -> Value {
         let action = actions::find(action).unwrap();
         shown(action, &Arguments::read(action.parameters, arguments).unwrap(), &Secrets::default())
+    }
+
+    #[test]
+    fn inserted_values_are_hidden() {
+        assert_eq!(of_text(&json!("INSERT INTO s VALUES ('a');")), "INSERT INTO s VALUES[hidden]");
+        assert_eq!(of_text(&json!("values-by-day")), "values-by-day");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use ottla_config::secrets::{HIDDEN, Secrets};
 use ottla_env::time;
 use serde_json::{Map, Value, json};
 
-use super::audit::{connector_properties_at, shown};
+use super::audit::{private_part_at, shown};
 use super::logins::Logins;
 use super::roles::Person;
 use crate::actions::{Action, Effect};
@@ -100,8 +100,8 @@ impl Visitor {
         }
         let arguments = arguments?;
         self.logins.audit.write(&line(&fields, "begun", None)).await?;
-        let has_connector = arguments.text("statements").is_some_and(|text| connector_properties_at(&text).is_some());
-        Ok((arguments, Some(Entry { fields, secrets: (!has_connector).then_some(secrets) })))
+        let is_private = arguments.text("statements").is_some_and(|text| private_part_at(&text).is_some());
+        Ok((arguments, Some(Entry { fields, secrets: (!is_private).then_some(secrets) })))
     }
 
     /// Writes the outcome of an action to the audit log.

@@ -43,7 +43,9 @@ impl TokenError {
     pub fn explain(&self, token: &str) -> String {
         let remedy = match self {
             Self::Malformed => "use a signed JWT of at most 16 KiB, without a `crit` header or repeated names",
-            Self::UnknownKey => "check that sasl.oauthbearer.jwks.endpoint.url lists its `kid` as a signing key",
+            Self::UnknownKey => {
+                "check that the keys could be fetched, and that sasl.oauthbearer.jwks.endpoint.url lists its `kid` as a signing key"
+            }
             Self::Signature => {
                 "check that it has a `kid`, and is signed with RSA of 2048 bits or more, ECDSA or Ed25519"
             }

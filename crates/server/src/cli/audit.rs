@@ -95,8 +95,14 @@ fn table(report: &Report) -> Table {
             plain(&json!(event.outcome)),
             details(event),
         ];
-        // A line break in a name must not look like another event.
-        table.row(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell.replace(['\n', '\t'], " ") }));
+        // A line break or a change of direction in a name must not imitate another event.
+        table.row(cells.map(|cell| {
+            if cell.is_empty() {
+                "-".to_owned()
+            } else {
+                cell.replace(|c| matches!(c, '\n' | '\t' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'), " ")
+            }
+        }));
     }
     table
 }

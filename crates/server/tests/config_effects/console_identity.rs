@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::http_principals::{AUTHORIZER, add, allow, create};
 use super::sasl::{PLAIN, login};
 use crate::support::http::{address, send_as};
-use crate::support::{eventually, with_node};
+use crate::support::{eventually, ottla, with_node};
 
 const ANONYMOUS_SUPER_USER: [(&str, &str); 3] =
     [AUTHORIZER[0], ("super.users", "User:admin;User:ANONYMOUS"), ("ottla.http.listener", "127.0.0.1:0")];
@@ -31,6 +31,8 @@ fn a_user_with_a_password_has_only_her_own_permissions() {
             let admin = Admin::connect(&login(&node, "PLAIN", "admin", "admin-secret")).await.unwrap();
             create(&admin, &["orders", "secret"]).await;
             add(&admin, &[allow("alice", Operation::Read, ResourceType::Topic, "orders")]).await;
+            let doctor = ottla(["doctor".as_ref(), node.server.properties_file().as_os_str(), "-ojson".as_ref()]);
+            assert_eq!(doctor.stdout.contains("anonymous-console"), method == "NONE", "{}", doctor.stdout);
             for (login, request, body, status) in [
                 ("alice:alice-secret", "GET /api/topics/secret/records", Value::Null, 403),
                 ("alice:alice-secret", "POST /api/topics/orders/delete", json!({}), 403),

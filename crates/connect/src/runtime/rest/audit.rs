@@ -41,5 +41,8 @@ pub(super) fn action(call: &Call<'_>) -> Option<Action> {
 /// The class and the property names of a configuration. Any other value can be a secret.
 fn summary(config: &Value) -> Value {
     let names: Vec<&String> = config.as_object().into_iter().flat_map(|config| config.keys()).collect();
-    json!({ "connector.class": config["connector.class"].as_str(), "properties": names })
+    match config["connector.class"].as_str() {
+        Some(class) => json!({ "connector.class": class, "properties": names }),
+        None => json!({ "properties": names }),
+    }
 }

@@ -21,6 +21,8 @@ pub(in crate::cli) struct Facts {
     pub(super) lost_majority: Option<LostMajority>,
     pub(super) clocks: Vec<Clock>,
     pub(super) certificates: Vec<Certificates>,
+    /// The metrics without labels whose value is 1, by broker.
+    pub(super) flags: BTreeMap<i32, BTreeSet<String>>,
     pub(super) disks: Vec<Disk>,
     /// Running nodes of this machine.
     pub(super) processes: Vec<Process>,

@@ -21,7 +21,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
                 false => Finding::warning(CHECK, [of_node.node.clone()], seen),
             };
             findings.push(finding.because("TLS connections that depend on an expired certificate fail.").remedy(
-                "renew it, or remove it if it is unused; no restart is needed after you replace the file named by",
+                "renew it, or remove it if it is unused; no restart is needed after you replace the file that contains it, which is named by this property or by one with a listener prefix",
                 format!("ssl.{store}.location"),
             ));
         }

@@ -1,11 +1,56 @@
 //! Listeners that anybody may use, and passwords that anybody may read.
 
-use super::super::facts::{Facts, Node};
+use super::super::facts::{self, Facts, Node};
 use super::super::finding::Finding;
 use super::addresses::{is_loopback, parts};
 
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {
-    facts.nodes.iter().flat_map(|node| [without_authorizer(node), readable_passwords(node)]).flatten().collect()
+    let of_nodes = facts
+        .nodes
+        .iter()
+        .flat_map(|node| [without_authorizer(node), readable_passwords(node), anonymous_console(node)]);
+    of_nodes.flatten().chain(failures(facts)).collect()
+}
+
+/// Failures that brokers report in their metrics.
+fn failures(facts: &Facts) -> impl Iterator<Item = Finding> {
+    let with = |metric: &'static str| {
+        facts.flags.iter().filter(move |(_, flags)| flags.contains(metric)).map(|(id, _)| [facts::broker(*id)])
+    };
+    let search = "find the cause in the broker's log, under";
+    let audit = with("ottla_audit_log_failing").map(move |on| {
+        Finding::serious("audit-log", on, "the audit log cannot be written")
+            .because("A restart loses the events that are waiting in memory.")
+            .remedy(search, "audit_log_failing")
+    });
+    let keys = with("ottla_oauthbearer_keys_missing").map(move |on| {
+        Finding::serious("identity-provider", on, "the broker has no keys of the identity provider")
+            .because("It rejects all tokens.")
+            .remedy(search, "keys_unavailable")
+    });
+    audit.chain(keys)
+}
+
+/// Brokers hide `super.users`, so this applies only to a properties file.
+fn anonymous_console(node: &Node) -> Option<Finding> {
+    let config = &node.config;
+    config.get("authorizer.class.name").and(config.get("ottla.http.listener"))?;
+    let is = |name: &str, value| {
+        config.get(&format!("ottla.http.listener.{name}")).unwrap_or("none").eq_ignore_ascii_case(value)
+    };
+    let is_open = is("authentication.method", "none")
+        && !is("ssl.client.auth", "required")
+        && !is("ssl.client.authentication", "required");
+    let is_super_user = config.get("super.users")?.split(';').any(|user| user.trim() == "User:ANONYMOUS");
+    (is_open && is_super_user && !config.is("ottla.console.access", "none")).then(|| {
+        Finding::warning(
+            "anonymous-console",
+            [node.source.name()],
+            "the console has no users, and User:ANONYMOUS is a super user",
+        )
+        .because("If a broker listener has no authentication, anyone who can open the console has all permissions.")
+        .set("ottla.http.listener.authentication.method=BASIC")
+    })
 }
 
 /// Names of the listeners that other machines reach, with their security protocols.

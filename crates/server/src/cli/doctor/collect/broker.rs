@@ -1,5 +1,6 @@
 //! A look at one broker: its address, its configuration, its disks, its clock, and its process if it runs here.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use ottla_balance::hidden_topics;
@@ -23,6 +24,7 @@ pub(super) struct Seen {
     disks: Vec<Disk>,
     clock: Option<Clock>,
     certificates: Certificates,
+    flags: BTreeSet<String>,
     process: Option<Process>,
     kernel: Option<Kernel>,
     not_checked: Vec<String>,
@@ -31,6 +33,7 @@ pub(super) struct Seen {
 impl Seen {
     pub(super) fn add_to(self, collected: &mut Collected) {
         let facts = &mut collected.facts;
+        facts.flags.insert(self.broker.id, self.flags);
         facts.brokers.push(self.broker);
         facts.nodes.extend(self.node);
         facts.disks.extend(self.disks);
@@ -52,6 +55,7 @@ pub(super) async fn look(admin: Admin, cluster_id: String, found: DescribedBroke
         disks: Vec::new(),
         clock: None,
         certificates: Certificates::default(),
+        flags: BTreeSet::new(),
         process: None,
         kernel: None,
         not_checked: Vec::new(),
@@ -78,6 +82,12 @@ pub(super) async fn look(admin: Admin, cluster_id: String, found: DescribedBroke
         }
         let config = admin.cluster().config();
         let metrics = seen.read_metrics(&address, is_local, config).await.unwrap_or_default();
+        seen.flags = metrics
+            .lines()
+            .filter(|line| !line.contains('{'))
+            .filter_map(|line| line.strip_suffix(" 1"))
+            .map(str::to_owned)
+            .collect();
         seen.certificates =
             certificates::of_broker(facts::broker(id), seen.node.as_ref(), &metrics, &address, config).await;
     }

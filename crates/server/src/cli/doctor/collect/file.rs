@@ -37,6 +37,10 @@ pub(in super::super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         Ok((config, warnings)) => (Vec::new(), warnings, first_start(&config).await),
         Err(refused) => (refused.problems, settings.remarks().to_vec(), None),
     };
+    // A property whose reference cannot be resolved here is not missing.
+    for (key, _) in settings.iter().filter(|(key, _)| resolved.settings.get(key).is_none()) {
+        problems.retain(|problem| !problem.contains(key));
+    }
     warnings.extend(resolved.failures.iter().map(|failure| format!("{failure}; {UNRESOLVED}")));
     for (key, setting) in settings.iter() {
         // The broker passes these names to the storage manager without checking them.
