@@ -33,6 +33,7 @@ pub mod time;
 #[cfg(debug_assertions)]
 mod both;
 mod real;
+mod resolver;
 #[cfg(debug_assertions)]
 pub mod sim;
 

@@ -3,6 +3,7 @@
 
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::fs::File;
@@ -10,13 +11,17 @@ use crate::platform::net as platform;
 pub use crate::platform::net::{TcpListener, TcpStream};
 #[doc(hidden)]
 pub use crate::real::port::ReservedPort;
-use crate::time;
+use crate::resolver::Lookup;
+use crate::{task, time};
 
 /// Maximum number of connections that wait in the kernel to be accepted.
 pub const LISTEN_BACKLOG: i32 = 1024;
 
 /// Time for an address to accept before [`connect`] tries the next one.
 const ACCEPT: Duration = Duration::from_secs(3);
+
+/// Age of a lookup after which [`resolve_or_last`] stops waiting for it.
+const SLOW_LOOKUP_MS: i64 = 250;
 
 /// Resolves a host name, or parses an IP address.
 ///
@@ -25,6 +30,63 @@ const ACCEPT: Duration = Duration::from_secs(3);
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     // An IPv6 address beside a port has brackets: "[::1]".
     let host = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
+    if host == "localhost" || host.parse::<IpAddr>().is_ok() {
+        return look_up(host, port).await;
+    }
+    loop {
+        if let Some(found) = result_of(shared_lookup(host), port).await {
+            return found;
+        }
+    }
+}
+
+/// As [`resolve`], but returns the last addresses of the name and the cause if the lookup fails or is slow. Those
+/// addresses may belong to another host by now.
+///
+/// # Errors
+/// As [`resolve`], if no earlier call has resolved the name.
+#[doc(hidden)]
+pub async fn resolve_or_last(host: &str, port: u16) -> io::Result<(Vec<SocketAddr>, Option<io::Error>)> {
+    let last = platform::resolver().last_addresses(host);
+    if last.is_empty() {
+        return Ok((resolve(host, port).await?, None));
+    }
+    let lookup = shared_lookup(host);
+    let left_ms = u64::try_from(lookup.began_ms + SLOW_LOOKUP_MS - time::monotonic_ms()).unwrap_or(0);
+    let cause = match time::timeout(Duration::from_millis(left_ms), result_of(lookup, port)).await {
+        Ok(Some(Ok(addresses))) => return Ok((addresses, None)),
+        Ok(Some(Err(error))) => error,
+        Ok(None) | Err(_) => io::Error::new(io::ErrorKind::TimedOut, "the name server has not responded"),
+    };
+    Ok((with_port(last, port), Some(cause)))
+}
+
+/// The lookup that is in flight for a name. Starts one if necessary, which outlives its callers.
+fn shared_lookup(host: &str) -> Lookup {
+    let resolver = platform::resolver();
+    let (lookup, sender) = resolver.join(host, time::monotonic_ms());
+    if let Some(sender) = sender {
+        let host = host.to_owned();
+        task::spawn("name lookup", async move {
+            let found = look_up(&host, 0).await.inspect(|addresses| resolver.found(&host, addresses));
+            sender.send_replace(Some(found.map_err(Arc::new)));
+        });
+    }
+    lookup
+}
+
+/// Waits for a lookup; `None` if the runtime that performed it has shut down.
+async fn result_of(mut lookup: Lookup, port: u16) -> Option<io::Result<Vec<SocketAddr>>> {
+    let found = lookup.outcome.wait_for(Option::is_some).await.ok()?.clone()?;
+    Some(found.map(|addresses| with_port(addresses, port)).map_err(|error| io::Error::new(error.kind(), error)))
+}
+
+fn with_port(mut addresses: Vec<SocketAddr>, port: u16) -> Vec<SocketAddr> {
+    addresses.iter_mut().for_each(|address| address.set_port(port));
+    addresses
+}
+
+async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let addresses = platform::resolve(host, port).await?;
     if addresses.is_empty() {
         return Err(io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address")));

@@ -2,12 +2,14 @@
 
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BufMut;
 
 use super::{is_simulated, on_value, real, sim};
 use crate::fs::File;
+use crate::resolver::Resolver;
 
 pub(crate) async fn host_name() -> String {
     if is_simulated() { sim::net::host_name().await } else { real::net::host_name().await }
@@ -15,6 +17,10 @@ pub(crate) async fn host_name() -> String {
 
 pub(crate) fn name_of(address: IpAddr) -> Option<String> {
     if is_simulated() { None } else { real::net::name_of(address) }
+}
+
+pub(crate) fn resolver() -> Arc<Resolver> {
+    if is_simulated() { sim::net::resolver() } else { real::net::resolver() }
 }
 
 pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -3,6 +3,7 @@
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::BufMut;
@@ -15,6 +16,7 @@ use tokio::io::Interest;
 
 use super::fs::File;
 use crate::net::LISTEN_BACKLOG;
+use crate::resolver::Resolver;
 use crate::share::{self, Place};
 
 /// SO_RCVLOWAT. Neither rustix nor socket2 knows it.
@@ -66,6 +68,11 @@ fn canonical_name(host: &str) -> Option<String> {
 /// Whether other hosts may know the name: some systems map the host name to 127.0.0.1, whose name is `localhost`.
 fn is_remote(name: &str) -> bool {
     !name.is_empty() && name.split('.').next() != Some("localhost")
+}
+
+pub(crate) fn resolver() -> Arc<Resolver> {
+    static RESOLVER: LazyLock<Arc<Resolver>> = LazyLock::new(Arc::default);
+    Arc::clone(&RESOLVER)
 }
 
 pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {

@@ -52,6 +52,8 @@ pub(super) enum Node {
 pub(super) struct FileNode {
     pub(super) current: Content,
     pub(super) modified_ms: i64,
+    /// End of the reserved space, which may be beyond the content.
+    pub(super) reserved: u64,
     synced: Content,
     pending: Vec<Change>,
     /// A failed sync of the whole file system lost changes, and no sync of this file has reported it.
@@ -164,7 +166,13 @@ impl FileNode {
         }
     }
 
+    /// Disk space that the file occupies.
+    pub(super) fn allocated(&self) -> u64 {
+        self.reserved.max(self.current.len() as u64)
+    }
+
     pub(super) fn set_len(&mut self, len: usize) {
+        self.reserved = 0;
         self.current.resize(len);
         self.pending.push(Change::Length(len));
     }
@@ -271,7 +279,7 @@ impl Disk {
         self.reachable()
             .into_iter()
             .map(|id| match self.nodes.get(&id) {
-                Some(Node::File(file)) => file.current.len() as u64,
+                Some(Node::File(file)) => file.allocated(),
                 _ => 0,
             })
             .sum()

@@ -135,8 +135,8 @@ impl File {
 
     /// Maximum length of the file.
     fn room(&self, disk: &mut Disk) -> Result<u64, Errno> {
-        let len = self.file(disk)?.current.len() as u64;
-        Ok(len.saturating_add(disk.free()))
+        let allocated = self.file(disk)?.allocated();
+        Ok(allocated.saturating_add(disk.free()))
     }
 
     /// Reads once. Returns the number of bytes, which may be fewer than available; 0 at the end of the file.
@@ -231,12 +231,12 @@ impl File {
         self.act("stat", |disk, _, _| Ok(self.file(disk)?.current.len() as u64))
     }
 
-    /// The length: the simulated disk allocates nothing after the end.
+    /// The length, or the end of the reserved space if that is larger.
     ///
     /// # Errors
     /// EIO after a crash.
     pub fn allocated(&self) -> io::Result<u64> {
-        self.len()
+        self.act("stat", |disk, _, _| Ok(self.file(disk)?.allocated()))
     }
 
     /// Truncates the file, or extends it with zeros.
@@ -294,15 +294,20 @@ impl File {
         self.sync_data()
     }
 
-    /// Checks that there is space for a range.
+    /// Reserves space up to the end of a range, until the next change of the length by [`Self::set_len`].
     ///
     /// # Errors
-    /// ENOSPC if there is not; EIO.
+    /// ENOSPC or EIO.
     pub fn reserve(&self, offset: u64, len: u64) -> io::Result<()> {
         self.act("reserve", |disk, rng, _| {
             fs::fail_sometimes(disk, DiskOperation::Write, rng)?;
-            let fits = offset.saturating_add(len) <= self.room(disk)?;
-            if fits { Ok(()) } else { Err(Errno::NOSPC) }
+            let end = offset.saturating_add(len);
+            if end > self.room(disk)? {
+                return Err(Errno::NOSPC);
+            }
+            let file = self.file(disk)?;
+            file.reserved = file.reserved.max(end);
+            Ok(())
         })
     }
 

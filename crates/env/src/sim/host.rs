@@ -1,5 +1,6 @@
 //! Simulated hosts: each has a name, an address, a disk and tasks.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -17,6 +18,7 @@ use super::network::Link;
 use super::usage::Usage;
 use super::world::{State, World};
 use super::{executor, fs, task};
+use crate::resolver::Resolver;
 use crate::task::JoinHandle;
 
 #[derive(Debug)]
@@ -36,6 +38,12 @@ pub(super) struct HostState {
     /// SIGTERMs that [`crate::task::signal::terminate`] has not received yet.
     pub(super) terminations: Arc<Notify>,
     pub(super) usage: Usage,
+    /// Name lookups of the current process.
+    pub(super) resolver: Arc<Resolver>,
+    /// Whether lookups of other hosts time out.
+    pub(super) is_dns_down: bool,
+    /// Names that resolve to the host with this index, instead of the host with that name.
+    pub(super) dns_records: BTreeMap<String, usize>,
 }
 
 impl HostState {
@@ -50,6 +58,9 @@ impl HostState {
             clock_offset_ms: 0,
             terminations: Arc::new(Notify::new()),
             usage: Usage::default(),
+            resolver: Arc::default(),
+            is_dns_down: false,
+            dns_records: BTreeMap::new(),
         }
     }
 }
@@ -91,6 +102,18 @@ impl Host {
     /// Sets the wall clock of this host forward, or back for a negative step. File times are not affected.
     pub fn step_clock(&self, step_ms: i64) {
         self.world.state.lock().hosts[self.index].clock_offset_ms += step_ms;
+    }
+
+    /// Makes lookups of other hosts on this host time out, or succeed again.
+    #[doc(hidden)]
+    pub fn set_dns_down(&self, is_down: bool) {
+        self.world.state.lock().hosts[self.index].is_dns_down = is_down;
+    }
+
+    /// Makes `name` resolve to `target` on this host, as a stale DNS record does.
+    #[doc(hidden)]
+    pub fn set_dns_record(&self, name: &str, target: &Self) {
+        self.world.state.lock().hosts[self.index].dns_records.insert(name.to_owned(), target.index);
     }
 
     /// What this host has done so far.
@@ -145,6 +168,7 @@ impl Host {
             state.note(format_args!("{what} of host {}", self.index));
             let host = &mut state.hosts[self.index];
             host.life += 1;
+            host.resolver = Arc::default();
             host.terminations = Arc::new(Notify::new());
             act(state, self.index)
         };

@@ -13,10 +13,17 @@ use super::network::{Refused, WINDOW, Waits};
 use super::time::sleep;
 use super::world::{State, World};
 use crate::net::LISTEN_BACKLOG;
+use crate::resolver::Resolver;
 
 /// Number of connection attempts over a cut link.
 const CONNECT_PATIENCE: u32 = 60;
 const CONNECT_RETRY: Duration = Duration::from_secs(1);
+/// Duration of a lookup that no name server answers.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) fn resolver() -> Arc<Resolver> {
+    Context::current().with_host(|host, _| Arc::clone(&host.resolver))
+}
 
 pub(crate) async fn host_name() -> String {
     Context::current().with_host(|host, _| host.name.clone())
@@ -31,8 +38,13 @@ pub(crate) async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>
     if host == "localhost" {
         return Ok(vec![SocketAddr::from(([127, 0, 0, 1], port))]);
     }
+    if Context::current().with_host(|own, _| own.is_dns_down && own.name != host) {
+        sleep(LOOKUP_TIMEOUT).await;
+        return Err(io::Error::other("temporary failure in name resolution"));
+    }
+    let record = Context::current().with_host(|own, _| own.dns_records.get(host).copied());
     let world = Context::current().world;
-    let index = world.state.lock().hosts.iter().position(|known| known.name == host);
+    let index = record.or_else(|| world.state.lock().hosts.iter().position(|known| known.name == host));
     Ok(index.map(|index| SocketAddr::new(address_of(index), port)).into_iter().collect())
 }
 
