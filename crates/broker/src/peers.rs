@@ -105,6 +105,6 @@ impl Peers {
             security: self.security.clone(),
             ..ConnectionOptions::default()
         };
-        Ok(Connection::connect(&address, &options).await?)
+        Ok(Connection::connect_to_node(node_id, &address, &options).await?)
     }
 }

@@ -95,7 +95,7 @@ impl Forwarder {
     /// reachable.
     pub(crate) async fn forward(
         &self,
-        endpoint: &Endpoint,
+        (id, endpoint): (i32, &Endpoint),
         (origin, groups): (&RequestOrigin, &[u8]),
         api_key: i16,
         version: i16,
@@ -106,14 +106,14 @@ impl Forwarder {
             && let Some(api) = ApiKey::from_code(api_key).filter(|api| is_own_request(*api))
         {
             let slot = if api == ApiKey::BrokerHeartbeat { &self.heartbeats } else { &self.own_requests };
-            let connection = self.connect(slot, endpoint).await?;
+            let connection = self.connect(slot, id, endpoint).await?;
             return forward_own(&connection, api, version, body, timeout).await;
         }
-        let connection = self.connect(&self.client_requests, endpoint).await?;
+        let connection = self.connect(&self.client_requests, id, endpoint).await?;
         forward_in_envelope(&connection, origin, groups, api_key, version, body, timeout).await
     }
 
-    async fn connect(&self, slot: &Slot, endpoint: &Endpoint) -> Result<Connection, ChannelError> {
+    async fn connect(&self, slot: &Slot, id: i32, endpoint: &Endpoint) -> Result<Connection, ChannelError> {
         if let Some((address, connection)) = &*slot.lock()
             && address == endpoint
             && connection.is_open()
@@ -122,7 +122,7 @@ impl Forwarder {
         }
         let address = Address { host: endpoint.host.clone(), port: endpoint.port };
         let options = self.options.clone();
-        let connect = async move { Connection::connect(&address, &options).await };
+        let connect = async move { Connection::connect_to_node(id, &address, &options).await };
         let connecting = self.workers.enter(|| task::spawn("controller-channel", connect));
         let connection = connecting.await.map_err(|_| ChannelError::Stopping)?.map_err(channel_error)?;
         *slot.lock() = Some((endpoint.clone(), connection.clone()));

@@ -161,8 +161,9 @@ impl Membership {
         let active = self.active.borrow_and_update().clone();
         match active {
             ActiveController::Unknown => Err(ChannelError::NotController),
-            ActiveController::Remote { endpoint, .. } => {
-                self.forwarder.forward(&endpoint, (&origin, &[]), api.code(), version, &body, REQUEST_TIMEOUT).await
+            ActiveController::Remote { id, endpoint } => {
+                let controller = (id, &endpoint);
+                self.forwarder.forward(controller, (&origin, &[]), api.code(), version, &body, REQUEST_TIMEOUT).await
             }
             ActiveController::Local => {
                 let (reply, answer) = oneshot::channel();

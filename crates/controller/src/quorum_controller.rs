@@ -307,7 +307,7 @@ impl QuorumController {
                 Ok(Err(_)) => return Err(ChannelError::Stopping),
                 Err(_) => return Err(ChannelError::NotController),
             };
-            let ActiveController::Remote { endpoint, .. } = controller else {
+            let ActiveController::Remote { id, endpoint } = controller else {
                 return self.ask_local(origin.clone(), api_key, version, body).await;
             };
             let left_ms = until_ms - time::monotonic_ms();
@@ -324,7 +324,9 @@ impl QuorumController {
             };
             let answer = tokio::select! {
                 biased;
-                answer = self.forwarder.forward(&endpoint, (origin, groups), api_key, version, &body, left) => answer,
+                answer = self.forwarder.forward((id, &endpoint), (origin, groups), api_key, version, &body, left) => {
+                    answer
+                }
                 successor = active.wait_for(has_successor) => match successor {
                     Ok(_) => continue,
                     Err(_) => return Err(ChannelError::Stopping),

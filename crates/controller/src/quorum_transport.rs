@@ -44,8 +44,8 @@ struct Outgoing {
     request: Request,
 }
 
-/// Host, port, and whether the lane carries fetches.
-type LaneKey = (String, u16, bool);
+/// Host, port, whether the lane carries fetches, and the id of the replica.
+type LaneKey = (String, u16, bool, i32);
 
 /// The lanes to all replicas.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ impl QuorumTransport {
     /// Queues a request. Returns false if it cannot be sent; then no response is reported.
     pub(crate) fn send(&mut self, endpoint: &Endpoint, id: RequestId, to: i32, request: Request) -> bool {
         let is_fetch = matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_));
-        let key = (endpoint.host.clone(), endpoint.port, is_fetch);
+        let key = (endpoint.host.clone(), endpoint.port, is_fetch, to);
         self.lanes.retain(|_, lane| !lane.is_closed());
         let lane = self.lanes.get(&key).cloned().unwrap_or_else(|| self.open_lane(key));
         lane.try_send(Outgoing { id, to, request }).is_ok()
@@ -81,6 +81,7 @@ impl QuorumTransport {
     fn open_lane(&mut self, key: LaneKey) -> mpsc::Sender<Outgoing> {
         let (sender, queue) = mpsc::channel(LANE_REQUESTS_MAX);
         let lane = Lane {
+            replica: key.3,
             address: Address { host: key.0.clone(), port: key.1 },
             options: ConnectionOptions {
                 client_id: Some(self.client_id.clone()),
@@ -107,6 +108,8 @@ fn is_refusal(error: &SendError) -> bool {
 
 /// A task that sends the requests of one lane, one after the other.
 struct Lane {
+    /// Negative for a bootstrap server, whose id is unknown.
+    replica: i32,
     address: Address,
     options: ConnectionOptions,
     connection: Option<Connection>,
@@ -160,7 +163,7 @@ impl Lane {
         if let Some(connection) = self.connection.as_ref().filter(|connection| connection.is_open()) {
             return Ok(connection.clone());
         }
-        let connection = Connection::connect(&self.address, &self.options).await?;
+        let connection = Connection::connect_to_node(self.replica, &self.address, &self.options).await?;
         self.connection = Some(connection.clone());
         Ok(connection)
     }

@@ -7,7 +7,10 @@
 //! * Since version 5 the client sends the cluster and node that it expects. If they differ: REBOOTSTRAP_REQUIRED
 //!   (KIP-1242).
 //! * Below version 4 the response omits supported features whose minimum version is 0 (KAFKA-17011).
+//! * A request with the tagged field of [`NodeInfo`] gets the id and the clock of this node.
 
+use ottla_client::connection::NodeInfo;
+use ottla_env::time;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
@@ -43,7 +46,9 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
     let kraft_version = Some(("kraft.version", cx.server.metadata.kraft_version())).filter(|(_, level)| *level > 0);
     let image = cx.server.image();
     let supported = cx.server.features.iter().filter(|f| cx.version >= 4 || f.min > 0);
-    let response = ApiVersionsResponse {
+    let info = || NodeInfo { node_id: cx.server.config.node_id, wall_clock_ms: time::wall_clock_ms() }.encode();
+    let info = request.unknown_tagged_fields.get(NodeInfo::TAG).map(|_| info());
+    let mut response = ApiVersionsResponse {
         api_keys: ranges(&cx),
         supported_features: supported
             .map(|f| SupportedFeatureKey {
@@ -67,6 +72,10 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
             .collect(),
         ..ApiVersionsResponse::default()
     };
+    if let Some(info) = &info {
+        // The only unknown field cannot be out of order.
+        let _ = response.unknown_tagged_fields.push(NodeInfo::TAG, info);
+    }
     cx.answer(&response)
 }
 

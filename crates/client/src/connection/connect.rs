@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use ottla_env::log_limit::LogLimit;
 use ottla_env::net::{self, TcpStream};
 use ottla_env::time;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
@@ -27,6 +28,9 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_PROBES: u32 = 6;
 
+/// Limits the warnings about the addresses of other nodes.
+static WARNINGS: LogLimit = LogLimit::new();
+
 impl Connection {
     /// Connects and negotiates versions (ApiVersions, KIP-511). Tries all addresses of the name.
     ///
@@ -34,26 +38,49 @@ impl Connection {
     /// When the name does not resolve, no address accepts, the peer speaks no Kafka, or all of it takes longer than
     /// [`ConnectionOptions::setup_timeout`].
     pub async fn connect(address: &Address, options: &ConnectionOptions) -> Result<Self, ConnectionError> {
-        Self::open(address, options).await
+        Self::open(address, None, options).await
     }
 
-    fn open<'a>(address: &'a Address, options: &'a ConnectionOptions) -> Boxed<'a, Result<Self, ConnectionError>> {
+    /// As [`Self::connect`], from one node of a cluster to another. Uses the last known addresses while DNS is
+    /// unavailable. A negative `node_id` accepts any node.
+    ///
+    /// # Errors
+    /// As [`Self::connect`], and when the address belongs to an Ottla node with another id.
+    #[doc(hidden)]
+    pub async fn connect_to_node(
+        node_id: i32,
+        address: &Address,
+        options: &ConnectionOptions,
+    ) -> Result<Self, ConnectionError> {
+        Self::open(address, Some(node_id).filter(|id| *id >= 0), options).await
+    }
+
+    fn open<'a>(
+        address: &'a Address,
+        node: Option<i32>,
+        options: &'a ConnectionOptions,
+    ) -> Boxed<'a, Result<Self, ConnectionError>> {
         Box::pin(async move {
-            time::timeout(options.setup_timeout, Self::connect_to_any(address, options)).await.unwrap_or_else(|_| {
-                Err(ConnectionError::ConnectTimeout { address: address.to_string(), after: options.setup_timeout })
-            })
+            time::timeout(options.setup_timeout, Self::connect_to_any(address, node, options)).await.unwrap_or_else(
+                |_| Err(ConnectionError::ConnectTimeout { address: address.to_string(), after: options.setup_timeout }),
+            )
         })
     }
 
-    async fn connect_to_any(address: &Address, options: &ConnectionOptions) -> Result<Self, ConnectionError> {
+    async fn connect_to_any(
+        address: &Address,
+        node: Option<i32>,
+        options: &ConnectionOptions,
+    ) -> Result<Self, ConnectionError> {
         let resolve_error =
             |source| ConnectionError::Resolve { address: address.to_string(), source: Arc::new(source) };
-        let candidates = net::resolve(&address.host, address.port).await.map_err(resolve_error)?;
-        let attempts = candidates.clone().into_iter().map(|candidate| Self::connect_to(candidate, address, options));
+        let candidates = resolve(address, node).await.map_err(resolve_error)?;
+        let attempts =
+            candidates.clone().into_iter().map(|candidate| Self::connect_to(candidate, address, node, options));
         let connected = tokio::select! {
             biased;
             connected = first_success(attempts, NEXT_ADDRESS_AFTER) => connected,
-            moved = Self::connect_to_new_address(candidates, address, options) => Some(Ok(moved)),
+            moved = Self::connect_to_new_address(candidates, address, node, options) => Some(Ok(moved)),
         };
         connected.unwrap_or_else(|| {
             let source = std::io::Error::new(std::io::ErrorKind::NotFound, "the host name has no address");
@@ -66,16 +93,19 @@ impl Connection {
     async fn connect_to_new_address(
         mut tried: Vec<SocketAddr>,
         address: &Address,
+        node: Option<i32>,
         options: &ConnectionOptions,
     ) -> Self {
         let mut pause = NEXT_ADDRESS_AFTER;
         loop {
             time::sleep(pause).await;
-            pause += pause / 2;
+            if node.is_none() {
+                pause += pause / 2;
+            }
             let candidates = net::resolve(&address.host, address.port).await.unwrap_or_default();
             let Some(new) = candidates.into_iter().find(|candidate| !tried.contains(candidate)) else { continue };
             tried.push(new);
-            if let Ok(connection) = Box::pin(Self::connect_to(new, address, options)).await {
+            if let Ok(connection) = Box::pin(Self::connect_to(new, address, node, options)).await {
                 return connection;
             }
         }
@@ -104,10 +134,13 @@ impl Connection {
     async fn connect_to(
         candidate: SocketAddr,
         address: &Address,
+        node: Option<i32>,
         options: &ConnectionOptions,
     ) -> Result<Self, ConnectionError> {
-        match Self::handshake(candidate, address, options, ApiVersionsRequest::MAX_VERSION).await {
-            Err(ConnectionError::Lost { .. }) => Self::handshake(candidate, address, options, SAFE_API_VERSIONS).await,
+        match Self::handshake(candidate, address, node, options, ApiVersionsRequest::MAX_VERSION).await {
+            Err(ConnectionError::Lost { .. }) => {
+                Self::handshake(candidate, address, node, options, SAFE_API_VERSIONS).await
+            }
             outcome => outcome,
         }
     }
@@ -115,6 +148,7 @@ impl Connection {
     async fn handshake(
         candidate: SocketAddr,
         address: &Address,
+        node: Option<i32>,
         options: &ConnectionOptions,
         newest: i16,
     ) -> Result<Self, ConnectionError> {
@@ -128,12 +162,32 @@ impl Connection {
             }
         };
         let connection = Self::over(transport, address, options);
-        let versions = versions::negotiate(&connection, newest).await?;
+        let versions = versions::negotiate(&connection, newest, node.is_some()).await?;
+        if let Some((expected, found)) = node.zip(versions.node_id).filter(|(expected, found)| expected != found) {
+            if let Some(suppressed) = WARNINGS.allow("wrong_node") {
+                tracing::warn!(event = "wrong_node", %address, resolved = %candidate, expected, found, suppressed,
+                    "the address of a node leads to another node; check DNS and the advertised listeners");
+            }
+            return Err(refused(io::Error::other(format!("{candidate} is node {found}, not node {expected}"))));
+        }
         // Only this function sets it, once per connection.
         let _ = connection.inner.shared.versions.set(versions);
         connection.authenticate().await?;
         Ok(connection)
     }
+}
+
+/// The addresses to try. Only connections between nodes use outdated ones, because they check the id of their peer.
+async fn resolve(address: &Address, node: Option<i32>) -> io::Result<Vec<SocketAddr>> {
+    let Some(node) = node else { return net::resolve(&address.host, address.port).await };
+    let (addresses, failure) = net::resolve_or_last(&address.host, address.port).await?;
+    if let Some(cause) = failure
+        && let Some(suppressed) = WARNINGS.allow("dns_lookup_failed")
+    {
+        tracing::warn!(event = "dns_lookup_failed", node, %address, %cause, suppressed,
+            "DNS lookup failed; using the last known address of the node");
+    }
+    Ok(addresses)
 }
 
 /// The error of a failed TLS handshake. A certificate that is refused will be refused again.

@@ -16,6 +16,7 @@ mod address;
 mod authenticate;
 mod connect;
 mod frames;
+mod node_info;
 mod response;
 mod shared;
 mod versions;
@@ -34,6 +35,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 pub use address::Address;
+#[doc(hidden)]
+pub use node_info::NodeInfo;
 use response::ResponseFrame;
 pub use response::{Pending, Response};
 pub(crate) use shared::OnLost;

@@ -10,6 +10,7 @@ use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
 use ottla_protocol::messages::api_versions_response::ApiVersionsResponse;
 
 use super::Connection;
+use super::node_info::NodeInfo;
 use crate::error::ConnectionError;
 use crate::requests::Request;
 
@@ -21,11 +22,14 @@ const SOFTWARE: (&str, &str) = ("ottla-client", env!("CARGO_PKG_VERSION"));
 pub struct ApiVersions {
     ranges: BTreeMap<i16, (i16, i16)>,
     finalized_features: BTreeMap<String, i16>,
+    /// The id of an Ottla node that was asked for it.
+    pub(super) node_id: Option<i32>,
 }
 
 impl ApiVersions {
     fn of(response: &ApiVersionsResponse<'_>) -> Self {
         Self {
+            node_id: NodeInfo::of(response).map(|info| info.node_id),
             ranges: response.api_keys.iter().map(|k| (k.api_key, (k.min_version, k.max_version))).collect(),
             finalized_features: response
                 .finalized_features
@@ -62,11 +66,16 @@ impl ApiVersions {
 }
 
 /// Sends ApiVersions on a new connection, at `newest` or the highest version below it that the broker has.
-pub(super) async fn negotiate(connection: &Connection, newest: i16) -> Result<ApiVersions, ConnectionError> {
+pub(super) async fn negotiate(
+    connection: &Connection,
+    newest: i16,
+    asks_node_id: bool,
+) -> Result<ApiVersions, ConnectionError> {
     let mut version = newest;
     loop {
         let timeout = connection.inner.shared.options.request_timeout;
-        let response = connection.send_at(version, &request(version), timeout).await?;
+        let request = if asks_node_id && version >= 3 { NodeInfo::request() } else { request(version) };
+        let response = connection.send_at(version, &request, timeout).await?;
         let unsupported = response.body().starts_with(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
         let decoded = if unsupported { response.decode_at(0)? } else { response.decode()? };
         if !unsupported {

@@ -181,7 +181,7 @@ impl KeepaliveSender {
         let mut keepalives = self.keepalive.subscribe();
         // The channel is open as long as `self` exists.
         let _ = keepalives.wait_for(Option::is_some).await;
-        let connection = Connection::connect(address, &options).await?;
+        let connection = Connection::connect_to_node(voter, address, &options).await?;
         let mut lost = std::pin::pin!(connection.clone().lost());
         loop {
             let (sent, keepalive) = (Instant::now(), keepalives.borrow_and_update().clone());
