@@ -22,6 +22,8 @@ pub(super) struct EpochCheck {
     missing: bool,
     /// Epochs below this offset must be in the file: it is written before the recovery point passes them.
     trusted_below: i64,
+    /// Epochs below this offset may have been removed from the file, although their batches remain.
+    log_start: i64,
     /// Epoch of the last batch, and the last epoch with a finding.
     last: i32,
     complained: Option<i32>,
@@ -32,7 +34,7 @@ pub(super) struct EpochCheck {
 }
 
 impl EpochCheck {
-    pub(super) fn open(dir: &Path, trusted_below: i64, reporter: &mut Reporter<'_>) -> Self {
+    pub(super) fn open(dir: &Path, log_start: i64, trusted_below: i64, reporter: &mut Reporter<'_>) -> Self {
         let path = dir.join(leader_epoch_cache::FILE_NAME);
         let missing = !fs::exists(&path);
         // Kafka creates an empty file for a log without records.
@@ -59,7 +61,7 @@ impl EpochCheck {
                 }
             },
         };
-        Self { path, cache, missing, trusted_below, last: -1, complained: None, raised: None, wanted: false }
+        Self { path, cache, missing, trusted_below, log_start, last: -1, complained: None, raised: None, wanted: false }
     }
 
     /// Checks the next valid batch. `lenient`: batches before it may be missing.
@@ -78,7 +80,7 @@ impl EpochCheck {
         } else {
             self.raised = None;
         }
-        if offset >= self.trusted_below {
+        if !(self.log_start..self.trusted_below).contains(&offset) {
             return;
         }
         self.wanted = true;

@@ -81,7 +81,7 @@ pub(super) fn verify(
     let snapshots = files.snapshots.iter().map(|(offset, _)| (*offset, files.file(*offset, SNAPSHOT))).collect();
     let settled_below = settled_below(ended, &known);
     let mut p = Partition {
-        epochs: EpochCheck::open(path, settled_below, reporter),
+        epochs: EpochCheck::open(path, log_start(&files, &known), settled_below, reporter),
         settled_below,
         compacted: known.clean_until.is_some(),
         producers: ProducerCheck::new(snapshots, known.clean_until.is_some()),
@@ -99,6 +99,12 @@ pub(super) fn verify(
     end(&mut p, name, reporter);
     reporter.end_partition();
     Ok(())
+}
+
+/// The highest log start offset that the files show. The metadata log starts at one of its snapshots.
+fn log_start(files: &PartitionFiles, known: &Checkpoints) -> i64 {
+    let snapshots = files.checkpoints.iter().filter_map(|(name, _)| name.split_once('-')?.0.parse::<i64>().ok());
+    snapshots.chain(known.log_start).max().unwrap_or(0)
 }
 
 /// Returns the offset below which all files are final. Brokers write indexes and leader epochs later than the batches.
