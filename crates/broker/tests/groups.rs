@@ -332,3 +332,44 @@ fn unknown_topics_come_after_an_unknown_group_and_after_known_topics() {
         assert_eq!(topics, [(TOPIC_ID, 0), (unknown, ErrorCode::UnknownTopicId.code())]);
     });
 }
+
+#[test]
+fn abandoned_groups_do_not_displace_the_lag_of_a_group_with_members() {
+    with_broker(&[1], &["group.initial.rebalance.delay.ms=0"], |rig| async move {
+        create_offsets_topic(&rig, &[1]);
+        let elsewhere = |partition_id| {
+            let (replicas, isr, directories) = (vec![2], vec![2], vec![Uuid([9; 16])]);
+            PartitionRecord {
+                partition_id,
+                topic_id: TOPIC_ID,
+                replicas,
+                isr,
+                directories,
+                leader: -1,
+                ..Default::default()
+            }
+        };
+        load(&rig, 2_000, (1..1_000).map(|index| elsewhere(index).into()).collect());
+        let client = rig.connect().await;
+        assert_eq!(committed(&client, TOPIC, 0).await, ErrorCode::None);
+        for group in (0..20).map(|n| format!("abandoned-{n}")).chain(["g".to_owned()]) {
+            let mut request = OffsetCommitRequest { group_id: &group, ..commit(TOPIC, 0) };
+            let partition = |partition_index| OffsetCommitRequestPartition { partition_index, ..Default::default() };
+            request.topics[0].partitions = (0..1_000).map(partition).collect();
+            client.send(7, 1, &request).await;
+            client.receive().await;
+        }
+        stable(&client).await;
+        let (_stopping, stopped) = tokio::sync::watch::channel(false);
+        ottla_env::task::spawn("lag", ottla_broker::metrics::lag::run(rig.broker.clone(), |_| None, stopped));
+        let measured = async {
+            while rig.broker.group_lags.current().groups.is_empty() {
+                time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        time::timeout(3 * PATIENCE, measured).await.expect("the lag is measured");
+        let lags = rig.broker.group_lags.current();
+        let live = lags.groups.iter().find(|group| &*group.group == "g").unwrap();
+        assert_eq!((live.partitions.len(), lags.omitted), (1_000, 1_001));
+    });
+}

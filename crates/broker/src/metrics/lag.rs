@@ -94,12 +94,24 @@ async fn look(broker: &Broker, reader: Option<&LagReader>, histories: &mut BTree
         if let Some(known) = known.ok().and_then(|i| before.groups.get(i)) {
             group.trend.clone_from(&known.trend);
         }
-        if group.trend.len() == TREND_POINTS {
-            group.trend.pop_front();
-        }
-        group.trend.push_back((now_ms, group.partitions.iter().filter_map(|p| p.lag).sum()));
+        extend_trend(&mut group.trend, now_ms, group.partitions.iter().filter_map(|p| p.lag).sum());
     }
     broker.group_lags.set(found);
+}
+
+/// Adds a point. A constant lag keeps only its first and last point, so that idle groups need little memory.
+fn extend_trend(trend: &mut VecDeque<(i64, i64)>, now_ms: i64, lag: i64) {
+    if trend.len() >= 2 && trend.iter().rev().take(2).all(|(_, earlier)| *earlier == lag) {
+        trend.pop_back();
+    }
+    trend.push_back((now_ms, lag));
+    let start_ms = now_ms - INTERVAL.as_millis() as i64 * TREND_POINTS as i64;
+    while trend.len() > TREND_POINTS || trend.get(1).is_some_and(|(at_ms, _)| *at_ms <= start_ms) {
+        trend.pop_front();
+    }
+    if let Some((at_ms, _)) = trend.front_mut() {
+        *at_ms = start_ms.max(*at_ms);
+    }
 }
 
 /// Age of the first unread record. A record that was copied from elsewhere with an old timestamp is as old as its place
@@ -149,8 +161,16 @@ async fn learn_the_past(
 async fn committed(broker: &Broker) -> GroupLags {
     let mut found = GroupLags::default();
     let mut watched = 0;
+    let (mut with_members, mut without) = (Vec::new(), Vec::new());
     for slot in broker.groups.slots() {
         let listed = slot.read(|shard| shard.list(&[], &[])).unwrap_or_default();
+        let (active, empty): (Vec<_>, Vec<_>) = listed.into_iter().partition(|group| group.members > 0);
+        with_members.push((Arc::clone(&slot), active));
+        without.push((slot, empty));
+        task::yield_now().await;
+    }
+    // Abandoned groups keep their offsets for a week, and must not displace groups with members.
+    for (slot, listed) in with_members.into_iter().chain(without) {
         for group in listed {
             let topics = slot.read(|shard| shard.fetch_offsets(&group.group_id, &None, false)).unwrap_or_default();
             let mut partitions = Vec::new();
@@ -224,4 +244,18 @@ fn by_leader<'p>(image: &MetadataImage, places: &'p [TopicPartition]) -> BTreeMa
         }
     }
     leaders
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trend_covers_half_an_hour_with_two_points_for_a_constant_lag() {
+        let mut trend = VecDeque::new();
+        (0..500).for_each(|n| extend_trend(&mut trend, n * 10_000, n));
+        assert_eq!(trend.len(), TREND_POINTS);
+        (500..=1_000).for_each(|n| extend_trend(&mut trend, n * 10_000, 7));
+        assert_eq!(trend, [(8_200_000, 7), (10_000_000, 7)]);
+    }
 }
