@@ -308,7 +308,9 @@ fn compaction(facts: &Facts) -> Vec<String> {
     let ratio = facts.property("min.cleanable.dirty.ratio").and_then(|ratio| ratio.parse::<f64>().ok()).unwrap_or(0.5);
     let time = |name: &str| facts.number(name).map(duration).unwrap_or_default();
     let latest = match facts.number("max.compaction.lag.ms").filter(|ms| *ms < i64::MAX) {
-        Some(ms) => format!(", and no later than {} after they were written (max.compaction.lag.ms)", duration(ms)),
+        Some(ms) => {
+            format!(", or after {} if the partition keeps receiving records (max.compaction.lag.ms)", duration(ms))
+        }
         None => String::new(),
     };
     vec![
