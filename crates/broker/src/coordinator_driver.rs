@@ -57,6 +57,8 @@ pub struct CoordinatorDriver<S: CoordinatorShard> {
     waiter: Arc<Waiter>,
     /// When the task wakes by itself, by the monotonic clock.
     sleeps_until_ms: AtomicI64,
+    /// The latest wall-clock time that timers see, less the monotonic clock; `i64::MAX` without a limit.
+    clock_limit_ms: AtomicI64,
 }
 
 impl<S: CoordinatorShard> std::fmt::Debug for CoordinatorDriver<S> {
@@ -84,6 +86,7 @@ impl<S: CoordinatorShard> CoordinatorDriver<S> {
             next_token: AtomicU64::new(0),
             actions: Actions::new(),
             waiter: Waiter::new(),
+            clock_limit_ms: AtomicI64::new(i64::MAX),
             sleeps_until_ms: AtomicI64::new(i64::MAX),
         }
     }
@@ -143,10 +146,17 @@ impl<S: CoordinatorShard> CoordinatorDriver<S> {
         }
     }
 
+    /// Sets the latest time that it can be now, for timers. The limit advances with the monotonic clock.
+    pub(crate) fn set_clock_limit(&self, latest_ms: Option<i64>) {
+        let limit_ms = latest_ms.map_or(i64::MAX, |ms| ms.saturating_sub(time::monotonic_ms()));
+        self.clock_limit_ms.store(limit_ms, Ordering::Relaxed);
+    }
+
     /// Runs timers and commits of all shards until `stopping`.
     pub async fn run(self: Arc<Self>, mut stopping: watch::Receiver<bool>) {
         loop {
-            let now = now();
+            let mut now = now();
+            now.wall_ms = now.wall_ms.min(self.clock_limit_ms.load(Ordering::Relaxed).saturating_add(now.monotonic_ms));
             let mut next_ms = i64::MAX;
             for slot in self.slots() {
                 slot.advance(now);

@@ -17,6 +17,7 @@ use ottla_client::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 use ottla_env::{random, task};
 use ottla_metadata::config::listeners::Listener;
+use ottla_metadata::controller_channel::ChannelError;
 use ottla_metadata::features::{DIRECTORY_ASSIGNMENT_SINCE, OTTLA_SUPPORTED};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
@@ -30,6 +31,7 @@ use ottla_protocol::{ErrorCode, Uuid};
 use tokio::sync::watch;
 
 use crate::broker::Broker;
+use crate::clocks;
 use crate::forward::{self, ForwardError};
 use crate::log_dirs;
 pub use crate::network::listeners::BoundListener;
@@ -283,36 +285,41 @@ pub fn start_on(control: &task::Workers, broker: &Arc<Broker>, listeners: Vec<Bo
     let (leaving, left) = watch::channel(false);
     broker.server.listen(listeners, Some(broker), &stopped);
     let (context, replicas) = (&broker.context, &broker.replicas);
-    task::spawn("groups", Arc::clone(&broker.groups).run(stopped.clone()));
-    task::spawn("transactions", Arc::clone(&broker.transactions).run(stopped.clone()));
+    let tasks = &context.supervisor;
+    tasks.spawn("groups", Arc::clone(&broker.groups).run(stopped.clone()));
+    tasks.spawn("transactions", Arc::clone(&broker.transactions).run(stopped.clone()));
     let channels = MarkerChannels::new(context, replicas, &broker.groups, &broker.transactions);
-    task::spawn("transaction markers", markers::run(channels, stopped.clone()));
-    task::spawn("share states", Arc::clone(&broker.share_states).run(stopped.clone()));
-    task::spawn("share state log", share::states::prune(Arc::clone(&broker.share_states), stopped.clone()));
+    tasks.spawn("transaction markers", markers::run(channels, stopped.clone()));
+    tasks.spawn("share states", Arc::clone(&broker.share_states).run(stopped.clone()));
+    tasks.spawn("share state log", share::states::prune(Arc::clone(&broker.share_states), stopped.clone()));
     let (groups, persister) = (Arc::clone(&broker.groups), Arc::clone(&broker.share_persister));
-    task::spawn("share groups", share::groups::run(groups, persister, stopped.clone()));
-    task::spawn("share partitions", share::leaders::run(Arc::clone(&broker.share_leaders), stopped.clone()));
-    task::spawn("ISR", Arc::clone(replicas).maintain_isr(Arc::clone(context), stopped.clone()));
+    tasks.spawn("share groups", share::groups::run(groups, persister, stopped.clone()));
+    tasks.spawn("share partitions", share::leaders::run(Arc::clone(&broker.share_leaders), stopped.clone()));
+    tasks.spawn("ISR", Arc::clone(replicas).maintain_isr(Arc::clone(context), stopped.clone()));
     let (fetchers, throttles) = (Arc::clone(replicas.fetchers()), Arc::clone(&broker.replication_throttles));
-    let fetching = fetchers.run(Arc::clone(context), throttles, broker.remote_log.get().cloned(), stopped.clone());
-    task::spawn("replica fetchers", fetching);
+    let logs = Arc::clone(replicas.logs());
+    let fetching =
+        fetchers.run(Arc::clone(context), logs, throttles, broker.remote_log.get().cloned(), stopped.clone());
+    tasks.spawn("replica fetchers", fetching);
     let repairing = repair::run(Arc::clone(context), Arc::clone(replicas), stopped.clone());
-    task::spawn("repair of damaged records", repairing);
+    tasks.spawn("repair of damaged records", repairing);
     if let Some(manager) = broker.remote_log.get() {
         let (context, replicas, manager) = (Arc::clone(context), Arc::clone(replicas), Arc::clone(manager));
-        task::spawn("remote log", remote_log::run(context, replicas, manager, stopped.clone()));
+        tasks.spawn("remote log", remote_log::run(context, replicas, manager, stopped.clone()));
     }
     let assignments = Arc::clone(replicas.assignments());
-    task::spawn("directory assignments", assignments.run(Arc::clone(context), stopped.clone()));
+    tasks.spawn("directory assignments", assignments.run(Arc::clone(context), stopped.clone()));
+    let (logs, groups) = (Arc::clone(replicas.logs()), Arc::clone(&broker.groups));
+    tasks.spawn("clocks", clocks::run(Arc::clone(context), logs, groups, stopped.clone()));
     let moves = replicas.moves();
     tracing::info!(workers = moves.workers(), "copying future logs on request");
     let worker = |n| {
         let moving = Arc::clone(moves).run(n, Arc::clone(context), Arc::clone(replicas), stopped.clone());
-        task::spawn("replica moves", moving)
+        tasks.spawn("replica moves", moving)
     };
     let moves = (0..moves.workers()).map(worker).collect();
     let log_dirs = task::spawn("log directories", watch_log_dirs(Arc::clone(broker), stopped.clone()));
-    let heartbeats = control.enter(|| task::spawn("heartbeat", send_heartbeats(Arc::clone(broker), left)));
+    let heartbeats = control.enter(|| tasks.spawn("heartbeat", send_heartbeats(Arc::clone(broker), left)));
     Running { broker: Arc::clone(broker), leaving, stopping, heartbeats, log_dirs, moves }
 }
 
@@ -357,7 +364,12 @@ async fn send_heartbeats(broker: Arc<Broker>, mut stopping: watch::Receiver<bool
 impl Running {
     /// Resolves with a reason when the broker must shut down.
     pub async fn gave_up(&mut self) -> String {
-        match (&mut self.log_dirs).await {
+        let ended = tokio::select! {
+            biased;
+            cause = self.broker.context.supervisor.failed() => return cause,
+            ended = &mut self.log_dirs => ended,
+        };
+        match ended {
             Ok(Some(cause)) => cause,
             Ok(None) => std::future::pending().await,
             Err(cause) => cause.to_string(),
@@ -458,7 +470,10 @@ impl Running {
                     if !is_handed_over {
                         hand_over.cancel(replicas);
                     }
-                    if failing_since.get_or_insert_with(Instant::now).elapsed() >= interval * 8 {
+                    if matches!(cause, LifecycleError::Forward(ForwardError::Channel(ChannelError::TimedOut { .. }))) {
+                        // The controller is slow, but still leads the quorum.
+                        failing_since = None;
+                    } else if failing_since.get_or_insert_with(Instant::now).elapsed() >= interval * 8 {
                         tracing::warn!(%cause, "controlled shutdown failed; stopping anyway");
                         return;
                     }

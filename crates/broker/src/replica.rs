@@ -4,6 +4,7 @@ pub mod assignments;
 pub mod fetcher;
 pub mod follow;
 pub mod follower_state;
+pub(crate) mod full_disk;
 mod group_commit;
 pub mod isr;
 pub mod manager;

@@ -1,5 +1,8 @@
 //! AlterPartition (56): a partition leader proposes a new ISR.
+//!
+//! With [`RESIGN_TAG`], the ISR may omit the leader. One of its members is elected then.
 
+use ottla_metadata::controller_channel::RESIGN_TAG;
 use ottla_metadata::image::{BrokerRegistration, PartitionRegistration, TopicImage};
 use ottla_metadata::records::{MetadataRecord, PartitionChangeRecord};
 use ottla_protocol::error_code::ErrorCode;
@@ -80,8 +83,15 @@ fn alter_one(
     let record: Option<PartitionChangeRecord> = change.build();
     let Some(record) = record else { return Ok(partition.clone()) };
     let changed = partition.merge(&record).map_err(|_| ErrorCode::UnknownServerError)?;
+    if resigns(wanted) && !isr.iter().any(|(id, _)| *id == changed.leader) {
+        return Err(ErrorCode::IneligibleReplica);
+    }
     records.push(record.into());
     if changed.leader == broker { Ok(changed) } else { Err(ErrorCode::NewLeaderElected) }
+}
+
+fn resigns(wanted: &q::PartitionData<'_>) -> bool {
+    wanted.unknown_tagged_fields.get(RESIGN_TAG).is_some()
 }
 
 /// The proposed replicas with their broker epochs; -1 if the request has no epoch.
@@ -116,7 +126,8 @@ fn check(
     // An id that stands twice in an ISR ends a controller of Apache Kafka when it leaves.
     let members = partition.replicas.iter().filter(|replica| isr.iter().any(|(id, _)| id == *replica));
     let replicas_only = members.count() == isr.len();
-    let with_leader = isr.iter().any(|(id, _)| *id == broker);
+    let has_successors = resigns(wanted) && !isr.is_empty() && isr.iter().all(|(id, _)| partition.isr.contains(id));
+    let with_leader = has_successors || isr.iter().any(|(id, _)| *id == broker);
     let state = wanted.leader_recovery_state;
     let bad_state = !(0..=RECOVERING).contains(&state)
         || (state == RECOVERING && (isr.len() > 1 || partition.leader_recovery_state != RECOVERING));

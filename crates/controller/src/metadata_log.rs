@@ -1,6 +1,6 @@
 //! The log of `__cluster_metadata-0`: an ordinary log of `storage` that only the Raft driver writes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,6 +80,11 @@ impl MetadataLog {
     /// Appends a batch that was fetched from the leader.
     pub(crate) fn append_fetched(&self, bytes: &[u8]) -> Result<(), ControllerError> {
         patiently(|| self.0.append_as_follower(bytes)).map(drop)
+    }
+
+    /// Replaces a small file atomically, even on a full disk.
+    pub(crate) fn write_file(&self, path: &Path, content: &[u8]) -> Result<(), ControllerError> {
+        Ok(self.0.write_with_reserve(|| Ok(fs::write_atomically(path, content)?))?)
     }
 
     /// Truncates the log.

@@ -266,16 +266,16 @@ fn read_election(dir: &Path) -> Result<(ElectionState, bool), ControllerError> {
 
 /// Writes and syncs the election state.
 pub(crate) fn save_election(
-    dir: &Path,
+    log: &MetadataLog,
     state: &ElectionState,
     kraft_version: i16,
     voters: &[i32],
     is_newcomer: bool,
 ) -> Result<(), ControllerError> {
-    let path = dir.join(QUORUM_STATE_FILE);
+    let path = log.path().join(QUORUM_STATE_FILE);
     let json = state.encoded(kraft_version, voters, is_newcomer);
     let json = json.map_err(|source| ControllerError::QuorumState { path: path.clone(), source })?;
-    fs::write_atomically(&path, json).map_err(|source| ControllerError::Io { path, source })
+    log.write_file(&path, json.as_ref())
 }
 
 /// Reads a part of a snapshot. Returns the size of the file and the bytes; `None` if `position` is beyond its end.
@@ -375,7 +375,7 @@ mod tests {
         }
         log.close().expect("closed");
         let election = ElectionState { epoch, leader_id: None, voted: None };
-        save_election(&MetadataLog::folder(&dir), &election, 0, &[1, 2, 3], false).expect("saved");
+        save_election(&log, &election, 0, &[1, 2, 3], false).expect("saved");
         dir
     }
 

@@ -296,8 +296,8 @@ impl RaftDriver {
     async fn save(&self, state: crate::raft::ElectionState) -> Result<(), ControllerError> {
         let voters: Vec<i32> = self.core.voters().latest().iter().map(|v| v.key.id).collect();
         let (kraft_version, is_newcomer) = (self.core.voters().kraft_version(), self.core.is_newcomer());
-        let dir = self.dir.clone();
-        let save = move || quorum_store::save_election(&dir, &state, kraft_version, &voters, is_newcomer);
+        let log = Arc::clone(&self.log);
+        let save = move || quorum_store::save_election(&log, &state, kraft_version, &voters, is_newcomer);
         task::blocking_first("quorum-state", save).await
     }
 

@@ -18,6 +18,11 @@ use std::pin::Pin;
 #[doc(hidden)]
 pub const GROUPS_TAG: u32 = 10_000;
 
+/// An empty tagged field of a partition in AlterPartition: the leader resigns, and proposes an ISR without itself.
+/// A controller that does not know the field responds with INVALID_REQUEST.
+#[doc(hidden)]
+pub const RESIGN_TAG: u32 = 10_000;
+
 /// Origin of a request: used for authorization and logs, and for an Envelope.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestOrigin {

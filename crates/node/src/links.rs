@@ -44,9 +44,9 @@ impl BrokerLinks {
     }
 
     pub(crate) fn start(&mut self, broker: &Arc<Broker>) {
-        let broker = Arc::clone(broker);
+        let (context, broker) = (&broker.context, Arc::clone(broker));
         let run = Arc::clone(&self.service).run(move || schema_registry::client(&broker, "link"));
-        self.task = Some(task::spawn("links", run));
+        self.task = Some(context.spawn_supervised("links", run));
     }
 
     /// Cancels the tasks of the links. An append that has begun continues.

@@ -187,8 +187,8 @@ impl Cleaner {
         }
     }
 
-    /// Excludes a log from compaction until the next start, with one error in the log. A disk failure takes the log
-    /// directory offline. A full disk only delays compaction.
+    /// Excludes a log from compaction until a repair or the next start, with one error in the log. A disk failure takes
+    /// the log directory offline. A full disk only delays compaction.
     fn exclude(&self, log: &Log, error: &StorageError) {
         let (topic, partition) = (log.topic(), log.partition());
         let is_cut = |e: &std::io::Error| e.kind() == std::io::ErrorKind::UnexpectedEof;
@@ -200,9 +200,10 @@ impl Cleaner {
             }
             StorageError::Io(io) if !is_cut(io) => log.dir().set_offline(&io.to_string()),
             error => {
-                log.mark_uncleanable();
+                log.set_uncleanable(true);
                 tracing::error!(%topic, partition, %error,
-                    "could not compact a log; it stays uncompacted until the next startup");
+                    "could not compact a log; it stays uncompacted until it is repaired or the broker restarts");
+                log.find_damage();
             }
         }
     }

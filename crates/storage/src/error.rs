@@ -85,6 +85,14 @@ impl StorageError {
         matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::WouldBlock)
     }
 
+    /// Whether the disk is full, or a disk quota is exceeded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_disk_full(&self) -> bool {
+        let (Self::Io(error) | Self::Open(error)) = self else { return false };
+        matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+    }
+
     /// Whether only disk space is missing, or what the system refuses for a moment. Earlier writes are intact, and a
     /// retry may succeed.
     #[must_use]

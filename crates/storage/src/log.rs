@@ -252,7 +252,7 @@ impl Log {
             // The last process may have truncated the log to nothing and died before it synced that. A recovery point
             // exposes records that reappear after a crash. An empty log has none, so flush now.
             flush_wanted: AtomicBool::new(!options.clean_shutdown && loaded.log_end_offset == 0),
-            last_flush_ms: AtomicI64::new(plan.now_ms),
+            last_flush_ms: AtomicI64::new(time::monotonic_ms()),
             report: loaded.report,
             cleaning: Cleaning::default(),
             moving: Moving::new(folder.is_future()),
@@ -438,7 +438,7 @@ impl Log {
 
     /// Removes producers that were silent for `expiration_ms` (`producer.id.expiration.ms`).
     pub fn expire_producers(&self, now_ms: i64, expiration_ms: i64) {
-        self.appender.lock().producers.expire(now_ms, expiration_ms);
+        self.appender.lock().producers.expire(self.dir().expiration_time(now_ms), expiration_ms);
     }
 
     /// Whether the partition was deleted, renamed to a stray, or replaced by its future log.
@@ -469,8 +469,10 @@ impl Log {
     /// As [`Self::or_offline`], but a full disk or missing descriptors leave the directory online: the caller can
     /// retry later.
     fn or_offline_unless_full<T>(&self, result: Result<T, StorageError>) -> Result<T, StorageError> {
-        if result.as_ref().is_err_and(StorageError::may_pass) {
-            self.folder.dir.request_space();
+        if let Err(error) = &result
+            && error.may_pass()
+        {
+            self.folder.dir.request_space(error);
             return result;
         }
         self.or_offline(result)

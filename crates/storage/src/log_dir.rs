@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use crate::checkpoint::{CLEANER, CheckpointFile, HIGH_WATERMARK, LOG_START, RECOVERY_POINT};
 use crate::disk_full::DiskFull;
+use crate::disk_space::{DiskSpace, SpaceState};
 use crate::error::{OpenError, StorageError};
 use crate::meta_properties::{self, MetaProperties};
 use crate::open_files::{OPEN_MIN, OpenFiles};
@@ -54,6 +55,9 @@ pub struct LogDir {
     pub(crate) disk_full: DiskFull,
     /// A log in this directory found the disk full.
     space_wanted: AtomicBool,
+    space: Mutex<SpaceState>,
+    /// The metadata log has released its reserved space for a moment. Appends of other logs must not take it.
+    pub(crate) is_reserve_released: AtomicBool,
     /// A log in this directory asks for a flush.
     flush_wanted: AtomicBool,
     /// Bytes that were appended to the logs of this directory and not synced by their own flushes.
@@ -74,6 +78,8 @@ pub struct LogDir {
     log_count: AtomicUsize,
     /// Whether the directory is cordoned: it takes no new logs (KIP-1066).
     cordoned: AtomicBool,
+    /// The latest plausible wall-clock time, less the monotonic clock; `i64::MAX` without a limit.
+    clock_limit_ms: AtomicI64,
     /// Whether partition directories were created or renamed since the last sync of their names.
     names_dirty: Mutex<bool>,
     /// Held for the life of the process. Closing any descriptor of the file releases a process's fcntl locks, so there
@@ -134,6 +140,8 @@ impl LogDir {
             cleaned: CheckpointFile::new(path.join(CLEANER)),
             disk_full: DiskFull::default(),
             space_wanted: AtomicBool::new(false),
+            space: Mutex::default(),
+            is_reserve_released: AtomicBool::new(false),
             flush_wanted: AtomicBool::new(false),
             unflushed_bytes: Counter::default(),
             synced_together: AtomicU64::new(0),
@@ -144,6 +152,7 @@ impl LogDir {
             open_files: OpenFiles::new(OPEN_MIN),
             log_count: AtomicUsize::new(0),
             cordoned: AtomicBool::new(false),
+            clock_limit_ms: AtomicI64::new(i64::MAX),
             names_dirty: Mutex::new(false),
             lock,
         }
@@ -228,6 +237,20 @@ impl LogDir {
         self.cordoned.store(cordoned, Ordering::Release);
     }
 
+    /// Sets the latest time that it can be now, according to other nodes. The limit advances with the monotonic clock.
+    #[doc(hidden)]
+    pub fn set_clock_limit(&self, latest_ms: Option<i64>) {
+        let limit_ms = latest_ms.map_or(i64::MAX, |ms| ms.saturating_sub(time::monotonic_ms()));
+        self.clock_limit_ms.store(limit_ms, Ordering::Relaxed);
+    }
+
+    /// The time by which records expire: `now_ms`, unless it is beyond the [limit](Self::set_clock_limit).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expiration_time(&self, now_ms: i64) -> i64 {
+        now_ms.min(self.clock_limit_ms.load(Ordering::Relaxed).saturating_add(time::monotonic_ms()))
+    }
+
     /// Reads the recovery point of a log from the checkpoint file; None if it has none. For a log without a
     /// [`crate::LogManager`], see [`crate::Log::checkpoint_recovery_point`].
     ///
@@ -295,8 +318,24 @@ impl LogDir {
     }
 
     /// Asks the flusher to release the space that logs in this directory have reserved.
-    pub(crate) fn request_space(&self) {
+    pub(crate) fn request_space(&self, cause: &StorageError) {
         self.space_wanted.store(true, Ordering::Release);
+        if cause.is_disk_full() {
+            self.space.lock().write_failed(time::monotonic_ms());
+        }
+    }
+
+    /// Reads the free space for [`Self::disk_space`]. May block.
+    pub(crate) fn measure_space(&self) {
+        let space = fs::space(&self.path).ok();
+        self.space.lock().measured(space, time::monotonic_ms());
+    }
+
+    /// Whether the disk is full. Does no I/O.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn disk_space(&self) -> DiskSpace {
+        self.space.lock().level(time::monotonic_ms())
     }
 
     /// Whether space was requested since the last call.

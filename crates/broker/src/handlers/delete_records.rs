@@ -1,7 +1,8 @@
 //! DeleteRecords (21), versions 0-2: raises the log start offset of partitions. Retention deletes segments below it
 //! later.
 //!
-//! * The log start offset is checkpointed before the response. Kafka checkpoints it once a minute.
+//! * The log start offset is checkpointed before the response, unless the disk is full. Kafka checkpoints it once a
+//!   minute.
 //! * Offset -1 means the high watermark. An offset above the high watermark or below -1: OFFSET_OUT_OF_RANGE. An offset
 //!   at or below the log start offset succeeds without a change.
 //! * A topic with `cleanup.policy=compact` only, or a mirror topic: POLICY_VIOLATION. Internal topics:

@@ -33,6 +33,7 @@ use super::{fetch_isolation, node_endpoints};
 use crate::context::{BrokerRequest, CloseReason, FromContext, HandlerResult, RecordSlice, RequestContext, hole_for};
 use crate::delayed::fetch::{self as delayed, DelayedFetch, FetchParams, FetchPartitionData, FetchResult};
 use crate::fetch_session::{FetchPartition, FetchPlan, SentOffsets, SessionRequest};
+use crate::replica::full_disk;
 use crate::replica::read::Reader;
 use crate::security::authorizer::{Operation, Resource};
 
@@ -70,13 +71,27 @@ fn fetch(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
         Ok(plan) => plan,
         Err(code) => return refuse(&cx, &request, code),
     };
-    if let Reader::Follower { .. } = reader {
+    if let Reader::Follower { id, .. } = reader {
+        if let Some(field) = request.unknown_tagged_fields.get(full_disk::TAG) {
+            record_disk_space(&cx, id, field);
+        }
         delayed::record_fetch(&cx, &plan.partitions, reader);
     }
     let result = delayed::read_cached(&cx, &plan.partitions, &params).filter(|result| result.is_enough(&params));
     match result {
         Some(result) if result.is_complete() => answer(&cx, &plan, result, reader),
         result => Ok(later(DelayedFetch { cx: Arc::new(cx), plan: Arc::new(plan), params }, result)),
+    }
+}
+
+/// Tells the partitions for which a follower lacks disk space.
+#[cold]
+fn record_disk_space(cx: &BrokerRequest, follower: i32, field: &[u8]) {
+    let replicas = &cx.broker.replicas;
+    for (topic_id, index, space) in full_disk::decode(field) {
+        if let Some(Ok(partition)) = replicas.with_topic_name(topic_id, |topic| replicas.find(topic, index)) {
+            partition.record_disk_space(follower, space, &cx.broker.config);
+        }
     }
 }
 

@@ -106,7 +106,7 @@ fn facts(log: &Log, config: &LogConfig) -> Facts {
         only_local_bytes: log.only_local_bytes(),
         retention_ms: limit(config.retention_ms),
         retention_bytes: limit(config.retention_bytes),
-        now_ms: time::wall_clock_ms(),
+        now_ms: log.dir().expiration_time(time::wall_clock_ms()),
     }
 }
 

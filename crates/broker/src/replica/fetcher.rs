@@ -14,7 +14,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_env::task;
+use ottla_storage::LogManager;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -88,6 +88,7 @@ impl ReplicaFetchers {
     pub(crate) async fn run(
         self: Arc<Self>,
         context: Arc<BrokerContext>,
+        logs: Arc<LogManager>,
         throttles: Arc<ReplicationThrottles>,
         remote_log: Option<Arc<RemoteLogManager>>,
         mut stopping: watch::Receiver<bool>,
@@ -97,10 +98,11 @@ impl ReplicaFetchers {
                 let parts = Parts {
                     context: Arc::clone(&context),
                     fetchers: Arc::clone(&self),
+                    logs: Arc::clone(&logs),
                     throttles: Arc::clone(&throttles),
                     remote_log: remote_log.clone(),
                 };
-                task::spawn("replica fetcher", Worker::new(id, inbox, parts).run(stopping.clone()));
+                context.supervisor.spawn("replica fetcher", Worker::new(id, inbox, parts).run(stopping.clone()));
             }
             tokio::select! {
                 biased;

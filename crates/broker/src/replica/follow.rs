@@ -77,14 +77,15 @@ impl Partition {
         let records = complete_batches(fetched.records);
         if !records.is_empty() {
             drop_part_of_first_batch(&log, records)?;
-            log.append_as_follower(records)?;
+            if let Err(error) = log.append_as_follower(records) {
+                // On a full disk, only the deletion of older records makes room for these.
+                follow_log_start(&log, fetched)?;
+                return Err(error.into());
+            }
             self.context.counters.replication_bytes_in.add(records.len() as u64);
         }
         let is_advanced = log.set_high_watermark(fetched.high_watermark);
-        let log_start_offset = fetched.log_start_offset.min(log.log_end_offset());
-        if log_start_offset > log.log_start_offset() {
-            log.advance_log_start_offset(log_start_offset)?;
-        }
+        follow_log_start(&log, fetched)?;
         drop(role);
         self.appended.reached(log.log_end_offset());
         if is_advanced {
@@ -125,6 +126,8 @@ impl Partition {
         if leader_start > log.log_end_offset() {
             tracing::info!(topic = %self.topic, partition = self.index, log_end_offset = log.log_end_offset(), leader_start,
                 "the leader's log starts after this replica's end; truncating fully");
+            // The truncation needs disk space. If it fails, retention frees the segments below the log start offset.
+            log.advance_log_start_offset(log.log_end_offset())?;
             log.truncate_fully_and_start_at(leader_start)?;
         }
         Ok(())
@@ -159,6 +162,12 @@ impl Partition {
         );
         Ok(())
     }
+}
+
+/// Raises the log start offset to that of the leader.
+fn follow_log_start(log: &Log, fetched: &FetchedRecords<'_>) -> Result<(), StorageError> {
+    let log_start_offset = fetched.log_start_offset.min(log.log_end_offset());
+    if log_start_offset > log.log_start_offset() { log.advance_log_start_offset(log_start_offset) } else { Ok(()) }
 }
 
 /// `records` without an incomplete batch at the end.

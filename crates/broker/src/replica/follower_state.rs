@@ -1,5 +1,7 @@
 //! A follower as its leader sees it. Pure. Kafka class: `Replica`.
 
+use ottla_storage::DiskSpace;
+
 /// A follower as its leader sees it. Times are from the monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerState {
@@ -15,6 +17,8 @@ pub struct FollowerState {
     last_fetch_ms: i64,
     /// The last time at which the follower had all records.
     last_caught_up_ms: i64,
+    /// The disk space that the follower has reported, and when the report expires.
+    disk_space: (DiskSpace, i64),
 }
 
 /// Long before any time of the monotonic clock.
@@ -32,7 +36,17 @@ impl FollowerState {
             last_fetch_leader_end_offset: -1,
             last_fetch_ms: NEVER_MS,
             last_caught_up_ms,
+            disk_space: (DiskSpace::Enough, NEVER_MS),
         }
+    }
+
+    pub(super) fn set_disk_space(&mut self, space: DiskSpace, until_ms: i64) {
+        self.disk_space = (space, until_ms);
+    }
+
+    pub(super) fn disk_space(&self, now_ms: i64) -> DiskSpace {
+        let (space, until_ms) = self.disk_space;
+        if now_ms < until_ms { space } else { DiskSpace::Enough }
     }
 
     /// The follower has left the ISR. It counts as caught up again once it has caught up with later fetches: its broker

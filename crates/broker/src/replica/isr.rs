@@ -9,13 +9,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_env::time;
+use ottla_metadata::controller_channel::RESIGN_TAG;
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
 use ottla_protocol::messages::alter_partition_response::{self as response, AlterPartitionResponse};
 use ottla_protocol::{ErrorCode, Uuid};
+use ottla_storage::DiskSpace;
 use parking_lot::Mutex;
 
 use super::partition::{Partition, check_leader};
@@ -28,6 +31,8 @@ use crate::purgatory::Waiter;
 const VERSION: i16 = 3;
 /// Pause before a failed AlterPartition request is repeated.
 const RETRY: Duration = Duration::from_millis(50);
+/// Pause before leaders resign again, after a controller that does not support it has refused.
+const RESIGN_RETRY_MS: i64 = 60_000;
 
 /// Topic id and partition.
 type PartitionId = (Uuid, i32);
@@ -37,9 +42,16 @@ type PartitionId = (Uuid, i32);
 pub struct IsrUpdates {
     pending: Mutex<BTreeMap<PartitionId, Arc<Partition>>>,
     waiter: Waiter,
+    /// No leader resigns before this time of the monotonic clock.
+    resign_after_ms: AtomicI64,
 }
 
 impl IsrUpdates {
+    /// Whether the controller may accept the resignation of a leader.
+    pub(super) fn may_resign(&self) -> bool {
+        time::monotonic_ms() >= self.resign_after_ms.load(Ordering::Relaxed)
+    }
+
     fn add(&self, partition: &Arc<Partition>) {
         self.pending.lock().insert(partition.id(), Arc::clone(partition));
         self.waiter.wake();
@@ -81,7 +93,11 @@ impl Partition {
         let offset = log.end_of_hole(read.offset).unwrap_or(read.offset);
         follower.fetched(offset, log.log_end_offset(), broker_epoch, time::monotonic_ms());
         follower.log_start_offset = log_start_offset;
-        let expanded = leader.expanded_isr(id, log.high_watermark());
+        // A follower with a full disk would soon block writes again, so it joins only if they need it.
+        let expanded = leader.expanded_isr(id, log.high_watermark()).filter(|_| {
+            leader.followers.get(&id).is_some_and(|f| f.disk_space(time::monotonic_ms()) != DiskSpace::Full)
+                || leader.isr.len() < leader.effective_min_isr(log.config().min_insync_replicas)
+        });
         if let Some(isr) = expanded.filter(|_| self.context.is_isr_eligible(id, broker_epoch)) {
             tracing::info!(topic = %self.topic, partition = self.index, from = ?leader.isr, to = ?isr, "expanding the ISR");
             self.context.counters.isr_expands.add(1);
@@ -110,7 +126,7 @@ impl Partition {
         }
     }
 
-    fn propose(self: &Arc<Self>, leader: &mut Leadership, isr: Vec<i32>) {
+    pub(super) fn propose(self: &Arc<Self>, leader: &mut Leadership, isr: Vec<i32>) {
         assert!(leader.proposed_isr.is_none(), "the high watermark counts on the pending proposal: {leader:?}");
         let committed = self.log().high_watermark().max(leader.start_offset);
         let has_all = |id: &i32| leader.followers.get(id).is_some_and(|follower| follower.log_end_offset >= committed);
@@ -129,13 +145,22 @@ impl Partition {
         let Role::Leader(leader) = &*role else { return None };
         let epoch_of = |id: &i32| leader.proposed_epochs.get(id).copied().unwrap_or(-1);
         let member = |id: &i32| BrokerState { broker_id: *id, broker_epoch: epoch_of(id), ..BrokerState::default() };
-        Some(PartitionData {
+        let mut proposal = PartitionData {
             partition_index: self.index,
             leader_epoch: leader.leader_epoch,
             new_isr_with_epochs: leader.proposed_isr.as_ref()?.iter().map(member).collect(),
             partition_epoch: leader.partition_epoch,
             ..PartitionData::default()
-        })
+        };
+        if self.is_resigning(leader) {
+            // The only unknown field cannot be out of order.
+            let _ = proposal.unknown_tagged_fields.push(RESIGN_TAG, &[]);
+        }
+        Some(proposal)
+    }
+
+    fn is_resigning(&self, leader: &Leadership) -> bool {
+        leader.proposed_isr.as_ref().is_some_and(|isr| !isr.contains(&self.context.node_id))
     }
 
     /// Applies the controller's response to the proposal.
@@ -151,6 +176,11 @@ impl Partition {
                 leader.isr_committed(answer.isr.clone(), answer.partition_epoch);
             }
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => leader.proposed_isr = None,
+            ErrorCode::InvalidRequest if self.is_resigning(leader) => {
+                leader.proposed_isr = None;
+                let retry_at_ms = time::monotonic_ms() + RESIGN_RETRY_MS;
+                self.context.isr_updates.resign_after_ms.store(retry_at_ms, Ordering::Relaxed);
+            }
             // The metadata has a newer registration, or will have: it replaces the proposal.
             ErrorCode::None
             | ErrorCode::UnknownTopicOrPartition
@@ -162,7 +192,7 @@ impl Partition {
             _ => return Err(error),
         }
         drop(role);
-        if error != ErrorCode::None {
+        if !matches!(error, ErrorCode::None | ErrorCode::NewLeaderElected) {
             tracing::info!(topic = %self.topic, partition = self.index, ?error, "the controller rejected the proposed ISR");
         }
         self.advance_high_watermark();

@@ -16,7 +16,7 @@ use ottla_env::time;
 use ottla_metadata::MetadataView;
 use ottla_metadata::image::PartitionRegistration;
 use ottla_protocol::Uuid;
-use ottla_storage::{AppendError, AppendInfo, AppendOrigin, Log, Promotion, StorageError};
+use ottla_storage::{AppendError, AppendInfo, AppendOrigin, DiskSpace, Log, Promotion, StorageError};
 use parking_lot::{Mutex, RwLock};
 
 use super::follower_state::FollowerState;
@@ -309,7 +309,11 @@ impl Partition {
         // A promotion must not replace the log before the future log has the new start offset.
         let _no_promotion = self.role.read();
         let log = self.log();
-        log.delete_records_before(offset)?;
+        match log.delete_records_before(offset) {
+            // The deletion must free space first. The periodic checkpoint makes it durable, as in Apache Kafka.
+            Err(error) if error.is_disk_full() => log.advance_log_start_offset(offset)?,
+            deleted => deleted?,
+        }
         Ok(log.log_start_offset())
     }
 
@@ -496,6 +500,7 @@ impl Partition {
                 let is_joining = |id: i32, follower: &FollowerState| {
                     let (now_ms, lag_max_ms) = (time::monotonic_ms(), self.context.lag_time_max_ms);
                     follower.is_caught_up(log.log_end_offset(), now_ms, lag_max_ms)
+                        && follower.disk_space(now_ms) != DiskSpace::Full
                         && self.context.is_isr_eligible(id, follower.broker_epoch)
                 };
                 leader.high_watermark(log.ack_offset(), log.config().min_insync_replicas, is_joining)

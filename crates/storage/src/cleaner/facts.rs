@@ -54,7 +54,7 @@ fn candidate<'a>(log: &'a Arc<Log>, now_ms: i64) -> Result<Option<Candidate<'a>>
     }
     let Some(claim) = log.claim_for_cleaning() else { return Ok(None) };
     let wishes = Wishes {
-        now_ms,
+        now_ms: log.dir().expiration_time(now_ms),
         min_lag_ms: config.min_compaction_lag_ms,
         max_lag_ms: config.max_compaction_lag_ms,
         min_dirty_ratio: config.min_cleanable_dirty_ratio,

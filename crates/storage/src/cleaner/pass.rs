@@ -33,6 +33,8 @@ pub(super) struct Pass<'a> {
     pub(super) chosen: &'a Chosen<'a>,
     stop: &'a StopSignal,
     now_ms: i64,
+    /// The time that delete horizons are compared with.
+    expiration_ms: i64,
     /// Size of a read, in bytes.
     pub(super) read_bytes: usize,
     pub(super) map: OffsetMap,
@@ -76,6 +78,7 @@ impl<'a> Pass<'a> {
             chosen,
             stop,
             now_ms,
+            expiration_ms: log.dir().expiration_time(now_ms),
             // Half of the buffer is for reading, half for writing.
             read_bytes: (config.io_buffer_bytes / threads / 2).max(IO_BYTES_MIN),
             map: OffsetMap::new(former, dirt.first_dirty, dirt.first_uncleanable, &bounds, random::bytes16()),
@@ -225,7 +228,7 @@ impl<'a> Pass<'a> {
                 }
             };
             let needs = self.needs(source, header, at.end() == size);
-            let rule = rule(header, is_done, needs, source.legacy_tombstones_stay, self.now_ms);
+            let rule = rule(header, is_done, needs, source.legacy_tombstones_stay, self.expiration_ms);
             let config = &self.chosen.config;
             let judge = Judge {
                 map: &self.map,

@@ -234,6 +234,8 @@ impl Log {
         let segment = self.or_offline_unless_full(segment)?;
         if let Reserve::Always(bytes) = config.reserve {
             segment.keep_reserve(batches.len() as u64, bytes);
+        } else if self.folder.dir.is_reserve_released.load(Ordering::Acquire) {
+            return Err(StorageError::Io(std::io::ErrorKind::StorageFull.into()).into());
         }
         if let Err(WriteFailed { error, undone }) = segment.append(batches, config.index_interval_bytes) {
             if !undone {
@@ -242,7 +244,7 @@ impl Log {
                 // A full disk or missing descriptors are temporary. A device that failed once is not used again.
                 self.folder.dir.set_offline(&error.to_string());
             } else {
-                self.folder.dir.request_space();
+                self.folder.dir.request_space(&error);
             }
             return Err(error.into());
         }

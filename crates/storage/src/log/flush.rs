@@ -65,7 +65,7 @@ impl Log {
                 self.or_offline(segment.sync_indexes())?;
             }
         }
-        self.write_epochs_from_reserve()?;
+        self.write_with_reserve(|| self.write_epochs())?;
         let is_settled_now = self.folder.sync_new_names()?;
         if names_dirty && !is_settled_now {
             fs::sync_dir(self.path())?;
@@ -75,7 +75,7 @@ impl Log {
         self.flushed_offset.fetch_max(target, Ordering::AcqRel);
         self.subtract_unflushed(bytes);
         self.flushes.fetch_add(1, Ordering::Relaxed);
-        self.last_flush_ms.store(time::wall_clock_ms(), Ordering::Release);
+        self.last_flush_ms.store(time::monotonic_ms(), Ordering::Release);
         Ok(())
     }
 
@@ -113,17 +113,22 @@ impl Log {
         self.folder.dir.sub_unflushed(bytes);
     }
 
-    /// As [`Self::write_epochs`]. On a full disk it uses the space that this log always reserves, so that a new leader
-    /// epoch of the metadata log can begin.
-    fn write_epochs_from_reserve(&self) -> Result<(), StorageError> {
-        let Reserve::Always(reserve) = self.config().reserve else { return self.write_epochs() };
-        match self.write_epochs() {
-            Err(error) if error.may_pass() => {
+    /// Runs `write`, which replaces a small file. On a full disk, repeats it with the space that this log always
+    /// reserves, so that the metadata quorum can still elect a leader.
+    ///
+    /// # Errors
+    /// Those of `write`, and when the space cannot be released.
+    #[doc(hidden)]
+    pub fn write_with_reserve(&self, write: impl Fn() -> Result<(), StorageError>) -> Result<(), StorageError> {
+        let Reserve::Always(reserve) = self.config().reserve else { return write() };
+        match write() {
+            Err(error) if error.is_disk_full() => {
                 let _no_append = self.appender.lock();
                 let Some(segment) = self.segments.read().active().cloned() else { return Err(error) };
-                segment.release_reserve()?;
-                let written = self.write_epochs();
+                self.folder.dir.is_reserve_released.store(true, Ordering::Release);
+                let written = segment.release_reserve().and_then(|()| write());
                 segment.keep_reserve(0, reserve);
+                self.folder.dir.is_reserve_released.store(false, Ordering::Release);
                 written
             }
             written => written,
@@ -175,7 +180,7 @@ impl Log {
     }
 
     /// Flushes after a roll, and when `flush.ms` has elapsed. Called by the flusher. Returns whether the flusher must
-    /// look at this log again.
+    /// look at this log again. `now_ms` is from the monotonic clock.
     pub(crate) fn flush_if_due(&self, now_ms: i64) -> Result<bool, StorageError> {
         let unflushed = self.flushed_offset() < self.log_end_offset();
         let flush_ms = self.config().flush_ms;

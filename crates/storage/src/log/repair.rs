@@ -4,7 +4,7 @@
 use super::Log;
 use crate::batch_scan::{check_crc, read_head};
 use crate::error::StorageError;
-use crate::segment::DamagedRange;
+use crate::segment::{Around, DamagedRange, Until};
 use ottla_protocol::record_batch::entry_size;
 
 impl Log {
@@ -22,7 +22,20 @@ impl Log {
         let segment = self.segments.read().floor(range.segment).cloned();
         let Some(segment) = segment.filter(|segment| segment.damaged().contains(range)) else { return Ok(false) };
         self.or_offline(segment.repair(range, batches))?;
+        self.set_uncleanable(false);
         Ok(true)
+    }
+
+    /// Verifies the closed segments up to the first one with new damage, which [`Self::damaged`] then reports for a
+    /// repair. Includes bytes that this process wrote, which reads do not verify.
+    pub(crate) fn find_damage(&self) {
+        let mut closed = self.all_segments();
+        closed.pop();
+        for segment in closed {
+            if !matches!(segment.verify(Around::Position(0), Until::END, &self.bounds(&segment)), Ok(false)) {
+                return;
+            }
+        }
     }
 }
 

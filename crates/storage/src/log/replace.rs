@@ -67,9 +67,9 @@ impl Log {
         Some(Claim(self))
     }
 
-    /// Excludes the log from compaction until the process restarts.
-    pub(crate) fn mark_uncleanable(&self) {
-        self.cleaning.uncleanable.store(true, Ordering::Release);
+    /// Excludes the log from compaction until it is repaired or the process restarts, or includes it again.
+    pub(crate) fn set_uncleanable(&self, is_uncleanable: bool) {
+        self.cleaning.uncleanable.store(is_uncleanable, Ordering::Release);
     }
 
     /// Whether compaction failed on this log for a permanent reason.

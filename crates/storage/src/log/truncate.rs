@@ -421,7 +421,7 @@ impl Log {
         // A segment that is copied can go whatever the policy is: remote storage keeps its records.
         let may_expire = config.cleanup_policy.delete || config.copied().is_some();
         Limits {
-            now_ms,
+            now_ms: self.dir().expiration_time(now_ms),
             retention_ms: if may_expire { retention_ms } else { -1 },
             retention_bytes: if may_expire { retention_bytes } else { -1 },
             high_watermark: self.high_watermark(),

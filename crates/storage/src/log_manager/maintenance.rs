@@ -115,6 +115,9 @@ impl LogManager {
             if dir.take_space_request() {
                 release_idle_space(&self.logs_in(dir), 0);
             }
+            if dir.check_online().is_ok() {
+                dir.measure_space();
+            }
         }
         if is_due(&mut due.high_watermarks, self.options.high_watermark_checkpoint_interval_ms) {
             for dir in self.dirs.iter().filter(|dir| dir.check_online().is_ok()) {
@@ -144,7 +147,7 @@ impl LogManager {
         if !dir.take_flush_request() {
             return;
         }
-        let now_ms = time::wall_clock_ms();
+        let now_ms = time::monotonic_ms();
         for log in self.logs_in(dir) {
             match log.flush_if_due(now_ms) {
                 Ok(false) => {}

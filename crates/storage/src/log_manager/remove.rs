@@ -58,7 +58,9 @@ impl LogManager {
             // Sync the renames before removing files: otherwise a power failure could bring back a log that lacks some
             // of its files.
             let partitions = logs.iter().map(|(log, _)| key_of(log)).collect();
-            match sync_names(&dir).and_then(|()| remove_checkpoint_entries(&dir, &partitions)) {
+            // A full disk must not prevent the removal that frees space. A new log resets the entries that remain.
+            let unless_full = |error: StorageError| if error.may_pass() { Ok(()) } else { Err(error) };
+            match sync_names(&dir).and_then(|()| remove_checkpoint_entries(&dir, &partitions).or_else(unless_full)) {
                 Ok(()) => {
                     for (log, path) in logs {
                         dir.remove_later(path, true, now_ms.saturating_add(log.config().file_delete_delay_ms));

@@ -518,3 +518,20 @@ fn many_small_logs_are_synced_together() {
         }
     });
 }
+
+#[test]
+fn a_clock_that_goes_back_does_not_postpone_flush_ms() {
+    Sim::new(1).run(async {
+        formatted();
+        let manager = process();
+        let config = Arc::new(LogConfig { flush_ms: 1_000, ..LogConfig::default() });
+        let log = manager.create(TOPIC.0, 0, TOPIC.1, config).expect("created");
+        log.append_as_leader(&mut record(NOW, 30), 0, AppendOrigin::Client, NOW).expect("appended");
+        host("main").step_clock(-3_600_000);
+        for flushed_offset in [0, 1] {
+            time::sleep(std::time::Duration::from_millis(600)).await;
+            manager.visit_flushers();
+            assert_eq!(log.flushed_offset(), flushed_offset);
+        }
+    });
+}

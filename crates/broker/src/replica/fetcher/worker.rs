@@ -15,7 +15,7 @@ use ottla_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use ottla_protocol::{ErrorCode, Uuid};
-use ottla_storage::EpochEnd;
+use ottla_storage::{DiskSpace, EpochEnd, LogManager};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::sync::watch;
 
@@ -26,6 +26,7 @@ use crate::peers::PeerError;
 use crate::remote_log::RemoteLogManager;
 use crate::remote_log::aux_state::Start;
 use crate::replica::follow::{FetchedRecords, FollowError};
+use crate::replica::full_disk;
 use crate::replica::partition::Partition;
 use crate::replica::replication_throttles::ReplicationThrottles;
 
@@ -93,6 +94,7 @@ impl Backoff {
 pub(super) struct Parts {
     pub(super) context: Arc<BrokerContext>,
     pub(super) fetchers: Arc<ReplicaFetchers>,
+    pub(super) logs: Arc<LogManager>,
     pub(super) throttles: Arc<ReplicationThrottles>,
     pub(super) remote_log: Option<Arc<RemoteLogManager>>,
 }
@@ -276,6 +278,13 @@ impl Worker {
             ..FetchRequest::default()
         };
         self.session.prepare(&wanted, &mut request);
+        let lacks_space = self.parts.logs.log_dirs().iter().any(|dir| dir.disk_space() != DiskSpace::Enough);
+        let space = lacks_space.then(|| full_disk::encode(self.partitions.values().map(|f| &f.partition)));
+        let mut request: FetchRequest<'_> = request;
+        if let Some(space) = &space {
+            // The only unknown field cannot be out of order.
+            let _ = request.unknown_tagged_fields.push(full_disk::TAG, space);
+        }
         let timeout = millis(i64::from(config.replica_fetch_wait_max_ms) + config.replica_socket_timeout_ms);
         let response = connection.request(&request, timeout).await?;
         let response: FetchResponse<'_> = response.decode()?;
