@@ -80,6 +80,7 @@ controller.listener.names=CONTROLLER
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
 log.dirs={self.dir}/data
 min.insync.replicas=2
+ottla.failover.timeout.ms=3000
 default.replication.factor=3
 offsets.topic.num.partitions=3
 """)

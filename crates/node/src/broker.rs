@@ -23,8 +23,8 @@ use crate::links::BrokerLinks;
 use crate::node::with_progress;
 use crate::{config_mismatch, remote_log};
 
-/// Time for the controller to move leaderships to other brokers.
-const HAND_OVER_PATIENCE: Duration = Duration::from_secs(10);
+/// Time for the controller to move leaderships to other brokers, as in Apache Kafka.
+const HAND_OVER_PATIENCE: Duration = Duration::from_secs(300);
 
 /// A broker that serves clients.
 #[derive(Debug)]
@@ -93,7 +93,7 @@ impl RunningBroker {
         if let Some(balance) = self.balance {
             balance.abort();
         }
-        self.running.stop(HAND_OVER_PATIENCE).await;
+        with_progress("waiting for the controlled shutdown", self.running.stop(HAND_OVER_PATIENCE)).await;
         self.links.close();
         if let Some(metadata) = self.remote_log_metadata {
             metadata.abort();

@@ -42,7 +42,7 @@ readinessDelaySeconds: 30
 # RollingUpdate, or OnDelete to choose the order of restarts yourself.
 updateStrategy: RollingUpdate
 # A broker that is killed before it has flushed its logs must recover them at the next start.
-terminationGracePeriodSeconds: 300
+terminationGracePeriodSeconds: 420
 # Rejects an upgrade that would remove a broker with replicas, or restart the nodes of a degraded cluster.
 upgradeCheck: true
 

@@ -59,7 +59,7 @@ impl Disconnects {
     async fn hold(self: Arc<Self>, broker: i32) {
         loop {
             let (began, client_id) = (Instant::now(), format!("broker-{}", self.context.config.node_id));
-            if let Ok(connection) = self.context.peers.connect(broker, client_id, self.timing.timeout).await {
+            if let Ok(connection) = self.context.peers.connect(broker, client_id, self.timing.stall_timeout).await {
                 self.closed_at.lock().remove(&broker);
                 self.changed.notify_waiters();
                 connection.lost().await;

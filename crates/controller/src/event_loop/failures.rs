@@ -46,7 +46,7 @@ impl EventLoop {
         let core = self.driver.core();
         let may_resign = core.is_leader() && !core.voters().latest().is_only(core.local());
         let waits = may_resign && matches!(self.role, Role::Claiming { load_to: Some(_), .. });
-        waits.then(|| self.progress_ms + self.failover.timing.timeout.as_millis() as i64)
+        waits.then(|| self.progress_ms + self.failover.timing.stall_timeout.as_millis() as i64)
     }
 
     /// Whether a refused connection to a node must not start an election: it is the leader, and a proxy in front of it

@@ -12,7 +12,7 @@ use super::detector::Reached;
 /// the other node does not accept the connection.
 pub(super) async fn reach(listener: &Address, own: Option<&Address>, timing: FailoverTiming) -> Option<Reached> {
     let connect = async |to: &Address| {
-        time::timeout(timing.timeout, net::connect(&to.host, to.port)).await.ok()?.ok()?.peer_addr().ok()
+        time::timeout(timing.stall_timeout, net::connect(&to.host, to.port)).await.ok()?.ok()?.peer_addr().ok()
     };
     let began = Instant::now();
     let (address, round_trip) = (connect(listener).await?, began.elapsed());

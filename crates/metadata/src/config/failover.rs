@@ -22,16 +22,22 @@ pub struct FailoverTiming {
     /// Silence of the active controller after which the voters elect another one; `None` if
     /// `controller.quorum.fetch.timeout.ms` applies.
     pub quorum_timeout_ms: Option<i64>,
+    /// Time after which a stalled step is abandoned, if that fences no broker. At most [`Self::timeout`].
+    #[doc(hidden)]
+    pub stall_timeout: Duration,
 }
 
 impl Default for FailoverTiming {
     fn default() -> Self {
-        Self { is_enabled: true, timeout: DEFAULT, quorum_timeout_ms: None }
+        Self { is_enabled: true, timeout: DEFAULT, quorum_timeout_ms: None, stall_timeout: DEFAULT }
     }
 }
 
 impl FailoverTiming {
     /// The limits of a node. A timeout of Kafka that the operator has set takes precedence over Ottla's default.
+    ///
+    /// A silent broker gets its whole session by default: an earlier election would lose records with acks=1 that
+    /// Apache Kafka keeps.
     #[must_use]
     pub fn of(config: &BrokerConfig) -> Self {
         let millis = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
@@ -40,7 +46,9 @@ impl FailoverTiming {
         let session = millis(config.broker_session_timeout_ms);
         let of_brokers = own.filter(|_| is_set(TIMEOUT) || !is_set("broker.session.timeout.ms"));
         let of_quorum = own.filter(|_| !is_set("controller.quorum.fetch.timeout.ms"));
-        Self { is_enabled: own.is_some(), timeout: of_brokers.map_or(session, millis), quorum_timeout_ms: of_quorum }
+        let stall_timeout = of_brokers.map_or(session, millis);
+        let timeout = if is_set(TIMEOUT) { stall_timeout } else { session };
+        Self { is_enabled: own.is_some(), timeout, quorum_timeout_ms: of_quorum, stall_timeout }
     }
 
     /// Interval of keepalives and of the controller's check for silent brokers. Also the longest wait for each step of
@@ -65,7 +73,7 @@ impl FailoverTiming {
     /// Length of a leader's lease. It ends well before the leader can be fenced. 750 ms by default.
     #[must_use]
     pub fn lease(&self) -> Duration {
-        self.timeout / 4
+        self.stall_timeout / 4
     }
 }
 
@@ -84,11 +92,12 @@ mod tests {
     #[test]
     fn explicit_timeouts_take_precedence() {
         let session = "broker.session.timeout.ms=30000";
-        assert_eq!(timing(&[]), Ok((true, DEFAULT.as_millis(), Some(3_000))));
+        assert_eq!(timing(&[]), Ok((true, 9_000, Some(3_000))));
+        assert_eq!(timing(&["ottla.failover.timeout.ms=3000"]), Ok((true, 3_000, Some(3_000))));
         assert_eq!(timing(&["ottla.failover.timeout.ms=-1"]), Ok((false, 9_000, None)));
         assert_eq!(timing(&[session]), Ok((true, 30_000, Some(3_000))));
         assert_eq!(timing(&[session, "ottla.failover.timeout.ms=12000"]), Ok((true, 12_000, Some(12_000))));
-        assert_eq!(timing(&["controller.quorum.fetch.timeout.ms=700"]), Ok((true, 3_000, None)));
+        assert_eq!(timing(&["controller.quorum.fetch.timeout.ms=700"]), Ok((true, 9_000, None)));
     }
 
     #[test]

@@ -22,6 +22,12 @@ pub(crate) const CUT: Link = Link { min_latency_ns: 0, max_latency_ns: 0, cut: t
 const REMOTE_STORAGE: &str =
     "remote.log.storage.system.enable=true\nremote.log.storage.manager.class.name=of.the.Simulation\n";
 
+/// Most scenarios fence silent brokers early, so that their short faults cause elections.
+pub(crate) const EARLY_FAILOVER: &str = "ottla.failover.timeout.ms=3000\n";
+
+/// A line of the brokers' configuration that turns [`EARLY_FAILOVER`] off.
+pub(crate) const DEFAULT_TIMEOUTS: &str = "# default timeouts\n";
+
 /// Where the voters of the quorum run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Voters {
@@ -234,6 +240,8 @@ pub(crate) fn start_node(name: &str, config: BrokerConfig) -> Host {
 
 fn config(node: usize, voters: Voters, properties: &str) -> BrokerConfig {
     let id = node + 1;
+    let timeouts = [DEFAULT_TIMEOUTS, "ottla.failover.timeout.ms", "broker.session.timeout.ms"];
+    let failover = if timeouts.iter().any(|name| properties.contains(name)) { "" } else { EARLY_FAILOVER };
     let (roles, controller) = match voters {
         Voters::Combined => ("broker,controller", format!(",CONTROLLER://node-{id}:9093")),
         Voters::Apart => ("broker", String::new()),
@@ -241,7 +249,7 @@ fn config(node: usize, voters: Voters, properties: &str) -> BrokerConfig {
     parse(&format!(
         "process.roles={roles}\nnode.id={id}\ncontroller.quorum.voters={}\nlisteners=PLAINTEXT://node-{id}:9092{controller}\n\
          min.insync.replicas=2\ndefault.replication.factor=3\noffsets.topic.num.partitions=2\n\
-         transaction.state.log.num.partitions=2\n{properties}",
+         transaction.state.log.num.partitions=2\n{failover}{properties}",
         quorum(voters)
     ))
 }
@@ -251,7 +259,7 @@ fn controller_config(has_remote_storage: bool) -> BrokerConfig {
     let remote = if has_remote_storage { REMOTE_STORAGE } else { "" };
     parse(&format!(
         "process.roles=controller\nnode.id={}\ncontroller.quorum.voters={}\nlisteners=CONTROLLER://controller:9093\n\
-         min.insync.replicas=2\ndefault.replication.factor=3\n{remote}",
+         min.insync.replicas=2\ndefault.replication.factor=3\n{EARLY_FAILOVER}{remote}",
         NODES + 1,
         quorum(Voters::Apart),
     ))

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use ottla_client::admin::{ConfigChange, ConfigResource};
-use ottla_env::sim::{Sim, seeds};
+use ottla_env::sim::{Sim, host, seeds};
 use ottla_env::time;
 
-use crate::cluster::{Cluster, NODES, Voters, admin};
+use crate::cluster::{Cluster, DEFAULT_TIMEOUTS, NODES, Voters, admin};
 use crate::config::{create, index, lose_the_isr, partition, quorum_leader, until, with_cluster};
 use crate::{nodes, succession};
 
@@ -37,6 +37,32 @@ fn a_failed_node_is_replaced_in_time_even_if_it_is_the_active_controller() {
             assert!((2_500..=4_000).contains(&silent_ms), "{silent_ms} ms");
         }
     }
+}
+
+#[test]
+fn by_default_only_a_crash_is_detected_before_the_session_timeout() {
+    for node in [0, 1] {
+        let killed_ms = failover_ms(DEFAULT_TIMEOUTS, node, Cluster::kill);
+        assert!(killed_ms <= 100, "{killed_ms} ms");
+        let silent_ms = failover_ms(DEFAULT_TIMEOUTS, node, pause);
+        assert!((7_000..=10_000).contains(&silent_ms), "{silent_ms} ms");
+    }
+}
+
+#[test]
+fn a_graceful_shutdown_waits_for_a_slow_controller() {
+    crate::print_log();
+    Sim::new(1).untraced().run(async {
+        let mut cluster = Cluster::start(Voters::Apart);
+        let admin = admin().await;
+        succession::create_topic(&admin).await;
+        crate::late_proposals::lead(&admin, 0).await;
+        let began = time::Instant::now();
+        host("controller").freeze_disk(Duration::from_secs(20));
+        cluster.stop(0).await;
+        assert!((20..25).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+        assert!(nodes::until_moved(2, &[1]).await < 100);
+    });
 }
 
 #[test]

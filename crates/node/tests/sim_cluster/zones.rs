@@ -8,7 +8,7 @@ use ottla_env::sim::{Host, Sim, host, seeds};
 use ottla_env::{random, time};
 
 use crate::calm::metadata_end;
-use crate::cluster::{admin, parse, start_node};
+use crate::cluster::{EARLY_FAILOVER, admin, parse, start_node};
 use crate::config::{quorum_leader, until};
 use crate::load::NUMBERS;
 use crate::{nodes, succession};
@@ -35,7 +35,8 @@ fn with_zones(default_seeds: u64, scenario: impl AsyncFn(&Admin, i32)) {
                     true => format!("broker\nlisteners=PLAINTEXT://node-{id}:9092\nbroker.rack={}", zone(id)),
                     false => format!("controller\nlisteners=CONTROLLER://node-{id}:9093\ndefault.replication.factor=3"),
                 };
-                let config = parse(&format!("process.roles={role}\nnode.id={id}\ncontroller.quorum.voters={voters}\n"));
+                let own = format!("process.roles={role}\nnode.id={id}\ncontroller.quorum.voters={voters}\n");
+                let config = parse(&(own + EARLY_FAILOVER));
                 start_node(&format!("node-{id}"), config);
             }
             let admin = admin().await;

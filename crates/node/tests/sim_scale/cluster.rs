@@ -141,7 +141,7 @@ pub(crate) fn config(id: i32) -> BrokerConfig {
     // nodes would take gigabytes on the simulated disks.
     parse(&format!(
         "process.roles={role}\nnode.id={id}\ncontroller.quorum.voters={voters}\ndefault.replication.factor=3\n\
-         min.insync.replicas=2\nnum.recovery.threads.per.data.dir=1\n\
+         min.insync.replicas=2\nnum.recovery.threads.per.data.dir=1\nottla.failover.timeout.ms=3000\n\
          metadata.log.max.record.bytes.between.snapshots=1073741824\n"
     ))
 }

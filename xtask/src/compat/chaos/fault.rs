@@ -8,8 +8,9 @@ use super::cluster::Cluster;
 use super::network::{self, Filter};
 use crate::compat::peer::{BROKER_PORT, CONTROLLER_PORT};
 
-/// A silent broker must be fenced, and its partitions moved, within this time.
-pub(super) const FENCING_BOUND_MS: i64 = 4_000;
+/// A silent broker must be fenced, and its partitions moved, within this time: the default session timeout and a
+/// second.
+pub(super) const FENCING_BOUND_MS: i64 = 10_000;
 
 /// Longer than an election followed by Apache Kafka's default `broker.session.timeout.ms`.
 const KAFKA_FAILOVER_MS: u64 = 14_000;

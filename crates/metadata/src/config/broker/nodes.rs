@@ -65,10 +65,10 @@ rows! {
         "Interval between broker heartbeats to the controller.";
     "broker.session.timeout.ms": Int = "9000" where Any, Medium, ReadOnly,
         yes("server::config_effects::a_silent_broker_is_fenced"),
-        "Time without a heartbeat after which the controller fences a broker. If this is set and `ottla.failover.timeout.ms` is not, an unresponsive broker is never fenced earlier.";
+        "Time without a heartbeat after which the controller fences a broker. Unless `ottla.failover.timeout.ms` is set, an unresponsive broker is never fenced earlier.";
     "ottla.failover.timeout.ms": Int = "3000" where AtLeast(-1), Medium, ReadOnly,
         yes("node::sim_cluster::timeouts_of_the_operator_are_obeyed"),
-        "Time without a keepalive after which a broker is fenced or the active controller is replaced. Must be between 1000 and `broker.session.timeout.ms`. -1 selects Apache Kafka's timing, even after a crash.";
+        "Time after which an unresponsive active controller is replaced. If set explicitly, also the time after which an unresponsive broker is fenced. Must be between 1000 and `broker.session.timeout.ms`. -1 selects Apache Kafka's timing, even after a crash.";
     "initial.broker.registration.timeout.ms": Int = "60000" where Any, Medium, ReadOnly,
         yes("server::config_effects::a_broker_that_cannot_register_gives_up"),
         "Maximum time for a broker to register at startup.";
