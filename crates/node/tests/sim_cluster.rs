@@ -28,6 +28,8 @@
 //! | `link.rs` | nodes of two linked clusters fail during the copy, a promotion or a failover |
 //! | `delay.rs` | nodes fail, clocks are set and topics are replaced while delayed records wait |
 //! | `balance.rs` | a broker is gone for good, or restarts, while the cluster balances itself |
+//! | `degraded.rs` | lasting faults: a full disk, a long absence, a wrong clock, stale or unavailable DNS, a damaged segment |
+//! | `full_disks.rs` | one disk or all disks are full: bounds on failover, no flapping, deletion |
 //! | `members.rs` | members of a consumer group hang, end and come back |
 //!
 //! `cargo xtask sim cluster SEED` repeats a run.
@@ -47,6 +49,8 @@ mod config;
 mod controllers;
 #[path = "sim_cluster/copier.rs"]
 mod copier;
+#[path = "sim_cluster/degraded.rs"]
+mod degraded;
 #[path = "sim_cluster/delay.rs"]
 mod delay;
 #[path = "sim_cluster/direct.rs"]
@@ -59,6 +63,8 @@ mod failover;
 mod fencing;
 #[path = "sim_cluster/former_leaders.rs"]
 mod former_leaders;
+#[path = "sim_cluster/full_disks.rs"]
+mod full_disks;
 #[path = "sim_cluster/late_ends.rs"]
 mod late_ends;
 #[path = "sim_cluster/late_proposals.rs"]
@@ -117,6 +123,8 @@ mod succession;
 mod tiered;
 #[path = "sim_cluster/timeouts.rs"]
 mod timeouts;
+#[path = "sim_cluster/workload.rs"]
+mod workload;
 #[path = "sim_cluster/zones.rs"]
 mod zones;
 
