@@ -159,7 +159,7 @@ impl Partition {
         Some(proposal)
     }
 
-    fn is_resigning(&self, leader: &Leadership) -> bool {
+    pub(super) fn is_resigning(&self, leader: &Leadership) -> bool {
         leader.proposed_isr.as_ref().is_some_and(|isr| !isr.contains(&self.context.node_id))
     }
 

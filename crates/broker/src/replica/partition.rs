@@ -111,8 +111,8 @@ pub enum NotLeader {
     /// The request has a newer epoch. This broker's metadata is behind.
     #[error("the request has a newer leader epoch than {0}")]
     Unknown(i32),
-    /// This broker still leads, but appends no more records of clients before it stops.
-    #[error("the leader is shutting down and transferring leadership to another replica")]
+    /// This broker still leads, but appends no more records of clients before it stops or resigns.
+    #[error("the leader is transferring leadership to another replica")]
     Stopping,
 }
 
@@ -458,6 +458,10 @@ impl Partition {
                 return Err(NotLeader::Follower { leader: *leader, leader_epoch: *leader_epoch }.into());
             }
         };
+        // The next leader may be elected already, and would lack records that are acknowledged without replication.
+        if !acks_all && origin == AppendOrigin::Client && self.is_resigning(leader) {
+            return Err(NotLeader::Stopping.into());
+        }
         if origin == AppendOrigin::Client && leader.isr.len() > 1 && self.context.hands_over.load(Ordering::Relaxed) {
             return Err(NotLeader::Stopping.into());
         }
