@@ -43,11 +43,11 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     answer(cx, &request, &verdicts)
 }
 
-/// An offset reset is the same request as a commit of a consumer that has not joined its group. The offsets are recorded
-/// only for the client IDs of administrative tools, so that the commits of a consumer share one event.
+/// An offset reset is the same request as a commit of a consumer that has not joined its group. The offsets are
+/// recorded only for the client IDs of administrative tools, so that the commits of a consumer share one event.
 fn audit(cx: &BrokerRequest, request: &OffsetCommitRequest<'_>, verdicts: &Verdicts) {
-    let is_tool =
-        cx.client_id().is_some_and(|id| id.starts_with("adminclient-") || ["ottla", "ottla-console"].contains(&id));
+    const TOOLS: [&str; 3] = ["ottla-cli", "ottla-tools", "ottla-console"];
+    let is_tool = cx.client_id().is_some_and(|id| id.starts_with("adminclient-") || TOOLS.contains(&id));
     let (image, mut details) = (cx.server.image(), Value::Null);
     for (topic, row) in request.topics.iter().zip(verdicts) {
         let name = image.topics.by_id(topic.topic_id).map_or(topic.name, |known| &known.name);

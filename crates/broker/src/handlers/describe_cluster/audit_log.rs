@@ -7,16 +7,22 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use ottla_audit::{APPEND_TOPIC, Action, Event, Kind, Outcome, Query, Report, Request};
+use ottla_audit::{APPEND_TOPIC, Action, Event, Kind, Outcome, Query, Report, Request, Warning};
 use ottla_client::admin::audit;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_env::time::{self, Instant};
 use ottla_protocol::ErrorCode;
+use ottla_protocol::api::ApiKey;
+use ottla_protocol::message::Message as _;
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use ottla_protocol::messages::describe_cluster_response::DescribeClusterResponse;
+use ottla_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+use ottla_protocol::messages::describe_quorum_response::DescribeQuorumResponse;
+use ottla_protocol::writer::Writer;
 
 use super::refuse;
 use crate::context::{CloseReason, HandlerResult, RequestContext};
+use crate::forward;
 use crate::security::authorizer::{Operation, Resource};
 use crate::server_context::ServerContext;
 
@@ -92,8 +98,31 @@ async fn search_cluster(cx: &RequestContext, query: &Query) -> Report {
     while let Some(report) = reports.next().await {
         merged.merge(report, query);
     }
+    // A controller stays registered after its removal from the quorum. That must not fail every later search.
+    let is_controller = |warning: &Warning| image.cluster.broker(warning.node).is_none();
+    if merged.unavailable.iter().any(is_controller)
+        && let Ok(Some(voters)) = time::timeout(CONNECT_TIMEOUT, voters(cx)).await
+    {
+        let removed = merged.unavailable.extract_if(.., |w| is_controller(w) && !voters.contains(&w.node));
+        merged.warnings.extend(removed.map(|warning| Warning {
+            message: format!("this controller is not a voter, and was not searched: {}", warning.message),
+            ..warning
+        }));
+    }
     merged.finish(query);
     merged
+}
+
+/// The voters of the metadata quorum, according to the active controller.
+async fn voters(cx: &RequestContext) -> Option<Vec<i32>> {
+    let partitions = vec![PartitionData::default()];
+    let topics = vec![TopicData { topic_name: "__cluster_metadata", partitions, ..TopicData::default() }];
+    let mut body = Writer::new();
+    DescribeQuorumRequest { topics, ..Default::default() }.encode(&mut body, 0).ok()?;
+    let response = cx.forward(ApiKey::DescribeQuorum.code(), 0, body.into_bytes()).await.ok()?;
+    let response: DescribeQuorumResponse<'_> = forward::decode(&response, 0).ok()?;
+    let quorum = response.topics.first()?.partitions.first().filter(|quorum| quorum.error_code == 0)?;
+    Some(quorum.current_voters.iter().map(|voter| voter.replica_id).collect())
 }
 
 async fn search_own(server: &ServerContext, query: &Query) -> Report {

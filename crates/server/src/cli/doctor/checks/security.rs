@@ -111,6 +111,13 @@ mod tests {
     }
 
     #[test]
+    fn failures_name_their_broker() {
+        let flags = [(1, "ottla_oauthbearer_keys_missing"), (2, "ottla_audit_log_failing"), (3, "another_metric")];
+        let facts = Facts { flags: flags.map(|(id, name)| (id, [name.to_owned()].into())).into(), ..Facts::default() };
+        assert_eq!(told(&check(&facts)), ["serious audit-log on broker 2", "serious identity-provider on broker 1"]);
+    }
+
+    #[test]
     fn passwords_want_tls() {
         let properties = |protocol| {
             [
