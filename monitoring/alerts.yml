@@ -133,6 +133,20 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} in a {{ $labels.store }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
           runbook: docs/operate/alerts.md#kafkacertificateexpiry
+      - alert: KafkaUncleanablePartitions
+        expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "compaction of {{ $value }} partitions has stopped on {{ $labels.instance }}"
+          runbook: docs/operate/alerts.md#kafkauncleanablepartitions
+      - alert: KafkaMetricsOmitted
+        expr: ottla_metrics_omitted{kind="group partition"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports no lag for {{ $value }} group partitions"
+          runbook: docs/operate/alerts.md#kafkametricsomitted
       - alert: KafkaLinkBehind
         expr: max by (job, link) (ottla_link_lag_seconds) > 300
         for: 5m

@@ -156,3 +156,24 @@ tests:
             exp_annotations:
               summary: "a cannot record all audit events"
               runbook: "docs/operate/alerts.md#kafkaauditlog"
+  - name: compaction and omitted metrics
+    interval: 1m
+    input_series:
+      - {series: 'kafka_log_logcleanermanager_uncleanable_partitions_count{instance="a"}', values: '0x4 2x20'}
+      - {series: 'ottla_metrics_omitted{instance="a",kind="group partition"}', values: '7x25'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: KafkaUncleanablePartitions}
+      - eval_time: 12m
+        alertname: KafkaUncleanablePartitions
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "compaction of 2 partitions has stopped on a"
+              runbook: "docs/operate/alerts.md#kafkauncleanablepartitions"
+      - eval_time: 20m
+        alertname: KafkaMetricsOmitted
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, kind: group partition}
+            exp_annotations:
+              summary: "a reports no lag for 7 group partitions"
+              runbook: "docs/operate/alerts.md#kafkametricsomitted"

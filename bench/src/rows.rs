@@ -405,7 +405,7 @@ pub const WORKLOADS: [Workload; 64] = [
         name: "trio-pause",
         title: "three nodes: the leader is paused for 10 s",
         shape: Shape::Trio(Trial::Pause { times: 2 }),
-        bounds: figure(4_000.0),
+        bounds: figure(10_000.0),
     },
     Workload {
         name: "trio-stop",

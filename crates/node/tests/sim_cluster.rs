@@ -28,7 +28,7 @@
 //! | `link.rs` | nodes of two linked clusters fail during the copy, a promotion or a failover |
 //! | `delay.rs` | nodes fail, clocks are set and topics are replaced while delayed records wait |
 //! | `balance.rs` | a broker is gone for good, or restarts, while the cluster balances itself |
-//! | `degraded.rs` | lasting faults: a full disk, a long absence, a wrong clock, stale or unavailable DNS, a damaged segment |
+//! | `degraded.rs` | lasting faults: a full disk, an absent node, a wrong clock, stale or unavailable DNS, a damaged segment |
 //! | `full_disks.rs` | one disk or all disks are full: bounds on failover, no flapping, deletion |
 //! | `members.rs` | members of a consumer group hang, end and come back |
 //!

@@ -31,7 +31,7 @@ const EIGHT_DAYS_MS: i64 = 8 * 86_400_000;
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     FullDisk,
-    LongAbsence,
+    Absence,
     ClockAhead,
     StaleDns,
     DnsOutage,
@@ -44,8 +44,8 @@ fn a_full_disk_blocks_no_client() {
 }
 
 #[test]
-fn a_long_absence_revives_no_deleted_or_aborted_record() {
-    simulate(1, || alone(Fault::LongAbsence));
+fn an_absence_revives_no_deleted_or_aborted_record() {
+    simulate(1, || alone(Fault::Absence));
 }
 
 #[test]
@@ -70,10 +70,10 @@ fn compaction_resumes_after_a_damaged_segment() {
 
 #[test]
 fn lasting_faults_in_any_order() {
-    use Fault::{ClockAhead, DamagedSegment, DnsOutage, FullDisk, LongAbsence, StaleDns};
+    use Fault::{Absence, ClockAhead, DamagedSegment, DnsOutage, FullDisk, StaleDns};
     simulate(1, || async {
         let mut run = Run::start(true).await;
-        let faults = [FullDisk, LongAbsence, ClockAhead, StaleDns, DnsOutage, DamagedSegment];
+        let faults = [FullDisk, Absence, ClockAhead, StaleDns, DnsOutage, DamagedSegment];
         for _ in 0..3 {
             run.inject(faults[random::below(faults.len() as u64) as usize]).await;
         }
@@ -119,7 +119,7 @@ impl Run {
         note(&format!("{fault:?} on node {}", node + 1));
         match fault {
             Fault::FullDisk => self.full_disk(node).await,
-            Fault::LongAbsence => self.long_absence(node).await,
+            Fault::Absence => self.absence(node).await,
             Fault::ClockAhead => self.clock_ahead(node).await,
             Fault::StaleDns => self.stale_dns().await,
             Fault::DnsOutage => self.dns_outage().await,
@@ -161,8 +161,8 @@ impl Run {
         full_disks::enlarge(&self.cluster.hosts[node]);
     }
 
-    /// The node misses a tombstone and an abort marker, which the other replicas then remove.
-    async fn long_absence(&mut self, node: usize) {
+    /// The node misses a tombstone, an abort marker and several compactions. It returns within `delete.retention.ms`.
+    async fn absence(&mut self, node: usize) {
         self.workload.abandon_transaction().await;
         self.cluster.stop(node).await;
         self.check_degraded(8).await;

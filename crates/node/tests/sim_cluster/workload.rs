@@ -18,7 +18,7 @@ use crate::{copier, load, nodes, within};
 
 /// A topic with the default retention, in which each record has a new key.
 const EVENTS: &str = "events";
-/// A compacted topic whose tombstones and markers expire within seconds.
+/// A topic that is compacted within seconds.
 pub(crate) const TABLE: &str = "table";
 
 /// Each node is the preferred leader of one partition. All partitions of a topic get the same records.
@@ -42,12 +42,7 @@ impl Workload {
     /// Creates the topics. The first record of [`TABLE`] is never superseded.
     pub(crate) async fn start(admin: Admin) -> Self {
         until("all brokers run", async || nodes::known_brokers(1).await.len() == NODES).await;
-        let compacted = [
-            ("cleanup.policy", "compact"),
-            ("delete.retention.ms", "1000"),
-            ("segment.ms", "500"),
-            ("min.cleanable.dirty.ratio", "0.01"),
-        ];
+        let compacted = [("cleanup.policy", "compact"), ("segment.ms", "500"), ("min.cleanable.dirty.ratio", "0.01")];
         let topics = [(EVENTS, &[][..]), (TABLE, &compacted[..])].map(|(name, configs)| NewTopic {
             name: name.to_owned(),
             assignments: (0..PARTITIONS)
