@@ -12,7 +12,7 @@ use crate::event::{Event, Series};
 
 /// The changes that were running when the file was last written.
 const RUNNING: &str = "audit-running.jsonl";
-/// Exists while events are missing from the files. It is empty, so that it can be created on a full disk.
+/// Exists unless the log was closed with all events written. It is empty, so that it can be created on a full disk.
 const INCOMPLETE: &str = "audit-incomplete";
 /// Minimum number of files in a full series.
 const MIN_FILES: u64 = 8;
@@ -131,10 +131,13 @@ impl Files {
         Ok(())
     }
 
-    /// Notes for the next start whether events are missing.
+    /// Notes for the next start whether events may be missing.
     pub(crate) fn set_incomplete(&mut self, is_incomplete: bool) -> io::Result<()> {
         match (self.is_incomplete, is_incomplete) {
-            (false, true) => mark_incomplete(&self.dir)?,
+            (false, true) => {
+                File::create(self.dir.join(INCOMPLETE))?;
+                self.has_new_files = true;
+            }
             (true, false) => self.sync().and_then(|()| unless_missing(fs::remove_file(self.dir.join(INCOMPLETE))))?,
             _ => {}
         }

@@ -78,11 +78,13 @@ impl AuditLog {
     /// # Errors
     /// If the directory cannot be created or read.
     pub fn open(node: i32, dir: &Path, max_bytes: u64) -> io::Result<Self> {
-        let (files, interrupted) = task::blocking_here(|| Files::open(dir, max_bytes))?;
+        let (mut files, interrupted) = task::blocking_here(|| Files::open(dir, max_bytes))?;
         let was_incomplete = files.is_incomplete;
+        // The writer retries, and reports a failure.
+        let _ = task::blocking_here(|| files.set_incomplete(true));
         let shared = Shared::new(Some((node, Mutex::new(files))));
         if was_incomplete {
-            let cause = "the audit log was disabled or could not be written before the node restarted".to_owned();
+            let cause = "the node crashed, or its audit log was disabled or could not be written".to_owned();
             let action = Action::new("DropEvents", "AuditLog", "");
             let gap = shared.stamp(Event { kind: Kind::Gap, action, error: Some(cause), count: 1, ..Event::default() });
             for series in [Series::Changes, Series::Attempts, Series::Access] {
@@ -223,6 +225,7 @@ impl AuditLog {
         let mut progress = shared.progress.subscribe();
         let _ = time::timeout(CLOSE_TIMEOUT, async { progress.wait_for(|now| now.is_closed).await.is_ok() }).await;
         if shared.has_unwritten() {
+            shared.log_unwritten(true);
             tracing::warn!(event = "audit_events_unwritten", "the last audit events could not be stored");
         }
     }
@@ -367,21 +370,26 @@ impl Shared {
                 }
                 None => tracing::info!(event = "audit_log_recovered", "the audit log is being written again"),
             }
-            let mut queue = self.queue.lock();
-            if !queue.is_logged {
-                Series::ALL.into_iter().for_each(|series| log_lines(queue.unwritten(series)));
-            }
-            queue.is_logged = error.is_some() || self.node.is_none();
+            self.log_unwritten(error.is_some() || self.node.is_none());
         }
         self.progress.send_modify(|now| (now.version, now.error, now.is_closed) = (version, error, is_closed));
+    }
+
+    /// Copies the waiting events to the server log, and sets whether later ones go there too.
+    fn log_unwritten(&self, logs_later: bool) {
+        let mut queue = self.queue.lock();
+        if !std::mem::replace(&mut queue.is_logged, logs_later) {
+            Series::ALL.into_iter().for_each(|series| log_lines(queue.unwritten(series)));
+        }
     }
 
     fn write(&self, syncs: bool) -> io::Result<()> {
         let Some((_, files)) = &self.node else { return Ok(()) };
         let mut files = files.lock();
-        let written = self.write_to(&mut files, syncs);
-        let is_incomplete = self.has_unwritten() && (written.is_err() || files.is_incomplete);
-        written.and(files.set_incomplete(is_incomplete))
+        let marked = files.set_incomplete(true);
+        self.write_to(&mut files, syncs)?;
+        let is_closing = self.progress.borrow().is_closing;
+        if is_closing && !self.has_unwritten() { files.set_incomplete(false) } else { marked }
     }
 
     fn write_to(&self, files: &mut Files, syncs: bool) -> io::Result<()> {

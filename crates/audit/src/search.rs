@@ -191,7 +191,7 @@ impl Scan<'_> {
             self.oldest_ms = Some(event.time_ms);
             if event.kind == Kind::Gap {
                 let cause = event.error.as_deref().unwrap_or_default();
-                self.warn(format!("events were not recorded: {cause}"), Some(event.time_ms));
+                self.warn(format!("events may be missing: {cause}"), Some(event.time_ms));
             }
             if event.action.resource == OTHERS && event.outcome == Outcome::Unknown {
                 let message =

@@ -189,6 +189,15 @@ fn a_restart_reports_that_the_log_was_disabled_or_failing() {
 }
 
 #[test]
+fn a_restart_reports_a_crash_but_not_a_graceful_shutdown() {
+    in_directory(async |dir| {
+        AuditLog::open(1, dir, LIMIT).unwrap().close().await;
+        assert_eq!(everything(&AuditLog::open(1, dir, LIMIT).unwrap()).await.warnings, []);
+        assert!(everything(&AuditLog::open(1, dir, LIMIT).unwrap()).await.warnings[0].message.contains("crashed"));
+    });
+}
+
+#[test]
 fn a_search_returns_the_newest_matches_and_reports_further_ones() {
     in_directory(async |dir| {
         let line = |n| Event { time_ms: n, ..deletion(&format!("topic-{n}"), Outcome::Success) }.line();

@@ -86,7 +86,8 @@ async fn finish(log: &AuditLog, pending: Pending, mut changes: Changes, response
     if responses::read(&mut changes, response).is_ok() {
         let deletes_records = changes.api == ApiKey::DeleteRecords;
         for event in changes.into_events() {
-            match deletes_records && PURGED.iter().any(|suffix| event.action.resource.ends_with(suffix)) {
+            let has_deleted = deletes_records && matches!(event.outcome, Outcome::Success | Outcome::Partial);
+            match has_deleted && PURGED.iter().any(|suffix| event.action.resource.ends_with(suffix)) {
                 true => log.count(Event { action: event.action.with(Value::Null), ..event }),
                 false => log.record(event),
             }

@@ -76,7 +76,11 @@ pub(super) fn read(changes: &mut Changes, body: &[u8]) -> Result<(), DecodeError
                     .iter()
                     .for_each(|result| changes.result("Topic", topic.topic, result.error_code));
             }
-            changes.default_result(response.error_code);
+            // Version 0 has no error code for the whole request, so a denial can look like an empty success.
+            let mut results = response.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
+            if version > 0 || results.any(|result| result.error_code == 0) {
+                changes.default_result(response.error_code);
+            }
         }
         ApiKey::AlterConfigs => {
             let response: AlterConfigsResponse<'_> = decode(body, version)?;
@@ -182,5 +186,21 @@ fn deleted_acls(changes: &mut Changes, response: &DeleteAclsResponse<'_>) {
             (format!("match {index}"), [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type]);
         changes.add_acl(&id, codes, [acl.resource_name, acl.principal, acl.host].map(Some));
         changes.result("Acl", &id, acl.error_code);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_audit::{Event, Outcome};
+
+    use super::*;
+
+    #[test]
+    fn an_election_without_any_error_code_is_no_success() {
+        let mut changes = Changes::new(ApiKey::ElectLeaders, 0, Event::default(), None);
+        changes.add("Topic", "orders", []);
+        // No throttle time and no results.
+        read(&mut changes, &[0; 8]).unwrap();
+        assert_eq!(changes.into_events().map(|event| event.outcome).collect::<Vec<_>>(), [Outcome::Failed]);
     }
 }

@@ -153,8 +153,12 @@ fn of_text(value: &Value) -> Value {
 /// Position of the first connector properties or inserted values in SQL statements.
 pub(super) fn private_part_at(text: &str) -> Option<usize> {
     let lowercase = text.to_ascii_lowercase();
-    let mut ends = lowercase.match_indices("values").map(|(at, word)| at + word.len());
-    let values = ends.find(|end| text[*end..].starts_with(|next: char| next.is_whitespace() || "(/".contains(next)));
+    let values = lowercase.match_indices("values").find_map(|(at, word)| {
+        let rest = &text[at + word.len()..];
+        let is_keyword = !text[..at].ends_with(|last: char| last.is_alphanumeric() || last == '_')
+            && (rest.starts_with("--") || rest.starts_with(|next: char| next.is_whitespace() || "(/".contains(next)));
+        is_keyword.then_some(at + word.len())
+    });
     values.into_iter().chain(connector_properties_at(text)).min()
 }
 
@@ -177,7 +181,10 @@ mod tests {
     #[test]
     fn inserted_values_are_hidden() {
         assert_eq!(of_text(&json!("INSERT INTO s VALUES ('a');")), "INSERT INTO s VALUES[hidden]");
-        assert_eq!(of_text(&json!("values-by-day")), "values-by-day");
+        assert_eq!(of_text(&json!("INSERT INTO s VALUES-- first\n('a');")), "INSERT INTO s VALUES[hidden]");
+        for text in ["values-by-day", "DROP STREAM sensor_values DELETE TOPIC;"] {
+            assert_eq!(of_text(&json!(text)), text);
+        }
     }
 
     #[test]
