@@ -7,7 +7,7 @@ use ottla_env::fs;
 use serde_json::{Value, json};
 
 use crate::numbers::Numbers;
-use crate::support::{Node, binary, eventually, get, is_in_state, send, with_node};
+use crate::support::{Node, binary, eventually, get, is_in_state, send, with_configured_node, with_node};
 
 /// The properties of a worker that writes in transactions.
 const PROPERTIES: [(&str, &str); 6] = [
@@ -87,6 +87,25 @@ fn records_and_offsets_are_committed_together() {
         .await;
         assert_eq!(get(rest, "/connectors/a/offsets").await.body["offsets"], json!([]));
         second.stop().await;
+    });
+}
+
+#[test]
+fn a_change_succeeds_after_the_transactional_id_has_expired() {
+    let properties = [
+        ("transactional.id.expiration.ms", "2000"),
+        ("transaction.remove.expired.transaction.cleanup.interval.ms", "100"),
+    ];
+    with_configured_node(&properties, |node| async move {
+        let (worker, admin) = (worker(&node).await, node.admin().await);
+        for name in ["a", "b"] {
+            eventually("the ID has expired", async || admin.list_transactions().await.unwrap().is_empty()).await;
+            let config = json!({ "connector.class": "Numbers", "topic": "numbers", "last": "1" });
+            let connector = json!({ "name": name, "config": config, "initial_state": "STOPPED" });
+            let created = send(worker.address(), "POST /connectors", &connector).await;
+            assert_eq!(created.status, 201, "{created:?}");
+        }
+        worker.stop().await;
     });
 }
 

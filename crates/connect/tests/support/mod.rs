@@ -26,12 +26,20 @@ pub(crate) fn binary() -> Option<PathBuf> {
 
 /// Runs a scenario with a cluster of one node.
 pub(crate) fn with_node<F: Future<Output = ()>>(scenario: impl FnOnce(Node) -> F) {
+    with_configured_node(&[], scenario);
+}
+
+/// Like [`with_node`], with additional broker properties.
+pub(crate) fn with_configured_node<F: Future<Output = ()>>(
+    properties: &[(&str, &str)],
+    scenario: impl FnOnce(Node) -> F,
+) {
     let Some(binary) = binary() else {
         println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
         return;
     };
     Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(Program::Ottla(binary), &[]).await.unwrap();
+        let mut server = Server::new(Program::Ottla(binary), properties).await.unwrap();
         server.start().await.unwrap();
         scenario(Node { server, directory: tempfile::tempdir().unwrap() }).await;
     });

@@ -259,7 +259,13 @@ fn replay(journal: &Journal, offsets: &Offsets, config: &WorkerConfig, records: 
 
 async fn write(producer: &Producer, topic: &str, records: &[Record]) -> Result<(), Unwritten> {
     let failed = |error: Error| match error.code() {
-        Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced) => Unwritten::Fenced,
+        // Another worker has aborted the transaction, or the transactional ID has expired.
+        Some(
+            ErrorCode::InvalidProducerEpoch
+            | ErrorCode::ProducerFenced
+            | ErrorCode::InvalidProducerIdMapping
+            | ErrorCode::InvalidTxnState,
+        ) => Unwritten::Fenced,
         _ => Unwritten::Failed(error.into()),
     };
     producer.begin_transaction().map_err(failed)?;
