@@ -39,13 +39,17 @@ pub(crate) struct Contacts {
     /// Replicas whose last response was missing.
     silent: BTreeSet<i32>,
     strangers: BTreeMap<i32, Stranger>,
+    /// The ID and epoch of the known leader.
+    leader: Option<(i32, i32)>,
 }
 
 impl Contacts {
     /// A replica answered a request, or did not.
     pub(crate) fn on_response(&mut self, from: i32, is_answered: bool) {
         if is_answered {
-            self.silent.remove(&from);
+            // While the leader responds, the other voters get no requests, and their state is unknown.
+            let is_leader = self.leader.is_some_and(|(id, _)| id == from);
+            self.silent.retain(|id| *id != from && !is_leader);
             self.strangers.remove(&from);
         } else {
             self.silent.insert(from);
@@ -53,8 +57,11 @@ impl Contacts {
     }
 
     /// Forgets silence of the time before an election: a leader is asked for records, and the others for nothing.
-    pub(crate) fn on_leader(&mut self) {
-        self.silent.clear();
+    pub(crate) fn on_leader(&mut self, leader_id: Option<i32>, epoch: i32) {
+        let leader = leader_id.map(|id| (id, epoch));
+        if std::mem::replace(&mut self.leader, leader) != leader && leader.is_some() {
+            self.silent.clear();
+        }
     }
 
     pub(crate) fn on_stranger(&mut self, stranger: Stranger) {
@@ -68,6 +75,14 @@ impl Contacts {
     /// Whether a replica answered the last request.
     pub(crate) fn answers(&self, id: i32) -> bool {
         !self.silent.contains(&id)
+    }
+
+    /// The leader of the current epoch, unless it does not respond and too few voters respond to elect another. The
+    /// epoch cannot advance without a majority, so the core remembers such a leader indefinitely.
+    pub(crate) fn live_leader(&self, core: &RaftCore) -> Option<i32> {
+        let voters = core.voters().latest();
+        let has_majority = || voters.iter().filter(|voter| self.answers(voter.key.id)).count() > voters.len() / 2;
+        core.leader_id().filter(|id| self.answers(*id) || has_majority())
     }
 
     /// Whether the replicas that are not known to be strangers can be a majority.

@@ -53,7 +53,7 @@ pub(crate) fn describe(
     };
     let topic = TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition], ..Default::default() };
     let mut response = DescribeQuorumResponse { topics: vec![topic], ..Default::default() };
-    if version >= 2 && (core.is_leader() || core.leader_id().is_none()) {
+    if version >= 2 && (core.is_leader() || contacts.live_leader(core).is_none()) {
         response.nodes = nodes(core);
     }
     encode(&response, version)
@@ -67,7 +67,7 @@ fn not_led(core: &RaftCore, contacts: &Contacts) -> PartitionData<'static> {
         error_code: ErrorCode::NotLeaderOrFollower as i16,
         leader_id: core.leader_id().unwrap_or(-1),
         leader_epoch: core.election().epoch,
-        current_voters: match core.leader_id() {
+        current_voters: match contacts.live_leader(core) {
             Some(_) => Vec::new(),
             None => voters.filter(|id| contacts.answers(*id)).map(reached).collect(),
         },
@@ -80,7 +80,7 @@ fn lacking(core: &RaftCore, contacts: &Contacts) -> Option<String> {
     let voters = core.voters().latest();
     let missing: Vec<String> =
         voters.iter().filter(|voter| !contacts.answers(voter.key.id)).map(|voter| voter.key.id.to_string()).collect();
-    let is_lost = core.leader_id().is_none() && !missing.is_empty();
+    let is_lost = contacts.live_leader(core).is_none() && !missing.is_empty();
     is_lost.then(|| {
         format!(
             "The quorum has no leader. Of {} controllers, the following are not responding: {}",

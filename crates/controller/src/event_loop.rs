@@ -323,7 +323,7 @@ impl EventLoop {
             Role::Active { .. } => ActiveController::Local,
             Role::Claiming { .. } => ActiveController::Unknown,
             Role::Inactive => {
-                let leader = core.leader_id().filter(|id| *id != self.options.node_id);
+                let leader = self.driver.contacts().live_leader(core).filter(|id| *id != self.options.node_id);
                 leader
                     .and_then(|id| Some((id, core.endpoint(id)?.clone())))
                     .map_or(ActiveController::Unknown, |(id, endpoint)| ActiveController::Remote { id, endpoint })

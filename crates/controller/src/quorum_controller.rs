@@ -297,6 +297,10 @@ impl QuorumController {
         let until_ms = time::monotonic_ms() + ANSWER_TIMEOUT_MS;
         let (mut active, mut backoff_ms) = (self.active.clone(), RETRY_BACKOFF_MS.0);
         loop {
+            // The majority may have been lost since the last attempt.
+            if self.is_local(origin, api_key) {
+                return self.ask_local(origin.clone(), api_key, version, body).await;
+            }
             let wait = Duration::from_millis(LEADER_WAIT_MS);
             let known = async {
                 let known = active.wait_for(|active| *active != ActiveController::Unknown).await;

@@ -267,9 +267,7 @@ impl RaftDriver {
             Effect::DeleteLogBefore { offset } => self.delete_before(offset).await?,
             Effect::HighWatermark(offset) => outcomes.push(Outcome::Committed(offset)),
             Effect::LeaderChanged { leader_id, epoch } => {
-                if leader_id.is_some() {
-                    self.contacts.on_leader();
-                }
+                self.contacts.on_leader(leader_id, epoch);
                 outcomes.push(Outcome::LeaderChanged { leader_id, epoch });
             }
             Effect::Fatal { reason } => return Err(ControllerError::Broken(reason)),

@@ -87,6 +87,22 @@ fn the_loss_of_the_majority_is_told_first() {
     });
 }
 
+#[test]
+fn a_follower_reports_the_loss_of_the_majority() {
+    with_cluster(ALL_VOTE, |mut cluster| async move {
+        let leader = cluster.admin().await.describe_quorum().await.unwrap().leader_id;
+        let (other, survivor) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        cluster.node(other).kill().unwrap();
+        cluster.node(leader).kill().unwrap();
+        let broker = &*cluster.brokers[usize::try_from(survivor - 1).unwrap()];
+        eventually("the loss is reported", async || {
+            let described = ottla(["cluster", "describe", "-b", broker]);
+            first_line(&described).starts_with("no controller majority: 1 of 3 responding")
+        })
+        .await;
+    });
+}
+
 /// The next morning somebody asks what has happened. The brokers tell it, and so does a directory alone.
 #[test]
 fn the_timeline_tells_who_went_and_who_took_over() {

@@ -21,7 +21,7 @@ pub(in crate::cli) struct Facts {
     pub(super) lost_majority: Option<LostMajority>,
     pub(super) clocks: Vec<Clock>,
     pub(super) certificates: Vec<Certificates>,
-    /// The metrics without labels whose value is 1, by broker.
+    /// The metrics without labels whose value is a positive integer, by broker.
     pub(super) flags: BTreeMap<i32, BTreeSet<String>>,
     pub(super) disks: Vec<Disk>,
     /// Running nodes of this machine.
@@ -33,6 +33,11 @@ pub(in crate::cli) struct Facts {
 }
 
 impl Facts {
+    /// The names of the brokers on which a metric is positive.
+    pub(super) fn flagged(&self, metric: &'static str) -> impl Iterator<Item = [String; 1]> {
+        self.flags.iter().filter(move |(_, flags)| flags.contains(metric)).map(|(id, _)| [broker(*id)])
+    }
+
     /// Number of brokers; of a properties file the number of voters, which it names.
     pub(super) fn cluster_size(&self) -> usize {
         let voters = |node: &Node| node.config.list("controller.quorum.voters").len();

@@ -17,9 +17,16 @@ const AMPLE: u64 = 100 << 30;
 const IN_MEMORY: [&str; 2] = ["tmpfs", "ramfs"];
 /// File systems over a network. Their locks and syncs promise less than those of a disk.
 const REMOTE: [&str; 6] = ["nfs", "nfs4", "cifs", "smb3", "fuse.sshfs", "9p"];
+const UNCLEANABLE: &str = "kafka_log_logcleanermanager_uncleanable_partitions_count";
 
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {
-    facts.disks.iter().flat_map(|disk| [state(disk), space(disk), place(disk), file_system(disk)]).flatten().collect()
+    let disks = facts.disks.iter().flat_map(|disk| [state(disk), space(disk), place(disk), file_system(disk)]);
+    let uncleanable = facts.flagged(UNCLEANABLE).map(|on| {
+        Finding::serious("compaction", on, "the log cleaner cannot read some partitions")
+            .because("They are no longer compacted, and grow until the disk is full.")
+            .remedy("find the partitions in the broker's log, under", "could not compact a log")
+    });
+    disks.flatten().chain(uncleanable).collect()
 }
 
 fn on(disk: &Disk) -> [String; 1] {
@@ -105,6 +112,12 @@ mod tests {
         let large = Disk { total: Some(10 << 40), available: Some(300 << 30), ..Disk::default() };
         assert_eq!(found(large), "warning disk-space on /d of b", "300 GiB are 2 %");
         assert_eq!(found(Disk { total: Some(0), available: Some(0), ..Disk::default() }), "");
+    }
+
+    #[test]
+    fn stopped_compaction_is_serious() {
+        let facts = Facts { flags: [(2, [UNCLEANABLE.to_owned()].into())].into(), ..Facts::default() };
+        assert_eq!(told(&check(&facts)), ["serious compaction on broker 2"]);
     }
 
     #[test]

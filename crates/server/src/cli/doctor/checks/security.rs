@@ -1,6 +1,6 @@
 //! Listeners that anybody may use, and passwords that anybody may read.
 
-use super::super::facts::{self, Facts, Node};
+use super::super::facts::{Facts, Node};
 use super::super::finding::Finding;
 use super::addresses::{is_loopback, parts};
 
@@ -14,16 +14,13 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
 
 /// Failures that brokers report in their metrics.
 fn failures(facts: &Facts) -> impl Iterator<Item = Finding> {
-    let with = |metric: &'static str| {
-        facts.flags.iter().filter(move |(_, flags)| flags.contains(metric)).map(|(id, _)| [facts::broker(*id)])
-    };
     let search = "find the cause in the broker's log, under";
-    let audit = with("ottla_audit_log_failing").map(move |on| {
+    let audit = facts.flagged("ottla_audit_log_failing").map(move |on| {
         Finding::serious("audit-log", on, "the audit log cannot be written")
             .because("A restart loses the events that are waiting in memory.")
             .remedy(search, "audit_log_failing")
     });
-    let keys = with("ottla_oauthbearer_keys_missing").map(move |on| {
+    let keys = facts.flagged("ottla_oauthbearer_keys_missing").map(move |on| {
         Finding::serious("identity-provider", on, "the broker has no keys of the identity provider")
             .because("It rejects all tokens.")
             .remedy(search, "keys_unavailable")

@@ -85,8 +85,9 @@ pub(super) async fn look(admin: Admin, cluster_id: String, found: DescribedBroke
         seen.flags = metrics
             .lines()
             .filter(|line| !line.contains('{'))
-            .filter_map(|line| line.strip_suffix(" 1"))
-            .map(str::to_owned)
+            .filter_map(|line| line.split_once(' '))
+            .filter(|(_, value)| value.parse::<u64>().is_ok_and(|value| value > 0))
+            .map(|(name, _)| name.to_owned())
             .collect();
         seen.certificates =
             certificates::of_broker(facts::broker(id), seen.node.as_ref(), &metrics, &address, config).await;
