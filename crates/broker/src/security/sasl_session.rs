@@ -154,7 +154,7 @@ mod tests {
     }
 
     fn exchange() -> Exchange {
-        Exchange { server: SaslServer::new(Mechanism::Plain), is_raw: false }
+        Exchange { server: SaslServer::new(Mechanism::Plain), is_raw: false, user: None }
     }
 
     #[test]
