@@ -99,7 +99,7 @@ fn both_versions_of_http_get_whole_bodies_and_pieces() {
         // The preface, empty settings, and GET /pieces from the static table of HPACK.
         let mut request = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         request.extend(frame(4, 0, 0, &[]));
-        request.extend(frame(1, 5, 1, b"\x82\x86\x04\x07/pieces\x41\x01x"));
+        request.extend(frame(1, 5, 1, b"\x82\x86\x04\x07/pieces\x41\x09localhost"));
         let received = exchange(address, &request, b"three").await;
         let (one, two) = (frame(0, 0, 1, b"one,"), frame(0, 0, 1, b"two,"));
         assert!([one, two].iter().all(|piece| received.windows(piece.len()).any(|window| window == piece)));

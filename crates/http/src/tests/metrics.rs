@@ -44,7 +44,9 @@ fn a_scrape_has_a_sample_of_each_metric() {
         for sample in &samples {
             assert!(sample.rsplit_once(' ').is_some_and(|(_, value)| value.parse::<f64>().is_ok()), "{sample}");
         }
-        for name in body.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()) {
+        let names = body.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
+        // This server has no certificate.
+        for name in names.filter(|name| *name != "ottla_certificate_expiry_timestamp_seconds") {
             assert!(samples.iter().any(|sample| sample.starts_with(name)), "{name} has no sample");
         }
         let counted = "ottla_http_requests_total{server=\"test server\",method=\"DELETE\",status=\"4xx\"} 1";
