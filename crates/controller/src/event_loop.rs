@@ -104,6 +104,8 @@ pub(crate) enum ActiveController {
         id: i32,
         /// Its controller listener.
         endpoint: Endpoint,
+        /// Whether neither it nor a majority of the voters responds. Changes still go to it, since it may only be slow.
+        is_lost: bool,
     },
 }
 
@@ -323,10 +325,12 @@ impl EventLoop {
             Role::Active { .. } => ActiveController::Local,
             Role::Claiming { .. } => ActiveController::Unknown,
             Role::Inactive => {
-                let leader = self.driver.contacts().live_leader(core).filter(|id| *id != self.options.node_id);
-                leader
-                    .and_then(|id| Some((id, core.endpoint(id)?.clone())))
-                    .map_or(ActiveController::Unknown, |(id, endpoint)| ActiveController::Remote { id, endpoint })
+                let is_lost = self.driver.contacts().live_leader(core).is_none();
+                let leader = core.leader_id().filter(|id| *id != self.options.node_id);
+                leader.and_then(|id| Some((id, core.endpoint(id)?.clone()))).map_or(
+                    ActiveController::Unknown,
+                    |(id, endpoint)| ActiveController::Remote { id, endpoint, is_lost },
+                )
             }
         };
         self.outputs.active.send_if_modified(|current| {

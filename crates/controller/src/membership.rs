@@ -161,7 +161,7 @@ impl Membership {
         let active = self.active.borrow_and_update().clone();
         match active {
             ActiveController::Unknown => Err(ChannelError::NotController),
-            ActiveController::Remote { id, endpoint } => {
+            ActiveController::Remote { id, endpoint, .. } => {
                 let controller = (id, &endpoint);
                 self.forwarder.forward(controller, (&origin, &[]), api.code(), version, &body, REQUEST_TIMEOUT).await
             }

@@ -311,7 +311,7 @@ impl QuorumController {
                 Ok(Err(_)) => return Err(ChannelError::Stopping),
                 Err(_) => return Err(ChannelError::NotController),
             };
-            let ActiveController::Remote { id, endpoint } = controller else {
+            let ActiveController::Remote { id, endpoint, .. } = controller else {
                 return self.ask_local(origin.clone(), api_key, version, body).await;
             };
             let left_ms = until_ms - time::monotonic_ms();
@@ -350,7 +350,8 @@ impl QuorumController {
     /// Whether this node's event loop answers a request itself, active or not.
     fn is_local(&self, origin: &RequestOrigin, api_key: i16) -> bool {
         let is_from_node = origin.client_address.is_some() && self.controller_listeners.contains(&origin.listener);
-        let is_unknown = *self.active.borrow() == ActiveController::Unknown;
+        let is_unknown =
+            matches!(*self.active.borrow(), ActiveController::Unknown | ActiveController::Remote { is_lost: true, .. });
         match ApiKey::from_code(api_key) {
             Some(ApiKey::DescribeCluster) => true,
             Some(ApiKey::DescribeQuorum) => is_from_node || is_unknown,
