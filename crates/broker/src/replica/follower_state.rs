@@ -17,7 +17,7 @@ pub struct FollowerState {
     last_fetch_ms: i64,
     /// The last time at which the follower had all records.
     last_caught_up_ms: i64,
-    /// The disk space that the follower has reported, and when the report expires.
+    /// The disk space that the follower has reported, and the time from which a fetch without a report withdraws it.
     disk_space: (DiskSpace, i64),
 }
 
@@ -44,9 +44,10 @@ impl FollowerState {
         self.disk_space = (space, until_ms);
     }
 
-    pub(super) fn disk_space(&self, now_ms: i64) -> DiskSpace {
+    /// Time alone does not end a lack of space, because either broker may have been paused.
+    pub(super) fn disk_space(&self) -> DiskSpace {
         let (space, until_ms) = self.disk_space;
-        if now_ms < until_ms { space } else { DiskSpace::Enough }
+        if self.last_fetch_ms < until_ms { space } else { DiskSpace::Enough }
     }
 
     /// The follower has left the ISR. It counts as caught up again once it has caught up with later fetches: its broker

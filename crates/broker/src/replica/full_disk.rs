@@ -46,9 +46,9 @@ pub(crate) fn decode(field: &[u8]) -> impl Iterator<Item = (Uuid, i32, DiskSpace
 }
 
 /// The followers in the ISR that have fetched in this leader epoch and have enough space.
-fn followers_with_space(leader: &Leadership, now_ms: i64) -> Vec<i32> {
+fn followers_with_space(leader: &Leadership) -> Vec<i32> {
     let has_space = |id: &i32| {
-        leader.followers.get(id).is_some_and(|f| f.log_end_offset >= 0 && f.disk_space(now_ms) == DiskSpace::Enough)
+        leader.followers.get(id).is_some_and(|f| f.log_end_offset >= 0 && f.disk_space() == DiskSpace::Enough)
     };
     leader.isr.iter().copied().filter(has_space).collect()
 }
@@ -67,7 +67,7 @@ impl Partition {
         if space != DiskSpace::Full || !leader.isr.contains(&id) || leader.proposed_isr.is_some() {
             return;
         }
-        let with_space = followers_with_space(leader, now_ms).len() + usize::from(has_space);
+        let with_space = followers_with_space(leader).len() + usize::from(has_space);
         if with_space >= leader.effective_min_isr(log.config().min_insync_replicas) {
             tracing::info!(topic = %self.topic, partition = self.index, follower = id,
                 "shrinking the ISR: the disk of a follower is full");
@@ -85,7 +85,7 @@ impl Partition {
         }
         let mut role = self.role.write();
         let Role::Leader(leader) = &mut *role else { return };
-        let isr = followers_with_space(leader, time::monotonic_ms());
+        let isr = followers_with_space(leader);
         let has_all = |id: &i32| leader.followers.get(id).is_some_and(|f| f.log_end_offset >= log.log_end_offset());
         let min_isr = leader.effective_min_isr(log.config().min_insync_replicas).max(1);
         if leader.proposed_isr.is_none() && isr.len() >= min_isr && isr.iter().all(has_all) {

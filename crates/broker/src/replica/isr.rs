@@ -95,7 +95,7 @@ impl Partition {
         follower.log_start_offset = log_start_offset;
         // A follower with a full disk would soon block writes again, so it joins only if they need it.
         let expanded = leader.expanded_isr(id, log.high_watermark()).filter(|_| {
-            leader.followers.get(&id).is_some_and(|f| f.disk_space(time::monotonic_ms()) != DiskSpace::Full)
+            leader.followers.get(&id).is_some_and(|f| f.disk_space() != DiskSpace::Full)
                 || leader.isr.len() < leader.effective_min_isr(log.config().min_insync_replicas)
         });
         if let Some(isr) = expanded.filter(|_| self.context.is_isr_eligible(id, broker_epoch)) {
@@ -177,6 +177,8 @@ impl Partition {
             }
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => leader.proposed_isr = None,
             ErrorCode::InvalidRequest if self.is_resigning(leader) => {
+                tracing::warn!(event = "resignation_rejected", topic = %self.topic, partition = self.index,
+                    "the active controller cannot move leadership off a full disk; free space or stop this broker");
                 leader.proposed_isr = None;
                 let retry_at_ms = time::monotonic_ms() + RESIGN_RETRY_MS;
                 self.context.isr_updates.resign_after_ms.store(retry_at_ms, Ordering::Relaxed);

@@ -504,7 +504,7 @@ impl Partition {
                 let is_joining = |id: i32, follower: &FollowerState| {
                     let (now_ms, lag_max_ms) = (time::monotonic_ms(), self.context.lag_time_max_ms);
                     follower.is_caught_up(log.log_end_offset(), now_ms, lag_max_ms)
-                        && follower.disk_space(now_ms) != DiskSpace::Full
+                        && follower.disk_space() != DiskSpace::Full
                         && self.context.is_isr_eligible(id, follower.broker_epoch)
                 };
                 leader.high_watermark(log.ack_offset(), log.config().min_insync_replicas, is_joining)

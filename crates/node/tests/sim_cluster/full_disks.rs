@@ -91,6 +91,22 @@ fn with_all_disks_full_leaders_stay_and_the_quorum_survives() {
     });
 }
 
+#[test]
+fn a_paused_leader_remembers_that_its_followers_are_full() {
+    simulate(1, || async {
+        let cluster = Cluster::start_with(Voters::Combined, "# default timeouts\n");
+        let admin = admin().await;
+        until("all brokers run", async || nodes::known_brokers(1).await.len() == NODES).await;
+        create(&admin, &[1, 2, 3], "2").await;
+        assert!(is_written().await);
+        cluster.hosts.iter().for_each(|host| leave_space(host, 0));
+        assert!(!is_written().await);
+        cluster.hosts[0].pause(Duration::from_secs(5));
+        time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(partition(&admin).await, Some((1, NODES)));
+    });
+}
+
 /// Fills all disks, so that the followers cannot append the last record of the leader, and expects `delete` to help.
 async fn frees_space(delete: impl AsyncFnOnce(&Admin)) {
     let (cluster, admin) = start().await;
