@@ -7,7 +7,7 @@ export const home = /^\/clusters\/[^/]+/.exec(location.pathname)?.[0] ?? "";
 export const within = (href) => home && href.startsWith("/") && !href.startsWith(home + "/") && !href.startsWith("/assets/") ? home + href : href;
 
 /** Shows control characters by their numbers, also those that change the direction of the text. */
-const visible = (text) => text.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g, (c) => c < "\u0100" ? `\\x${c.charCodeAt(0).toString(16).padStart(2, "0")}` : `\\u${c.charCodeAt(0).toString(16)}`);
+const visible = (text) => text.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, (c) => c < "\u0100" ? `\\x${c.charCodeAt(0).toString(16).padStart(2, "0")}` : `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
 /** Creates an element: h("a", {href: "/"}, "text", child). Functions become listeners, false and null are left out. */
 export function h(tag, attributes = {}, ...children) {

@@ -159,7 +159,9 @@ pub(super) fn private_part_at(text: &str) -> Option<usize> {
             && (rest.starts_with("--") || rest.starts_with(|next: char| next.is_whitespace() || "(/".contains(next)));
         is_keyword.then_some(at + word.len())
     });
-    values.into_iter().chain(connector_properties_at(text)).min()
+    // A value can also be in a variable, or follow a misspelled keyword.
+    let literal = text.find('\'').filter(|_| lowercase.contains("insert"));
+    values.into_iter().chain(literal).chain(connector_properties_at(text)).min()
 }
 
 /// Position of the properties in a `CREATE CONNECTOR` statement. The console does not parse SQL, so it hides them all.
@@ -182,6 +184,7 @@ mod tests {
     fn inserted_values_are_hidden() {
         assert_eq!(of_text(&json!("INSERT INTO s VALUES ('a');")), "INSERT INTO s VALUES[hidden]");
         assert_eq!(of_text(&json!("INSERT INTO s VALUES-- first\n('a');")), "INSERT INTO s VALUES[hidden]");
+        assert_eq!(of_text(&json!("DEFINE v='a'; INSERT INTO s VALUES ('${v}');")), "DEFINE v=[hidden]");
         for text in ["values-by-day", "DROP STREAM sensor_values DELETE TOPIC;"] {
             assert_eq!(of_text(&json!(text)), text);
         }

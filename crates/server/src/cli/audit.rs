@@ -96,13 +96,7 @@ fn table(report: &Report) -> Table {
             details(event),
         ];
         // A line break or a change of direction in a name must not imitate another event.
-        table.row(cells.map(|cell| {
-            if cell.is_empty() {
-                "-".to_owned()
-            } else {
-                cell.replace(|c| matches!(c, '\n' | '\t' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'), " ")
-            }
-        }));
+        table.row(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell.replace(changes_layout, " ") }));
     }
     table
 }
@@ -121,4 +115,9 @@ fn details(event: &Event) -> String {
     }
     let text = parts.join(", ");
     text.char_indices().nth(MAX_DETAILS).map_or_else(|| text.clone(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+/// Whether a character starts a row or column, or changes the direction of text.
+fn changes_layout(c: char) -> bool {
+    matches!(c, '\n' | '\t' | '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

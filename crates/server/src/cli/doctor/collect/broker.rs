@@ -168,6 +168,9 @@ impl Seen {
         let metrics = target.get("/metrics", config).await.unwrap_or_default();
         let answered_ms = time::wall_clock_ms();
         let seconds = metrics.lines().find_map(|line| line.strip_prefix("ottla_time_seconds ")?.parse::<f64>().ok());
+        if seconds.is_none() {
+            self.skip("clock, compaction, audit log and identity provider", &"its metrics cannot be read");
+        }
         self.clock = seconds.map(|seconds| Clock {
             node: facts::broker(self.broker.id),
             ahead_ms: (seconds * 1000.0) as i64 - i64::midpoint(asked_ms, answered_ms),
