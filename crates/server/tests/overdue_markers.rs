@@ -108,6 +108,10 @@ fn the_coordinator_writes_a_marker_that_an_earlier_release_left_out() {
             node.server.stop().await.unwrap();
             end_without_marker(&node.server.data(), &state, commit, time::wall_clock_ms());
             node.server.start().await.unwrap();
+            // A record that arrives before the marker has an unknown outcome, as in the next test.
+            let server = node.server.address().to_string();
+            let explained = || ottla(["txn", "explain", "-b", &server]).stdout;
+            eventually("the marker is written", async || explained().contains("no transaction is open")).await;
             // The program has lived on.
             hand.carry_out(&[Step::Write(3), Step::Commit]).await;
             committed(&node, if commit { &["1", "2", "3"] } else { &["3"] }).await;
