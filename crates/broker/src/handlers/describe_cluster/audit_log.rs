@@ -136,7 +136,7 @@ async fn search_node(server: &ServerContext, node: i32, query: &Query) -> Result
     }
     let (address, options) =
         route(server, node).ok_or("no listener is reachable from this node; search through a broker")?;
-    let connection = Connection::connect(&address, &options).await.map_err(|error| error.to_string())?;
+    let connection = Connection::connect_to_node(node, &address, &options).await.map_err(|error| error.to_string())?;
     let request = serde_json::to_vec(&Request::SearchNode(query.clone())).map_err(|error| error.to_string())?;
     let response = audit::send(&connection, &request, SEARCH_TIMEOUT).await.map_err(|error| error.to_string())?;
     let response = response.ok_or("the node runs Apache Kafka or an Ottla release without an audit log")?;
