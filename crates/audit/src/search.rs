@@ -63,6 +63,15 @@ impl Query {
             && self.until_ms.is_none_or(|until| event.first_time_ms.unwrap_or(event.time_ms) <= until)
     }
 
+    /// Whether an event may match, but lacks the name that this query asks for.
+    fn may_miss(&self, event: &Event) -> bool {
+        event.action.resource == OTHERS
+            && event.outcome != Outcome::Unknown
+            && (self.resource.is_some() || self.principal.is_some() && event.principal.ends_with(OTHERS))
+            && self.kind.is_none_or(|kind| kind == event.kind)
+            && self.overlaps(event)
+    }
+
     fn matches(&self, event: &Event) -> bool {
         let Event { action, principal, .. } = event;
         let is_named = |name: &str| match name.strip_suffix('*') {
@@ -196,6 +205,10 @@ impl Scan<'_> {
             if event.action.resource == OTHERS && event.outcome == Outcome::Unknown {
                 let message =
                     format!("an interrupted request of {} had more resources than were recorded", event.principal);
+                self.warn(message, Some(event.time_ms));
+            }
+            if self.query.may_miss(&event) {
+                let message = format!("some events exceeded a limit, and were recorded under the name {OTHERS}");
                 self.warn(message, Some(event.time_ms));
             }
             if self.query.matches(&event) {

@@ -198,6 +198,17 @@ fn a_restart_reports_a_crash_but_not_a_graceful_shutdown() {
 }
 
 #[test]
+fn a_search_by_name_warns_of_events_without_a_name() {
+    in_directory(async |dir| {
+        let log = AuditLog::open(1, dir, LIMIT).unwrap();
+        log.record(deletion(crate::OTHERS, Outcome::Failed));
+        assert_eq!(everything(&log).await.warnings, []);
+        let report = log.search(&Query { resource: Some("orders".to_owned()), ..Query::default() }).await.unwrap();
+        assert!(report.events.is_empty() && report.warnings[0].message.contains("exceeded a limit"));
+    });
+}
+
+#[test]
 fn a_search_returns_the_newest_matches_and_reports_further_ones() {
     in_directory(async |dir| {
         let line = |n| Event { time_ms: n, ..deletion(&format!("topic-{n}"), Outcome::Success) }.line();
