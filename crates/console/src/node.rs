@@ -117,7 +117,7 @@ impl Entrance {
     }
 }
 
-/// The properties of a client that has the identity of a user, or the reason why there is none.
+/// The client properties for connecting as a user, or an error message.
 pub type Connecting<'a> = Pin<Box<dyn Future<Output = Result<ClientConfig, String>> + Send + 'a>>;
 
 /// What the HTTP server reads from its node without a Kafka request. Calls run on the threads of the HTTP server

@@ -46,7 +46,7 @@ impl Auditor {
         self.log.record(self.event(Kind::Login, action).with(outcome, None));
     }
 
-    /// Saves the actions of a request before they start. Returns `None` if there are none.
+    /// Saves the actions of a request before they start. Returns `None` if `actions` is empty.
     pub async fn begin(&self, actions: impl IntoIterator<Item = Action>) -> Option<Pending> {
         let events: Vec<Event> = actions.into_iter().map(|action| self.event(Kind::Change, action)).collect();
         if events.is_empty() { None } else { Some(self.log.begin(events).await) }

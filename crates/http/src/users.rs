@@ -143,7 +143,7 @@ impl Authentication {
         Ok((self.is_basic || self.is_bearer).then_some(users))
     }
 
-    /// A user needs one of these roles, unless there are none.
+    /// A user needs one of these roles. An empty list allows all users.
     fn required_roles(&self) -> &[String] {
         if self.roles.iter().any(|role| role.starts_with('*')) { &[] } else { &self.roles }
     }

@@ -149,11 +149,11 @@ impl Status {
         let _ = self.schemas.set(url);
     }
 
-    /// The servers beside the cluster that the console asks.
     pub(crate) fn set_users(&self, users: &Arc<ClusterUsers>) {
         let _ = self.users.set(Arc::downgrade(users));
     }
 
+    /// The servers beside the cluster that the console asks.
     pub(crate) fn set_servers(&self, servers: Servers) {
         let _ = self.servers.set(servers);
     }

@@ -32,7 +32,7 @@ pub struct SaslSession {
 struct State {
     exchange: Option<Exchange>,
     identity: Option<Identity>,
-    /// The groups in the last token; `None` if there are none.
+    /// The groups in the last token; `None` for an empty list.
     groups: Option<Arc<[Principal]>>,
 }
 

@@ -1,6 +1,6 @@
 //! Config providers (KIP-297, KIP-421): resolves references such as `${file:/run/secrets.properties:password}`.
 //!
-//! Whoever declares a provider can read the files and environment variables of the process. [`Providers`] must
+//! A provider gives read access to the files and environment variables of the process. [`Providers`] must
 //! therefore be created only from local configuration, never from properties that arrive over the network.
 
 use std::collections::BTreeMap;
