@@ -15,6 +15,8 @@ pub use crate::platform::fs::{
     read_dir, remove_dir_all, remove_file, rename, rename_new, set_modified_ms, space, sync_dir, sync_file_system,
 };
 pub use crate::platform::lock::{FileLock, lock, lock_holder};
+#[doc(hidden)]
+pub use crate::real::refusals::with_reserved_descriptors;
 
 /// An entry of a directory, from [`read_dir`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -27,6 +27,10 @@ pub mod net;
 pub mod process;
 pub mod random;
 pub mod share;
+#[doc(hidden)]
+pub mod supervisor;
+#[doc(hidden)]
+pub mod sync;
 pub mod task;
 pub mod time;
 

@@ -35,6 +35,20 @@ pub fn usage() -> BTreeMap<&'static str, usize> {
     usage
 }
 
+/// The percentage of their size that budgets without a configuration property get.
+static BUDGET_PERCENT: AtomicUsize = AtomicUsize::new(100);
+
+/// Reduces the results of [`scaled`], in a process with little memory.
+pub fn set_budget_percent(percent: usize) {
+    BUDGET_PERCENT.store(percent, Ordering::Relaxed);
+}
+
+/// A fixed budget, adapted to the memory of the process.
+#[must_use]
+pub fn scaled(budget: usize) -> usize {
+    (budget * BUDGET_PERCENT.load(Ordering::Relaxed)).div_ceil(100)
+}
+
 /// A number of bytes that may be in use at the same time. Clones are the same pool.
 #[derive(Debug, Clone)]
 pub struct Pool(Arc<Shared>);

@@ -10,6 +10,7 @@ mod page_cache;
 pub(crate) mod port;
 pub(crate) mod process;
 pub(crate) mod random;
-mod refusals;
+pub(crate) mod refusals;
 pub(crate) mod task;
 pub(crate) mod time;
+mod watchdog;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::memory::Pool;
+use crate::memory::{Pool, scaled};
 
 mod kept;
 mod room;
@@ -99,8 +99,8 @@ impl Share {
             connections: pool(limits.connections),
             threads: pool(limits.threads),
             room,
-            caches: memory.child(CACHE_BYTES),
-            work: memory.child(WORK_BYTES),
+            caches: memory.child(scaled(CACHE_BYTES)),
+            work: memory.child(scaled(WORK_BYTES)),
             memory,
         }))
     }

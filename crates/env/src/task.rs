@@ -6,8 +6,11 @@
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+
+use tokio::sync::Semaphore;
 
 use crate::platform::task as platform;
 pub use crate::platform::task::{Runtime, StopSignal, Workers};
@@ -87,6 +90,24 @@ pub async fn blocking<T: Send + 'static>(name: &'static str, work: impl FnOnce()
 /// If `work` panics.
 pub async fn blocking_first<T: Send + 'static>(name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
     platform::blocking_first(name, work).await
+}
+
+/// A separate limit of [`MAX_BLOCKING`] tasks for one disk, so that a slow disk does not delay the work on others.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct BlockingPool(Arc<Semaphore>);
+
+impl Default for BlockingPool {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(MAX_BLOCKING)))
+    }
+}
+
+impl BlockingPool {
+    /// As [`blocking`].
+    pub async fn run<T: Send + 'static>(&self, name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
+        platform::blocking_at(Arc::clone(&self.0), name, work).await
+    }
 }
 
 /// Runs blocking work on the calling thread. If this is a worker of a runtime, another thread takes over its other

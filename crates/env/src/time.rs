@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::ops::{Add, Sub};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use crate::platform::time as platform;
@@ -51,6 +52,30 @@ impl Sub<Duration> for Instant {
     /// Saturates at the start of the process.
     fn sub(self, rhs: Duration) -> Self {
         Self(self.0.saturating_sub(nanos(rhs)))
+    }
+}
+
+/// The latest time that it can be according to other nodes. It advances with the monotonic clock.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ClockLimit(AtomicI64);
+
+impl Default for ClockLimit {
+    fn default() -> Self {
+        Self(AtomicI64::new(i64::MAX))
+    }
+}
+
+impl ClockLimit {
+    /// Sets or removes the limit.
+    pub fn set(&self, latest_ms: Option<i64>) {
+        self.0.store(latest_ms.map_or(i64::MAX, |ms| ms.saturating_sub(monotonic_ms())), Ordering::Relaxed);
+    }
+
+    /// `now_ms`, unless it is beyond the limit.
+    #[must_use]
+    pub fn apply(&self, now_ms: i64) -> i64 {
+        now_ms.min(self.0.load(Ordering::Relaxed).saturating_add(monotonic_ms()))
     }
 }
 

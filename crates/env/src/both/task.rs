@@ -59,6 +59,18 @@ pub(crate) async fn blocking<T: Send + 'static>(name: &'static str, work: impl F
     if is_simulated() { sim::task::blocking(name, work).await } else { real::task::blocking(name, work).await }
 }
 
+pub(crate) async fn blocking_at<T: Send + 'static>(
+    places: std::sync::Arc<tokio::sync::Semaphore>,
+    name: &'static str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    if is_simulated() {
+        sim::task::blocking(name, work).await
+    } else {
+        real::task::blocking_at(places, name, work).await
+    }
+}
+
 pub(crate) async fn blocking_first<T: Send + 'static>(
     name: &'static str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -182,6 +194,15 @@ impl Runtime {
             sim::task::Runtime::new(worker_threads).map(Self::Simulated)
         } else {
             real::task::Runtime::new(worker_threads).map(Self::Real)
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn with_watchdog(worker_threads: usize, max_blocked: usize) -> io::Result<Self> {
+        if is_simulated() {
+            Self::new(worker_threads)
+        } else {
+            real::task::Runtime::with_watchdog(worker_threads, max_blocked).map(Self::Real)
         }
     }
 

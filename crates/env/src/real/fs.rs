@@ -10,14 +10,33 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::refusals::{patiently, with_spare_descriptors};
+use super::watchdog::watched;
 use crate::fs::{DirEntry, Space, named, named_sync, with_text};
 
 /// An open file. Dropping it closes it without a sync.
 #[derive(Debug)]
 pub struct File {
-    file: std::fs::File,
+    file: Descriptor,
     /// Path for error messages; a rename does not change it.
     path: Box<Path>,
+}
+
+/// Closing the last descriptor of a deleted file frees its blocks, which may wait for the disk.
+#[derive(Debug)]
+struct Descriptor(Option<std::fs::File>);
+
+impl std::ops::Deref for Descriptor {
+    type Target = std::fs::File;
+
+    fn deref(&self) -> &Self::Target {
+        self.0.as_ref().expect("the file is open until it is dropped")
+    }
+}
+
+impl Drop for Descriptor {
+    fn drop(&mut self) {
+        watched(|| self.0 = None);
+    }
 }
 
 impl File {
@@ -64,8 +83,8 @@ impl File {
     }
 
     fn open_with(path: &Path, options: &OpenOptions) -> io::Result<Self> {
-        let file = options.open(path).map_err(|error| named("open", path, error))?;
-        Ok(Self { file, path: path.into() })
+        let file = watched(|| options.open(path)).map_err(|error| named("open", path, error))?;
+        Ok(Self { file: Descriptor(Some(file)), path: path.into() })
     }
 
     /// The path that the file was opened with.
@@ -87,7 +106,7 @@ impl File {
     /// # Errors
     /// Errors of pwrite(2). A part of the bytes may have been written.
     pub fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        self.file.write_all_at(buf, offset).map_err(|error| named("write", &self.path, error))
+        watched(|| self.file.write_all_at(buf, offset)).map_err(|error| named("write", &self.path, error))
     }
 
     /// Writes all of `bufs` from `offset` on, in as few calls as possible. Consumes `bufs`.
@@ -114,7 +133,7 @@ impl File {
     fn pwritev(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         /// Maximum number of slices per call (IOV_MAX): 1024 on Linux and the BSDs.
         const MAX_SLICES: usize = 1024;
-        Ok(rustix::io::pwritev(&self.file, &bufs[..bufs.len().min(MAX_SLICES)], offset)?)
+        Ok(rustix::io::pwritev(self, &bufs[..bufs.len().min(MAX_SLICES)], offset)?)
     }
 
     /// Length in bytes.
@@ -124,7 +143,9 @@ impl File {
     // Nobody needs `is_empty` for a file.
     #[allow(clippy::len_without_is_empty)]
     pub fn len(&self) -> io::Result<u64> {
-        self.file.metadata().map(|metadata| metadata.len()).map_err(|error| named("stat", &self.path, error))
+        watched(|| self.file.metadata())
+            .map(|metadata| metadata.len())
+            .map_err(|error| named("stat", &self.path, error))
     }
 
     /// Bytes that the file occupies on the device, including blocks after its end.
@@ -132,7 +153,9 @@ impl File {
     /// # Errors
     /// Errors of fstat(2).
     pub fn allocated(&self) -> io::Result<u64> {
-        self.file.metadata().map(|metadata| metadata.blocks() * 512).map_err(|error| named("stat", &self.path, error))
+        watched(|| self.file.metadata())
+            .map(|metadata| metadata.blocks() * 512)
+            .map_err(|error| named("stat", &self.path, error))
     }
 
     /// Truncates the file, or extends it with zeros. Durable after [`File::sync_all`].
@@ -149,7 +172,7 @@ impl File {
     /// # Errors
     /// Errors of fdatasync(2).
     pub fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data().map_err(|error| named_sync("sync", &self.path, error))
+        watched(|| self.file.sync_data()).map_err(|error| named_sync("sync", &self.path, error))
     }
 
     /// Makes content, length and all other attributes durable.
@@ -157,7 +180,7 @@ impl File {
     /// # Errors
     /// Errors of fsync(2).
     pub fn sync_all(&self) -> io::Result<()> {
-        self.file.sync_all().map_err(|error| named_sync("sync", &self.path, error))
+        watched(|| self.file.sync_all()).map_err(|error| named_sync("sync", &self.path, error))
     }
 
     /// Allocates disk blocks without changing the length. Later writes to the range are cheaper and cannot run out of
@@ -169,7 +192,7 @@ impl File {
         #[cfg(target_os = "linux")]
         {
             let keep_size = rustix::fs::FallocateFlags::KEEP_SIZE;
-            retry(|| Ok(rustix::fs::fallocate(&self.file, keep_size, offset, len)?))
+            retry(|| Ok(rustix::fs::fallocate(self, keep_size, offset, len)?))
                 .map_err(|error| named("reserve", &self.path, error))
         }
         #[cfg(not(target_os = "linux"))]
@@ -188,7 +211,7 @@ impl AsFd for File {
 
 pub(super) fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     loop {
-        match call() {
+        match watched(&mut call) {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             other => return other,
         }
@@ -209,7 +232,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let reserved = usize::try_from(named_len).map_err(|_| failed(io::ErrorKind::FileTooLarge.into()))?;
     content.try_reserve_exact(reserved).map_err(|_| failed(io::ErrorKind::OutOfMemory.into()))?;
     let max = named_len.saturating_add(UNNAMED_MAX);
-    let got = (&file.file).take(max).read_to_end(&mut content).map_err(failed)?;
+    let got = watched(|| (&*file.file).take(max).read_to_end(&mut content)).map_err(failed)?;
     if got as u64 == max { Err(failed(io::ErrorKind::FileTooLarge.into())) } else { Ok(content) }
 }
 
@@ -305,7 +328,7 @@ fn kind_and_len(entry: &std::fs::DirEntry) -> io::Result<(bool, u64)> {
 pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
     let dir = with_spare_descriptors(|| std::fs::File::open(path)).map_err(|error| named("open", path, error))?;
-    dir.sync_all().map_err(|error| named_sync("sync", path, error))
+    watched(|| dir.sync_all()).map_err(|error| named_sync("sync", path, error))
 }
 
 /// Makes all files and names of a file system durable with one call. Use it instead of thousands of single syncs.
@@ -343,7 +366,7 @@ pub fn make_private(path: impl AsRef<Path>) -> io::Result<()> {
 /// Whether a file or directory exists; false on errors.
 #[must_use]
 pub fn exists(path: impl AsRef<Path>) -> bool {
-    path.as_ref().exists()
+    watched(|| path.as_ref().exists())
 }
 
 /// Length of a file.
@@ -352,7 +375,7 @@ pub fn exists(path: impl AsRef<Path>) -> bool {
 /// Errors of stat(2).
 pub fn file_len(path: impl AsRef<Path>) -> io::Result<u64> {
     let path = path.as_ref();
-    std::fs::metadata(path).map(|metadata| metadata.len()).map_err(|error| named("stat", path, error))
+    watched(|| std::fs::metadata(path)).map(|metadata| metadata.len()).map_err(|error| named("stat", path, error))
 }
 
 /// Number of a file that a copy does not have. It is made of the inode number and the time of creation, because a new
@@ -362,7 +385,7 @@ pub fn file_len(path: impl AsRef<Path>) -> io::Result<u64> {
 /// Errors of stat(2).
 pub fn file_id(path: impl AsRef<Path>) -> io::Result<u64> {
     let path = path.as_ref();
-    let metadata = std::fs::metadata(path).map_err(|error| named("stat", path, error))?;
+    let metadata = watched(|| std::fs::metadata(path)).map_err(|error| named("stat", path, error))?;
     let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
     // A file system without that time has the inode number alone.
     let created_ns = u64::try_from(created.as_nanos()).unwrap_or_default();
@@ -377,7 +400,7 @@ pub fn file_id(path: impl AsRef<Path>) -> io::Result<u64> {
 /// Errors of stat(2).
 pub fn mount_number(path: impl AsRef<Path>) -> io::Result<Option<u64>> {
     let path = path.as_ref();
-    let device = std::fs::metadata(path).map_err(|error| named("stat", path, error))?.dev();
+    let device = watched(|| std::fs::metadata(path)).map_err(|error| named("stat", path, error))?.dev();
     Ok(number_of_mount(path, device))
 }
 
@@ -408,7 +431,7 @@ fn number_of_mount(_path: &Path, _device: u64) -> Option<u64> {
 /// Errors of stat(2).
 pub fn names_stamp(path: impl AsRef<Path>) -> io::Result<i64> {
     let path = path.as_ref();
-    let metadata = std::fs::metadata(path).map_err(|error| named("stat", path, error))?;
+    let metadata = watched(|| std::fs::metadata(path)).map_err(|error| named("stat", path, error))?;
     Ok(metadata.ctime().wrapping_mul(1_000_000_000).wrapping_add(metadata.ctime_nsec()))
 }
 
@@ -418,7 +441,7 @@ pub fn names_stamp(path: impl AsRef<Path>) -> io::Result<i64> {
 /// Errors of stat(2).
 pub fn modified_ms(path: impl AsRef<Path>) -> io::Result<i64> {
     let path = path.as_ref();
-    let modified = std::fs::metadata(path).and_then(|metadata| metadata.modified());
+    let modified = watched(|| std::fs::metadata(path)).and_then(|metadata| metadata.modified());
     let since_epoch = modified.map_err(|error| named("stat", path, error))?.duration_since(UNIX_EPOCH);
     Ok(i64::try_from(since_epoch.unwrap_or_default().as_millis()).unwrap_or(i64::MAX))
 }
@@ -440,7 +463,7 @@ pub fn set_modified_ms(path: impl AsRef<Path>, ms: i64) -> io::Result<()> {
 /// Errors of statvfs(2).
 pub fn space(path: impl AsRef<Path>) -> io::Result<Space> {
     let path = path.as_ref();
-    let stat = rustix::fs::statvfs(path).map_err(|errno| named("stat", path, errno.into()))?;
+    let stat = watched(|| rustix::fs::statvfs(path)).map_err(|errno| named("stat", path, errno.into()))?;
     Ok(Space {
         total: stat.f_blocks.saturating_mul(stat.f_frsize),
         available: stat.f_bavail.saturating_mul(stat.f_frsize),

@@ -289,7 +289,7 @@ impl TcpStream {
         #[cfg(target_os = "linux")]
         {
             let mut position = offset;
-            match rustix::fs::sendfile(&self.socket, file, Some(&mut position), len) {
+            match super::watchdog::watched(|| rustix::fs::sendfile(&self.socket, file, Some(&mut position), len)) {
                 // The file system does not support sendfile(2).
                 Err(Errno::INVAL | Errno::NOSYS) => {}
                 sent => return Ok(sent?),

@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 
 use super::process::{check_threads, no_thread};
 use super::refusals::patiently;
+use super::watchdog::{Watchdog, unwatched};
 use crate::share::{self, Share};
 use crate::task::{JoinError, MAX_BLOCKING, MAX_BLOCKING_FIRST, panic_message};
 
@@ -71,7 +72,7 @@ pub(crate) async fn blocking_first<T: Send + 'static>(
     blocking_at(Arc::clone(&FIRST_PERMITS), name, work).await
 }
 
-async fn blocking_at<T: Send + 'static>(
+pub(crate) async fn blocking_at<T: Send + 'static>(
     places: Arc<Semaphore>,
     name: &'static str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -79,7 +80,7 @@ async fn blocking_at<T: Send + 'static>(
     let permit = places.acquire_owned().await.expect("the semaphore is never closed");
     let outcome = tokio::task::spawn_blocking(move || {
         let _until_done = permit;
-        work()
+        unwatched(work)
     })
     .await;
     match outcome.map_err(tokio::task::JoinError::try_into_panic) {
@@ -95,7 +96,9 @@ async fn blocking_at<T: Send + 'static>(
 
 pub(crate) fn blocking_here<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current() {
-        Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => {
+            tokio::task::block_in_place(|| unwatched(work))
+        }
         // On a plain thread, or on a test's single-threaded runtime, which cannot move its tasks to another worker.
         Ok(_) | Err(_) => work(),
     }
@@ -206,7 +209,22 @@ impl Runtime {
     /// # Errors
     /// If the system cannot create threads or descriptors.
     pub fn new(worker_threads: usize) -> io::Result<Self> {
-        Self::build(worker_threads, None)
+        Self::build(worker_threads, None, None, MAX_STAND_INS)
+    }
+
+    /// Starts a runtime whose workers access files. It stays responsive while up to `max_blocked` threads wait for a
+    /// disk. A process should create only one: its watchdog thread never ends.
+    ///
+    /// # Errors
+    /// If the system cannot create threads or descriptors.
+    #[doc(hidden)]
+    pub fn with_watchdog(worker_threads: usize, max_blocked: usize) -> io::Result<Self> {
+        // A single worker would hand off its tasks before every file operation.
+        let workers = worker_threads.max(2);
+        let watchdog = Watchdog::new(workers);
+        let built = Self::build(workers, None, Some(watchdog), max_blocked)?;
+        watchdog.start(built.runtime.handle().clone()).map_err(no_thread)?;
+        Ok(built)
     }
 
     /// Starts `worker_threads` workers (at least one) whose tasks use this share of the process.
@@ -214,10 +232,15 @@ impl Runtime {
     /// # Errors
     /// If the system cannot create threads or descriptors.
     pub fn with_share(worker_threads: usize, share: Share) -> io::Result<Self> {
-        Self::build(worker_threads, Some(share))
+        Self::build(worker_threads, Some(share), None, MAX_STAND_INS)
     }
 
-    fn build(worker_threads: usize, share: Option<Share>) -> io::Result<Self> {
+    fn build(
+        worker_threads: usize,
+        share: Option<Share>,
+        watchdog: Option<&'static Watchdog>,
+        stand_ins: usize,
+    ) -> io::Result<Self> {
         let blocking = share.as_ref().map_or(MAX_BLOCKING, |share| share.limits().blocking);
         let of_threads = share.clone();
         // Tokio panics if it gets no worker.
@@ -225,10 +248,13 @@ impl Runtime {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(worker_threads.max(1))
             // Reserve threads for tasks that need no permit.
-            .max_blocking_threads(blocking + MAX_BLOCKING_FIRST + MAX_LOOKUPS + MAX_STAND_INS)
+            .max_blocking_threads(blocking + MAX_BLOCKING_FIRST + MAX_LOOKUPS + stand_ins)
             .thread_keep_alive(KEEP_ALIVE)
             .thread_name("ottla-worker")
-            .on_thread_start(move || Share::enter(of_threads.clone()))
+            .on_thread_start(move || {
+                Share::enter(of_threads.clone());
+                watchdog.inspect(|watchdog| watchdog.attach());
+            })
             .enable_all()
             .build()?;
         runtime.spawn(keep_a_blocking_thread());
