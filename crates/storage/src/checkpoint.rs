@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
 use ottla_env::fs;
-use parking_lot::Mutex;
+use ottla_env::sync::Mutex;
 
 use crate::error::StorageError;
 
@@ -29,6 +29,9 @@ pub(crate) const LOG_START: &str = "log-start-offset-checkpoint";
 
 /// Offsets up to which the logs are compacted.
 pub(crate) const CLEANER: &str = "cleaner-offset-checkpoint";
+
+/// Offsets below which compaction may have removed tombstones or transaction markers. Apache Kafka ignores this file.
+pub(crate) const TOMBSTONES: &str = ".ottla-tombstone-offset-checkpoint";
 
 /// Topic and partition.
 pub type PartitionKey = (Arc<str>, i32);

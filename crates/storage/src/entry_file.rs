@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_env::fs::{self, File};
-use parking_lot::{Mutex, RwLock};
+use ottla_env::sync::{Mutex, RwLock};
 
 use crate::access::Access;
 use crate::error::StorageError;

@@ -24,7 +24,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::{Mutex, MutexGuard};
+use ottla_env::sync::Mutex;
+use parking_lot::MutexGuard;
 
 use crate::access::Access;
 use crate::error::StorageError;

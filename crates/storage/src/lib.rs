@@ -28,6 +28,7 @@ mod clean_shutdown;
 mod cleaner;
 mod config;
 mod disk_full;
+mod disk_pool;
 mod disk_space;
 mod entry_file;
 mod error;
@@ -64,11 +65,15 @@ mod validator;
 pub use cleaner::{CleanReport, Cleaned, CleanerConfig, CleanerStats};
 pub use config::{CleanupPolicy, LogConfig, RemoteConfig, Reserve};
 #[doc(hidden)]
+pub use disk_pool::DiskPool;
+#[doc(hidden)]
 pub use disk_space::DiskSpace;
 pub use error::{AppendError, CopyError, OpenError, ReadError, RecordError, StorageError};
 pub use key_index::{KeyIndexing, KeyOffsets};
 pub use leader_epoch_cache::{EpochEnd, EpochStart};
 pub use loader::RecoveryReport;
+#[doc(hidden)]
+pub use log::CompactedOffsets;
 #[doc(hidden)]
 pub use log::MirrorBatches;
 pub use log::{

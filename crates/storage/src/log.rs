@@ -35,20 +35,22 @@ mod replace;
 mod space;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 mod truncate;
 mod verification;
 mod verify;
 
 pub use active_producers::ActiveProducer;
+pub use tombstones::CompactedOffsets;
 pub use verification::Verification;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 
+use ottla_env::sync::{Mutex, RwLock};
 use ottla_env::time;
 use ottla_protocol::Uuid;
-use parking_lot::{Mutex, RwLock};
 
 use crate::config::LogConfig;
 use crate::error::StorageError;
@@ -132,6 +134,7 @@ pub struct Log {
     last_flush_ms: AtomicI64,
     report: RecoveryReport,
     cleaning: Cleaning,
+    tombstones: tombstones::Tombstones,
     moving: Moving,
     /// Number of times compaction swapped segments.
     replacements: AtomicU64,
@@ -255,6 +258,7 @@ impl Log {
             last_flush_ms: AtomicI64::new(time::monotonic_ms()),
             report: loaded.report,
             cleaning: Cleaning::default(),
+            tombstones: tombstones::Tombstones::new(dir.tombstones.get(topic, partition).unwrap_or(0)),
             moving: Moving::new(folder.is_future()),
             replacements: AtomicU64::new(0),
             keys: KeyIndex::new(),

@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering}
 use std::task::{Context, Poll, Waker};
 
 use ottla_env::fs::{self, FileLock};
-use ottla_env::time;
+use ottla_env::sync::Mutex;
+use ottla_env::time::{self, ClockLimit};
 use ottla_metrics::{Counter, Histogram};
 use ottla_protocol::Uuid;
-use parking_lot::Mutex;
 
-use crate::checkpoint::{CLEANER, CheckpointFile, HIGH_WATERMARK, LOG_START, RECOVERY_POINT};
+use crate::checkpoint::{CLEANER, CheckpointFile, HIGH_WATERMARK, LOG_START, RECOVERY_POINT, TOMBSTONES};
 use crate::disk_full::DiskFull;
+use crate::disk_pool::DiskPool;
 use crate::disk_space::{DiskSpace, SpaceState};
 use crate::error::{OpenError, StorageError};
 use crate::meta_properties::{self, MetaProperties};
@@ -51,6 +52,10 @@ pub struct LogDir {
     pub(crate) log_starts: CheckpointFile,
     pub(crate) high_watermarks: CheckpointFile,
     pub(crate) cleaned: CheckpointFile,
+    pub(crate) tombstones: CheckpointFile,
+    /// Runs the reads and syncs that requests wait for.
+    #[doc(hidden)]
+    pub blocking: DiskPool,
     /// Background work that waits for disk space.
     pub(crate) disk_full: DiskFull,
     /// A log in this directory found the disk full.
@@ -78,8 +83,7 @@ pub struct LogDir {
     log_count: AtomicUsize,
     /// Whether the directory is cordoned: it takes no new logs (KIP-1066).
     cordoned: AtomicBool,
-    /// The latest plausible wall-clock time, less the monotonic clock; `i64::MAX` without a limit.
-    clock_limit_ms: AtomicI64,
+    clock_limit: ClockLimit,
     /// Whether partition directories were created or renamed since the last sync of their names.
     names_dirty: Mutex<bool>,
     /// Held for the life of the process. Closing any descriptor of the file releases a process's fcntl locks, so there
@@ -138,6 +142,8 @@ impl LogDir {
             log_starts: CheckpointFile::new(path.join(LOG_START)),
             high_watermarks: CheckpointFile::new(path.join(HIGH_WATERMARK)),
             cleaned: CheckpointFile::new(path.join(CLEANER)),
+            tombstones: CheckpointFile::new(path.join(TOMBSTONES)),
+            blocking: DiskPool::default(),
             disk_full: DiskFull::default(),
             space_wanted: AtomicBool::new(false),
             space: Mutex::default(),
@@ -152,7 +158,7 @@ impl LogDir {
             open_files: OpenFiles::new(OPEN_MIN),
             log_count: AtomicUsize::new(0),
             cordoned: AtomicBool::new(false),
-            clock_limit_ms: AtomicI64::new(i64::MAX),
+            clock_limit: ClockLimit::default(),
             names_dirty: Mutex::new(false),
             lock,
         }
@@ -240,15 +246,14 @@ impl LogDir {
     /// Sets the latest time that it can be now, according to other nodes. The limit advances with the monotonic clock.
     #[doc(hidden)]
     pub fn set_clock_limit(&self, latest_ms: Option<i64>) {
-        let limit_ms = latest_ms.map_or(i64::MAX, |ms| ms.saturating_sub(time::monotonic_ms()));
-        self.clock_limit_ms.store(limit_ms, Ordering::Relaxed);
+        self.clock_limit.set(latest_ms);
     }
 
     /// The time by which records expire: `now_ms`, unless it is beyond the [limit](Self::set_clock_limit).
     #[doc(hidden)]
     #[must_use]
     pub fn expiration_time(&self, now_ms: i64) -> i64 {
-        now_ms.min(self.clock_limit_ms.load(Ordering::Relaxed).saturating_add(time::monotonic_ms()))
+        self.clock_limit.apply(now_ms)
     }
 
     /// Reads the recovery point of a log from the checkpoint file; None if it has none. For a log without a
@@ -277,8 +282,8 @@ impl LogDir {
     }
 
     /// The checkpoint files of this directory.
-    pub(crate) fn checkpoints(&self) -> [&CheckpointFile; 4] {
-        [&self.recovery_points, &self.log_starts, &self.high_watermarks, &self.cleaned]
+    pub(crate) fn checkpoints(&self) -> [&CheckpointFile; 5] {
+        [&self.recovery_points, &self.log_starts, &self.high_watermarks, &self.cleaned, &self.tombstones]
     }
 
     /// Number of logs that the log manager has in this directory.

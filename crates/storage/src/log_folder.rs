@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_env::fs;
+use ottla_env::sync::RwLock;
 use ottla_protocol::Uuid;
-use parking_lot::RwLock;
 
 use crate::error::StorageError;
 use crate::file_names::{DirKind, parse_partition_dir};

@@ -19,6 +19,7 @@ mod key_indexer;
 mod maintenance;
 mod moves;
 mod open;
+mod outdated;
 mod reconfigure;
 mod remove;
 mod stop;
@@ -32,10 +33,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
 use ottla_env::fs;
+use ottla_env::sync::{Mutex, RwLock};
 use ottla_env::task::{StopSignal, Thread};
 use ottla_protocol::Uuid;
-use parking_lot::{Mutex, RwLock};
 
+use crate::checkpoint::PartitionKey;
 use crate::cleaner::{CleanReport, Cleaner, CleanerConfig, CleanerStats, CleanerThreads};
 use crate::config::LogConfig;
 use crate::error::OpenError;
@@ -151,6 +153,8 @@ pub struct LogManager {
     futures: RwLock<Logs>,
     /// Log directories that AlterReplicaLogDirs chose for partitions that do not exist here yet.
     preferred: Mutex<Preferred>,
+    /// Replaced logs that are kept until their new copies have caught up.
+    outdated: Mutex<BTreeMap<PartitionKey, outdated::OutdatedLog>>,
     /// Serializes creation, deletion and moves of logs.
     changing: Mutex<()>,
     previous_broker_epoch: Option<i64>,

@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 
 use ottla_env::fs::{self, File};
 use ottla_env::process;
-use parking_lot::Mutex;
+use ottla_env::sync::Mutex;
 
 use crate::error::StorageError;
 use crate::file_names::{LOG, offset_file};
@@ -169,6 +169,13 @@ impl LogFile {
             is_unsynced: AtomicBool::new(false),
             is_written: AtomicBool::new(false),
         })
+    }
+
+    /// The log directory of the file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn dir(&self) -> &crate::LogDir {
+        &self.folder.dir
     }
 
     /// Returns the file, and opens it if necessary. Callers drop it after use.

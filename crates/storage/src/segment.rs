@@ -31,8 +31,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use ottla_env::fs::File;
+use ottla_env::sync::Mutex;
 use ottla_protocol::record_batch::NO_TIMESTAMP;
-use parking_lot::Mutex;
 
 use crate::access::Access;
 use crate::batch_scan::{BatchAt, read_head};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_env::fs::{self, File};
-use parking_lot::Mutex;
+use ottla_env::sync::Mutex;
 
 use crate::error::StorageError;
 use crate::file_names::{SNAPSHOT, TEMPORARY, offset_file};

@@ -45,6 +45,8 @@ pub(super) struct Pass<'a> {
     /// Last records of active producers when the pass began. A producer that appends during the pass has its last
     /// record above the dirty part.
     producers: HashMap<i64, LastRecord>,
+    /// The offset below which this pass has removed tombstones or markers.
+    tombstones_removed: i64,
     pub(super) done: Cleaned,
 }
 
@@ -86,6 +88,7 @@ impl<'a> Pass<'a> {
             ahead: Vec::with_capacity(TOGETHER),
             scratch: Scratch::default(),
             producers: log.last_records_of_producers(),
+            tombstones_removed: 0,
             done: Cleaned {
                 topic: Arc::clone(log.topic()),
                 partition: log.partition(),
@@ -197,6 +200,7 @@ impl<'a> Pass<'a> {
         }
         output.finish(last.modified_ms()?)?;
         self.done.bytes_written += output.bytes_written;
+        self.chosen.log.raise_tombstones_removed(self.tombstones_removed)?;
         output.replace(self, group)
     }
 
@@ -228,7 +232,13 @@ impl<'a> Pass<'a> {
                 }
             };
             let needs = self.needs(source, header, at.end() == size);
-            let rule = rule(header, is_done, needs, source.legacy_tombstones_stay, self.expiration_ms);
+            // A marker can outlive later tombstones. Its removal must raise the checkpoint too, so that followers
+            // notice.
+            let raised = (self.chosen.log.tombstones_removed() + 1).min(self.map.latest_offset() + 1);
+            let removed_below = header.next_offset().max(raised);
+            let is_retained = removed_below > self.chosen.log.tombstones_retained_from();
+            let expiration_ms = if is_retained { i64::MIN } else { self.expiration_ms };
+            let rule = rule(header, is_done, needs, source.legacy_tombstones_stay || is_retained, expiration_ms);
             let config = &self.chosen.config;
             let judge = Judge {
                 map: &self.map,
@@ -237,6 +247,9 @@ impl<'a> Pass<'a> {
             };
             let (fate, counts) = rewrite::rewrite(&judge, header, batch, &rule, &mut self.scratch, &mut output.buffer)
                 .map_err(|error| rewrite::broken(source.segment, &at, &error))?;
+            if counts.has_expired_tombstone || is_control(header) && counts.kept < counts.read {
+                self.tombstones_removed = removed_below;
+            }
             is_changed |= fate != Fate::Copy;
             self.done.records_read += counts.read;
             self.done.records_kept += counts.kept;

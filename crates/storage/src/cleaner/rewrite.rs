@@ -38,6 +38,8 @@ pub(super) struct Counts {
     pub(super) read: u64,
     pub(super) kept: u64,
     pub(super) without_key: u64,
+    /// Whether a tombstone was removed that was the last record of its key.
+    pub(super) has_expired_tombstone: bool,
 }
 
 /// Filters a batch by its rule and appends the result to `out`.
@@ -133,7 +135,10 @@ impl Judge<'_> {
         let last_of_key = key.filter(|_| asks_map).and_then(|key| self.map.get(key));
         counts.without_key += u64::from(asks_map && key.is_none());
         let facts = RecordFacts { offset, has_key: key.is_some(), has_value, last_of_key };
-        stays(&facts, rule, self.map.latest_offset())
+        let is_kept = stays(&facts, rule, self.map.latest_offset());
+        counts.has_expired_tombstone |=
+            !is_kept && !has_value && key.is_some() && last_of_key.is_none_or(|last| offset >= last);
+        is_kept
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use ottla_env::task::{self, StopSignal, Thread};
-use ottla_env::time;
+use ottla_env::task::{StopSignal, Thread};
+use ottla_env::{supervisor, time};
 
 use super::{CleanReport, CleanerConfig};
 use crate::error::StorageError;
@@ -24,7 +24,7 @@ impl CleanerThreads {
         let mut started = Self { stop: StopSignal::new(), threads: Vec::with_capacity(count) };
         for _ in 0..count {
             let (manager, stop) = (Arc::clone(manager), started.stop.clone());
-            match task::thread("log-cleaner", move || work(&manager, &stop)) {
+            match supervisor::thread("log-cleaner", move || work(&manager, &stop)) {
                 Ok(thread) => started.threads.push(thread),
                 Err(error) => {
                     started.end();

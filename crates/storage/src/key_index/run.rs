@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use ottla_env::fs::{self, File};
-use parking_lot::Mutex;
+use ottla_env::sync::Mutex;
 
 use super::Keyed;
 use super::filter::PageFilters;

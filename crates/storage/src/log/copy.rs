@@ -336,6 +336,7 @@ impl Log {
             self.advance_log_start_offset(self.first_segment_offset())?;
         }
         self.set_cleaned_to(source.cleaned_to())?;
+        self.set_tombstones_removed(source.tombstones_removed())?;
         // Take a lower value too: an unclean start may have lowered that of the source only.
         let high_watermark = source.high_watermark().min(self.log_end_offset()).max(self.log_start_offset());
         self.high_watermark.store(high_watermark, Ordering::Release);

@@ -117,6 +117,8 @@ impl Log {
     pub fn start_leader_epoch(&self, epoch: i32) -> Result<(), StorageError> {
         self.check_usable()?;
         let _no_append = self.appender.lock();
+        // An unclean election can choose a new copy that has not caught up.
+        self.lower_tombstones_removed(self.log_end_offset())?;
         // Mark the file as changed at the first record of the epoch. Each restart elects all leaders, and idle logs
         // would rewrite their files each time.
         let before = {

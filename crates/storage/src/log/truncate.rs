@@ -124,6 +124,7 @@ impl Log {
         self.folder.dir.recovery_points.lower(&self.topic, self.partition, certain)?;
         self.folder.dir.log_starts.lower(&self.topic, self.partition, offset)?;
         self.folder.dir.cleaned.lower(&self.topic, self.partition, offset)?;
+        self.lower_tombstones_removed(offset)?;
         Ok(certain)
     }
 

@@ -38,7 +38,7 @@ impl LogManager {
         let indexed = logs.iter().filter(|log| log.has_key_index()).count();
         let is_stopped = || self.stop.is_stopped();
         let round = Round {
-            tail_max: (TAILS_MAX / indexed.max(1)).min(tail_max),
+            tail_max: (ottla_env::memory::scaled(TAILS_MAX) / indexed.max(1)).min(tail_max),
             builds_until: Instant::now() + UNASKED,
             is_stopped: &is_stopped,
         };

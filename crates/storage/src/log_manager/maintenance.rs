@@ -15,7 +15,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ottla_env::{fs, task, time};
+use ottla_env::{fs, supervisor, time};
 
 use super::remove::key_of;
 use super::{CLUSTER_METADATA, LogManager};
@@ -58,12 +58,12 @@ impl LogManager {
         let mut threads = self.threads.lock();
         for dir in &self.dirs {
             let (manager, dir) = (Arc::clone(self), Arc::clone(dir));
-            threads.push(task::thread("log-flusher", move || manager.flush_in(&dir))?);
+            threads.push(supervisor::thread("log-flusher", move || manager.flush_in(&dir))?);
         }
         let manager = Arc::clone(self);
-        threads.push(task::thread("log-maintenance", move || manager.maintain())?);
+        threads.push(supervisor::thread("log-maintenance", move || manager.maintain())?);
         let manager = Arc::clone(self);
-        threads.push(task::thread("key-indexer", move || manager.index_keys())?);
+        threads.push(supervisor::thread("key-indexer", move || manager.index_keys())?);
         drop(threads);
         // A change of the configuration waits for the lock, and then sees the threads that it has to replace.
         let mut cleaner_threads = self.cleaner_threads.lock();
@@ -110,6 +110,7 @@ impl LogManager {
             }
             due
         };
+        self.remove_outdated();
         for dir in &self.dirs {
             dir.remove_due(time::wall_clock_ms());
             if dir.take_space_request() {
@@ -292,7 +293,11 @@ fn is_unopened(dir: &LogDir, logs: &[Arc<Log>], key: &PartitionKey) -> bool {
 }
 
 fn offsets(logs: &[Arc<Log>], offset: impl Fn(&Log) -> Option<i64>) -> Offsets {
-    logs.iter().filter_map(|log| Some(((Arc::clone(log.topic()), log.partition()), offset(log)?))).collect()
+    // A new log of the same name may have reset the entry of a deleted one.
+    logs.iter()
+        .filter(|log| !log.is_deleted())
+        .filter_map(|log| Some(((Arc::clone(log.topic()), log.partition()), offset(log)?)))
+        .collect()
 }
 
 /// Takes the directory offline if a task failed, unless the device is only full.

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 
+use ottla_env::sync::{Mutex, RwLock};
 use ottla_env::task::StopSignal;
 use ottla_env::{fs, time};
-use parking_lot::{Mutex, RwLock};
 
 use super::{CLUSTER_METADATA, LogManager, LogManagerOptions, duplicate_logs, moves, strays};
 use crate::checkpoint::Offsets;
@@ -83,6 +83,7 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
         logs: RwLock::new(logs),
         futures: RwLock::new(futures),
         preferred: Mutex::default(),
+        outdated: Mutex::default(),
         changing: Mutex::new(()),
         stop: StopSignal::new(),
         threads: Mutex::new(Vec::new()),
@@ -173,6 +174,7 @@ fn scan(dir: &Arc<LogDir>, options: &LogManagerOptions) -> Result<(Option<i64>, 
     let log_starts = dir.log_starts.load()?;
     let high_watermarks = dir.high_watermarks.load()?;
     dir.cleaned.load()?;
+    dir.tombstones.load()?;
     let mut inventory = inventory::read(dir.path(), epoch);
     let mut jobs = Vec::new();
     // Cache the configuration by topic: it has many layers, and a topic may have thousands of partitions.

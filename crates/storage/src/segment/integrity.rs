@@ -10,7 +10,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use ottla_env::sync::Mutex;
 
 /// Maximum number of verified ranges that are remembered besides the suffix: enough for random reads of a segment of
 /// 1 GiB, which are verified in blocks of 128 KiB.

@@ -10,6 +10,7 @@ mod key_index;
 mod keys;
 mod legacy;
 mod model;
+mod outdated;
 mod settings;
 mod store;
 mod swap;
