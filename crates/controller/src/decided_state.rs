@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use ottla_metadata::features::METADATA_VERSION;
+use ottla_metadata::image::PartitionRegistration;
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataRecord};
 use ottla_security::sasl::delegation_token::TokenKey;
 
@@ -28,6 +29,9 @@ pub(crate) enum PrepareError {
     /// A record cannot be encoded.
     #[error("a metadata record cannot be encoded: {0}")]
     Encode(#[from] ottla_protocol::writer::EncodeError),
+    /// The records would break an invariant of a partition.
+    #[error("bug in the controller, please report it: {0}")]
+    Invariant(String),
     /// A batch is too large.
     #[error("the metadata records of a request are limited to {BATCH_BYTES_MAX} bytes, but this request requires {0}")]
     TooLarge(usize),
@@ -84,6 +88,7 @@ impl DecidedState {
             prepared.batches.push(PreparedBatch { record_count, bytes });
             place.base_offset = last_offset + 1;
         }
+        check_partitions(&self.image, &prepared.image, records)?;
         Ok(prepared)
     }
 
@@ -94,6 +99,38 @@ impl DecidedState {
         self.token_hmacs.replay(records);
         self.image = prepared.image;
         prepared.batches
+    }
+}
+
+/// Fails if the records make a consistent partition inconsistent. Metadata of other controllers is accepted as it is.
+fn check_partitions(
+    before: &MetadataImage,
+    after: &MetadataImage,
+    records: &[MetadataRecord],
+) -> Result<(), PrepareError> {
+    for record in records {
+        let MetadataRecord::PartitionChange(change) = record else { continue };
+        let [old, new] =
+            [before, after].map(|image| image.topics.by_id(change.topic_id)?.partitions.get(&change.partition_id));
+        if let Some((old, new)) = old.zip(new)
+            && let (None, Some(invariant)) = (violation(old), violation(new))
+        {
+            return Err(PrepareError::Invariant(format!("{invariant}: {old:?} would become {new:?}")));
+        }
+    }
+    Ok(())
+}
+
+fn violation(partition: &PartitionRegistration) -> Option<&'static str> {
+    let PartitionRegistration { leader, replicas, isr, elr, .. } = partition;
+    if *leader >= 0 && !isr.contains(leader) {
+        Some("the leader must be in the ISR")
+    } else if !isr.iter().chain(elr).all(|id| replicas.contains(id)) {
+        Some("the ISR and the ELR must consist of replicas")
+    } else if elr.iter().any(|id| isr.contains(id)) {
+        Some("no replica may be in both the ISR and the ELR")
+    } else {
+        None
     }
 }
 

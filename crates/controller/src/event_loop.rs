@@ -125,6 +125,8 @@ pub(crate) struct Outputs {
     pub(crate) active: watch::Sender<ActiveController>,
     /// The next request of this controller for its own membership.
     pub(crate) membership: watch::Sender<Option<Step>>,
+    /// Whether nodes of an earlier cluster expect their controller here.
+    pub(crate) earlier_cluster: watch::Sender<bool>,
     /// For metrics.
     pub(crate) status: watch::Sender<QuorumStatus>,
     /// Keeps the causes of events for the timeline.
@@ -259,6 +261,9 @@ impl EventLoop {
         self.publish_active();
         self.publish_membership();
         self.outputs.status.send_replace(QuorumStatus::of(self.driver.core()));
+        if self.driver.core().has_earlier_cluster {
+            self.outputs.earlier_cluster.send_replace(true);
+        }
         let Inputs { commands, reports, loaded } = inputs;
         let wait_ms = self.until_next_deadline_ms().min(max_ms);
         // Without a sender the controller stops, and there are no more commands.

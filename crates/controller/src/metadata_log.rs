@@ -149,7 +149,8 @@ pub(crate) fn patiently<T, E: Into<ControllerError>>(
     mut call: impl FnMut() -> Result<T, E>,
 ) -> Result<T, ControllerError> {
     let backoff = |error: &ControllerError| is_refusal(error).then_some(PAUSE);
-    task::blocking_here(|| time::retry_blocking(REPEATS, || call().map_err(Into::into), backoff))
+    let attempt = || fs::with_reserved_descriptors(|| call().map_err(Into::into), is_refusal);
+    task::blocking_here(|| time::retry_blocking(REPEATS, attempt, backoff))
 }
 
 /// Whether the system lacks a file descriptor or memory for a moment.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::task::{self, Workers};
-use ottla_env::time;
+use ottla_env::{supervisor, time};
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin, Timeline};
 use ottla_metadata::{MetadataLoader, MetadataView};
 use ottla_metrics::Histogram;
@@ -57,6 +57,7 @@ pub struct QuorumController {
     caught_up: watch::Receiver<bool>,
     active: watch::Receiver<ActiveController>,
     status: watch::Receiver<QuorumStatus>,
+    earlier_cluster: watch::Receiver<bool>,
     loaded: watch::Receiver<Loaded>,
     /// How long this node's event loop took to answer, in microseconds.
     answer_times: Histogram,
@@ -127,7 +128,9 @@ impl QuorumController {
         let (failover, keepalives) = (Failover::new(&options, commands.downgrade()), KeepaliveSender::new(&options));
         let (metadata, heartbeat_timeout_ms) = (loader.view(), options.session_timeout_ms / 2);
         let (membership_sender, next) = watch::channel(None);
+        let (earlier_cluster_sender, earlier_cluster) = watch::channel(false);
         let outputs = Outputs {
+            earlier_cluster: earlier_cluster_sender,
             caught_up: caught_up_sender,
             active: active_sender,
             membership: membership_sender,
@@ -142,12 +145,12 @@ impl QuorumController {
             commands: commands.downgrade(),
             forwarder: Forwarder::new(options.node_id, options.security.clone(), Workers::current()),
         };
-        task::spawn("controller-membership", membership.run());
+        supervisor::spawn("controller-membership", membership.run());
         let event_loop = EventLoop::new(options, driver, loader, Arc::clone(&failover), outputs);
-        let loading = publishers.enter(|| task::spawn("metadata-loader", load_task.run()));
+        let loading = publishers.enter(|| ottla_env::task::spawn("metadata-loader", load_task.run()));
         let sender = Arc::clone(&keepalives);
         let inputs = Inputs { commands: received, reports, loaded: loaded.clone() };
-        task::spawn("controller", async move {
+        supervisor::spawn("controller", async move {
             let result = event_loop.run(inputs).await;
             sender.stop();
             // Wait for the loader: nothing is published after the controller has ended. The event loop already reported
@@ -166,6 +169,7 @@ impl QuorumController {
             caught_up,
             active,
             status,
+            earlier_cluster,
             loaded,
             answer_times,
             forwarder,
@@ -210,6 +214,13 @@ impl QuorumController {
     #[must_use]
     pub fn answer_times(&self) -> &Histogram {
         &self.answer_times
+    }
+
+    /// Becomes true when this node is the only voter, and a node of an earlier cluster expects its controller here.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn earlier_cluster(&self) -> watch::Receiver<bool> {
+        self.earlier_cluster.clone()
     }
 
     /// Whether the event loop runs.

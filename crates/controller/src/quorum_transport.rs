@@ -17,7 +17,7 @@ use std::time::Duration;
 use ottla_client::ConnectionError;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_env::log_limit::LogLimit;
-use ottla_env::{task, time};
+use ottla_env::{supervisor, time};
 use ottla_security::ClientSecurity;
 use tokio::sync::mpsc;
 
@@ -95,7 +95,7 @@ impl QuorumTransport {
             failure: None,
             failures: LogLimit::new(),
         };
-        task::spawn("quorum-transport", lane.run(queue, self.reports.clone()));
+        supervisor::spawn("quorum-transport", lane.run(queue, self.reports.clone()));
         self.lanes.insert(key, sender.clone());
         sender
     }

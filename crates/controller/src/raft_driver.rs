@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::log_limit::LogLimit;
-use ottla_env::{task, time};
+use ottla_env::{supervisor, task, time};
 use ottla_metadata::controller_channel::ChannelError;
 use ottla_metadata::{MetadataLoader, MetadataRecord};
 use ottla_protocol::error_code::ErrorCode;
@@ -321,7 +321,7 @@ impl RaftDriver {
         (self.syncing, self.sync_again) = (true, false);
         let (log, reports) = (Arc::clone(&self.log), self.reports.clone());
         let (end_offset, generation) = (self.core.log().end_offset(), self.core.log().generation());
-        task::spawn("metadata-sync", async move {
+        supervisor::spawn("metadata-sync", async move {
             let synced = task::blocking_first("metadata-sync", move || log.sync()).await;
             let event = synced.map(|()| Event::Synced { end_offset, generation });
             // The event loop may have stopped already.
@@ -336,7 +336,7 @@ impl RaftDriver {
             return false;
         }
         let (log, reports) = (Arc::clone(&self.log), self.reports.clone());
-        self.checkpoint = Some(task::spawn("metadata-checkpoint", async move {
+        self.checkpoint = Some(supervisor::spawn("metadata-checkpoint", async move {
             if let Err(error) =
                 task::blocking_first("metadata-checkpoint", move || log.checkpoint_recovery_point()).await
             {
@@ -401,7 +401,7 @@ impl RaftDriver {
             return waiting.respond(&Response::Fetch(head), leader.as_ref(), &[]);
         }
         let (log, reads) = (Arc::clone(&self.log), Arc::clone(&self.reads));
-        task::spawn("metadata-fetch", async move {
+        supervisor::spawn("metadata-fetch", async move {
             let _permit = reads.acquire().await;
             let reading = move || (log.read(fetch_offset, max_bytes), log.start_offset());
             let records = match task::blocking_first("metadata-fetch", reading).await {
@@ -431,7 +431,7 @@ impl RaftDriver {
         let Some(waiting) = self.waiting.remove(&reply) else { return };
         let (dir, reads) = (self.dir.clone(), Arc::clone(&self.reads));
         let max_bytes = request.max_bytes.min(RESPONSE_BYTES_MAX);
-        task::spawn("metadata-fetch-snapshot", async move {
+        supervisor::spawn("metadata-fetch-snapshot", async move {
             let _permit = reads.acquire().await;
             let part = task::blocking("metadata-fetch-snapshot", move || {
                 quorum_store::read_snapshot_chunk(&dir, request.id, request.position, max_bytes)
@@ -484,7 +484,7 @@ impl RaftDriver {
             voters,
         };
         let (dir, reports) = (self.dir.clone(), self.reports.clone());
-        task::spawn("metadata-snapshot", async move {
+        supervisor::spawn("metadata-snapshot", async move {
             let written = task::blocking("metadata-snapshot", move || {
                 let metadata_version = image.features.metadata_version();
                 let bytes = snapshot_file::encode(&head, &image.to_records(), metadata_version)?;

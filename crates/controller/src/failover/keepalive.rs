@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use ottla_client::ConnectionError;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
-use ottla_env::task::{self, JoinHandle};
+use ottla_env::supervisor;
+use ottla_env::task::JoinHandle;
 use ottla_env::time::{self, Instant};
 use ottla_metadata::config::failover::FailoverTiming;
 use ottla_metadata::image::MetadataImage;
@@ -129,7 +130,7 @@ impl KeepaliveSender {
             let receiver = quorum.endpoint(id).filter(|_| receives).map(|endpoint| {
                 before.remove(&id).flatten().filter(|known| known.endpoint == *endpoint).unwrap_or_else(|| {
                     let address = Address { host: endpoint.host.clone(), port: endpoint.port };
-                    let task = task::spawn("keepalive", Arc::clone(self).run(id, address));
+                    let task = supervisor::spawn("keepalive", Arc::clone(self).run(id, address));
                     Receiver { endpoint: endpoint.clone(), task, lost_at: None }
                 })
             });

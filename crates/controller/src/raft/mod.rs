@@ -100,6 +100,8 @@ pub struct RaftCore {
     effects: Vec<Effect>,
     /// An invariant is broken. The core ignores all further events.
     failed: bool,
+    /// See [`Self::is_for_earlier_cluster`].
+    pub(crate) has_earlier_cluster: bool,
 }
 
 impl RaftCore {
@@ -137,6 +139,7 @@ impl RaftCore {
             installing: None,
             effects: Vec::new(),
             failed: false,
+            has_earlier_cluster: false,
         }
     }
 
@@ -349,7 +352,31 @@ impl RaftCore {
         }
     }
 
+    /// Whether this replica is the only voter, and the sender has known another quorum at its address.
+    fn is_for_earlier_cluster(&self, request: &Request) -> bool {
+        let (cluster_id, epoch, voter) = match request {
+            Request::Vote(request) => (&request.cluster_id, request.epoch, request.voter),
+            Request::BeginQuorumEpoch(request) => (&request.cluster_id, request.epoch, request.voter),
+            // Apache Kafka and Ottla send offset 0 until they have replicated a quorum's log.
+            Request::Fetch(request) if request.fetch_offset > 0 => (&request.cluster_id, request.current_epoch, None),
+            _ => return false,
+        };
+        // With a configured cluster ID, both quorums can also be in the same epoch.
+        let is_ahead = |fetch: &FetchRequest| {
+            fetch.last_fetched_epoch == self.election.epoch && fetch.fetch_offset > self.log.end_offset()
+        };
+        let has_other_history = matches!(request, Request::Fetch(fetch) if self.is_leader() && is_ahead(fetch))
+            || cluster_id.as_ref().is_some_and(|id| *id != self.options.cluster_id)
+            || epoch > self.election.epoch
+            || voter.is_some_and(|key| !self.is_addressed(key));
+        has_other_history
+            && epoch > 0
+            && voter.is_none_or(|key| key.id == self.local.id)
+            && self.voters().latest().is_only(self.local)
+    }
+
     fn answer(&mut self, reply: ReplyId, request: Request, now_ms: i64) {
+        self.has_earlier_cluster |= self.is_for_earlier_cluster(&request);
         match request {
             Request::Vote(request) => self.answer_vote(reply, &request, now_ms),
             Request::BeginQuorumEpoch(request) => self.answer_begin(reply, &request, now_ms),

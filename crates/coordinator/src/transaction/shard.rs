@@ -402,6 +402,7 @@ impl TransactionShard {
         reply: Option<(Token, TransactionResponse)>,
         cx: &mut Context<'_>,
     ) {
+        self.get(&id).inspect(|current| current.assert_precedes(&next));
         match records::encode(&id, Some(&next)) {
             Ok(record) => {
                 self.entries.entry(Arc::clone(&id)).or_default().is_writing = true;

@@ -394,6 +394,25 @@ impl Transaction {
         }
     }
 
+    /// Asserts what must hold before `next` is written as the successor of this state.
+    pub(crate) fn assert_precedes(&self, next: &Self) {
+        use TransactionState::{CompleteAbort, CompleteCommit, Ongoing, PrepareAbort, PrepareCommit};
+        let is_valid = match self.state {
+            Ongoing => {
+                matches!(next.state, Ongoing | PrepareCommit | PrepareAbort)
+                    && self.partitions.is_subset(&next.partitions)
+            }
+            PrepareCommit => matches!(next.state, PrepareCommit | CompleteCommit),
+            PrepareAbort => matches!(next.state, PrepareAbort | CompleteAbort),
+            _ => next.state != PrepareCommit,
+        };
+        assert!(is_valid, "a transaction must end once, in all of its partitions: {self:?}, {next:?}");
+        assert!(
+            next.producer_id != self.producer_id || next.producer_epoch >= self.producer_epoch,
+            "a fenced producer must stay fenced: {self:?}, {next:?}"
+        );
+    }
+
     /// When the coordinator aborts the open transaction.
     pub(crate) fn times_out_ms(&self) -> Option<i64> {
         let is_open = self.state == TransactionState::Ongoing;
