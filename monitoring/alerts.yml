@@ -43,6 +43,20 @@ groups:
         annotations:
           summary: "{{ $value }} log directories of {{ $labels.instance }} have failed"
           runbook: docs/operate/alerts.md#kafkaofflinelogdirectory
+      - alert: KafkaDiskStalled
+        expr: ottla_log_dir_stalled > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.log_dir }} of {{ $labels.instance }} is not completing writes"
+          runbook: docs/operate/alerts.md#kafkadiskstalled
+      - alert: KafkaConnectionLimit
+        expr: ottla_connection_limit_reached > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} accepts no more clients"
+          runbook: docs/operate/alerts.md#kafkaconnectionlimit
       - alert: KafkaDiskAlmostFull
         expr: ottla_log_dir_usable_bytes / ottla_log_dir_total_bytes < 0.1
         for: 5m

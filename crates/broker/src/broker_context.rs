@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use arc_swap::ArcSwap;
-use ottla_env::task::JoinHandle;
 use ottla_metadata::config::{BrokerConfig, DynamicBrokerConfig};
 use ottla_metadata::controller_channel::{ControllerChannel, RequestOrigin};
 use ottla_metadata::image::{ConfigResource, MetadataImage};
@@ -21,7 +20,6 @@ use ottla_security::ClientSecurity;
 
 use crate::forward::{self, ForwardError};
 use crate::peers::Peers;
-use crate::supervisor::Supervisor;
 
 /// Configuration, metadata, and connections of a broker.
 pub struct BrokerContext {
@@ -31,7 +29,6 @@ pub struct BrokerContext {
     pub dynamic_config: ArcSwap<DynamicBrokerConfig>,
     /// Connections to other brokers.
     pub(crate) peers: Peers,
-    pub(crate) supervisor: Supervisor,
     metadata: MetadataView,
     pub(crate) controller: Arc<dyn ControllerChannel>,
     /// Epoch of this broker's registration; -1 before it.
@@ -58,21 +55,10 @@ impl BrokerContext {
             config: Arc::clone(config),
             dynamic_config: ArcSwap::from_pointee(dynamic_config),
             peers: Peers::new(Arc::clone(config), metadata.clone(), security),
-            supervisor: Supervisor::default(),
             metadata: metadata.clone(),
             controller: Arc::clone(controller),
             epoch: AtomicI64::new(-1),
         })
-    }
-
-    /// Starts a task without which the broker cannot work. The node exits if it panics.
-    #[doc(hidden)]
-    pub fn spawn_supervised(
-        &self,
-        name: &'static str,
-        work: impl Future<Output = ()> + Send + 'static,
-    ) -> JoinHandle<()> {
-        self.supervisor.spawn(name, work)
     }
 
     /// The current metadata image.

@@ -24,12 +24,12 @@ use std::time::Duration;
 
 use ottla_coordinator::runtime::Effects;
 use ottla_coordinator::{Coordinator, CoordinatorShard, Now};
+use ottla_env::sync::{Mutex, RwLock};
 use ottla_env::{task, time};
 use ottla_metadata::image::{MetadataImage, NO_LEADER, TopicImage};
 use ottla_metadata::{MetadataDelta, MetadataPublisher, MetadataView};
 use ottla_protocol::compression::Compression;
 use ottla_protocol::{ErrorCode, Uuid};
-use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use crate::purgatory::Waiter;
@@ -57,8 +57,8 @@ pub struct CoordinatorDriver<S: CoordinatorShard> {
     waiter: Arc<Waiter>,
     /// When the task wakes by itself, by the monotonic clock.
     sleeps_until_ms: AtomicI64,
-    /// The latest wall-clock time that timers see, less the monotonic clock; `i64::MAX` without a limit.
-    clock_limit_ms: AtomicI64,
+    /// The latest wall-clock time that timers see.
+    clock_limit: time::ClockLimit,
 }
 
 impl<S: CoordinatorShard> std::fmt::Debug for CoordinatorDriver<S> {
@@ -86,7 +86,7 @@ impl<S: CoordinatorShard> CoordinatorDriver<S> {
             next_token: AtomicU64::new(0),
             actions: Actions::new(),
             waiter: Waiter::new(),
-            clock_limit_ms: AtomicI64::new(i64::MAX),
+            clock_limit: time::ClockLimit::default(),
             sleeps_until_ms: AtomicI64::new(i64::MAX),
         }
     }
@@ -148,15 +148,14 @@ impl<S: CoordinatorShard> CoordinatorDriver<S> {
 
     /// Sets the latest time that it can be now, for timers. The limit advances with the monotonic clock.
     pub(crate) fn set_clock_limit(&self, latest_ms: Option<i64>) {
-        let limit_ms = latest_ms.map_or(i64::MAX, |ms| ms.saturating_sub(time::monotonic_ms()));
-        self.clock_limit_ms.store(limit_ms, Ordering::Relaxed);
+        self.clock_limit.set(latest_ms);
     }
 
     /// Runs timers and commits of all shards until `stopping`.
     pub async fn run(self: Arc<Self>, mut stopping: watch::Receiver<bool>) {
         loop {
             let mut now = now();
-            now.wall_ms = now.wall_ms.min(self.clock_limit_ms.load(Ordering::Relaxed).saturating_add(now.monotonic_ms));
+            now.wall_ms = self.clock_limit.apply(now.wall_ms);
             let mut next_ms = i64::MAX;
             for slot in self.slots() {
                 slot.advance(now);

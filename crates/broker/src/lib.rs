@@ -64,7 +64,6 @@ pub mod security;
 pub mod server_context;
 pub mod share;
 pub mod silent_brokers;
-mod supervisor;
 pub mod telemetry;
 pub mod topic_log_config;
 pub mod transactions;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use ottla_client::backoff::Backoff;
 use ottla_env::time::{self, Instant};
-use ottla_env::{random, task};
+use ottla_env::{random, supervisor, task};
 use ottla_metadata::config::listeners::Listener;
 use ottla_metadata::controller_channel::ChannelError;
 use ottla_metadata::features::{DIRECTORY_ASSIGNMENT_SINCE, OTTLA_SUPPORTED};
@@ -285,41 +285,40 @@ pub fn start_on(control: &task::Workers, broker: &Arc<Broker>, listeners: Vec<Bo
     let (leaving, left) = watch::channel(false);
     broker.server.listen(listeners, Some(broker), &stopped);
     let (context, replicas) = (&broker.context, &broker.replicas);
-    let tasks = &context.supervisor;
-    tasks.spawn("groups", Arc::clone(&broker.groups).run(stopped.clone()));
-    tasks.spawn("transactions", Arc::clone(&broker.transactions).run(stopped.clone()));
+    supervisor::spawn("groups", Arc::clone(&broker.groups).run(stopped.clone()));
+    supervisor::spawn("transactions", Arc::clone(&broker.transactions).run(stopped.clone()));
     let channels = MarkerChannels::new(context, replicas, &broker.groups, &broker.transactions);
-    tasks.spawn("transaction markers", markers::run(channels, stopped.clone()));
-    tasks.spawn("share states", Arc::clone(&broker.share_states).run(stopped.clone()));
-    tasks.spawn("share state log", share::states::prune(Arc::clone(&broker.share_states), stopped.clone()));
+    supervisor::spawn("transaction markers", markers::run(channels, stopped.clone()));
+    supervisor::spawn("share states", Arc::clone(&broker.share_states).run(stopped.clone()));
+    supervisor::spawn("share state log", share::states::prune(Arc::clone(&broker.share_states), stopped.clone()));
     let (groups, persister) = (Arc::clone(&broker.groups), Arc::clone(&broker.share_persister));
-    tasks.spawn("share groups", share::groups::run(groups, persister, stopped.clone()));
-    tasks.spawn("share partitions", share::leaders::run(Arc::clone(&broker.share_leaders), stopped.clone()));
-    tasks.spawn("ISR", Arc::clone(replicas).maintain_isr(Arc::clone(context), stopped.clone()));
+    supervisor::spawn("share groups", share::groups::run(groups, persister, stopped.clone()));
+    supervisor::spawn("share partitions", share::leaders::run(Arc::clone(&broker.share_leaders), stopped.clone()));
+    supervisor::spawn("ISR", Arc::clone(replicas).maintain_isr(Arc::clone(context), stopped.clone()));
     let (fetchers, throttles) = (Arc::clone(replicas.fetchers()), Arc::clone(&broker.replication_throttles));
     let logs = Arc::clone(replicas.logs());
     let fetching =
         fetchers.run(Arc::clone(context), logs, throttles, broker.remote_log.get().cloned(), stopped.clone());
-    tasks.spawn("replica fetchers", fetching);
+    supervisor::spawn("replica fetchers", fetching);
     let repairing = repair::run(Arc::clone(context), Arc::clone(replicas), stopped.clone());
-    tasks.spawn("repair of damaged records", repairing);
+    supervisor::spawn("repair of damaged records", repairing);
     if let Some(manager) = broker.remote_log.get() {
         let (context, replicas, manager) = (Arc::clone(context), Arc::clone(replicas), Arc::clone(manager));
-        tasks.spawn("remote log", remote_log::run(context, replicas, manager, stopped.clone()));
+        supervisor::spawn("remote log", remote_log::run(context, replicas, manager, stopped.clone()));
     }
     let assignments = Arc::clone(replicas.assignments());
-    tasks.spawn("directory assignments", assignments.run(Arc::clone(context), stopped.clone()));
+    supervisor::spawn("directory assignments", assignments.run(Arc::clone(context), stopped.clone()));
     let (logs, groups) = (Arc::clone(replicas.logs()), Arc::clone(&broker.groups));
-    tasks.spawn("clocks", clocks::run(Arc::clone(context), logs, groups, stopped.clone()));
+    supervisor::spawn("clocks", clocks::run(Arc::clone(context), logs, groups, stopped.clone()));
     let moves = replicas.moves();
     tracing::info!(workers = moves.workers(), "copying future logs on request");
     let worker = |n| {
         let moving = Arc::clone(moves).run(n, Arc::clone(context), Arc::clone(replicas), stopped.clone());
-        tasks.spawn("replica moves", moving)
+        supervisor::spawn("replica moves", moving)
     };
     let moves = (0..moves.workers()).map(worker).collect();
     let log_dirs = task::spawn("log directories", watch_log_dirs(Arc::clone(broker), stopped.clone()));
-    let heartbeats = control.enter(|| tasks.spawn("heartbeat", send_heartbeats(Arc::clone(broker), left)));
+    let heartbeats = control.enter(|| supervisor::spawn("heartbeat", send_heartbeats(Arc::clone(broker), left)));
     Running { broker: Arc::clone(broker), leaving, stopping, heartbeats, log_dirs, moves }
 }
 
@@ -364,12 +363,7 @@ async fn send_heartbeats(broker: Arc<Broker>, mut stopping: watch::Receiver<bool
 impl Running {
     /// Resolves with a reason when the broker must shut down.
     pub async fn gave_up(&mut self) -> String {
-        let ended = tokio::select! {
-            biased;
-            cause = self.broker.context.supervisor.failed() => return cause,
-            ended = &mut self.log_dirs => ended,
-        };
-        match ended {
+        match (&mut self.log_dirs).await {
             Ok(Some(cause)) => cause,
             Ok(None) => std::future::pending().await,
             Err(cause) => cause.to_string(),

@@ -5,6 +5,7 @@
 //! counts each of them once. The number of series is bounded; `ottla_metrics_omitted` counts what was left out.
 
 mod cluster;
+mod disks;
 mod groups;
 pub mod lag;
 mod partitions;
@@ -40,8 +41,15 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
     cluster::write(server, out);
     out.metric("ottla_oauthbearer_keys_missing", Kind::Gauge, "1 if a listener has no keys of its identity provider.")
         .plain(server.security.lacks_provider_keys());
+    out.metric(
+        "ottla_connection_limit_reached",
+        Kind::Gauge,
+        "1 if new client connections must wait for others to close.",
+    )
+    .plain(server.connection_counts.is_full());
     if let Some(broker) = broker {
         let mut online = broker.replicas.online();
+        omitted.partitions = disks::write(broker, &mut online, now_ms, out);
         online.sort_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
         topics::write(broker, &online, &mut omitted, out);
         partitions::write(broker, &online, &mut omitted, out);

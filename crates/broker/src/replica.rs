@@ -1,6 +1,7 @@
 //! The replicas of this broker.
 
 pub mod assignments;
+mod disk_wait;
 pub mod fetcher;
 pub mod follow;
 pub mod follower_state;
@@ -19,5 +20,6 @@ pub(crate) mod replication_throttles;
 pub mod role;
 pub mod schema_rule;
 pub(crate) mod throttle;
+pub(crate) mod tombstones;
 pub mod traffic;
 pub(crate) mod transfer;

@@ -12,9 +12,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use ottla_env::sync::Mutex;
 use ottla_protocol::Uuid;
 use ottla_protocol::record_batch::BatchHeader;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::MutexGuard;
 
 /// A refusal counts for so long. The batches that were in flight with it have arrived by then.
 const KEPT_MS: i64 = 30_000;

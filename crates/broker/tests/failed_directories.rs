@@ -46,15 +46,3 @@ fn a_broker_stops_if_it_cannot_report_a_failed_directory() {
         assert!(cause.contains("log.dir.failure.timeout.ms (300 ms)"), "{cause}");
     });
 }
-
-#[test]
-fn a_broker_stops_if_a_permanent_task_panics() {
-    with_broker(&[1], &[], |mut rig| async move {
-        rig.broker.context.spawn_supervised("finished", async {}).await.unwrap();
-        rig.broker.context.spawn_supervised("aborted", std::future::pending()).abort();
-        assert!(time::timeout(Duration::ZERO, rig.running.gave_up()).await.is_err(), "nothing has failed");
-        rig.broker.context.spawn_supervised("faulty", async { panic!("injected") });
-        let cause = time::timeout(PATIENCE, rig.running.gave_up()).await.expect("it gives up");
-        assert_eq!(cause, "task faulty panicked: injected");
-    });
-}

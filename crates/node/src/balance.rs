@@ -24,7 +24,7 @@ use ottla_broker::Broker;
 use ottla_client::{Admin, Cluster};
 use ottla_console::report::{Balance, LastEvents, PartitionMove};
 use ottla_env::task::JoinHandle;
-use ottla_env::time;
+use ottla_env::{supervisor, time};
 use ottla_metadata::config::day_window::DayWindow;
 use ottla_metadata::image::{ConfigResourceType, MetadataImage, PartitionRegistration};
 
@@ -59,10 +59,9 @@ struct Balancer {
 /// Starts to balance the cluster of a broker.
 pub(crate) fn start(broker: &Arc<Broker>, rests: Arc<Rests>) -> JoinHandle<()> {
     let window = broker.config.ottla_auto_balance_window.as_deref().and_then(DayWindow::parse);
-    let context = &broker.context;
     let (broker, moves) = (Arc::clone(broker), VecDeque::new());
     let balancer = Balancer { broker, rests, window, goes_on: false, moves, report: None };
-    context.spawn_supervised("automatic balance", balancer.run())
+    supervisor::spawn("automatic balance", balancer.run())
 }
 
 impl Balancer {

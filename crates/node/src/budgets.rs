@@ -53,7 +53,7 @@ impl Budgets {
     pub(crate) fn new(config: &BrokerConfig) -> Arc<Self> {
         let connections = usize::try_from(process::descriptor_limit() / CONNECTIONS).unwrap_or(usize::MAX).max(16);
         let limits = Limits { blocking: BLOCKING, connections, threads: THREADS };
-        let room = Room::new(largest_batch(config), BATCHES, SOURCE);
+        let room = Room::new(largest_batch(config), ottla_env::memory::scaled(BATCHES), SOURCE);
         let share = |name| Share::with_room(name, limits, room.clone());
         let budget = |(key, name)| (key, name, Budget::new(share(name), memory(config, key)));
         Arc::new(Self(SERVERS.map(budget).into()))

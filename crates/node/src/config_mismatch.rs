@@ -10,8 +10,8 @@ use std::time::Duration;
 use ottla_balance::mismatch::{self, Mismatch, Values};
 use ottla_broker::Broker;
 use ottla_client::{Admin, Cluster, Error, ErrorCode};
-use ottla_env::task::{self, JoinHandle};
-use ottla_env::time;
+use ottla_env::task::JoinHandle;
+use ottla_env::{supervisor, time};
 use ottla_metadata::image::MetadataImage;
 
 use crate::schema_registry;
@@ -27,7 +27,7 @@ type Version = (i64, Vec<(String, String)>);
 /// Starts the comparison.
 pub(crate) fn start(broker: &Arc<Broker>) -> JoinHandle<()> {
     warn_of_overridden_min_isr(broker);
-    task::spawn("configuration comparison", run(Arc::clone(broker)))
+    supervisor::spawn("configuration comparison", run(Arc::clone(broker)))
 }
 
 /// The controller stores a cluster-wide `min.insync.replicas` when it creates the cluster (KIP-966), so a later change

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ottla_broker::Broker;
 use ottla_delay::{BROKER_OWNER, Names, Service, TOPICS_PROPERTY};
-use ottla_env::task;
+use ottla_env::supervisor;
 use ottla_metadata::config::{BrokerConfig, broker};
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataLoader, MetadataPublisher};
 use tokio::sync::watch;
@@ -40,7 +40,7 @@ impl WaitingPartitions {
         let Some(client) = schema_registry::client(broker, "delay") else { return service };
         let (assigned, mut led) = (Arc::clone(&service), self.led.subscribe());
         led.mark_changed();
-        task::spawn("waiting partitions", async move {
+        supervisor::spawn("waiting partitions", async move {
             while led.changed().await.is_ok() {
                 let partitions = led.borrow_and_update().clone();
                 if let Err(error) = assigned.assign(&client, &partitions) {

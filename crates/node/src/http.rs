@@ -10,7 +10,7 @@ use ottla_broker::metrics::lag;
 use ottla_broker::security::node_security::NodeSecurity;
 use ottla_console::{Access, Options};
 use ottla_env::task::JoinHandle;
-use ottla_env::{task, time};
+use ottla_env::{supervisor, time};
 use ottla_http::HttpServer;
 use ottla_metadata::config::BrokerConfig;
 use tokio::sync::watch;
@@ -66,7 +66,7 @@ impl Http {
         let server = served(outcome, config, KEY, listener, "console and metrics")?;
         let beating = server.is_some().then(|| {
             let status = Arc::clone(&status);
-            task::spawn("heartbeat of workers", async move {
+            supervisor::spawn("heartbeat of workers", async move {
                 loop {
                     status.beat();
                     time::sleep(BEAT).await;
@@ -95,7 +95,7 @@ impl Http {
         self.status.set_broker(broker);
         if self.server.is_some() {
             let client = |broker: &Broker| schema_registry::client(broker, "group-lag");
-            task::spawn("lag of groups", lag::run(Arc::clone(broker), client, stopping.clone()));
+            supervisor::spawn("lag of groups", lag::run(Arc::clone(broker), client, stopping.clone()));
         }
     }
 

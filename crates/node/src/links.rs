@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use ottla_broker::Broker;
+use ottla_env::supervisor;
 use ottla_env::task::{self, JoinHandle};
 use ottla_link::service::Links;
 use ottla_link::target::{LocalBroker, Replication};
@@ -44,9 +45,9 @@ impl BrokerLinks {
     }
 
     pub(crate) fn start(&mut self, broker: &Arc<Broker>) {
-        let (context, broker) = (&broker.context, Arc::clone(broker));
+        let broker = Arc::clone(broker);
         let run = Arc::clone(&self.service).run(move || schema_registry::client(&broker, "link"));
-        self.task = Some(context.spawn_supervised("links", run));
+        self.task = Some(supervisor::spawn("links", run));
     }
 
     /// Cancels the tasks of the links. An append that has begun continues.

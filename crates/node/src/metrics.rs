@@ -56,6 +56,12 @@ pub(crate) fn quorum(controller: &QuorumController, out: &mut Exposition) {
     ] {
         out.metric(name, Kind::Gauge, help).plain(value);
     }
+    out.metric(
+        "ottla_second_cluster_suspected",
+        Kind::Gauge,
+        "1 if a node of another cluster expects this controller.",
+    )
+    .plain(*controller.earlier_cluster().borrow());
     let times = controller.answer_times().distribution();
     let mut answers = out.metric(
         "ottla_controller_answer_time_ms",

@@ -217,6 +217,13 @@ impl Node {
         &self.listening
     }
 
+    /// See [`QuorumController::earlier_cluster`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn earlier_cluster(&self) -> watch::Receiver<bool> {
+        self.controller.earlier_cluster()
+    }
+
     /// Waits until the node cannot go on, and returns why.
     pub async fn failed(&mut self) -> String {
         tokio::select! {

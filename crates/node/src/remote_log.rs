@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use ottla_broker::Broker;
 use ottla_broker::remote_log::RemoteLogManager;
 use ottla_client::ClientConfig;
+use ottla_env::supervisor;
 use ottla_env::task::JoinHandle;
 use ottla_metadata::config::{BrokerConfig, TopicConfig};
 use ottla_metadata::image::MetadataImage;
@@ -59,7 +60,7 @@ pub(crate) fn start(broker: &Arc<Broker>, storage: Arc<dyn RemoteStorageManager>
         Box::new(move || client(&broker))
     };
     let metadata = RemoteLogMetadataManager::new(config.node_id, properties, connect);
-    let running = broker.context.spawn_supervised("remote log metadata", Arc::clone(&metadata).run());
+    let running = supervisor::spawn("remote log metadata", Arc::clone(&metadata).run());
     let _ = broker.remote_log.set(RemoteLogManager::new(config, storage, metadata));
     Ok(running)
 }

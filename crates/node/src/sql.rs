@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ottla_broker::Broker;
-use ottla_env::{process, task};
+use ottla_env::{process, supervisor};
 use ottla_http::{HttpConfig, OnDemand};
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataLoader, MetadataPublisher};
@@ -34,7 +34,7 @@ pub(crate) async fn start(
 ) -> anyhow::Result<Option<OnDemand>> {
     let listener = broker.config.ottla_sql_listener.as_ref();
     if listener.is_none() {
-        task::spawn("statements", async move {
+        supervisor::spawn("statements", async move {
             statements.found.notified().await;
             tracing::info!(
                 "this node does not run the cluster's SQL queries: use `ottla sql-server`, or a node with ottla.sql.listener"

@@ -10,7 +10,9 @@
 pub(crate) mod configuration;
 mod directories;
 pub(crate) mod founding;
+mod memory;
 pub(crate) mod mounts;
+mod second_cluster;
 mod secrets;
 mod stop_requests;
 mod trial;
@@ -24,9 +26,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use ottla_env::process;
 use ottla_env::task::Runtime;
 use ottla_env::time::{self, Instant};
+use ottla_env::{process, supervisor};
 use ottla_metadata::config::BrokerConfig;
 use ottla_node::Node;
 
@@ -76,21 +78,32 @@ pub(crate) struct ServerArgs {
 /// Runs a node until a signal or a failure stops it.
 pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<ExitCode> {
     let started = Instant::now();
-    let configuration = configuration::load(args)?;
+    let memory_bytes = memory::limit();
+    let mut configuration = configuration::load(args)?;
+    configuration.broker = memory::fit(configuration.broker, memory_bytes)?;
     // Removes its data when the node has stopped.
     let (configuration, _trial) = match &args.trial {
         Some(_) => Trial::begin(configuration, args.port, &args.set).map(|(tried, trial)| (tried, Some(trial)))?,
         None => (configuration, None),
     };
-    let workers = workers::count(&configuration.broker);
+    let workers = workers::count(&configuration.broker, memory_bytes);
     process::check_threads(workers + OTHER_THREADS).context("cannot start the node")?;
-    let runtime = Runtime::new(workers).context("cannot start threads")?;
+    let runtime =
+        Runtime::with_watchdog(workers, workers::max_blocked(memory_bytes)).context("cannot start threads")?;
     let founding = || runtime.block_on(Founding::of(&configuration.broker));
     let identity = directories::prepare(&configuration, founding)?;
     let config = Arc::new(configuration.broker);
     let code = runtime.block_on(async {
         let stop = StopRequests::listen(args.stop_with_stdin)?;
-        live(&config, &identity, &stop, started, args.print_when_ready.as_deref()).await
+        tokio::select! {
+            biased;
+            // A graceful shutdown could wait for the task, or mark half-updated logs as clean.
+            cause = supervisor::failed() => {
+                tracing::error!("stopping because of a fatal error: {cause}");
+                Ok(ExitCode::from(FAILED))
+            }
+            code = live(&config, &identity, &stop, started, args.print_when_ready.as_deref()) => code,
+        }
     });
     runtime.shut_down(Duration::from_secs(1));
     code
@@ -118,7 +131,8 @@ async fn live(
         // A closed standard output must not stop the node.
         let _ = writeln!(io::stdout(), "{line}");
     }
-    let failure = if is_stopping { None } else { ended(&mut node, stop).await };
+    let second_cluster = second_cluster::detected(config, identity.is_first_start, node.earlier_cluster());
+    let failure = if is_stopping { None } else { ended(&mut node, stop, second_cluster).await };
     if let Some(cause) = &failure {
         tracing::error!("stopping because of a fatal error: {cause}");
     }
@@ -166,9 +180,10 @@ async fn start(
 }
 
 /// Waits for the end of a running node: `None` after a signal, else the cause of the failure.
-async fn ended(node: &mut Node, stop: &StopRequests) -> Option<String> {
+async fn ended(node: &mut Node, stop: &StopRequests, second_cluster: impl Future<Output = String>) -> Option<String> {
     tokio::select! {
         () = stop.next() => None,
         cause = node.failed() => Some(cause),
+        cause = second_cluster => Some(cause),
     }
 }

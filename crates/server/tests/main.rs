@@ -38,6 +38,7 @@ mod console_pages;
 mod consumer_protocol;
 mod container;
 mod controller_fails_to_stop;
+mod degraded;
 mod delay;
 mod delegation_tokens_kafka;
 mod dev;

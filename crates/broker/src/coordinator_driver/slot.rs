@@ -7,12 +7,12 @@ use ottla_coordinator::runtime::{Effect, Effects};
 use ottla_coordinator::transaction::Producer;
 use ottla_coordinator::{Coordinator, CoordinatorRecord, CoordinatorShard, Now};
 use ottla_env::log_limit::LogLimit;
+use ottla_env::sync::Mutex;
 use ottla_env::time;
 use ottla_protocol::compression::Compression;
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_protocol::{ErrorCode, Uuid};
 use ottla_storage::AppendOrigin;
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::actions::Actions;

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use ottla_protocol::ErrorCode;
-use ottla_storage::{AbortedTransaction, Log, LogReadResult, ReadError};
+use ottla_storage::{AbortedTransaction, Log, LogDir, LogReadResult, ReadError};
 
 use crate::context::BrokerRequest;
 use crate::failover::LeaderLease;
@@ -18,8 +18,8 @@ use crate::fetch_session::{FetchPartition, FetchPlan, SentOffsets};
 use crate::purgatory::{Subscription, Waiter};
 use crate::remote_log::fetch::{RemoteFetch, RemoteRecords};
 use crate::replica::partition::Partition;
-use crate::replica::partition_errors;
 use crate::replica::read::{Read, ReadOutcome, ReadRefused, Reader};
+use crate::replica::{partition_errors, tombstones};
 use crate::security::authorizer::{Operation, Resource};
 
 /// Number of partitions above which a fetch pauses between two reads.
@@ -97,6 +97,8 @@ pub(crate) struct FetchResult {
     pub(crate) partitions: Vec<FetchPartitionData>,
     /// Bytes of records.
     pub(crate) bytes: usize,
+    /// The tagged fields for a follower, by the index of the partition, in ascending order.
+    pub(crate) tombstone_fields: Vec<(usize, tombstones::Field)>,
     /// Indexes of partitions whose bytes are not verified yet, with their logs.
     unverified: Vec<(usize, Arc<Log>)>,
     /// Whether a partition is [`FetchPartitionData::Remote`].
@@ -177,22 +179,21 @@ impl FetchResult {
     }
 
     async fn verified(mut self) -> Self {
-        if self.unverified.is_empty() {
-            return self;
-        }
-        task::blocking("verify", move || {
-            for (index, log) in std::mem::take(&mut self.unverified) {
-                let Some(FetchPartitionData::Records(info)) = self.partitions.get_mut(index) else { continue };
-                if let Err(cause) = log.verify(info)
-                    && let Some(data) = self.partitions.get_mut(index)
-                {
-                    *data = FetchPartitionData::Failed(partition_errors::read(&cause));
+        let Some(dir) = self.unverified.first().map(|(_, log)| Arc::clone(log.dir())) else { return self };
+        dir.blocking
+            .run("verify", move || {
+                for (index, log) in std::mem::take(&mut self.unverified) {
+                    let Some(FetchPartitionData::Records(info)) = self.partitions.get_mut(index) else { continue };
+                    if let Err(cause) = log.verify(info)
+                        && let Some(data) = self.partitions.get_mut(index)
+                    {
+                        *data = FetchPartitionData::Failed(partition_errors::read(&cause));
+                    }
                 }
-            }
-            self.bytes = self.partitions.iter().map(FetchPartitionData::bytes).sum();
-            self
-        })
-        .await
+                self.bytes = self.partitions.iter().map(FetchPartitionData::bytes).sum();
+                self
+            })
+            .await
     }
 }
 
@@ -202,17 +203,18 @@ pub(crate) fn read_cached(
     partitions: &[FetchPartition],
     params: &FetchParams,
 ) -> Option<FetchResult> {
-    read_all(cx, partitions, params, false)
+    read_all(cx, partitions, params, false).ok()
 }
 
 /// As [`read_cached`], on the blocking pool if a read needs the disk.
 async fn read_blocking(fetch: &DelayedFetch) -> FetchResult {
-    if let Some(result) = read_cached(&fetch.cx, &fetch.plan.partitions, &fetch.params) {
-        return result;
-    }
+    let dir = match read_all(&fetch.cx, &fetch.plan.partitions, &fetch.params, false) {
+        Ok(result) => return result,
+        Err(dir) => dir,
+    };
     let fetch = DelayedFetch::clone(fetch);
     let read = move || read_all(&fetch.cx, &fetch.plan.partitions, &fetch.params, true);
-    task::blocking("search", read).await.expect("a read that may block always has a result")
+    dir.blocking.run("search", read).await.expect("a read that may block always has a result")
 }
 
 /// Records the fetch offsets of a follower. Called once for each request, before the first read.
@@ -242,15 +244,17 @@ fn read_of(partition: &FetchPartition, reader: Reader) -> Read {
     }
 }
 
+/// Fails with the log directory for which a read would have to wait, unless `may_wait` is set.
 fn read_all(
     cx: &BrokerRequest,
     partitions: &[FetchPartition],
     params: &FetchParams,
     may_wait: bool,
-) -> Option<FetchResult> {
+) -> Result<FetchResult, Arc<LogDir>> {
     let mut result = FetchResult {
         partitions: Vec::with_capacity(partitions.len()),
         bytes: 0,
+        tombstone_fields: Vec::new(),
         unverified: Vec::new(),
         is_remote: false,
     };
@@ -283,13 +287,16 @@ fn read_all(
         };
         let data = match read_result {
             Ok(ReadOutcome::Records(info, log)) => {
+                if let Some(field) = replica.tombstone_field(&log, &read) {
+                    result.tombstone_fields.push((result.partitions.len(), field));
+                }
                 if !info.is_verified() {
                     result.unverified.push((result.partitions.len(), log));
                 }
                 FetchPartitionData::Records(info)
             }
             Ok(ReadOutcome::Diverging { epoch, end_offset }) => FetchPartitionData::Diverging { epoch, end_offset },
-            Ok(ReadOutcome::Cold) => return None,
+            Ok(ReadOutcome::Cold) => return Err(Arc::clone(replica.log().dir())),
             Err(ReadRefused::Log(ReadError::MovedToTieredStorage { .. })) => {
                 let data = moved_to_remote(replica, &read);
                 if let FetchPartitionData::Remote(fetch, _) = &data {
@@ -304,7 +311,7 @@ fn read_all(
         result.bytes += data.bytes();
         result.partitions.push(data);
     }
-    Some(result)
+    Ok(result)
 }
 
 /// Consumers read remote storage through this broker. Followers continue after it.

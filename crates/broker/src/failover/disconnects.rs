@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_env::task::{self, JoinHandle};
+use ottla_env::supervisor;
+use ottla_env::task::JoinHandle;
 use ottla_env::time::{self, Instant};
 use ottla_metadata::config::failover::FailoverTiming;
 use ottla_metadata::image::MetadataImage;
@@ -45,7 +46,7 @@ impl Disconnects {
         let Some(tasks) = &mut *self.tasks.lock() else { return };
         let mut before = std::mem::take(tasks);
         for broker in image.cluster.brokers.values().filter(|b| !b.fenced && b.id != self.context.config.node_id) {
-            let connect = || task::spawn("broker connection", Arc::clone(self).hold(broker.id));
+            let connect = || supervisor::spawn("broker connection", Arc::clone(self).hold(broker.id));
             tasks.insert(broker.id, before.remove(&broker.id).unwrap_or_else(connect));
         }
         before.values().for_each(JoinHandle::abort);

@@ -33,8 +33,8 @@ use super::{fetch_isolation, node_endpoints};
 use crate::context::{BrokerRequest, CloseReason, FromContext, HandlerResult, RecordSlice, RequestContext, hole_for};
 use crate::delayed::fetch::{self as delayed, DelayedFetch, FetchParams, FetchPartitionData, FetchResult};
 use crate::fetch_session::{FetchPartition, FetchPlan, SentOffsets, SessionRequest};
-use crate::replica::full_disk;
 use crate::replica::read::Reader;
+use crate::replica::{full_disk, tombstones};
 use crate::security::authorizer::{Operation, Resource};
 
 pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
@@ -196,12 +196,17 @@ fn answer(
     let listed = plan.listed(&summaries);
     let (mut slices, mut leaders) = (Vec::new(), BTreeSet::new());
     let mut responses: Vec<FetchableTopicResponse<'_>> = Vec::new();
-    for ((partition, data), listed) in plan.partitions.iter().zip(&result.partitions).zip(listed) {
+    for (index, ((partition, data), listed)) in plan.partitions.iter().zip(&result.partitions).zip(listed).enumerate() {
         if !listed {
             continue;
         }
         let topic = partition.topic.as_deref().unwrap_or_default();
         let mut response = partition_response(partition, data, reader, &mut slices);
+        let at = result.tombstone_fields.binary_search_by_key(&index, |(index, _)| *index);
+        if let Some((_, field)) = at.ok().and_then(|at| result.tombstone_fields.get(at)) {
+            // The only unknown field cannot be out of order.
+            let _ = response.unknown_tagged_fields.push(tombstones::TAG, field.as_flattened());
+        }
         count_bytes(cx, topic, partition.index, data, reader);
         if let Some(code) = data.error() {
             cx.count_error(code);

@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_env::log_limit::LogLimit;
+use ottla_env::time;
 use ottla_env::time::Instant;
-use ottla_env::{task, time};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use ottla_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -253,7 +253,7 @@ async fn search_remote(
             return manager.offset_for_timestamp(&cx.broker.context, partition, timestamp).await;
         }
         let largest = manager.max_timestamp(partition).await?;
-        let local = task::blocking("list offsets", move || log.offset_of_max_timestamp()).await?;
+        let local = Arc::clone(log.dir()).blocking.run("list offsets", move || log.offset_of_max_timestamp()).await?;
         if largest < 0 || local.is_some_and(|local| local.timestamp >= largest) {
             return Ok(None);
         }
@@ -271,7 +271,8 @@ async fn search_remote(
 }
 
 async fn search(partition: Arc<Partition>, timestamp: i64) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-    let found = task::blocking("list offsets", move || match timestamp {
+    let dir = Arc::clone(partition.log().dir());
+    let found = dir.blocking.run("list offsets", move || match timestamp {
         MAX_TIMESTAMP => partition.log().offset_of_max_timestamp(),
         timestamp => partition.log().offset_for_timestamp(timestamp),
     });

@@ -57,7 +57,7 @@ const OF_LEADERS: [OfPartition; 12] = [
 
 /// `online` is ordered by topic and partition.
 pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Omitted, out: &mut Exposition) {
-    omitted.partitions = online.len().saturating_sub(MAX_PARTITIONS);
+    omitted.partitions += online.len().saturating_sub(MAX_PARTITIONS);
     let rows: Vec<Row> = online
         .iter()
         .map(|partition| Row {

@@ -8,10 +8,12 @@ use std::time::Duration;
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::{task, time};
 use ottla_metadata::config::listeners::Listener;
+use ottla_protocol::frame;
 use tokio::sync::watch;
 
 use super::connection;
 use super::connection_counts::Peers;
+use super::reaper::ConnectionState;
 use crate::broker::Broker;
 use crate::server_context::ServerContext;
 
@@ -57,7 +59,13 @@ fn peers(listener: &Listener, server: &ServerContext) -> Peers {
     let config = &server.config;
     let is_of_brokers = listener.name == config.inter_broker_listener_name;
     let is_between_nodes = listener.is_controller || is_of_brokers && config.broker_listeners().count() > 1;
-    if is_between_nodes { Peers::Nodes } else { Peers::Clients }
+    if is_between_nodes {
+        Peers::Nodes
+    } else if is_of_brokers && server.connection_counts.is_full() && server.image().cluster.brokers.len() > 1 {
+        Peers::Reserve
+    } else {
+        Peers::Clients
+    }
 }
 
 /// Serves a connection on a new task, once the connection limits allow it.
@@ -73,7 +81,7 @@ async fn admit(
         tracing::debug!(%peer, %error, "cannot set the socket buffer sizes");
     }
     let peers = peers(listener, server);
-    if peers == Peers::Clients {
+    if peers != Peers::Nodes {
         server.connection_rate.wait().await;
     }
     // Clients on the host of a node must not use up the quota that its heartbeats need.
@@ -84,6 +92,8 @@ async fn admit(
     };
     let Some(stream) = admitted else { return };
     lend_descriptors(server, broker).await;
+    // Clients may have reached their limit during the waits above.
+    let peers = self::peers(listener, server);
     let make_room = |is_process_full| server.connections.make_room(time::monotonic_ms(), peers, is_process_full);
     let id = match server.connection_counts.wait_and_enter(peer.ip(), peers, make_room).await {
         Ok(id) => id,
@@ -101,15 +111,39 @@ async fn admit(
     }
     server.counters.connections.add(1);
     task::spawn("connection", async move {
-        connection::serve(stream, peer, listener, Arc::clone(&server), broker.clone(), state).await;
+        connection::serve(stream, peer, listener, Arc::clone(&server), broker.clone(), Arc::clone(&state)).await;
         if let Some(broker) = broker.as_ref().filter(|broker| !broker.share_leaders.sessions.is_empty()) {
             broker.share_leaders.check_sessions();
         }
         server.connections.remove(id);
-        server.connection_counts.leave(peer.ip(), peers);
+        server.connection_counts.leave(peer.ip(), state.peers());
         server.counters.connections.sub(1);
         lend_descriptors(&server, broker.as_ref()).await;
     });
+}
+
+/// Makes a connection in the reserve wait for the limit of clients, unless its first request is from a broker.
+pub(super) async fn admit_from_reserve(first_frame: &[u8], server: &ServerContext, state: &ConnectionState) {
+    let head = first_frame.get(4..).and_then(|bytes| frame::read_request_head(bytes).ok());
+    if head.and_then(|head| head.client_id).is_some_and(is_broker) {
+        return;
+    }
+    state.queued();
+    server.connection_counts.wake();
+    let make_room =
+        |is_process_full| server.connections.make_room(time::monotonic_ms(), Peers::Clients, is_process_full);
+    server.connection_counts.leave_reserve(make_room).await;
+    state.admitted(Peers::Clients);
+}
+
+/// Whether a client ID has the form that brokers use, such as `broker-1-fetcher-0`.
+fn is_broker(client_id: &str) -> bool {
+    // The last two are those of Apache Kafka, for transactions and share groups.
+    let prefixes = ["broker-", "AddPartitionsManager-client-", "Persister-client-"];
+    prefixes
+        .iter()
+        .filter_map(|prefix| client_id.strip_prefix(prefix))
+        .any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 async fn lend_descriptors(server: &ServerContext, broker: Option<&Arc<Broker>>) {

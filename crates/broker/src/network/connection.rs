@@ -30,6 +30,8 @@ use ottla_metadata::config::listeners::Listener;
 use ottla_protocol::api::ApiKey;
 use ottla_security::Transport;
 
+use super::acceptor;
+use super::connection_counts::Peers;
 use super::in_flight::{Backlog, End, InFlight, drive_pending, poll_pending, refused};
 use super::read_buffer::ReadBuffer;
 use super::reaper::{ConnectionState, Phase};
@@ -184,6 +186,9 @@ async fn secure(
 
 impl Connection {
     async fn run(&mut self) -> Result<(), End> {
+        if self.state.peers() == Peers::Reserve {
+            Box::pin(self.identify()).await?;
+        }
         loop {
             self.handle_frames();
             self.send_ready().await?;
@@ -191,6 +196,22 @@ impl Connection {
             if !self.state.resume() {
                 return Ok(());
             }
+        }
+    }
+
+    /// Reads the first request of a connection in the reserve, and waits if it is from a client.
+    async fn identify(&mut self) -> Result<(), End> {
+        // The first request of a broker is small. A large one must not hold memory while it waits.
+        while self.frame_size()?.is_none() && self.missing < SMALL_FRAME {
+            self.read().await?;
+        }
+        // Other connections must not wait for the memory of this one.
+        self.half_read = None;
+        self.state.frame_not_awaited();
+        tokio::select! {
+            biased;
+            () = acceptor::admit_from_reserve(&self.buffer.bytes, &self.server, &self.state) => Ok(()),
+            _ = self.transport.peer_closed() => Err(End::Closed),
         }
     }
 

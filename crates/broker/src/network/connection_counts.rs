@@ -3,6 +3,7 @@
 //!
 //! At `max.connections` a new connection waits until another one closes. Above the limit of its address it is closed.
 //! Connections between nodes have a total of their own, so that clients cannot keep replicas or voters apart.
+//! A listener that clients share with replication has a reserve for brokers instead.
 //!
 //! Both totals end below the process's limit of file descriptors, so that logs can always open their files.
 
@@ -109,6 +110,8 @@ pub(super) enum Peers {
     Clients,
     /// Brokers or controllers only.
     Nodes,
+    /// Connections beyond the limit for clients on a shared listener. Only those of brokers are served.
+    Reserve,
 }
 
 /// The limit that a new connection exceeds.
@@ -124,6 +127,7 @@ pub(super) enum Refused {
 struct Open {
     clients: u32,
     nodes: u32,
+    reserve: u32,
     by_address: HashMap<IpAddr, u32>,
 }
 
@@ -132,6 +136,7 @@ impl Open {
         match peers {
             Peers::Clients => &mut self.clients,
             Peers::Nodes => &mut self.nodes,
+            Peers::Reserve => &mut self.reserve,
         }
     }
 }
@@ -168,6 +173,11 @@ impl ConnectionCounts {
         self.loan.adjust(clients, logs).await;
     }
 
+    /// Whether clients have reached their limit.
+    pub(crate) fn is_full(&self) -> bool {
+        self.open.lock().clients >= self.limits.load().total
+    }
+
     /// Sets the limits for new connections. Host names that resolved before keep their addresses.
     pub(crate) fn set_limits(&self, mut limits: Limits) {
         limits.know(&self.limits.load());
@@ -183,12 +193,35 @@ impl ConnectionCounts {
         peers: Peers,
         make_room: impl Fn(bool),
     ) -> Result<u64, Refused> {
+        self.wait_until(|| self.enter(address, peers), make_room).await
+    }
+
+    /// Waits until a connection in the reserve can count as a client.
+    pub(super) async fn leave_reserve(&self, make_room: impl Fn(bool)) {
+        let transfer = || {
+            let (limit, mut open) = (self.limits.load().total, self.open.lock());
+            if open.clients >= limit {
+                return Err(Refused::Total(limit));
+            }
+            (open.clients, open.reserve) = (open.clients + 1, open.reserve - 1);
+            Ok(())
+        };
+        // The address has been counted already, so nothing refuses the connection.
+        let _ = self.wait_until(transfer, make_room).await;
+        self.changed.notify_waiters();
+    }
+
+    async fn wait_until<T>(
+        &self,
+        enter: impl Fn() -> Result<T, Refused>,
+        make_room: impl Fn(bool),
+    ) -> Result<T, Refused> {
         loop {
             // Subscribe before the check, so that no closed connection in between is missed.
             let changed = self.changed.notified();
             tokio::pin!(changed);
             changed.as_mut().enable();
-            match self.enter(address, peers) {
+            match enter() {
                 Err(Refused::Total(limit)) => {
                     let is_of_process = self.limits.load().is_of_process;
                     if let Some(suppressed) = self.warnings.allow("total") {
@@ -213,7 +246,11 @@ impl ConnectionCounts {
         let address = address.to_canonical();
         let limits = self.limits.load();
         let mut open = self.open.lock();
-        let total = if peers == Peers::Clients { limits.total } else { limits.nodes };
+        let total = match peers {
+            Peers::Clients => limits.total,
+            Peers::Nodes => limits.nodes,
+            Peers::Reserve => limits.nodes.max(LEAST),
+        };
         if *open.total(peers) >= total {
             return Err(Refused::Total(total));
         }
@@ -225,6 +262,11 @@ impl ConnectionCounts {
         open.by_address.insert(address, count + 1);
         *open.total(peers) += 1;
         Ok(self.next_id.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Makes waiting connections look again for one that they can replace.
+    pub(super) fn wake(&self) {
+        self.changed.notify_waiters();
     }
 
     pub(super) fn leave(&self, address: IpAddr, peers: Peers) {

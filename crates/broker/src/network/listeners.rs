@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ottla_env::net::TcpListener;
-use ottla_env::task;
+use ottla_env::supervisor;
 use ottla_metadata::config::listeners::Listener;
 use tokio::sync::watch;
 
@@ -33,13 +33,13 @@ impl ServerContext {
     ) {
         for BoundListener { listener, socket, .. } in listeners {
             let (server, broker) = (Arc::clone(self), broker.map(Arc::clone));
-            task::spawn("acceptor", acceptor::run(socket, listener, server, broker, stopping.clone()));
+            supervisor::spawn("acceptor", acceptor::run(socket, listener, server, broker, stopping.clone()));
         }
         if !self.is_reaped.swap(true, Ordering::SeqCst) {
             let (memory, max_idle_ms) = (self.memory.clone(), self.config.connections_max_idle_ms);
-            task::spawn("reaper", reaper::run(Arc::clone(&self.connections), memory, max_idle_ms));
+            supervisor::spawn("reaper", reaper::run(Arc::clone(&self.connections), memory, max_idle_ms));
             self.security.fetch_keys();
-            task::spawn("certificates", Arc::clone(&self.security).watch_files());
+            supervisor::spawn("certificates", Arc::clone(&self.security).watch_files());
         }
     }
 }

@@ -79,6 +79,7 @@ impl TimeLimits {
 /// State of a connection that the reaper and the connection share.
 #[derive(Debug)]
 pub struct ConnectionState {
+    opened_ms: i64,
     phase: AtomicU8,
     /// Monotonic time of the last byte, or of the start of the phase.
     since_ms: AtomicI64,
@@ -88,8 +89,10 @@ pub struct ConnectionState {
     authentication_due_ms: AtomicI64,
     /// Whether the client has sent a whole request.
     has_asked: AtomicBool,
-    /// Whether it has one of the places of nodes, which clients cannot take.
-    is_of_node: AtomicBool,
+    /// The limit toward which the connection counts.
+    peers: Mutex<Peers>,
+    /// Whether it is a client that waits in the reserve.
+    is_queued: AtomicBool,
     /// Whether a broker or a controller has sent requests on it.
     serves_node: AtomicBool,
     /// Whether it is served without a broker, as on a controller listener.
@@ -103,12 +106,14 @@ pub struct ConnectionState {
 impl ConnectionState {
     fn new() -> Self {
         Self {
+            opened_ms: time::monotonic_ms(),
             phase: AtomicU8::new(Phase::Idle as u8),
             since_ms: AtomicI64::new(time::monotonic_ms()),
             frame_due_ms: AtomicI64::new(i64::MAX),
             authentication_due_ms: AtomicI64::new(i64::MAX),
             has_asked: AtomicBool::new(false),
-            is_of_node: AtomicBool::new(false),
+            peers: Mutex::new(Peers::Clients),
+            is_queued: AtomicBool::new(false),
             serves_node: AtomicBool::new(false),
             is_of_controller: AtomicBool::new(false),
             closed: AtomicBool::new(false),
@@ -146,7 +151,17 @@ impl ConnectionState {
 
     /// Notes whose place the connection has.
     pub(super) fn admitted(&self, peers: Peers) {
-        self.is_of_node.store(peers == Peers::Nodes, Ordering::Relaxed);
+        *self.peers.lock() = peers;
+        self.is_queued.store(false, Ordering::Relaxed);
+    }
+
+    pub(super) fn peers(&self) -> Peers {
+        *self.peers.lock()
+    }
+
+    /// Notes that a connection in the reserve belongs to a client, and may be closed for a new one.
+    pub(super) fn queued(&self) {
+        self.is_queued.store(true, Ordering::Relaxed);
     }
 
     /// Notes that the connection may outlive the broker of this node.
@@ -301,9 +316,8 @@ impl Connections {
 
     /// The connections of clients.
     pub(crate) fn of_clients(&self) -> Vec<Arc<ConnectionState>> {
-        let is_of_node = |state: &ConnectionState| {
-            state.is_of_node.load(Ordering::Relaxed) || state.serves_node.load(Ordering::Relaxed)
-        };
+        let is_of_node =
+            |state: &ConnectionState| state.peers() == Peers::Nodes || state.serves_node.load(Ordering::Relaxed);
         self.open.lock().values().filter(|state| !is_of_node(state)).map(Arc::clone).collect()
     }
 
@@ -311,15 +325,23 @@ impl Connections {
     /// any request. If the process is full, it may also be the one that has been idle longest: its client connects
     /// again when it needs to. `max.connections` alone closes no client, as in Apache Kafka.
     pub(super) fn make_room(&self, now_ms: i64, peers: Peers, is_process_full: bool) {
+        let open = self.open.lock();
+        // A connection that has sent nothing can be closed soon, which is better than closing one of a broker.
+        let has_silent = open.values().any(|s| s.peers() == peers && !s.has_asked.load(Ordering::Relaxed));
         let rank = |state: &Arc<ConnectionState>| {
             let still_ms = now_ms.saturating_sub(state.since_ms.load(Ordering::Relaxed));
             let is_silent = !state.has_asked.load(Ordering::Relaxed);
             let is_idle = is_unused(state.phase.load(Ordering::Relaxed));
             let may_go = is_silent && still_ms > SILENT_MS || is_process_full && is_idle && still_ms > UNUSED_MS;
-            let has_place = state.is_of_node.load(Ordering::Relaxed) == (peers == Peers::Nodes);
+            // Any client can use the client ID of a broker, but cannot fetch as a follower.
+            let is_unproven =
+                !is_silent && !state.serves_node.load(Ordering::Relaxed) && now_ms - state.opened_ms > UNUSED_MS;
+            let may_go = may_go
+                || state.is_queued.load(Ordering::Relaxed)
+                || peers == Peers::Reserve && is_unproven && !has_silent;
+            let has_place = state.peers() == peers;
             (may_go && has_place && !state.closed.load(Ordering::Relaxed)).then_some((is_silent, still_ms))
         };
-        let open = self.open.lock();
         let unused = open.values().filter_map(|state| Some((rank(state)?, state))).max_by_key(|(rank, _)| *rank);
         if let Some((_, unused)) = unused {
             tracing::debug!("closing an idle connection: the connection limit has been reached");

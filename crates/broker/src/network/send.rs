@@ -6,7 +6,6 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::sync::Arc;
 
 use ottla_env::fs::File;
-use ottla_env::task;
 use ottla_security::Transport;
 use ottla_storage::FileSlice;
 
@@ -187,7 +186,7 @@ async fn open(slice: &FileSlice) -> io::Result<Arc<File>> {
         return slice.file.open();
     }
     let file = Arc::clone(&slice.file);
-    task::blocking("open", move || file.open()).await
+    slice.file.dir().blocking.run("open", move || file.open()).await
 }
 
 /// Loads the slice into the page cache on the blocking pool, because sendfile would block this network thread on the
@@ -198,5 +197,5 @@ async fn warm(file: &Arc<File>, slice: &FileSlice) -> io::Result<()> {
         return Ok(());
     }
     let file = Arc::clone(file);
-    task::blocking("warm", move || file.load(position, len)).await
+    slice.file.dir().blocking.run("warm", move || file.load(position, len)).await
 }

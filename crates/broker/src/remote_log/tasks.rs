@@ -14,7 +14,7 @@ use std::sync::{Arc, Weak};
 use futures_util::future::join3;
 use ottla_env::log_limit::LogLimit;
 use ottla_env::task::{self, JoinHandle};
-use ottla_env::time;
+use ottla_env::{supervisor, time};
 use ottla_metadata::config::TopicConfig;
 use ottla_protocol::Uuid;
 use ottla_remote_log::{RemoteLogSegmentMetadata, RemoteLogSegmentState, TopicIdPartition};
@@ -145,10 +145,10 @@ fn begin(
         Role::Leader { leader_epoch, copies } => {
             let partition = Arc::clone(&partition);
             let leading = Leading { context, manager, partition, id, leader_epoch, stopped, known: None };
-            task::spawn("remote log leader", lead(leading, copies))
+            supervisor::spawn("remote log leader", lead(leading, copies))
         }
         Role::Follower => {
-            task::spawn("remote log follower", follow(context, manager, Arc::clone(&partition), id, stopped))
+            supervisor::spawn("remote log follower", follow(context, manager, Arc::clone(&partition), id, stopped))
         }
     };
     Tiered { role, partition, stopping, task }

@@ -14,6 +14,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use ottla_env::supervisor;
 use ottla_storage::LogManager;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -102,7 +103,7 @@ impl ReplicaFetchers {
                     throttles: Arc::clone(&throttles),
                     remote_log: remote_log.clone(),
                 };
-                context.supervisor.spawn("replica fetcher", Worker::new(id, inbox, parts).run(stopping.clone()));
+                supervisor::spawn("replica fetcher", Worker::new(id, inbox, parts).run(stopping.clone()));
             }
             tokio::select! {
                 biased;

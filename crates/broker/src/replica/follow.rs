@@ -47,7 +47,7 @@ impl Partition {
     }
 
     /// Holds the role of a follower in this leader epoch.
-    fn following(&self, epoch: i32) -> Result<RwLockReadGuard<'_, Role>, FollowError> {
+    pub(super) fn following(&self, epoch: i32) -> Result<RwLockReadGuard<'_, Role>, FollowError> {
         let role = self.role.read();
         match &*role {
             Role::Follower { leader: 0.., leader_epoch } if *leader_epoch == epoch => Ok(role),
@@ -76,6 +76,7 @@ impl Partition {
         let log = self.log();
         let records = complete_batches(fetched.records);
         if !records.is_empty() {
+            let _waiting = self.append_wait.begin();
             drop_part_of_first_batch(&log, records)?;
             if let Err(error) = log.append_as_follower(records) {
                 // On a full disk, only the deletion of older records makes room for these.

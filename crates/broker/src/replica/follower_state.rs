@@ -17,6 +17,8 @@ pub struct FollowerState {
     last_fetch_ms: i64,
     /// The last time at which the follower had all records.
     last_caught_up_ms: i64,
+    /// The last time at which the follower was caught up or had advanced.
+    pub(super) progress_ms: i64,
     /// The disk space that the follower has reported, and the time from which a fetch without a report withdraws it.
     disk_space: (DiskSpace, i64),
 }
@@ -36,6 +38,7 @@ impl FollowerState {
             last_fetch_leader_end_offset: -1,
             last_fetch_ms: NEVER_MS,
             last_caught_up_ms,
+            progress_ms: now_ms,
             disk_space: (DiskSpace::Enough, NEVER_MS),
         }
     }
@@ -66,6 +69,9 @@ impl FollowerState {
             self.last_caught_up_ms = self.last_caught_up_ms.max(now_ms);
         } else if offset >= self.last_fetch_leader_end_offset {
             self.last_caught_up_ms = self.last_caught_up_ms.max(self.last_fetch_ms);
+        }
+        if offset != self.log_end_offset || offset >= leader_end_offset {
+            self.progress_ms = now_ms;
         }
         self.log_end_offset = offset;
         self.broker_epoch = broker_epoch;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_env::{task, time};
+use ottla_env::{supervisor, time};
 use ottla_storage::StorageError;
 
 use super::partition::Partition;
@@ -25,7 +25,7 @@ impl Partition {
     /// Starts a sync of everything appended so far, unless one is running. That one then starts the next.
     pub(super) fn sync_soon(self: &Arc<Self>) {
         if !self.syncing.swap(true, Ordering::SeqCst) {
-            task::spawn("group commit", sync(Arc::clone(self)));
+            supervisor::spawn("group commit", sync(Arc::clone(self)));
         }
     }
 }
@@ -34,7 +34,7 @@ async fn sync(partition: Arc<Partition>) {
     loop {
         let log = partition.log();
         let flushing = Arc::clone(&log);
-        let flushed = task::blocking("flush", move || flushing.flush()).await;
+        let flushed = log.dir().blocking.run("flush", move || flushing.flush()).await;
         // A future log is synced before it is promoted, so an error of the replaced log does not matter.
         if let Err(cause) = flushed
             && !partition.was_replaced(&log)

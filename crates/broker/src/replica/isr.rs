@@ -93,6 +93,9 @@ impl Partition {
         let offset = log.end_of_hole(read.offset).unwrap_or(read.offset);
         follower.fetched(offset, log.log_end_offset(), broker_epoch, time::monotonic_ms());
         follower.log_start_offset = log_start_offset;
+        if !leader.isr.contains(&id) {
+            self.retain_tombstones(leader);
+        }
         // A follower with a full disk would soon block writes again, so it joins only if they need it.
         let expanded = leader.expanded_isr(id, log.high_watermark()).filter(|_| {
             leader.followers.get(&id).is_some_and(|f| f.disk_space() != DiskSpace::Full)
@@ -117,6 +120,7 @@ impl Partition {
         let log_end_offset = self.log().log_end_offset();
         let mut role = self.role.write();
         let Role::Leader(leader) = &mut *role else { return };
+        self.retain_tombstones(leader);
         let shrunk = leader.shrunk_isr(log_end_offset, time::monotonic_ms(), self.context.lag_time_max_ms);
         if let Some(isr) = shrunk {
             tracing::info!(topic = %self.topic, partition = self.index, from = ?leader.isr, to = ?isr, log_end_offset,
@@ -174,6 +178,7 @@ impl Partition {
         match error {
             ErrorCode::None if answer.leader_epoch == leader.leader_epoch => {
                 leader.isr_committed(answer.isr.clone(), answer.partition_epoch);
+                self.retain_tombstones(leader);
             }
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => leader.proposed_isr = None,
             ErrorCode::InvalidRequest if self.is_resigning(leader) => {

@@ -19,11 +19,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use ottla_env::collections::HashMap;
+use ottla_env::sync::Mutex;
 use ottla_metadata::MetadataView;
 use ottla_metadata::config::BrokerConfig;
 use ottla_protocol::Uuid;
 use ottla_storage::LogManager;
-use parking_lot::Mutex;
 
 use super::assignments::DirectoryAssignments;
 use super::fetcher::ReplicaFetchers;

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ottla_env::sync::Mutex;
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::mirror::{FENCED, OWNER};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::MutexGuard;
 
 /// The link or restore that fills a mirror topic.
 #[derive(Debug, Clone, PartialEq, Eq)]

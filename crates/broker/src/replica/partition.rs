@@ -12,13 +12,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
+use ottla_env::sync::{Mutex, RwLock};
 use ottla_env::time;
 use ottla_metadata::MetadataView;
 use ottla_metadata::image::PartitionRegistration;
 use ottla_protocol::Uuid;
 use ottla_storage::{AppendError, AppendInfo, AppendOrigin, DiskSpace, Log, Promotion, StorageError};
-use parking_lot::{Mutex, RwLock};
 
+use super::disk_wait::DiskWait;
 use super::follower_state::FollowerState;
 use super::isr::IsrUpdates;
 use super::mirror_rule::MirrorRule;
@@ -92,6 +93,7 @@ pub struct Partition {
     pub(super) synced: Arc<WatchList>,
     /// Whether a task syncs the log.
     pub(super) syncing: AtomicBool,
+    pub(super) append_wait: DiskWait,
 }
 
 /// This broker does not lead, or not in the epoch of the request.
@@ -260,6 +262,7 @@ impl Partition {
             deleted: Arc::default(),
             synced: Arc::default(),
             syncing: AtomicBool::new(false),
+            append_wait: DiskWait::default(),
         };
         partition.assign(registration)?;
         Ok(partition)
@@ -391,6 +394,10 @@ impl Partition {
         {
             log.start_leader_epoch(leader.leader_epoch)?;
         }
+        match &next {
+            Role::Leader(leader) => self.retain_tombstones(leader),
+            Role::Follower { .. } => log.retain_tombstones_from(None),
+        }
         *role = next;
         drop(role);
         self.advance_high_watermark();
@@ -450,6 +457,7 @@ impl Partition {
         origin: AppendOrigin,
         now_ms: i64,
     ) -> Result<Appended, AppendRefused> {
+        let _waiting = self.append_wait.begin();
         // Hold the role during the append: a leader epoch that ends meanwhile must end after it.
         let role = self.role.read();
         let leader = match &*role {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::task;
+use ottla_env::supervisor;
 use ottla_metadata::config::Settings;
 use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::jaas::JaasConfig;
@@ -83,7 +83,7 @@ impl BearerTokens {
 
     /// Fetches the keys, and renews them.
     pub(super) fn start(&self, listener: &str) {
-        task::spawn("jwks", self.0.fetch_keys(listener.to_owned()));
+        supervisor::spawn("jwks", self.0.fetch_keys(listener.to_owned()));
     }
 }
 

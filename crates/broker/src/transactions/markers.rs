@@ -9,7 +9,7 @@ use ottla_coordinator::transaction::api::{TopicPartition, TransactionMarkers};
 use ottla_coordinator::transaction::{TransactionCoordinator, TransactionShard};
 use ottla_coordinator::{GroupCoordinator, GroupShard};
 use ottla_env::log_limit::LogLimit;
-use ottla_env::task;
+use ottla_env::supervisor;
 use ottla_env::time::{self, Instant};
 use ottla_metadata::image::NO_LEADER;
 use ottla_protocol::ErrorCode;
@@ -82,7 +82,7 @@ pub(crate) async fn run(channels: Arc<MarkerChannels>, mut stopping: watch::Rece
             markers = channels.transactions.next_action() => markers,
         };
         let (channels, mut stopping) = (Arc::clone(&channels), stopping.clone());
-        task::spawn("transaction markers", async move {
+        supervisor::spawn("transaction markers", async move {
             tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stop| *stop) => {}

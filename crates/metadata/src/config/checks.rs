@@ -327,7 +327,7 @@ pub(crate) fn check_numbers(reader: &mut Reader<'_>) {
     }
     let queued: i64 = reader.number("queued.max.request.bytes");
     let largest: i64 = reader.number("socket.request.max.bytes");
-    if queued > 0 && queued < largest {
+    if queued > 0 && queued < largest && reader.settings.is_explicit("queued.max.request.bytes") {
         let at = reader.at("queued.max.request.bytes");
         reader.problem(format!("{at} cannot be {queued}: it must be at least `socket.request.max.bytes` ({largest})"));
     }

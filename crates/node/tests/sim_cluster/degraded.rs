@@ -7,31 +7,34 @@
 
 use std::time::Duration;
 
-use ottla_env::sim::note;
+use ottla_env::sim::{host, note};
 use ottla_env::{fs, random, time};
 use ottla_storage::inspect::{self, Finding, Severity, Watcher};
 
 use crate::cluster::{Cluster, DATA, NODES, Voters, admin};
 use crate::config::{index, quorum_leader};
-use crate::workload::{TABLE, Workload, until};
+use crate::workload::{RETENTION_MS, TABLE, Workload, until};
 use crate::{full_disks, simulate};
 
 /// Maintenance that takes days by default happens within seconds.
 const PROPERTIES: &str = "# default timeouts\nlog.cleaner.backoff.ms=1000\nlog.retention.check.interval.ms=1000\n\
     log.segment.delete.delay.ms=0\nmetadata.log.max.snapshot.interval.ms=3000\n\
-    offsets.topic.num.partitions=3\noffsets.retention.check.interval.ms=1000\n";
+    offsets.topic.num.partitions=3\noffsets.retention.check.interval.ms=1000\nreplica.lag.time.max.ms=1500\n";
 
 /// Time limit of one round of the workload.
 const LIMIT: Duration = Duration::from_secs(5);
 /// The limit if one round may meet a lasting fault and recover from another.
 const COMBINED_LIMIT: Duration = Duration::from_secs(20);
-/// More than the default `retention.ms`.
-const EIGHT_DAYS_MS: i64 = 8 * 86_400_000;
+const DAY_MS: i64 = 86_400_000;
+/// Longer than a leader retains tombstones for a follower, with the `replica.lag.time.max.ms` above.
+const LONG_ABSENCE: Duration = Duration::from_secs(32);
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     FullDisk,
     Absence,
+    LongAbsence,
+    SlowDisk,
     ClockAhead,
     StaleDns,
     DnsOutage,
@@ -46,6 +49,16 @@ fn a_full_disk_blocks_no_client() {
 #[test]
 fn an_absence_revives_no_deleted_or_aborted_record() {
     simulate(1, || alone(Fault::Absence));
+}
+
+#[test]
+fn a_replica_that_missed_tombstones_copies_its_log_again() {
+    simulate(1, || alone(Fault::LongAbsence));
+}
+
+#[test]
+fn a_slow_disk_blocks_no_client() {
+    simulate(1, || alone(Fault::SlowDisk));
 }
 
 #[test]
@@ -70,10 +83,10 @@ fn compaction_resumes_after_a_damaged_segment() {
 
 #[test]
 fn lasting_faults_in_any_order() {
-    use Fault::{Absence, ClockAhead, DamagedSegment, DnsOutage, FullDisk, StaleDns};
+    use Fault::{Absence, ClockAhead, DamagedSegment, DnsOutage, FullDisk, LongAbsence, SlowDisk, StaleDns};
     simulate(1, || async {
         let mut run = Run::start(true).await;
-        let faults = [FullDisk, Absence, ClockAhead, StaleDns, DnsOutage, DamagedSegment];
+        let faults = [FullDisk, Absence, LongAbsence, SlowDisk, ClockAhead, StaleDns, DnsOutage, DamagedSegment];
         for _ in 0..3 {
             run.inject(faults[random::below(faults.len() as u64) as usize]).await;
         }
@@ -119,19 +132,29 @@ impl Run {
         note(&format!("{fault:?} on node {}", node + 1));
         match fault {
             Fault::FullDisk => self.full_disk(node).await,
-            Fault::Absence => self.absence(node).await,
+            Fault::Absence => self.absence(node, Duration::ZERO).await,
+            Fault::LongAbsence => self.absence(node, LONG_ABSENCE).await,
+            Fault::SlowDisk => self.slow_disk(node).await,
             Fault::ClockAhead => self.clock_ahead(node).await,
             Fault::StaleDns => self.stale_dns().await,
             Fault::DnsOutage => self.dns_outage().await,
             Fault::DamagedSegment => self.damaged_segment(node).await,
         }
+        self.wait_until_in_sync().await;
+        self.progress(1).await;
+        self.workload.check_agreement().await;
+        // Due times are by the clock of the leader of the waiting partition.
+        if !self.has_wrong_clock {
+            self.workload.check_deliveries().await;
+        }
+    }
+
+    async fn wait_until_in_sync(&self) {
         let is_in_sync = async || {
             let topics = self.workload.admin.list_topics().await;
             topics.is_ok_and(|topics| topics.iter().flat_map(|topic| &topic.partitions).all(|p| p.isr.len() == NODES))
         };
         until("all replicas are in sync", is_in_sync).await;
-        self.progress(1).await;
-        self.workload.check_agreement().await;
     }
 
     /// Checks the cluster while a fault lasts, in a combined run also after a short fault of any node.
@@ -161,17 +184,39 @@ impl Run {
         full_disks::enlarge(&self.cluster.hosts[node]);
     }
 
-    /// The node misses a tombstone, an abort marker and several compactions. It returns within `delete.retention.ms`.
-    async fn absence(&mut self, node: usize) {
+    async fn slow_disk(&mut self, node: usize) {
+        self.cluster.hosts[node].set_disk_delay(Duration::from_secs(2));
+        self.check_degraded(3).await;
+        self.cluster.hosts[node].set_disk_delay(Duration::ZERO);
+    }
+
+    /// The node misses a tombstone and an abort marker. Two weeks pass on all wall clocks, so both expire.
+    async fn absence(&mut self, node: usize, pause: Duration) {
         self.workload.abandon_transaction().await;
         self.cluster.stop(node).await;
-        self.check_degraded(8).await;
+        self.progress(4).await;
+        self.cluster.hosts.iter().chain([&host("main")]).for_each(|host| host.step_clock(14 * DAY_MS));
+        // The brokers must compare their clocks before anything expires.
+        time::sleep(pause.max(Duration::from_secs(11))).await;
+        self.check_degraded(3).await;
         self.cluster.run(node);
+        if self.is_combined {
+            // The crash may interrupt the new copy.
+            time::sleep(Duration::from_millis(random::below(1_000))).await;
+            self.cluster.cut_power(node);
+            self.cluster.run(node);
+        } else {
+            self.wait_until_in_sync().await;
+            let entries = self.cluster.hosts[node].enter(|| fs::read_dir(DATA)).expect("listed");
+            let is_copied = entries.iter().any(|entry| entry.name.ends_with("-stray"));
+            self.workload.check_agreement().await;
+            assert!(!is_copied || !pause.is_zero(), "leaders retain tombstones during a short absence");
+        }
     }
 
     async fn clock_ahead(&mut self, node: usize) {
         if !std::mem::replace(&mut self.has_wrong_clock, true) {
-            self.cluster.hosts[node].step_clock(EIGHT_DAYS_MS);
+            self.cluster.hosts[node].step_clock(RETENTION_MS + DAY_MS);
             time::sleep(Duration::from_secs(2)).await;
             self.workload.check_offsets().await;
         }

@@ -16,10 +16,15 @@ use ottla_protocol::record_batch;
 use crate::cluster::NODES;
 use crate::{copier, load, nodes, within};
 
-/// A topic with the default retention, in which each record has a new key.
+/// A topic in which each record has a new key.
 const EVENTS: &str = "events";
 /// A topic that is compacted within seconds.
 pub(crate) const TABLE: &str = "table";
+
+/// Receives the records of [`EVENTS`] through delayed delivery.
+const DELAYED: &str = "delayed";
+/// Longer than any run.
+pub(crate) const RETENTION_MS: i64 = 60 * 86_400_000;
 
 /// Each node is the preferred leader of one partition. All partitions of a topic get the same records.
 const PARTITIONS: i32 = NODES as i32;
@@ -43,14 +48,18 @@ impl Workload {
     pub(crate) async fn start(admin: Admin) -> Self {
         until("all brokers run", async || nodes::known_brokers(1).await.len() == NODES).await;
         let compacted = [("cleanup.policy", "compact"), ("segment.ms", "500"), ("min.cleanable.dirty.ratio", "0.01")];
-        let topics = [(EVENTS, &[][..]), (TABLE, &compacted[..])].map(|(name, configs)| NewTopic {
-            name: name.to_owned(),
-            assignments: (0..PARTITIONS)
-                .map(|p| (p, (p..p + PARTITIONS).map(|n| n % PARTITIONS + 1).collect()))
-                .collect(),
-            configs: configs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
-            ..NewTopic::default()
-        });
+        let retention_ms = RETENTION_MS.to_string();
+        let retained = [("retention.ms", retention_ms.as_str())];
+        let topics = [(EVENTS, &retained[..]), (DELAYED, &[("retention.ms", "-1")][..]), (TABLE, &compacted[..])].map(
+            |(name, configs)| NewTopic {
+                name: name.to_owned(),
+                assignments: (0..PARTITIONS)
+                    .map(|p| (p, (p..p + PARTITIONS).map(|n| n % PARTITIONS + 1).collect()))
+                    .collect(),
+                configs: configs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
+                ..NewTopic::default()
+            },
+        );
         let created = admin.create_topics(&topics, false).await.expect("the controller answers");
         assert!(created.values().all(Result::is_ok), "{created:?}");
         let (plain, mut table) = (load::producer(&[("acks", "all")]).await, State::new());
@@ -58,6 +67,8 @@ impl Workload {
             write(&plain, TABLE, key, Some("kept")).await.expect("a healthy cluster accepts records");
             table.insert(key.to_owned(), "kept".to_owned());
         }
+        let names = ottla_delay::Names::of(DELAYED).expect("a valid target");
+        ottla_delay::manage::create(&admin, &names, &Default::default()).await.expect("a healthy cluster");
         Self { admin, plain, transactional: None, rounds: 0, events: State::new(), table }
     }
 
@@ -77,6 +88,7 @@ impl Workload {
         let value = random::next_u64().to_string();
         *step = "the write";
         until(step, async || write(&self.plain, EVENTS, &key, Some(&value)).await.is_ok()).await;
+        until(step, async || write(&self.plain, "delayed.later", &key, Some(&value)).await.is_ok()).await;
         self.events.insert(key.clone(), value.clone());
         *step = "the transaction";
         while let Err(error) = self.replace(&previous, &key, &value).await {
@@ -142,6 +154,11 @@ impl Workload {
         }
     }
 
+    /// Checks that all delayed records reach every in-sync replica.
+    pub(crate) async fn check_deliveries(&self) {
+        until("delayed delivery", async || self.difference(DELAYED, &self.events, false).await.is_none()).await;
+    }
+
     /// Describes the first in-sync replica that does not return the expected state.
     async fn difference(&self, topic: &str, expected: &State, only_leaders: bool) -> Option<String> {
         let described = self.admin.describe_topics(&[topic.to_owned()]).await.unwrap_or_default();
@@ -174,8 +191,14 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 /// Writes a record to every partition.
 async fn write(producer: &Producer, topic: &str, key: &str, value: Option<&str>) -> Result<(), Error> {
     let (key, value, mut deliveries) = (Some(key.as_bytes()), value.map(str::as_bytes), Vec::new());
+    // Only a waiting topic interprets the header.
+    let headers = [("ottla-deliver-after", Some(&b"1s"[..]))];
     for partition in (0..PARTITIONS).map(Some) {
-        deliveries.push(producer.send(ProducerRecord { topic, partition, key, value, ..Default::default() }).await?);
+        deliveries.push(
+            producer
+                .send(ProducerRecord { topic, partition, key, value, ..Default::default() }.with_headers(&headers))
+                .await?,
+        );
     }
     for delivery in deliveries {
         delivery.wait().await?;

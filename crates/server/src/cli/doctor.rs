@@ -9,6 +9,8 @@ mod checks;
 mod collect;
 mod facts;
 mod finding;
+#[cfg(all(test, debug_assertions))]
+mod sim_tests;
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;

@@ -28,6 +28,8 @@ const METADATA_LOG: &str = "__cluster_metadata-0";
 #[derive(Debug, Clone)]
 pub(super) struct Identity {
     pub(super) cluster_id: String,
+    /// Whether all directories were empty.
+    pub(super) is_first_start: bool,
 }
 
 /// The directories by their state.
@@ -43,6 +45,7 @@ pub(super) fn prepare(configuration: &Configuration, founding: impl FnOnce() -> 
     let config = &configuration.broker;
     let Inspected { formatted, empty, unusable } = inspect(config)?;
     let metadata = Path::new(&config.metadata_log_dir);
+    super::second_cluster::check(config)?;
     check_owners(config, &formatted)?;
     check_zookeeper(metadata, &formatted)?;
     let known = formatted.first().map(|(_, properties)| properties.cluster_id.clone());
@@ -74,7 +77,7 @@ pub(super) fn prepare(configuration: &Configuration, founding: impl FnOnce() -> 
         log_formatting(configuration, &empty, &cluster_id, first_start);
     }
     formatted.into_iter().try_for_each(|(dir, properties)| complete(&dir, properties))?;
-    Ok(Identity { cluster_id })
+    Ok(Identity { cluster_id, is_first_start: first_start.is_some() })
 }
 
 fn inspect(config: &BrokerConfig) -> anyhow::Result<Inspected> {

@@ -10,9 +10,9 @@
 //! * The same tag in a topic, without data, allows the broker to omit partitions that have none of the keys. The topic
 //!   in the response then has the tag with its number of partitions (u32), so that clients notice new partitions.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_env::task;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::key_search::{self, FoundKey, KeySearch, OFFSETS_MAX, Rest};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -114,7 +114,7 @@ pub(super) async fn search(
     let searches = Searches { field: field.to_vec(), end, committed: matches!(reader, Reader::Committed), room };
     let log = partition.log();
     let found = match searches.run_cached(&log) {
-        Ok(None) => task::blocking("key search", move || searches.run(&log)).await,
+        Ok(None) => Arc::clone(log.dir()).blocking.run("key search", move || searches.run(&log)).await,
         found => found,
     };
     let Some((field, bytes)) = found.map_err(|cause| partition_errors::read(&cause))? else { return Ok(None) };

@@ -320,7 +320,7 @@ impl Worker {
             let Some(followed) = self.partitions.get_mut(&id) else { continue };
             let error = error_of(data.error_code);
             let applied = match error {
-                ErrorCode::None => followed.apply(data).map_err(|cause| cause.to_string()),
+                ErrorCode::None => followed.apply(data, &self.parts.logs).map_err(|cause| cause.to_string()),
                 ErrorCode::OffsetOutOfRange => {
                     elsewhere.out_of_range.push(id);
                     continue;
@@ -470,11 +470,14 @@ impl Followed {
         }
     }
 
-    fn apply(&self, data: &PartitionData<'_>) -> Result<(), FollowError> {
+    fn apply(&self, data: &PartitionData<'_>, logs: &LogManager) -> Result<(), FollowError> {
         let diverging = &data.diverging_epoch;
         if diverging.epoch >= 0 {
             let diverging = EpochEnd { epoch: diverging.epoch, end_offset: diverging.end_offset };
             return task::blocking_here(|| self.partition.truncate_to_leader(self.leader_epoch, diverging));
+        }
+        if self.partition.reset_if_outdated(self.leader_epoch, data, logs)? {
+            return Ok(());
         }
         let fetched = FetchedRecords {
             records: data.records.bytes(),

@@ -88,7 +88,13 @@ impl ReplicaManager {
         let is_new = is_new(before, is_first);
         let before = before.and_then(HostedPartition::online);
         let outcome = match before {
-            Some(partition) => partition.assign(registration).map(|()| Arc::clone(partition)),
+            Some(partition) => {
+                // An unclean election leaves the leader alone in the ISR.
+                let leads_alone = registration.leader == self.config.node_id && registration.isr.len() == 1;
+                let prepared =
+                    if leads_alone { partition.prepare_to_lead(registration.leader_epoch, &self.logs) } else { Ok(()) };
+                prepared.and_then(|()| partition.assign(registration)).map(|()| Arc::clone(partition))
+            }
             None => self.create_partition(topic, index, registration, opened.remove(&(topic.id, index))),
         };
         match outcome {

@@ -185,6 +185,8 @@ pub(super) struct Disk {
     pub(super) path: String,
     /// Why the broker cannot use it.
     pub(super) error: Option<String>,
+    /// Whether an append or a sync has been waiting for it for seconds.
+    pub(super) is_stalled: bool,
     /// Size of the file system; `None` if the broker is too old to say.
     pub(super) total: Option<u64>,
     pub(super) available: Option<u64>,

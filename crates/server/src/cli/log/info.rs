@@ -130,7 +130,7 @@ fn all(dir: &Path, output: &OutputArgs) -> anyhow::Result<()> {
         partitions,
         set_aside: directory.unused,
     };
-    output.show(&overview, || vec![table(&overview)])
+    output.show(&overview, || [table(&overview)].into_iter().chain(strays(&overview)).collect())
 }
 
 /// The order of partitions in the overview: by number, and internal topics after the others.
@@ -206,6 +206,21 @@ fn table(o: &Overview) -> Table {
         ]);
     }
     table
+}
+
+fn strays(overview: &Overview) -> Option<Table> {
+    let mut names = overview.set_aside.iter().filter(|name| name.ends_with("-stray")).peekable();
+    names.peek()?;
+    let mut table =
+        Table::new(&["DIRECTORY", "SIZE"]).titled("Stray partitions, to which no retention applies".to_owned());
+    for name in names {
+        let files = ottla_env::fs::read_dir(Path::new(&overview.directory).join(name));
+        table.row([
+            name.clone(),
+            files.map_or("-".to_owned(), |files| bytes_of(files.iter().map(|file| file.len).sum())),
+        ]);
+    }
+    Some(table)
 }
 
 /// Dirty share of a compacted partition, in percent.

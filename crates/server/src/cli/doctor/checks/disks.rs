@@ -26,7 +26,15 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
             .because("They are no longer compacted, and grow until the disk is full.")
             .remedy("find the partitions in the broker's log, under", "could not compact a log")
     });
-    disks.flatten().chain(uncleanable).collect()
+    let strays = facts.flagged("ottla_log_stray_partitions").map(|on| {
+        Finding::warning("stray-partitions", on, "a log directory contains partitions that the broker does not use")
+            .because("Their records stay on the disk, regardless of retention and of deletions.")
+            .remedy(
+                "on the broker, list them with this command, and delete those that you do not need",
+                "ottla log info LOG_DIR",
+            )
+    });
+    disks.flatten().chain(uncleanable).chain(strays).collect()
 }
 
 fn on(disk: &Disk) -> [String; 1] {
@@ -38,6 +46,14 @@ fn state(disk: &Disk) -> Option<Finding> {
         let finding = Finding::serious("not-mounted", on(disk), format!("{point} should be mounted but is not"))
             .because("The directory is empty only because its disk is missing. A node started now would write to the system disk.");
         return Some(finding.run(format!("mount {point}")));
+    }
+    if disk.is_stalled {
+        let finding =
+            Finding::serious("stalled-disk", on(disk), "a request has been waiting for the disk for more than 5 s")
+                .because("Requests for its partitions time out, and they keep their leader while the broker runs.");
+        return Some(
+            finding.remedy("stop the broker if other replicas are in sync, and check the disk", "iostat -x 1 5"),
+        );
     }
     let error = disk.error.as_ref()?;
     let finding = Finding::serious("offline-directory", on(disk), format!("the broker is not using it: {error}"))

@@ -33,6 +33,16 @@ pub(super) fn single_address(facts: &Facts) -> Vec<Finding> {
     facts.nodes.iter().filter(|_| voters > 1).filter(names_one).map(finding).collect()
 }
 
+/// A single controller that nodes of another cluster have contacted since it started.
+pub(super) fn second_cluster(facts: &Facts) -> Vec<Finding> {
+    let finding = |on| {
+        Finding::warning("second-cluster", on, "a node of another cluster expects its controller at this address")
+            .because("If this node has lost its disk, its clients now write to a new, separate cluster.")
+            .remedy("on the node, check that the right disk is mounted", "ottla log info LOG_DIR")
+    };
+    facts.flagged("ottla_second_cluster_suspected").map(finding).collect()
+}
+
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {
     let Some(quorum) = &facts.quorum else { return Vec::new() };
     let voters = &quorum.voters;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::facts::{Facts, Partition, Topic};
-use super::super::finding::Finding;
+use super::super::facts::{Facts, Partition, Topic, broker};
+use super::super::finding::{Finding, named};
 use super::{count, replicate_all};
 
 /// Share of a broker's preferred partitions that others may lead (`leader.imbalance.per.broker.percentage`).
@@ -64,6 +64,32 @@ fn health(facts: &Facts) -> Vec<Finding> {
         );
     }
     findings
+}
+
+/// Running brokers whose replicas are not in sync, with the leaders that they should follow.
+pub(super) fn lagging_brokers(facts: &Facts) -> Vec<Finding> {
+    facts
+        .brokers
+        .iter()
+        .filter(|b| !b.is_fenced && facts.lost_majority.is_none())
+        .filter_map(|follower| {
+            let lags = |p: &&Partition| {
+                p.leader >= 0 && p.replicas.contains(&follower.id) && !p.in_sync.contains(&follower.id)
+            };
+            let leaders: BTreeSet<i32> =
+                facts.topics.iter().flat_map(|t| &t.partitions).filter(lags).map(|p| p.leader).collect();
+            let leaders: Vec<String> = leaders.into_iter().map(broker).collect();
+            (!leaders.is_empty()).then(|| {
+                Finding::warning(
+                    "lagging-broker",
+                    [broker(follower.id)],
+                    format!("its replicas are behind {}", named(&leaders)),
+                )
+                .because("It is still catching up, cannot connect to the leader, or has a full or slow disk.")
+                .remedy("if this persists, check its log", "journalctl -u ottla -n 50")
+            })
+        })
+        .collect()
 }
 
 /// The command that gives topics more replicas.
@@ -173,7 +199,7 @@ fn not_preferred(facts: &Facts) -> Option<Finding> {
     if by_broker.is_empty() {
         return None;
     }
-    let on = by_broker.keys().map(|id| super::super::facts::broker(*id));
+    let on = by_broker.keys().map(|id| broker(*id));
     let seen = format!("{} not led by the preferred leader", count(elsewhere, "partition"));
     let finding = Finding::warning("unbalanced-leaders", on, seen).because(
         "Leaders handle all client traffic. After a restart, some brokers carry the entire load while others are idle.",

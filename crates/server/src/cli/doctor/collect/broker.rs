@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use ottla_balance::hidden_topics;
 use ottla_client::admin::DescribedBroker;
@@ -16,6 +17,12 @@ use super::super::facts::{self, Broker, Certificates, Clock, Disk, Kernel, Node,
 use super::{Collected, certificates, machine};
 use crate::cli::configs;
 use crate::cli::http;
+
+/// The subjects of the checks that need metrics.
+const FROM_METRICS: &str = "clock, disk stalls, stray logs, compaction, audit log and identity provider";
+
+/// A disk that hangs must not delay the report for long.
+const DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a look has found.
 pub(super) struct Seen {
@@ -89,6 +96,7 @@ pub(super) async fn look(admin: Admin, cluster_id: String, found: DescribedBroke
             .filter(|(_, value)| value.parse::<u64>().is_ok_and(|value| value > 0))
             .map(|(name, _)| name.to_owned())
             .collect();
+        seen.mark_stalled_disks(&metrics);
         seen.certificates =
             certificates::of_broker(facts::broker(id), seen.node.as_ref(), &metrics, &address, config).await;
     }
@@ -127,7 +135,7 @@ impl Seen {
     async fn read_disks(&mut self, connection: &Connection, cluster_id: &str) {
         // No topics: the directories alone.
         let request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
-        let response = match connection.send(&request).await {
+        let response = match connection.request(&request, DISK_TIMEOUT).await {
             Ok(response) => response,
             Err(error) => return self.skip("log directories", &error),
         };
@@ -152,6 +160,7 @@ impl Seen {
                 available: size(dir.usable_bytes),
                 file_system: is_here.then(|| machine::file_system(path)).flatten(),
                 not_mounted: None,
+                is_stalled: false,
             });
             if is_here && self.process.is_none() {
                 self.process = machine::process_of(path, facts::broker(self.broker.id));
@@ -160,16 +169,39 @@ impl Seen {
         }
     }
 
+    fn mark_stalled_disks(&mut self, metrics: &str) {
+        let stalled = metrics
+            .lines()
+            .filter_map(|line| line.strip_prefix("ottla_log_dir_stalled{log_dir=\"")?.strip_suffix("\"} 1"));
+        for path in stalled {
+            // The broker may have been unable to describe the directory.
+            match self.disks.iter_mut().find(|disk| disk.path == path) {
+                Some(disk) => disk.is_stalled = true,
+                None => self.disks.push(Disk {
+                    node: facts::broker(self.broker.id),
+                    path: path.to_owned(),
+                    is_stalled: true,
+                    ..Disk::default()
+                }),
+            }
+        }
+    }
+
     /// Reads the metrics, including the time, from the HTTP address. Apache Kafka has none.
     async fn read_metrics(&mut self, address: &Address, is_local: bool, config: &ClientConfig) -> Option<String> {
         let listener = self.node.as_ref().and_then(|node| node.config.get("ottla.http.listener")).unwrap_or_default();
-        let target = http::target(listener, &address.host, is_local)?;
+        let Some(target) = http::target(listener, &address.host, is_local) else {
+            if self.node.as_ref().is_some_and(|node| node.config.0.keys().any(|name| name.starts_with("ottla."))) {
+                self.skip(FROM_METRICS, &"it has no ottla.http.listener that is reachable from here");
+            }
+            return None;
+        };
         let asked_ms = time::wall_clock_ms();
         let metrics = target.get("/metrics", config).await.unwrap_or_default();
         let answered_ms = time::wall_clock_ms();
         let seconds = metrics.lines().find_map(|line| line.strip_prefix("ottla_time_seconds ")?.parse::<f64>().ok());
         if seconds.is_none() {
-            self.skip("clock, compaction, audit log and identity provider", &"its metrics cannot be read");
+            self.skip(FROM_METRICS, &"its metrics cannot be read");
         }
         self.clock = seconds.map(|seconds| Clock {
             node: facts::broker(self.broker.id),

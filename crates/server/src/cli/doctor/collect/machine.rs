@@ -31,6 +31,7 @@ pub(super) fn disk(node: &str, dir: &str) -> Disk {
         total: space.map(|space| space.total),
         available: space.map(|space| space.available),
         file_system: existing.and_then(file_system),
+        is_stalled: false,
         not_mounted: mounts::missing_above(&path).map(|point| point.path.display().to_string()),
     }
 }
