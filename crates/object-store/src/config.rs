@@ -45,12 +45,12 @@ impl ObjectStoreConfig {
 /// A bucket of S3.
 ///
 /// Credentials come from the first of these that has any: the fields here, `credentials_file`, the environment
-/// variables `AWS_*`, the shared credentials file, the container, the instance.
+/// variables `AWS_*`, the profile, the container, the instance.
 #[derive(Clone, PartialEq, Eq)]
 pub struct S3Config {
     /// Name of the bucket.
     pub bucket: String,
-    /// Region. `None` for that of the environment, or else `us-east-1`.
+    /// Region. `None` for that of the environment or the profile, or else `us-east-1`.
     pub region: Option<String>,
     /// Address of another server than Amazon's, such as `http://localhost:9000`.
     pub endpoint: Option<String>,
@@ -65,7 +65,7 @@ pub struct S3Config {
     /// A file with the access key, in the form of the shared credentials file or of properties. A changed file counts
     /// without a restart.
     pub credentials_file: Option<PathBuf>,
-    /// Profile in the shared credentials file. `None` for `AWS_PROFILE`, or else `default`.
+    /// Profile in the shared config and credentials files. `None` for `AWS_PROFILE`, or else `default`.
     pub profile: Option<String>,
     /// Whether requests have no signature.
     pub anonymous: bool,

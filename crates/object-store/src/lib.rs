@@ -2,7 +2,7 @@
 //! Storage, and a directory.
 //!
 //! ```text
-//!   ObjectStoreConfig ──open──> dyn ObjectStore     requests, signatures and retries: the crate object_store
+//!   ObjectStoreConfig ──open──> dyn ObjectStore     requests and signatures: the crate object_store
 //!                                 │        └─ Connector ──> HttpClient of `http` ──> sockets and TLS of ours
 //!                                 └─ Directory ──> files of `env`
 //!   ObjectWriter      writes an object of any length, with a few parts in memory
@@ -15,6 +15,8 @@ mod connector;
 mod credentials;
 mod directory;
 mod open;
+mod retry;
+mod s3;
 #[cfg(test)]
 mod tests;
 mod writer;

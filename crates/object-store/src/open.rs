@@ -1,21 +1,20 @@
 //! [`open`]: makes an object store from its configuration.
 
-use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::{MicrosoftAzureBuilder, split_sas};
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder};
-use object_store::{ObjectStore, RetryConfig, StaticCredentialProvider};
+use object_store::{ObjectStore, StaticCredentialProvider};
 use ottla_env::fs;
+use ottla_security::aws::SharedConfig;
 
 use crate::connector::Connector;
-use crate::credentials::{FromFile, aws_credential, check_gcp_type, gcp_credential};
+use crate::credentials::{FromFile, check_gcp_type, gcp_credential};
 use crate::directory::Directory;
-use crate::{AzureConfig, GcsConfig, GcsCredentials, HttpOptions, InvalidObjectStore, ObjectStoreConfig, S3Config};
+use crate::retry::RetryPolicy;
+use crate::{AzureConfig, GcsConfig, GcsCredentials, InvalidObjectStore, ObjectStoreConfig};
 
-type Opened = Result<Arc<dyn ObjectStore>, InvalidObjectStore>;
+pub(crate) type Opened = Result<Arc<dyn ObjectStore>, InvalidObjectStore>;
 
 /// Opens an object store. This reads files, and sends no request.
 ///
@@ -23,102 +22,19 @@ type Opened = Result<Arc<dyn ObjectStore>, InvalidObjectStore>;
 /// [`InvalidObjectStore`].
 pub fn open(config: &ObjectStoreConfig) -> Opened {
     match config {
-        ObjectStoreConfig::S3(config) => s3(config),
+        ObjectStoreConfig::S3(config) => crate::s3::open(config, &SharedConfig::of_process(config.profile.clone())),
         ObjectStoreConfig::Gcs(config) => gcs(config),
         ObjectStoreConfig::Azure(config) => azure(config),
         ObjectStoreConfig::Directory(root) => Ok(Arc::new(Directory::new(root)?)),
     }
 }
 
-fn invalid(cause: impl ToString) -> InvalidObjectStore {
+pub(crate) fn invalid(cause: impl ToString) -> InvalidObjectStore {
     InvalidObjectStore::Config(cause.to_string())
 }
 
-fn unreadable(cause: impl ToString) -> InvalidObjectStore {
+pub(crate) fn unreadable(cause: impl ToString) -> InvalidObjectStore {
     InvalidObjectStore::File(cause.to_string())
-}
-
-fn retries(options: &HttpOptions) -> RetryConfig {
-    let retries = RetryConfig::default();
-    RetryConfig { retry_timeout: options.retry_timeout.unwrap_or(retries.retry_timeout), ..retries }
-}
-
-fn environment(names: &[&str]) -> Option<String> {
-    names.iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
-}
-
-fn s3(config: &S3Config) -> Opened {
-    if config.bucket.is_empty() {
-        return Err(invalid("the S3 bucket name is missing"));
-    }
-    let region = config.region.clone().or_else(|| environment(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
-    let endpoint = config.endpoint.clone().or_else(|| environment(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
-    let mut builder = with_s3_credentials(config)?
-        .with_http_connector(Connector::new(&config.http)?)
-        .with_retry(retries(&config.http))
-        .with_bucket_name(&config.bucket)
-        .with_region(region.unwrap_or_else(|| "us-east-1".to_owned()));
-    // A certificate with a wildcard does not cover a bucket with a dot.
-    let mut is_in_host = !config.path_style && !config.bucket.contains('.');
-    if let Some(endpoint) = endpoint {
-        let (scheme, host) = endpoint.split_once("://").ok_or_else(|| invalid(format!("{endpoint} is not a URL")))?;
-        is_in_host &= !is_address(host);
-        let endpoint = if is_in_host { format!("{scheme}://{}.{host}", config.bucket) } else { endpoint.clone() };
-        // This key has precedence over all others, also those of the environment.
-        let key: AmazonS3ConfigKey = "aws_endpoint_url_s3".parse().map_err(invalid)?;
-        builder = builder.with_config(key, endpoint.trim_end_matches('/')).with_allow_http(true);
-    }
-    builder = builder.with_virtual_hosted_style_request(is_in_host);
-    for (name, value) in
-        [("aws_server_side_encryption", &config.server_side_encryption), ("aws_sse_kms_key_id", &config.kms_key_id)]
-    {
-        if let Some(value) = value {
-            builder = builder.with_config(name.parse().map_err(invalid)?, value);
-        }
-    }
-    Ok(Arc::new(builder.build().map_err(invalid)?))
-}
-
-/// Whether a host is an address, or this machine: no bucket can be a part of such a name.
-fn is_address(host: &str) -> bool {
-    let host = host.split('/').next().unwrap_or_default();
-    let name = host.rsplit_once(':').filter(|_| !host.ends_with(']')).map_or(host, |(name, _)| name);
-    name == "localhost" || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-}
-
-fn with_s3_credentials(config: &S3Config) -> Result<AmazonS3Builder, InvalidObjectStore> {
-    let profile =
-        config.profile.clone().or_else(|| environment(&["AWS_PROFILE"])).unwrap_or_else(|| "default".to_owned());
-    let parse = move |text: &str| aws_credential(text, &profile);
-    if config.anonymous {
-        return Ok(AmazonS3Builder::new().with_access_key_id("").with_secret_access_key("").with_skip_signature(true));
-    }
-    if config.access_key_id.is_some() || config.secret_access_key.is_some() {
-        let (Some(id), Some(secret)) = (&config.access_key_id, &config.secret_access_key) else {
-            return Err(invalid("an S3 access key requires both an ID and a secret"));
-        };
-        let builder = AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret);
-        return Ok(config.session_token.iter().fold(builder, |builder, token| builder.with_token(token)));
-    }
-    if let Some(path) = &config.credentials_file {
-        let credentials = FromFile::new(path.clone(), parse).map_err(unreadable)?;
-        return Ok(AmazonS3Builder::new().with_credentials(Arc::new(credentials)));
-    }
-    let builder = AmazonS3Builder::from_env();
-    let is_set = |key: &AmazonS3ConfigKey| builder.get_config_value(key).is_some();
-    if config.profile.is_none()
-        && (is_set(&AmazonS3ConfigKey::AccessKeyId) || is_set(&AmazonS3ConfigKey::WebIdentityTokenFile))
-    {
-        return Ok(builder);
-    }
-    let shared = environment(&["AWS_SHARED_CREDENTIALS_FILE"]).map(PathBuf::from);
-    let shared = shared.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".aws/credentials")));
-    match shared.filter(|path| fs::exists(path)).map(|path| FromFile::new(path, parse)) {
-        Some(Ok(credentials)) => Ok(builder.with_credentials(Arc::new(credentials))),
-        Some(Err(cause)) if config.profile.is_some() => Err(unreadable(cause)),
-        // The profile has no access key: the container or the instance may have one.
-        _ => Ok(builder),
-    }
 }
 
 fn gcs(config: &GcsConfig) -> Opened {
@@ -149,7 +65,7 @@ fn gcs(config: &GcsConfig) -> Opened {
     };
     let mut builder = builder
         .with_http_connector(Connector::new(&config.http)?)
-        .with_retry(retries(&config.http))
+        .with_retry(RetryPolicy::new(&config.http).for_connections())
         .with_bucket_name(&config.bucket);
     if let Some(endpoint) = &config.endpoint {
         let options = object_store::ClientOptions::new().with_allow_http(true);
@@ -176,7 +92,7 @@ fn azure(config: &AzureConfig) -> Opened {
     let builder = if has_credentials { MicrosoftAzureBuilder::new() } else { MicrosoftAzureBuilder::from_env() };
     let mut builder = builder
         .with_http_connector(Connector::new(&config.http)?)
-        .with_retry(retries(&config.http))
+        .with_retry(RetryPolicy::new(&config.http).for_connections())
         .with_container_name(&config.container)
         .with_account(account.ok_or_else(|| invalid("the Azure account name is missing"))?);
     if let Some(endpoint) = &config.endpoint {

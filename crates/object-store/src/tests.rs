@@ -1,5 +1,6 @@
 //! A directory, and a server that speaks as much of the protocol of S3 as the tests need.
 
+mod aws;
 mod s3;
 
 use bytes::Bytes;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{
-    Attribute, Attributes, Error, MultipartUpload, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, Result,
+    Attribute, Attributes, Error, MultipartUpload, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    Result,
 };
 use ottla_env::task::{self, JoinHandle};
 use tokio::runtime::Handle;
@@ -156,6 +157,21 @@ impl ObjectWriter {
                 .unwrap_or_else(|error| Err(Error::Generic { store: "ObjectWriter", source: error.into() })),
             None => Ok(()),
         }
+    }
+
+    /// Writes the object unless it exists. Returns false without a request if it has several parts.
+    /// Unless the result is true, [`Self::finish`] can still write the object.
+    ///
+    /// # Errors
+    /// [`Error::AlreadyExists`], and others of the store.
+    #[doc(hidden)]
+    pub async fn try_create(&mut self) -> Result<bool> {
+        if self.is_broken || self.upload.is_some() {
+            return Ok(false);
+        }
+        let options = PutOptions { mode: PutMode::Create, attributes: self.attributes.clone(), ..Default::default() };
+        self.store.put_opts(&self.path, self.pending.iter().cloned().collect(), options).await?;
+        Ok(true)
     }
 
     /// Writes the rest. Returns the length of the object.

@@ -4,11 +4,13 @@
 //! ```text
 //!   JAAS options, environment, profiles ──> plan ──> credentials ──> signature ──> SASL message
 //! ```
+//! Object stores get their credentials from the same plan, through [`SharedConfig`].
 
 mod credentials;
 mod environment;
 mod plan;
 mod profiles;
+mod shared;
 mod signature;
 
 use std::collections::BTreeMap;
@@ -24,10 +26,11 @@ use crate::provider_request::query;
 use crate::renewing::Renewing;
 use crate::sasl::SaslClient;
 use crate::sasl::jaas::JaasConfig;
-use credentials::Credentials;
+pub use credentials::Credentials;
 use environment::Environment;
 use plan::{Options, Plan};
 use profiles::Profiles;
+pub use shared::{CredentialChain, SharedConfig};
 use signature::Signer;
 
 /// The name of the SASL mechanism.

@@ -5,11 +5,13 @@ mod connection;
 mod received;
 mod socks;
 mod stream;
+mod tunnel;
 
 pub use client::{Call, HttpClient, InvalidServer, NoResponse, basic_authorization, path_segment};
 pub use received::ReceivedBody;
 pub use socks::Socks5;
 pub use stream::HyperStream;
+pub use tunnel::HttpsProxy;
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ use ottla_config::secrets::Secrets;
 use serde_json::Value;
 
 use crate::TlsClientConfig;
-use crate::http::{HttpClient, path_segment};
+use crate::http::{HttpClient, HttpsProxy, path_segment};
 use crate::renewing::TRANSIENT;
 
 /// Default timeout of a request.
@@ -27,6 +27,7 @@ pub(crate) struct ProviderRequest {
     pub(crate) headers: Vec<(&'static str, String)>,
     pub(crate) body: String,
     pub(crate) timeout: Duration,
+    pub(crate) proxy: Option<HttpsProxy>,
     secrets: Secrets,
 }
 
@@ -39,6 +40,7 @@ impl ProviderRequest {
             headers: Vec::new(),
             body: String::new(),
             timeout: TIMEOUT,
+            proxy: None,
             secrets: Secrets::default(),
         }
     }
@@ -68,7 +70,7 @@ impl ProviderRequest {
         let request = Request::builder().method(&self.method).uri(path);
         let request = self.headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
         let request = request.body(Bytes::from(self.body.clone())).map_err(io::Error::other)?;
-        let client = client.with_largest_answer(MAX_RESPONSE_BYTES);
+        let client = client.with_largest_answer(MAX_RESPONSE_BYTES).with_https_proxy(self.proxy.clone());
         match Box::pin(client.request(request, self.timeout)).await {
             Ok((200 | 201, body)) => {
                 String::from_utf8(body).map_err(|_| self.error(false, "the response is not UTF-8"))

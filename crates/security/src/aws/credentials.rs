@@ -23,11 +23,13 @@ const INSTANCE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
 const PROCESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// An access key.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Credentials {
-    pub(super) key_id: String,
-    pub(super) secret: Secret,
-    pub(super) token: Option<Secret>,
+pub struct Credentials {
+    pub key_id: String,
+    pub secret: Secret,
+    pub token: Option<Secret>,
 }
 
 impl Credentials {
@@ -48,7 +50,11 @@ impl Credentials {
 }
 
 pub(super) async fn fetch(plan: &Plan, environment: &Environment) -> Fetched<Credentials> {
-    let sts = || request(&plan.sts_url, environment);
+    let sts = || {
+        let mut sts = request(&plan.sts_url, environment)?;
+        sts.proxy = environment.https_proxy();
+        io::Result::Ok(sts)
+    };
     let mut current = match &plan.source {
         Source::Keys(keys) => (keys.clone(), None),
         Source::WebIdentity { token_file, role } => {

@@ -86,6 +86,12 @@ impl Options {
         })
     }
 
+    /// The options of a service other than MSK.
+    pub(super) fn of_service(profile: Option<String>, region: &str) -> Self {
+        let (sts_region, max_backoff_ms) = (Some(region.to_owned()), DEFAULT_MAX_BACKOFF_MS.into());
+        Self { profile, role: None, keys: None, sts_region, uses_fips: false, max_backoff_ms }
+    }
+
     /// The region of the environment, or else of the profile.
     pub(super) fn region(&self, environment: &Environment, profiles: &Profiles) -> Option<String> {
         let mut names =
@@ -156,6 +162,19 @@ impl Plan {
         };
         Ok(Self { source, roles: search.roles, sts_url, sts_region })
     }
+
+    /// Replaces MSK's default name of role sessions.
+    pub(super) fn name_sessions(&mut self, name: &str) {
+        let first = if let Source::WebIdentity { role, .. } = &mut self.source { Some(role) } else { None };
+        for role in self.roles.iter_mut().chain(first).filter(|role| role.session_name == SESSION_NAME) {
+            name.clone_into(&mut role.session_name);
+        }
+    }
+
+    /// Whether the identity is that of the container or instance.
+    pub(super) fn uses_machine_role(&self) -> bool {
+        self.roles.is_empty() && matches!(self.source, Source::Container | Source::Instance)
+    }
 }
 
 /// Follows the configuration from the last role back to the source.
@@ -180,9 +199,15 @@ impl Search<'_> {
         if let Some(name) = named.filter(|name| !self.profiles.has(name)) {
             return Err(format!("the profile `{name}` specified by AWS_PROFILE does not exist"));
         }
-        let machine =
-            if super::credentials::container_url(environment).is_some() { Source::Container } else { Source::Instance };
-        Ok(self.profile(named.unwrap_or("default"), false)?.unwrap_or(machine))
+        match (self.profile(named.unwrap_or("default"), false)?, named) {
+            (Some(source), _) => Ok(source),
+            (None, Some(name)) if name != "default" => Err(format!(
+                "the profile `{name}` specified by AWS_PROFILE has no credentials: to use the role of the container or \
+                 instance, unset AWS_PROFILE"
+            )),
+            _ if super::credentials::container_url(environment).is_some() => Ok(Source::Container),
+            _ => Ok(Source::Instance),
+        }
     }
 
     fn environment_keys(&self) -> Result<Option<Source>, String> {

@@ -17,6 +17,7 @@ use super::connection::Connection;
 use super::received::{Idle, ReceivedBody};
 use super::socks::Socks5;
 use super::stream::HyperStream;
+use super::tunnel::HttpsProxy;
 #[cfg(feature = "client-tls")]
 use crate::ssl::{SslConfig, SslError};
 use crate::{TlsClientConfig, Transport};
@@ -94,6 +95,7 @@ pub struct HttpClient {
     /// For an address with `https://`.
     ssl: Option<Arc<TlsClientConfig>>,
     proxy: Option<Arc<Socks5>>,
+    https_proxy: Option<Arc<HttpsProxy>>,
     idle: Idle,
     /// Most bytes of an [`Answer`].
     largest_answer: usize,
@@ -175,6 +177,7 @@ impl HttpClient {
             authorization: authorization.map(str::to_owned).or_else(|| login.map(basic_authorization)),
             ssl: if is_secure { Some(tls()?.ok_or_else(invalid)?) } else { None },
             proxy: None,
+            https_proxy: None,
             idle: Idle::default(),
             largest_answer: ANSWER_MAX,
         })
@@ -190,6 +193,15 @@ impl HttpClient {
     #[must_use]
     pub fn through(self, proxy: Socks5) -> Self {
         Self { proxy: Some(Arc::new(proxy)), idle: Idle::default(), ..self }
+    }
+
+    /// Connects through an HTTP proxy if the address has `https://`, and no SOCKS5 proxy is set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_https_proxy(self, proxy: Option<HttpsProxy>) -> Self {
+        let host = self.host.trim_matches(['[', ']']);
+        let proxy = proxy.filter(|proxy| self.ssl.is_some() && !proxy.excludes(host, self.port));
+        Self { https_proxy: proxy.map(Arc::new), idle: Idle::default(), ..self }
     }
 
     /// Sends a request. Returns status and body of the response.
@@ -282,9 +294,10 @@ impl HttpClient {
 
     async fn connect(&self) -> io::Result<Connection> {
         let host = self.host.trim_start_matches('[').trim_end_matches(']');
-        let stream = match &self.proxy {
-            Some(proxy) => proxy.connect(host, self.port).await?,
-            None => net::connect(host, self.port).await?,
+        let stream = match (&self.proxy, &self.https_proxy) {
+            (Some(proxy), _) => proxy.connect(host, self.port).await?,
+            (None, Some(proxy)) => proxy.connect(&format!("{}:{}", self.host, self.port)).await?,
+            (None, None) => net::connect(host, self.port).await?,
         };
         let transport = match &self.ssl {
             Some(ssl) => Transport::connect(stream, Arc::clone(ssl), host).await?,
