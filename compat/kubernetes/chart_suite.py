@@ -214,6 +214,10 @@ class Secured(Installed):
             "sasl.password": PASSWORD,
             "log_level": 0,
         }
+        # Argo CD runs the check before it creates the Secrets.
+        check = release.helm("template", ALL_OPTIONS, "--show-only", "templates/jobs.yaml")
+        release.kubectl("apply -l app.kubernetes.io/component=check -f -", check)
+        release.kubectl("wait job/ottla-check --for condition=Complete --timeout 120s")
         certificate("ca")
         cls.issue_node_certificate()
         hosts = [f"ottla-connect.{release.domain}", f"ottla-sql.{release.domain}", "*.secured.pod.cluster.local"]

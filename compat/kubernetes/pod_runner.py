@@ -92,7 +92,8 @@ class Pod:
             annotations = self.manifest["metadata"]["annotations"]
             return {item["path"]: annotations[item["fieldRef"]["fieldPath"].split("'")[1]] for item in fields["items"]}
         if secret := source.get("secret"):
-            data = self._api(f"secrets/{secret['secretName']}")["data"]
+            found = self._api(f"secrets/{secret['secretName']}")
+            data = {} if found is None and secret.get("optional") else found["data"]
             items = secret.get("items", [{"key": key, "path": key} for key in data])
             return {item["path"]: base64.b64decode(data[item["key"]]).decode() for item in items}
         if token := source.get("serviceAccountToken"):

@@ -1,6 +1,4 @@
 # Functions of the Jobs. They parse the output formats of Apache Kafka's tools, which are stable.
-write_admin_properties
-
 admin() { ottla "$@" --bootstrap-server "$BOOTSTRAP" --command-config /tmp/admin.properties; }
 
 # Prints a line for each broker: ID, "fenced" or "unfenced", number of replicas, number of replicas out of sync.

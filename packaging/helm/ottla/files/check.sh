@@ -2,6 +2,7 @@
 
 # Argo CD runs upgrade hooks before the first installation too.
 if [[ ! -v INSTALLED_POD_CHECKSUM ]]; then exit 0; fi
+write_admin_properties
 
 status=0
 refuse() { echo "error: $*" >&2 && status=1; }

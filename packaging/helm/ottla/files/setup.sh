@@ -1,5 +1,6 @@
 # Runs after each installation and upgrade. It is not a Helm hook, because `helm install --wait` would then wait for
 # Connect and SQL before their users exist.
+write_admin_properties
 
 # Nodes may be starting or restarting. The deadline of the Job limits the attempts.
 retry() { until "$@"; do sleep 2; done; }

@@ -1,6 +1,8 @@
 {{- /* (root, component). It ends with the container's environment, so that callers can add variables. */}}
 {{- define "ottla.jobPod" -}}
 {{- $ := first . -}}
+{{- /* Argo CD runs the check before it creates the Secrets of a first installation. */ -}}
+{{- $optional := eq (last .) "check" -}}
 {{- $secrets := dict -}}
 {{- if $.Values.security.enabled }}
   {{- $_ := set $secrets "tls" $.Values.security.tlsSecret }}
@@ -15,7 +17,7 @@ spec:
   volumes:
     - {name: tmp, emptyDir: {medium: Memory}}
     {{- range $name, $secret := $secrets }}
-    - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}}}
+    - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}{{ if $optional }}, optional: true{{ end }}}}
     {{- end }}
   containers:
     - {{- include "ottla.container" (list $ "admin" (last .)) | nindent 6 }}
