@@ -10,7 +10,7 @@ use ottla_schemas::json::Json;
 
 use crate::config::{Config, ConfigKey, InvalidConfig, Unserved, effect};
 use crate::data::Record;
-use crate::{DataError, History, HistoryTopic, Work};
+use crate::{DataError, Health, History, HistoryTopic, Work};
 
 /// The direction of a connector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +46,16 @@ pub struct SinkRecord {
     pub partition: i32,
     /// Offset.
     pub offset: i64,
+}
+
+/// The topic of consecutive records, before transformations.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Origin {
+    pub topic: Arc<str>,
+    /// `None` if the cluster has no topic IDs.
+    pub topic_id: Option<String>,
+    pub records: usize,
 }
 
 /// The offset of the next record to read, by topic and partition.
@@ -250,6 +260,11 @@ pub trait SourceTask: Debug + Send {
     fn guard(&mut self, guard: Arc<dyn Guard>) {
         let _ = guard;
     }
+    /// The handle through which the task reports its retries. The worker asks for it once.
+    #[doc(hidden)]
+    fn health(&self) -> Health {
+        Health::default()
+    }
     /// The next records, or none after a while. The future may be dropped without losing records.
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>>;
     /// What happens to the transaction with the records of the last poll, for `transaction.boundary=connector`.
@@ -298,6 +313,16 @@ pub trait SinkTask: Debug + Send {
     /// records.
     fn guard(&mut self, guard: Arc<dyn Guard>) {
         let _ = guard;
+    }
+    /// The handle through which the task reports its retries. The worker asks for it once.
+    #[doc(hidden)]
+    fn health(&self) -> Health {
+        Health::default()
+    }
+    /// Reports the topics that the records of the next [`Self::put`] were read from, in the order of the records.
+    #[doc(hidden)]
+    fn origins(&mut self, origins: Vec<Origin>) {
+        let _ = origins;
     }
     /// Takes records. It may keep them until [`Self::flush`].
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>>;

@@ -13,12 +13,14 @@ pub mod connector;
 mod converter;
 pub mod converters;
 pub mod data;
+mod health;
 mod history;
 mod memory;
 mod transformation;
 pub mod transforms;
 
 pub use converter::{Converter, SchemaStore, StoredSchema};
+pub use health::Health;
 pub use history::{History, HistoryTopic};
 pub use memory::MemorySchemaStore;
 pub use transformation::{Predicate, Transformation};

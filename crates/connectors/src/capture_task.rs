@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use ottla_connect_api::connector::{Guard, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::{task, time};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -42,6 +42,8 @@ pub(crate) struct Closed;
 /// Takes the records of the work.
 #[derive(Debug)]
 pub(crate) struct Output {
+    /// Passing on a batch counts as progress. The work reports its retries, and a working but idle connection.
+    pub(crate) health: Health,
     batches: mpsc::Sender<Batch>,
     stored: watch::Receiver<Option<SourceKey>>,
     settled: watch::Receiver<Option<SourceKey>>,
@@ -112,6 +114,7 @@ impl Output {
         self.bytes = 0;
         let Some(last) = self.batch.last() else { return Ok(()) };
         self.last = Some(last.source_offset.clone());
+        self.health.working();
         let next = Vec::with_capacity(self.batch.len());
         let batch = std::mem::replace(&mut self.batch, next);
         self.batches.send(Ok(batch)).await.map_err(|_| Closed)
@@ -180,6 +183,7 @@ pub(crate) type Capture = Work<'static, Result<(), DataError>>;
 
 /// The task of a worker, and the work in the background that reads changes for it.
 pub(crate) struct CaptureTask {
+    health: Health,
     batches: Option<mpsc::Receiver<Batch>>,
     stored: watch::Sender<Option<SourceKey>>,
     settled: watch::Sender<Option<SourceKey>>,
@@ -205,8 +209,9 @@ impl CaptureTask {
         let (sender, batches) = mpsc::channel(WAITING);
         let ((stored, stored_receiver), (settled, settled_receiver)) = (watch::channel(None), watch::channel(None));
         let (needs_user, awaited) = (Arc::<AtomicBool>::default(), Arc::<Mutex<Awaited>>::default());
-        let guard = Arc::default();
+        let (guard, health) = (Arc::default(), Health::default());
         let output = Output {
+            health: health.clone(),
             batches: sender.clone(),
             stored: stored_receiver,
             settled: settled_receiver,
@@ -220,7 +225,7 @@ impl CaptureTask {
             last: None,
         };
         let capture = Some((capture(output), sender));
-        Self { batches: Some(batches), stored, settled, awaited, guard, needs_user, capture, running: None }
+        Self { health, batches: Some(batches), stored, settled, awaited, guard, needs_user, capture, running: None }
     }
 
     fn start(&mut self) {
@@ -236,6 +241,10 @@ impl CaptureTask {
 }
 
 impl SourceTask for CaptureTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn guard(&mut self, guard: Arc<dyn Guard>) {
         // The first one counts: a task has one.
         let _ = self.guard.set(guard);

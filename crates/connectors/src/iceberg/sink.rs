@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_connect_api::connector::{Errant, Guard, Offsets, SinkRecord, SinkTask};
 use ottla_connect_api::data::Value;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 
 use super::catalog::{Catalog, TableName};
@@ -44,6 +44,9 @@ pub(super) struct IcebergTask {
     due: Instant,
     /// Commits that have failed one after the other.
     failures: u32,
+    /// Whether a write or a commit has failed since the last successful commit.
+    has_failed: bool,
+    health: Health,
     errant: Vec<Errant>,
     /// The worker reads these partitions again.
     rewound: Offsets,
@@ -58,6 +61,8 @@ impl IcebergTask {
             tables: BTreeMap::new(),
             positions: BTreeMap::new(),
             failures: 0,
+            has_failed: false,
+            health: Health::default(),
             errant: Vec::new(),
             rewound: Offsets::new(),
         }
@@ -118,6 +123,13 @@ impl IcebergTask {
         }
     }
 
+    /// One failure is not reported as a stall, because the next commit may be minutes away.
+    fn note_failure(&mut self, cause: &DataError) {
+        if std::mem::replace(&mut self.has_failed, true) {
+            self.health.blocked(cause);
+        }
+    }
+
     /// Goes back to what the tables have after a failure that may pass.
     async fn recover(&mut self, failure: Failure) -> Result<(), DataError> {
         let (cause, pause) = match failure {
@@ -125,6 +137,7 @@ impl IcebergTask {
             Failure::Passing(cause) | Failure::RowsLost(cause) => (cause, PAUSE),
             Failure::Overtaken(cause) => (cause, Duration::ZERO),
         };
+        self.note_failure(&cause);
         tracing::warn!("rereading the records since the last commit: {cause}");
         self.reset().await;
         time::sleep(pause).await;
@@ -159,10 +172,12 @@ impl IcebergTask {
             if self.failures >= self.settings.max_failures {
                 return Err(DataError::new(format!("{} consecutive commits failed: {cause}", self.failures)));
             }
+            self.note_failure(&cause);
             tracing::warn!("commit failed and will be retried with the next commit: {cause}");
             return Ok(());
         }
-        self.failures = 0;
+        (self.failures, self.has_failed) = (0, false);
+        self.health.working();
         // The next record of a table finds its newest state.
         self.tables.clear();
         self.positions.values_mut().for_each(|position| position.committed = position.next);
@@ -171,6 +186,10 @@ impl IcebergTask {
 }
 
 impl SinkTask for IcebergTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn guard(&mut self, guard: Arc<dyn Guard>) {
         self.settings.files.guard = Some(guard);
         self.catalog = self.settings.catalog();
@@ -228,6 +247,7 @@ impl SinkTask for IcebergTask {
     /// Files have records of several partitions. If one goes to another task, the others are read again too.
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         Box::pin(async move {
+            self.health.working();
             let is_dirty = |position: &Position| position.committed < position.next;
             if partitions.iter().any(|id| self.positions.get(id).is_some_and(is_dirty)) {
                 self.reset().await;

@@ -5,11 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use ottla_client::{Consumer, ConsumerRecord, Delivery, Error, ErrorCode, Producer, ProducerRecord, TopicPartition};
+use ottla_client::cluster::Topics;
+use ottla_client::{
+    Cluster, Consumer, ConsumerRecord, Delivery, Error, ErrorCode, Producer, ProducerRecord, TopicPartition,
+};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{self, OffsetReader, SourceKey, SourceRecord};
 use ottla_connect_api::data::Record;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
+use ottla_env::task::{self, JoinHandle};
 use ottla_env::time::{self, Instant};
 use ottla_schemas::json::Json;
 
@@ -28,6 +32,8 @@ const MAX_BLOCK: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(30);
 /// The wait after the source could not be read.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The time between checks that the source cluster responds.
+const PROBE_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Reads partitions of the source, and writes down which offsets their records get in the target.
 #[derive(Debug)]
@@ -38,6 +44,27 @@ pub(super) struct SourceTask {
     offsets: Arc<dyn OffsetReader>,
     consumer: Option<Consumer>,
     syncs: Option<Syncs>,
+    health: Health,
+    probe: Option<JoinHandle<()>>,
+}
+
+impl Drop for SourceTask {
+    fn drop(&mut self) {
+        if let Some(probe) = &self.probe {
+            probe.abort();
+        }
+    }
+}
+
+/// Checks that the source cluster responds. A consumer's polls do not distinguish an outage from idle topics.
+async fn probe(cluster: Cluster, health: Health) {
+    loop {
+        match cluster.refresh(Topics::Used, false).await {
+            Ok(_) => health.working(),
+            Err(error) => health.blocked(failed(Side::Source, error)),
+        }
+        time::sleep(PROBE_INTERVAL).await;
+    }
 }
 
 impl SourceTask {
@@ -49,13 +76,23 @@ impl SourceTask {
             assigned.split(',').filter(|name| !name.is_empty()).map(partition).collect::<Result<_, _>>()?;
         let poll_timeout = Duration::from_millis(u64::try_from(config.long(&p::POLL_TIMEOUT)?).unwrap_or_default());
         let syncs = if config.boolean(&p::EMIT_SYNCS)? { Some(Syncs::new(&settings)?) } else { None };
-        Ok(Self { partitions, poll_timeout, offsets, consumer: None, syncs, settings })
+        Ok(Self {
+            partitions,
+            poll_timeout,
+            offsets,
+            consumer: None,
+            syncs,
+            settings,
+            health: Health::default(),
+            probe: None,
+        })
     }
 
     /// Makes the consumer, at the positions after the stored offsets.
     async fn connect(&mut self) -> Result<(), DataError> {
         let config = self.settings.consumer(Side::Source, "replication-consumer")?;
-        let Some(mut consumer) = or_later(Consumer::connect(config).await).await? else { return Ok(()) };
+        let connected = Consumer::connect(config).await.inspect_err(|error| self.health.blocked(error));
+        let Some(mut consumer) = or_later(connected).await? else { return Ok(()) };
         consumer.assign(self.partitions.iter().cloned());
         for tp in &self.partitions {
             let stored = self.offsets.offset(&self.source_partition(&tp.topic, tp.partition)).await?;
@@ -63,6 +100,7 @@ impl SourceTask {
                 consumer.seek(tp, offset.saturating_add(1)).map_err(|e| failed(Side::Source, e))?;
             }
         }
+        self.probe = Some(task::spawn("mirror-probe", probe(consumer.cluster().clone(), self.health.clone())));
         self.consumer = Some(consumer);
         Ok(())
     }
@@ -94,6 +132,10 @@ impl SourceTask {
 }
 
 impl connector::SourceTask for SourceTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         Box::pin(async {
             if let Some(syncs) = &mut self.syncs {

@@ -47,6 +47,7 @@ impl Mosquitto {
             format!("keyfile {}", path("key.pem")),
             "allow_anonymous false".to_owned(),
             format!("password_file {}", path("users")),
+            format!("acl_file {}", path("acl")),
             "persistence true".to_owned(),
             format!("persistence_location {}/", directory.path().display()),
             "max_queued_messages 0".to_owned(),
@@ -57,6 +58,7 @@ impl Mosquitto {
         {
             fs::write_atomically(path(name), text).unwrap();
         }
+        fs::write_atomically(path("acl"), format!("user {USER}\ntopic readwrite #\ntopic deny denied\n")).unwrap();
         let users = Command::new("mosquitto_passwd").args(["-b", "-c", &path("users"), USER, PASSWORD]).output();
         assert!(users.unwrap().status.success(), "mosquitto_passwd makes a user");
         let mut broker = Self { child: None, port, directory };

@@ -27,6 +27,12 @@ pub(crate) async fn produce_all(bootstrap: &str, topic: &str, records: impl Iter
     }
 }
 
+/// Deletes a topic, and creates it with one partition.
+pub(crate) async fn recreate(node: &Node, topic: &str) {
+    node.admin().await.delete_topics(&[topic.to_owned()]).await.unwrap().remove(topic).unwrap().unwrap();
+    node.create(topic, 1).await;
+}
+
 /// A standalone worker for JSON without schemas.
 pub(crate) struct RestWorker(Worker);
 
@@ -56,7 +62,7 @@ impl RestWorker {
         assert!(answer.status < 300, "{}", answer.text);
     }
 
-    async fn task(&self, name: &str) -> Value {
+    pub(crate) async fn task(&self, name: &str) -> Value {
         get(self.0.address(), &format!("/connectors/{name}/status")).await.body["tasks"][0].clone()
     }
 

@@ -207,6 +207,15 @@ pub(crate) const RESTART_DELAY_MAX: ConfigKey = key(
     Importance::Low,
     "The maximum delay before a restart, in milliseconds. A run that lasts longer than this resets the delay. (Specific to Ottla.)",
 );
+/// `ottla.task.stall.timeout.ms`.
+pub(crate) const STALL_TIMEOUT: ConfigKey = key(
+    "ottla.task.stall.timeout.ms",
+    ConfigType::Long,
+    Some("60000"),
+    Valid::AtLeast(0),
+    Importance::Low,
+    "How long a task may retry without progress before its state is FAILED, in milliseconds. A write that has not returned gets five times as long. The task keeps trying. 0 disables the check. (Specific to Ottla.)",
+);
 /// Those of every connector.
 const ALL: &[Common] = &[
     Common { key: NAME, place: Place { group: "Common", order: 1, width: "MEDIUM", title: "Connector name" } },
@@ -261,6 +270,10 @@ const ALL: &[Common] = &[
     Common {
         key: RESTART_DELAY_MAX,
         place: Place { group: "Restarts", order: 3, width: "MEDIUM", title: "Maximum Delay" },
+    },
+    Common {
+        key: STALL_TIMEOUT,
+        place: Place { group: "Restarts", order: 4, width: "MEDIUM", title: "Stall Timeout" },
     },
 ];
 /// Those of sink connectors.

@@ -13,7 +13,7 @@ use super::{Call, Ready};
 use crate::runtime::config::group_of;
 use crate::runtime::fault::Fault;
 use crate::runtime::offsets::SourceOffsets;
-use crate::runtime::state::{Target, UnitState};
+use crate::runtime::state::Target;
 use crate::runtime::units::fence;
 
 #[derive(Deserialize)]
@@ -37,7 +37,7 @@ pub(super) async fn answer(ready: &Ready, call: &Call<'_>, name: &str) -> Result
     let direction = context.plugins.of(config)?.direction();
     let is_change = matches!(call.method.as_str(), "PATCH" | "DELETE");
     // The worker of a task removes its status when the task has ended.
-    let runs = state.task_statuses(name).any(|(_, task)| matches!(task.state, UnitState::Running | UnitState::Paused));
+    let runs = state.task_statuses(name).any(|(_, task)| task.is_active());
     if is_change && (connector.target != Target::Stopped || !connector.tasks.is_empty() || runs) {
         let cause = format!(
             "Connectors must be in the STOPPED state before their offsets can be modified: PUT /connectors/{name}/stop"

@@ -63,6 +63,17 @@ pub(crate) struct Status {
     pub(crate) failures: Option<Failed>,
 }
 
+impl Status {
+    /// The start of the trace of a task that is reported as failed, but keeps trying.
+    pub(crate) const STALLED: &str = "the task is making no progress";
+
+    /// Whether the unit can still write records or offsets.
+    pub(crate) fn is_active(&self) -> bool {
+        matches!(self.state, UnitState::Running | UnitState::Paused)
+            || self.trace.as_ref().is_some_and(|trace| trace.starts_with(Self::STALLED))
+    }
+}
+
 /// The failures in a row of a connector or task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failed {

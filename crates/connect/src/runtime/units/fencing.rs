@@ -118,9 +118,8 @@ pub(crate) async fn fence(context: &Context, name: &Arc<str>, connector: &Config
 
 /// Waits a while until the earlier tasks have committed what they have.
 async fn wait_for_end(context: &Context, name: &str) {
-    let runs = |state: UnitState| matches!(state, UnitState::Running | UnitState::Paused);
     let mut state = context.journal.subscribe();
-    let ended = state.wait_for(|state| !state.task_statuses(name).any(|(_, status)| runs(status.state)));
+    let ended = state.wait_for(|state| !state.task_statuses(name).any(|(_, status)| status.is_active()));
     let _ = time::timeout(context.config.shutdown_timeout, ended).await;
 }
 

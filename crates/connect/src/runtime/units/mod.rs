@@ -12,10 +12,12 @@ mod halt;
 mod pipeline;
 mod sink;
 mod source;
+mod stall;
 mod topics;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use ottla_config::secrets::Secrets;
@@ -26,12 +28,14 @@ use tokio::sync::watch;
 
 use super::access;
 use super::context::Context;
+use super::definitions::STALL_TIMEOUT;
 use super::failures::Restarts;
 use super::plan::Spec;
 use super::secrets;
 use super::state::{Target, Unit, UnitState};
 pub(crate) use fencing::fence;
 use halt::Halt;
+use stall::Stalls;
 
 /// What the herder wants of a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,8 +110,18 @@ async fn run_once(
     let (references, task) = (task, context.providers.resolve(task).await?);
     access::check_references(context, &spec.connector, references, &task).await.map_err(Halt::lasting)?;
     let (guard, configs) = (access::guard(context, &spec.connector, plugin.files(&task)), (&connector, &task));
-    match plugin.direction() {
-        Direction::Source => source::run(context, unit, plugin, configs, guard, spec.generation, wishes).await,
-        Direction::Sink => sink::run(context, unit, plugin, configs, guard, wishes).await,
+    let (stalls, timeout) = (Stalls::default(), Duration::from_millis(connector.long(&STALL_TIMEOUT)?.unsigned_abs()));
+    let watching = stalls.watch(context, unit, timeout, secrets, wishes.clone());
+    let running = Box::pin(async {
+        let checks = (guard, &stalls);
+        match plugin.direction() {
+            Direction::Source => source::run(context, unit, plugin, configs, checks, spec.generation, wishes).await,
+            Direction::Sink => sink::run(context, unit, plugin, configs, checks, wishes).await,
+        }
+    });
+    tokio::select! {
+        biased;
+        outcome = running => outcome,
+        never = watching, if !timeout.is_zero() => match never {},
     }
 }

@@ -1,6 +1,8 @@
 //! A task of a sink connector: reads topics as a member of the connector's group, and commits the offsets of what is
 //! written.
 
+mod topic_ids;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +22,11 @@ use super::Wish;
 use super::errors::{Errors, Failure, Stage};
 use super::halt::Halt;
 use super::pipeline::Pipeline;
+use super::stall::Stalls;
 use crate::runtime::context::Context;
 use crate::runtime::definitions::{TOPICS, TOPICS_REGEX};
 use crate::runtime::state::{Target, Unit, UnitState};
+use topic_ids::TopicIds;
 
 /// One wait for records.
 const POLL: Duration = Duration::from_secs(1);
@@ -35,6 +39,7 @@ type Revocation = (Offsets, oneshot::Sender<Offsets>);
 struct Sink<'c> {
     context: &'c Context,
     unit: &'c Unit,
+    stalls: &'c Stalls,
     pipeline: Pipeline,
     errors: Errors,
     consumer: Consumer,
@@ -43,6 +48,7 @@ struct Sink<'c> {
     /// Whether records were put since the last commit.
     is_dirty: bool,
     topics: BTreeSet<Arc<str>>,
+    topic_ids: TopicIds,
     /// The records that the task may still refuse.
     unjudged: VecDeque<ConsumerRecord>,
     /// What the group has of the task's own offsets.
@@ -68,7 +74,7 @@ pub(super) async fn run(
     unit: &Unit,
     plugin: &'static dyn Plugin,
     (connector, config): (&Config, &Config),
-    guard: Arc<dyn Guard>,
+    (guard, stalls): (Arc<dyn Guard>, &Stalls),
     mut wishes: watch::Receiver<Wish>,
 ) -> Result<(), Halt> {
     let consumer = context.config.consumer(&unit.connector, connector, &format!("connector-consumer-{unit}"));
@@ -99,6 +105,7 @@ pub(super) async fn run(
     let mut sink = Sink {
         context,
         unit,
+        stalls,
         pipeline: Pipeline::new(context, connector).map_err(Halt::lasting)?,
         errors,
         consumer,
@@ -106,11 +113,13 @@ pub(super) async fn run(
         class: plugin.class(),
         is_dirty: false,
         topics: BTreeSet::new(),
+        topic_ids: TopicIds::default(),
         unjudged: VecDeque::new(),
         committed: Offsets::new(),
         gone,
     };
     sink.task.guard(guard);
+    stalls.retries.get_or_init(|| sink.task.health());
     let outcome = sink.follow(&mut wishes, &mut revocations).await;
     let committed = if outcome.is_ok() { sink.commit().await } else { Ok(()) };
     sink.close(sink.consumer.assignment()).await;
@@ -202,8 +211,32 @@ impl Sink<'_> {
         Ok(())
     }
 
-    async fn put(&mut self, records: Vec<ConsumerRecord>) -> Result<(), Halt> {
+    /// Discards the positions in recreated topics, which would skip their first records. Returns these topics.
+    async fn rewind_recreated(&mut self) -> Result<Vec<Arc<str>>, Halt> {
+        let recreated = self.topic_ids.update(self.consumer.cluster().view(), |topic| self.topics.contains(topic));
+        for topic in &recreated {
+            let partitions: Vec<_> = self.consumer.assignment().into_iter().filter(|tp| tp.topic == *topic).collect();
+            if partitions.is_empty() {
+                continue;
+            }
+            tracing::warn!(unit = %self.unit, %topic, "the topic ID has changed; resetting the task's positions");
+            // After a failover to a copy of the cluster, the group has offsets in the new topic.
+            let committed = self.consumer.committed(&partitions).await.map_err(failed)?;
+            for partition in &partitions {
+                let moved = match committed.get(partition) {
+                    Some(committed) => self.consumer.seek(partition, committed.offset),
+                    None => self.consumer.seek_to_beginning(partition),
+                };
+                moved.map_err(failed)?;
+            }
+        }
+        Ok(recreated)
+    }
+
+    async fn put(&mut self, mut records: Vec<ConsumerRecord>) -> Result<(), Halt> {
         self.close_lost().await;
+        let recreated = self.rewind_recreated().await?;
+        records.retain(|record| !recreated.contains(&record.topic));
         self.is_dirty |= !records.is_empty();
         self.errors.counters.read.add(records.len() as u64);
         let keeps_offsets = self.task.offsets().is_some();
@@ -233,7 +266,8 @@ impl Sink<'_> {
             return Ok(());
         }
         let count = converted.len() as u64;
-        self.task.put(converted).await?;
+        self.task.origins(self.topic_ids.origins(self.unjudged.range(self.unjudged.len() - converted.len()..)));
+        self.stalls.write(self.task.put(converted)).await?;
         self.errors.counters.written.add(count);
         self.judge().await
     }
@@ -278,7 +312,7 @@ impl Sink<'_> {
     async fn flush(&mut self) -> Result<(), Halt> {
         self.close_lost().await;
         if self.is_dirty {
-            self.task.flush().await?;
+            self.stalls.write(self.task.flush()).await?;
             self.judge().await?;
         }
         Ok(())
@@ -313,6 +347,7 @@ impl Sink<'_> {
     /// Writes what the task has kept, and commits the offsets after it.
     async fn commit(&mut self) -> Result<(), Halt> {
         self.flush().await?;
+        self.rewind_recreated().await?;
         let is_dirty = std::mem::take(&mut self.is_dirty);
         match self.offsets() {
             None if !is_dirty => Ok(()),
@@ -335,7 +370,7 @@ impl Sink<'_> {
         self.close_lost().await;
         let offsets = self.offsets().unwrap_or_default();
         if self.commit_own(offsets).await? {
-            self.task.committed().await?;
+            self.stalls.write(self.task.committed()).await?;
             self.judge().await?;
         }
         Ok(())

@@ -20,6 +20,7 @@ use super::Wish;
 use super::errors::{Errors, Failure, Stage};
 use super::halt::{Halt, is_of_record};
 use super::pipeline::{Encoded, Pipeline};
+use super::stall::Stalls;
 use super::topics::Topics;
 use crate::runtime::context::Context;
 use crate::runtime::counters::TaskCounters;
@@ -32,6 +33,7 @@ const MAX_UNACKNOWLEDGED: usize = 64;
 /// Parts of the time in which a task must end. It waits for brokers during one part to send, during another for
 /// acknowledgments, and stores positions in the last.
 const PARTS: u32 = 3;
+const UNACKNOWLEDGED: &str = "the brokers are not acknowledging its records";
 
 /// A record that was polled, with those before it that share its delivery.
 struct Sent {
@@ -48,6 +50,7 @@ type Acknowledged = Result<Vec<(SourceKey, SourceKey, Option<i64>)>, Failure>;
 struct Source<'c> {
     context: &'c Context,
     unit: &'c Unit,
+    stalls: &'c Stalls,
     pipeline: Pipeline,
     errors: Errors,
     producer: Producer,
@@ -66,7 +69,7 @@ pub(super) async fn run(
     unit: &Unit,
     plugin: &'static dyn Plugin,
     (connector, config): (&Config, &Config),
-    guard: Arc<dyn Guard>,
+    (guard, stalls): (Arc<dyn Guard>, &Stalls),
     generation: u64,
     mut wishes: watch::Receiver<Wish>,
 ) -> Result<(), Halt> {
@@ -92,6 +95,7 @@ pub(super) async fn run(
     let mut source = Source {
         context,
         unit,
+        stalls,
         pipeline: Pipeline::new(context, connector).map_err(Halt::lasting)?,
         errors: Errors::new(unit, connector)?.with_counters(context.counters.of(unit, true)),
         topics: Topics::new(context, connector).map_err(Halt::lasting)?,
@@ -104,6 +108,7 @@ pub(super) async fn run(
     };
     let mut task = plugin.source_task(config.clone(), offsets).map_err(Halt::lasting)?;
     task.guard(guard);
+    stalls.retries.get_or_init(|| task.health());
     let outcome = source.follow(&mut *task, &mut wishes).await;
     // What is acknowledged is stored also when the task fails, unless it has a transaction.
     let stored = match &source.transactions {
@@ -137,6 +142,11 @@ impl Source<'_> {
                 Wish::End | Wish::Be(Target::Stopped) => return Ok(()),
             }
             loop {
+                if self.sent.is_empty() {
+                    self.stalls.pending.working();
+                } else {
+                    self.stalls.pending.blocked(UNACKNOWLEDGED);
+                }
                 let is_full = self.sent.len() >= MAX_UNACKNOWLEDGED;
                 // Storing drops a poll that may take longer than the interval.
                 let is_open = self.transactions.as_ref().is_some_and(|transactions| transactions.is_open);
@@ -179,6 +189,7 @@ impl Source<'_> {
     /// Sends the records of a poll. A task that shall end gives up if the brokers do not take them: its next run polls
     /// them again.
     async fn send_in_time(&mut self, records: Vec<SourceRecord>, wishes: &watch::Receiver<Wish>) -> Result<(), Halt> {
+        self.stalls.pending.blocked(UNACKNOWLEDGED);
         let late = late(wishes.clone(), self.patience());
         tokio::select! {
             biased;
@@ -260,6 +271,7 @@ impl Source<'_> {
             self.sent = FuturesOrdered::new();
             failure.halt()
         })?;
+        self.stalls.pending.working();
         for (partition, position, offset) in records {
             if let Some(offset) = offset {
                 task.written(&partition, &position, offset);

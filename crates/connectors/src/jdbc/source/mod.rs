@@ -14,7 +14,7 @@ use futures_util::StreamExt as _;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::task::{self, JoinHandle};
 use ottla_env::time;
 
@@ -61,6 +61,7 @@ pub(super) struct JdbcSourceTask {
     running: Option<Running>,
     /// Records for the next poll.
     ready: Vec<SourceRecord>,
+    health: Health,
 }
 
 impl Drop for JdbcSourceTask {
@@ -72,6 +73,10 @@ impl Drop for JdbcSourceTask {
 }
 
 impl SourceTask for JdbcSourceTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         Box::pin(async {
             if self.running.is_none() && !self.start().await? {
@@ -107,7 +112,16 @@ impl JdbcSourceTask {
         let settings = Settings::new(config)?;
         let idle = readers(config, &settings)?;
         let settings = Arc::new(settings);
-        Ok(Self { settings, offsets, database: None, idle, starting: None, running: None, ready: Vec::new() })
+        Ok(Self {
+            settings,
+            offsets,
+            database: None,
+            idle,
+            starting: None,
+            running: None,
+            ready: Vec::new(),
+            health: Health::default(),
+        })
     }
 
     /// Runs the query that is due first. Returns false after a while if none is.
@@ -145,6 +159,7 @@ impl JdbcSourceTask {
         if !error.is_passing {
             return Err(error.into());
         }
+        self.health.blocked(&error);
         tracing::warn!(%error, "database query failed; will retry");
         self.rest(reader, self.settings.access.backoff);
         Ok(())
@@ -162,6 +177,7 @@ impl JdbcSourceTask {
             // A poll that is dropped here has lost no row.
             let error = match running.selected.rows.next().await.transpose() {
                 Ok(row) => {
+                    self.health.working();
                     let is_last = row.is_none();
                     self.ready.extend(running.take(&self.settings, row)?);
                     if !is_last {

@@ -67,6 +67,8 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
         let mut sink = Sink {
             context: &context,
             unit: &unit,
+            stalls: &Stalls::default(),
+            topic_ids: TopicIds::default(),
             pipeline: Pipeline::new(&context, &connector).unwrap(),
             errors: Errors::new(&unit, &connector).unwrap(),
             consumer: Consumer::with_cluster(

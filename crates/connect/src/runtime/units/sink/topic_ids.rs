@@ -1,0 +1,47 @@
+//! [`TopicIds`]: detects that a topic of a sink was deleted and created again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_client::cluster::ClusterView;
+use ottla_client::{ConsumerRecord, Uuid};
+use ottla_connect_api::connector::Origin;
+
+/// The IDs of the topics that a consumer knows.
+#[derive(Debug, Default)]
+pub(super) struct TopicIds {
+    view: Option<Arc<ClusterView>>,
+    ids: BTreeMap<Arc<str>, Uuid>,
+}
+
+impl TopicIds {
+    /// Returns the topics whose IDs have changed. A deleted topic is remembered only if `was_read` is true for it.
+    pub(super) fn update(&mut self, view: Arc<ClusterView>, was_read: impl Fn(&str) -> bool) -> Vec<Arc<str>> {
+        if self.view.as_ref().is_some_and(|known| Arc::ptr_eq(known, &view)) {
+            return Vec::new();
+        }
+        self.ids.retain(|name, _| view.topic(name).is_some() || was_read(name));
+        let mut recreated = Vec::new();
+        for topic in view.topics.values().filter(|topic| !topic.id.is_zero()) {
+            if self.ids.insert(Arc::clone(&topic.name), topic.id).is_some_and(|old| old != topic.id) {
+                recreated.push(Arc::clone(&topic.name));
+            }
+        }
+        self.view = Some(view);
+        recreated
+    }
+
+    pub(super) fn origins<'r>(&self, records: impl Iterator<Item = &'r ConsumerRecord>) -> Vec<Origin> {
+        let mut origins: Vec<Origin> = Vec::new();
+        for ConsumerRecord { topic, .. } in records {
+            match origins.last_mut() {
+                Some(last) if last.topic == *topic => last.records += 1,
+                _ => {
+                    let topic_id = self.ids.get(topic).map(ToString::to_string);
+                    origins.push(Origin { topic: Arc::clone(topic), topic_id, records: 1 });
+                }
+            }
+        }
+        origins
+    }
+}

@@ -1,0 +1,109 @@
+//! [`Stalls`]: reports a task as failed while it makes no progress.
+//!
+//! Monitoring tools know only Kafka's states, so no other state would be noticed. The task is not restarted, because it
+//! would lose its backoff, and possibly a subscription that the source cannot replay.
+
+use std::convert::Infallible;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use ottla_config::secrets::Secrets;
+use ottla_connect_api::Health;
+use ottla_env::time::{self, Instant};
+use tokio::sync::watch;
+
+use super::Wish;
+use crate::runtime::context::Context;
+use crate::runtime::state::{Status, Target, Unit, UnitState};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A pending write may only be slow, so its timeout is this many times longer.
+const PENDING_FACTOR: u32 = 5;
+
+/// What can keep a task from making progress.
+#[derive(Debug, Default)]
+pub(super) struct Stalls {
+    /// The retries that the task reports, once it exists.
+    pub(super) retries: OnceLock<Health>,
+    /// The write that the worker is waiting for.
+    pub(super) pending: Health,
+}
+
+/// The sequence number of an outage, and when it was first seen.
+#[derive(Debug, Default)]
+struct Timer(Option<(u64, Instant)>);
+
+impl Timer {
+    /// The cause of an outage that has lasted for the timeout.
+    fn expired(&mut self, health: &Health, timeout: Duration, now: Instant) -> Option<String> {
+        let (outage, cause) = health.outage()?;
+        self.0.take_if(|(known, _)| *known != outage);
+        let (_, since) = self.0.get_or_insert((outage, now));
+        (now.saturating_duration_since(*since) >= timeout).then_some(cause)
+    }
+}
+
+impl Stalls {
+    /// Waits for a write to the target system of a sink.
+    pub(super) async fn write<T>(&self, write: impl Future<Output = T>) -> T {
+        self.pending.blocked("a write to the target system has not completed");
+        let outcome = write.await;
+        self.pending.working();
+        outcome
+    }
+
+    /// Updates the status of a task when a stall begins or ends.
+    pub(super) async fn watch(
+        &self,
+        context: &Context,
+        unit: &Unit,
+        timeout: Duration,
+        secrets: &Secrets,
+        mut wishes: watch::Receiver<Wish>,
+    ) -> Infallible {
+        let (mut retries, mut pending, mut is_reported) = <(Timer, Timer, bool)>::default();
+        loop {
+            time::sleep(CHECK_INTERVAL).await;
+            let has_changed = wishes.has_changed().unwrap_or(true);
+            if *wishes.borrow_and_update() != Wish::Be(Target::Started) || has_changed {
+                // The task reports its own state when it is paused or resumed.
+                (retries, pending, is_reported) = Default::default();
+                continue;
+            }
+            let now = Instant::now();
+            let cause = self.retries.get().and_then(|health| retries.expired(health, timeout, now));
+            let cause = cause.or(pending.expired(&self.pending, timeout.saturating_mul(PENDING_FACTOR), now));
+            match (std::mem::replace(&mut is_reported, cause.is_some()), cause) {
+                (false, Some(cause)) => {
+                    let cause = secrets.redact(&cause);
+                    tracing::error!(%unit, cause, "task is making no progress");
+                    let trace = format!("{}, and keeps trying: {cause}", Status::STALLED);
+                    context.report(unit, UnitState::Failed, Some(trace)).await;
+                }
+                (true, None) => {
+                    tracing::info!(%unit, "task is making progress again");
+                    context.report(unit, UnitState::Running, None).await;
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_between_two_checks_restarts_the_timeout() {
+        let (health, mut timer, start) = (Health::default(), Timer::default(), Instant::now());
+        let mut check = |seconds| timer.expired(&health, Duration::from_secs(10), start + Duration::from_secs(seconds));
+        health.blocked("first");
+        assert_eq!(check(0), None);
+        health.blocked("second");
+        assert_eq!(check(10).as_deref(), Some("second"));
+        health.working();
+        health.blocked("third");
+        assert_eq!(check(20), None);
+    }
+}
