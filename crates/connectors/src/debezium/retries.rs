@@ -28,6 +28,7 @@ impl Retries {
         if !is_passing || common.max_retries.is_some_and(|most| self.0 > most) {
             return Err(error);
         }
+        output.health.blocked(&error);
         tracing::warn!(%error, retries = self.0, "change capture will restart after a delay");
         tokio::select! {
             () = output.closed() => Ok(false),

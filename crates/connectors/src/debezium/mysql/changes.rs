@@ -120,6 +120,7 @@ impl<'c> Changes<'c> {
             silent_at = None;
             let event = event.ok_or_else(silent)??;
             self.event(log, &event).await?;
+            self.records.output.health.working();
             self.records.pass(|| self.tracker.position()).await?;
             self.beat().await?;
         }
@@ -211,6 +212,7 @@ impl<'c> Changes<'c> {
 
     async fn begin(&mut self, thread: Option<u32>) -> Result<(), Halt> {
         self.tracker.begin();
+        self.last.xa.has_changes = false;
         self.thread = thread;
         if self.settings.common.has_transactions {
             let mut position = self.tracker.position();
@@ -243,6 +245,7 @@ impl<'c> Changes<'c> {
             }
             _ => {
                 let (database, sql) = (query.schema(), query.query());
+                self.last.xa.check(&sql);
                 let told = self.known.run(self.server, (&database, &sql), &self.tracker.after()).await?;
                 // Such as a savepoint, or the table that CREATE TABLE ... SELECT fills.
                 if self.tracker.is_open {
@@ -297,6 +300,7 @@ impl<'c> Changes<'c> {
         let map =
             map.ok_or_else(|| Halt::Log("the binary log contains row events without a table map event".to_owned()))?;
         let Some(table) = self.table(&rows, map).await? else { return Ok(()) };
+        self.last.xa.has_changes = true;
         let mut place = self.place(0);
         for (row, number) in rows.rows(map).zip(0_u64..) {
             let (before, after) = row?;

@@ -21,6 +21,7 @@ use super::snapshot::captured;
 use super::table::Table;
 use super::tracker::Tracker;
 use super::watermark;
+use super::xa::Xa;
 use crate::database::mysql::{self, InUse};
 
 /// What the next chunk needs, too.
@@ -30,11 +31,12 @@ pub(super) struct Last {
     charsets: Charsets,
     /// The table that was read last, with its columns at that time.
     table: Option<(Declaration, Arc<Table>)>,
+    pub(super) xa: Xa,
 }
 
 impl Default for Last {
     fn default() -> Self {
-        Self { connection: InUse(None), charsets: Charsets::default(), table: None }
+        Self { connection: InUse(None), charsets: Charsets::default(), table: None, xa: Xa::default() }
     }
 }
 
@@ -120,6 +122,7 @@ impl Tables for Chunks<'_> {
     }
 
     async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, Halt> {
+        self.last.xa.snapshots += 1;
         let rows: Vec<Row> = self.connection().await?.exec(sql, ()).await?;
         let Some((declaration, _)) = &self.last.table else { return Ok(Vec::new()) };
         let place = |column: &KeyColumn| {

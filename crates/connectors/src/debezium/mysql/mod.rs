@@ -46,6 +46,7 @@ mod tables;
 mod tracker;
 mod value;
 mod watermark;
+mod xa;
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use super::super::records::Position as _;
 use super::super::signals::{Signal, Step, Tables as _};
 use super::super::source::Marker;
 use super::changes::Changes;
-use super::chunks::{Chunks, Last};
+use super::chunks::Chunks;
 use super::halt::Halt;
 use super::place::Place;
 use super::snapshot;
@@ -22,6 +22,7 @@ impl Changes<'_> {
             Step::Done => {}
             Step::Emit => self.emit().await?,
             Step::ReadAlone(ids, request) => {
+                self.last.xa.snapshots += 1;
                 let position = self.tracker.position();
                 let read = snapshot::read_alone(server, &ids, &request, self.records, position, settings).await;
                 if let Err(halt) = read {
@@ -43,7 +44,8 @@ impl Changes<'_> {
         let progress = self.snapshots.progress();
         if progress.tables.is_empty() {
             // Nobody needs its connection for a while.
-            self.last = Last::default();
+            let last = std::mem::take(&mut self.last);
+            self.last.xa = last.xa;
         }
         self.tracker.change(|position| position.snapshots = progress);
     }

@@ -129,6 +129,7 @@ impl<'c> Changes<'c> {
         if self.is_in_transaction {
             return Ok(());
         }
+        self.records.output.health.working();
         self.idle = self.idle.max(lsn);
         self.position.pass(lsn);
         self.snapshots.expect_watermark();
