@@ -321,3 +321,30 @@ fn users_log_in_with_old_and_new_passwords() {
         }
     });
 }
+
+#[test]
+#[ignore = "deep: starts MongoDB"]
+fn a_scan_that_outlasts_the_timeout_is_reported_and_completes() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(server) = MongoDb::start().await else { return };
+        let mut client = client(&server);
+        insert(&mut client, 0..1).await;
+        let slow = r#"[{"$match": {"$expr": {"$function": {"lang": "js", "args": ["$documentKey._id"],
+            "body": "function(id) { sleep(3000); return true; }"}}}}]"#;
+        let access = server.access("", &format!("{PATIENT}&socketTimeoutMS=1000"));
+        let own: Vec<_> =
+            access.iter().map(|(name, value)| (*name, value.as_str())).chain([("pipeline", slow)]).collect();
+        let mut task = source(&server, &own, None);
+        task.poll().await.unwrap();
+        insert(&mut client, 1..2).await;
+        let health = task.health();
+        let reported = async {
+            while health.outage().is_none() {
+                ottla_env::time::sleep(std::time::Duration::from_millis(20)).await;
+            }
+        };
+        let both = async { tokio::join!(polled(&mut *task, 1), reported).0 };
+        let (records, _) = ottla_env::time::timeout(std::time::Duration::from_mins(2), both).await.unwrap();
+        assert_eq!(keys(&records), ids(1..2));
+    });
+}

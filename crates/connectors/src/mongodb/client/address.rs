@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mongodb::options::{
-    AuthMechanism, ClientOptions, Credential, ReadPreference, ServerAddress, ServerApi, ServerApiVersion,
+    AuthMechanism, ClientOptions, Credential, ReadPreference, ReadPreferenceOptions, ServerAddress, ServerApi,
+    ServerApiVersion,
 };
 use ottla_connect_api::config::{Config, InvalidConfig};
 use ottla_security::ssl::SslConfig;
@@ -28,6 +29,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 const NO_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
 /// The driver needs time for its first connections, also with `serverSelectionTimeoutMS=0`.
 const MIN_SELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The lowest `maxStalenessSeconds` that drivers allow.
+const MIN_STALENESS_SECONDS: u32 = 90;
 /// The database of users that the servers do not keep themselves.
 const EXTERNAL: &str = "$external";
 
@@ -219,11 +222,20 @@ impl Address {
                 Ok::<_, String>((name.to_ascii_lowercase(), decoded(value)?))
             })
             .collect::<Result<_, _>>()?;
-        // What a certificate must have counts only with TLS, wherever that stands.
-        options.sort_by_key(|(name, _)| !["tls", "ssl"].contains(&name.as_str()));
+        // Other options refine TLS and the read preference, and timeoutMS overrides socketTimeoutMS.
+        options
+            .sort_by_key(|(name, _)| (!["tls", "ssl", "readpreference"].contains(&name.as_str()), name == "timeoutms"));
         options.iter().try_for_each(|(name, value)| address.set(name, value))?;
         if address.options.direct_connection == Some(true) && (is_srv || address.hosts.len() > 1) {
             return Err("directConnection=true requires exactly one host".to_owned());
+        }
+        let ClientOptions { load_balanced, direct_connection, repl_set_name, .. } = &address.options;
+        if *load_balanced == Some(true)
+            && (address.hosts.len() > 1 || *direct_connection == Some(true) || repl_set_name.is_some())
+        {
+            return Err(
+                "loadBalanced=true requires exactly one host, without replicaSet or directConnection".to_owned()
+            );
         }
         if is_srv {
             if hosts.contains([',', ':']) {
@@ -248,9 +260,10 @@ impl Address {
             options = ClientOptions::parse(uri).await?;
             source = options.credential.take().and_then(|credential| credential.source).unwrap_or(source);
             options.repl_set_name = self.options.repl_set_name.clone().or(options.repl_set_name);
+            options.load_balanced = self.options.load_balanced.or(options.load_balanced);
             options.app_name.clone_from(&self.options.app_name);
             options.server_api.clone_from(&self.options.server_api);
-        } else if self.hosts.len() == 1 && options.repl_set_name.is_none() {
+        } else if self.hosts.len() == 1 && options.repl_set_name.is_none() && options.load_balanced != Some(true) {
             // As in the Java driver, which keeps tunnels and forwarded ports working.
             options.direct_connection.get_or_insert(true);
         }
@@ -319,6 +332,18 @@ impl Address {
                     _ => return Err(wrong()),
                 }
             }
+            "readpreferencetags" => {
+                let pair = |tag: &str| tag.split_once(':').map(|(name, value)| (name.to_owned(), value.to_owned()));
+                let tags = value.split_terminator(',').map(pair).collect::<Option<_>>().ok_or_else(wrong)?;
+                self.preference_options(name)?.tag_sets.get_or_insert_default().push(tags);
+            }
+            "maxstalenessseconds" if value == "-1" => {}
+            "maxstalenessseconds" if number()? < MIN_STALENESS_SECONDS => {
+                return Err(format!("{}: the minimum is {MIN_STALENESS_SECONDS}", wrong()));
+            }
+            "maxstalenessseconds" => {
+                self.preference_options(name)?.max_staleness = Some(Duration::from_secs(number()?.into()))
+            }
             "readconcernlevel" => self.read_concern = Some(value.to_owned()),
             "w" => match value.parse::<i32>() {
                 Ok(0) => return Err("w=0 would lose writes that fail: remove it".to_owned()),
@@ -329,7 +354,7 @@ impl Address {
             "wtimeoutms" => self.write_concern.set("wtimeout", i64::from(number()?)),
             "appname" => self.options.app_name = Some(value.to_owned()),
             "connecttimeoutms" => self.connect_timeout = if number()? == 0 { NO_TIMEOUT } else { time()? },
-            "sockettimeoutms" => self.socket_timeout = Some(time()?).filter(|timeout| !timeout.is_zero()),
+            "sockettimeoutms" | "timeoutms" => self.socket_timeout = Some(time()?).filter(|timeout| !timeout.is_zero()),
             "serverselectiontimeoutms" => self.patience = time()?,
             "retrywrites" => self.retries_writes = boolean()?,
             // Accepted without effect: a task runs one command at a time, with the defaults of the driver.
@@ -346,10 +371,20 @@ impl Address {
             | "compressors"
             | "zlibcompressionlevel"
             | "uuidrepresentation" => {}
-            "loadbalanced" if !boolean()? => {}
+            "loadbalanced" => self.options.load_balanced = Some(boolean()?),
             _ => return Err(format!("the option {name} is not supported: remove it")),
         }
         Ok(())
+    }
+
+    fn preference_options(&mut self, name: &str) -> Result<&mut ReadPreferenceOptions, String> {
+        match &mut self.preference {
+            ReadPreference::PrimaryPreferred { options }
+            | ReadPreference::Secondary { options }
+            | ReadPreference::SecondaryPreferred { options }
+            | ReadPreference::Nearest { options } => Ok(options.get_or_insert_default()),
+            _ => Err(format!("the option {name} requires a readPreference other than primary")),
+        }
     }
 
     /// Asks for less of a certificate, if the connection has TLS.
@@ -394,6 +429,19 @@ mod tests {
     }
 
     #[test]
+    fn options_refine_each_other_in_any_order() {
+        let text = "mongodb://a/?readPreferenceTags=dc:ny,use:bi&readPreferenceTags=&maxStalenessSeconds=90\
+                    &readPreference=secondary&timeoutMS=7&socketTimeoutMS=9&loadBalanced=true";
+        let mut address = Address::parse(text).unwrap();
+        assert_eq!(address.write_timeout(), Duration::from_millis(7));
+        let ReadPreferenceOptions { tag_sets, max_staleness, .. } = address.preference_options("").unwrap().clone();
+        let tags = tag_sets.unwrap();
+        assert_eq!((&*tags[0]["use"], tags[1].len(), max_staleness), ("bi", 0, Some(Duration::from_secs(90))));
+        let options = Runtime::new(1).unwrap().block_on(address.resolve()).unwrap();
+        assert_eq!((options.load_balanced, options.direct_connection), (Some(true), None));
+    }
+
+    #[test]
     fn what_is_not_served_is_refused_by_name() {
         for (text, cause) in [
             ("http://a", "mongodb://"),
@@ -405,6 +453,8 @@ mod tests {
             ("mongodb://a/?readPreferenceTags=dc:ny", "readpreferencetags"),
             ("mongodb://a/?authMechanism=GSSAPI", "SCRAM-SHA-256"),
             ("mongodb://a/?tls=yes", "tls"),
+            ("mongodb://a,b/?loadBalanced=true", "one host"),
+            ("mongodb://a/?readPreference=nearest&maxStalenessSeconds=5", "90"),
             ("mongodb://a/?w=0", "w=0"),
             ("mongodb://a,b/?directConnection=true", "one host"),
         ] {

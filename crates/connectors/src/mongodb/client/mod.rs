@@ -29,7 +29,7 @@ use super::bson::{Bson, Document};
 
 /// The wait before a retry.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Time for the reply of a change stream, in addition to the time that the server waits for changes.
+/// Default time for the reply of a change stream, in addition to the time that the server waits for changes.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The limits of a server.
@@ -215,7 +215,7 @@ impl Client {
             let command = database.run_raw_cursor_command(command.to_raw(0)?).with_options(options.clone());
             match wait(&relay, timeout, Box::pin(command.batch())).await {
                 Ok(batches) => {
-                    let timeout = max_wait.map(|wait| wait + STREAM_TIMEOUT).or(timeout);
+                    let timeout = max_wait.map(|wait| wait + timeout.unwrap_or(STREAM_TIMEOUT)).or(timeout);
                     return Ok(Cursor { batches, relay, timeout });
                 }
                 Err(failure) => self.before_retry(failure, until).await?,
@@ -260,6 +260,11 @@ pub(super) struct Batch {
 }
 
 impl Cursor {
+    /// The time for a reply.
+    pub(super) fn timeout(&mut self) -> &mut Duration {
+        self.timeout.get_or_insert(STREAM_TIMEOUT)
+    }
+
     /// The next batch; `None` after the last. The cursor must not be used after an error.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, Failure> {
         let next = Box::pin(async { self.batches.next().await.transpose() });

@@ -40,6 +40,8 @@ const TOO_LARGE_ADVICE: &str = "a change event exceeds 16 MB, and the server can
 
 /// The wait before a stream is opened again after a failure.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The most that timeouts multiply the time for a reply: from 50 seconds to 14 hours by default.
+const MAX_TIMEOUT_FACTOR: u32 = 1_024;
 
 /// Why the work ends.
 #[derive(Debug)]
@@ -77,6 +79,9 @@ struct Work {
     position: Position,
     /// Whether the task has added the stage that splits large events. Not all servers support it.
     splits: bool,
+    /// Doubles after each timeout. The server replies only at an event or at the end of the oplog, and a new cursor
+    /// starts that scan again.
+    timeout_factor: u32,
     /// When the next heartbeat is due, and the last one.
     beat_at: Instant,
     last_beat: Option<Document>,
@@ -103,6 +108,7 @@ pub(super) async fn capture(
         output,
         position: Position::Now,
         splits: false,
+        timeout_factor: 1,
         beat_at: Instant::now(),
         last_beat: None,
         settings,
@@ -146,6 +152,7 @@ impl Work {
             match self.follow().await {
                 Ok(()) => {}
                 Err(Halt::Failed(failure)) if failure.is_passing => {
+                    self.output.health.blocked(&failure);
                     tracing::warn!(%failure, "resuming the change stream after its last event");
                     time::sleep(PAUSE).await;
                 }
@@ -205,14 +212,24 @@ impl Work {
         let mut stream = self.open().await?;
         // A connector that stops before the first change goes on here.
         self.store().await?;
-        let mut fragments = Fragments::default();
+        let (mut fragments, configured) = (Fragments::default(), *stream.timeout());
         loop {
+            let (began, timeout) = (Instant::now(), configured.saturating_mul(self.timeout_factor));
+            *stream.timeout() = timeout;
             let batch = tokio::select! {
                 () = self.output.closed() => return Err(Halt::Closed),
-                batch = stream.next() => batch?,
+                batch = stream.next() => batch,
             };
+            if began.elapsed() >= timeout {
+                self.timeout_factor = (self.timeout_factor * 2).min(MAX_TIMEOUT_FACTOR);
+            }
             // The stream ends with its collection.
-            let Some(batch) = batch else { return Ok(()) };
+            let Some(batch) = batch? else { return Ok(()) };
+            self.output.health.working();
+            // An empty batch means that the scan has reached the end of the oplog.
+            if batch.documents.is_empty() {
+                self.timeout_factor = 1;
+            }
             let mut is_quiet = true;
             for event in batch.documents {
                 // Fragments that the configured pipeline asks for are published as they are.
