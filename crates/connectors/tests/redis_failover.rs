@@ -145,3 +145,30 @@ fn a_planned_failover_loses_no_records() {
         assert_eq!(replica.run(&["XLEN", "s"]), ["10"]);
     });
 }
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn a_failover_by_an_unlisted_sentinel_loses_no_records() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(primary) = Redis::start().await else { return };
+        let replica = primary.replica().await;
+        let (listed, other) = (primary.sentinel().await, primary.sentinel().await);
+        eventually("the Sentinels know each other and the replica", async || {
+            listed.run(&["SENTINEL", "SENTINELS", "main"]).contains(&other.port.to_string())
+                && other.run(&["SENTINEL", "REPLICAS", "main"]).contains(&"ok".to_owned())
+        })
+        .await;
+        let mut access = primary.access();
+        access[0].1 = format!("rediss-sentinel://localhost:{}/1#main", listed.port);
+        let mut sink = RedisSink.sink_task(Config(config(&with_access(&[], &access)))).unwrap();
+        sink.put(records(&["s"], 0..1)).await.unwrap();
+        eventually("the replica is up to date", async || replica.run(&["XLEN", "s"]) == ["1"]).await;
+        other.run(&["SENTINEL", "FAILOVER", "main"]);
+        eventually("the replica is promoted", async || {
+            replica.client(&["ROLE"]).is_some_and(|role| role[0] == "master")
+        })
+        .await;
+        sink.put(records(&["s"], 1..10)).await.unwrap();
+        assert_eq!(replica.run(&["XLEN", "s"]), ["10"]);
+    });
+}

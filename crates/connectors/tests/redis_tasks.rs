@@ -9,8 +9,9 @@ use ottla_connectors::redis::{RedisKeysSource, RedisSink, RedisStreamSource};
 use ottla_env::task::Runtime;
 
 use crate::redis_failover::records;
-use crate::support::{config, eventually};
+use crate::support::{config, eventually, with_node};
 use crate::systems::redis::Redis;
+use crate::systems::sinks::RestWorker;
 use crate::systems::with_access;
 use crate::tasks::{poll, source};
 
@@ -93,5 +94,49 @@ fn binary_data_fails_the_task_or_is_skipped() {
         redis.run(&["DEL", "k2"]);
         let [deleted] = <[_; 1]>::try_from(poll(&mut *keys).await.unwrap()).unwrap();
         assert_eq!((deleted.record.key.value, deleted.record.value.value), (scanned.record.key.value, Value::Null));
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn a_closed_idle_connection_loses_no_deletions() {
+    with_redis(async |redis| {
+        redis.run(&["EVAL", "for n = 1, 100 do redis.call('SET', n, n) end", "0"]);
+        let mut task = source(&RedisKeysSource, &with_access(&[], &redis.access()), None);
+        let mut read = async |count| {
+            let mut values = Vec::new();
+            while values.len() < count {
+                values.extend(poll(&mut *task).await.unwrap().into_iter().map(|record| record.record.value.value));
+            }
+            values
+        };
+        read(100).await;
+        // Like the server's idle timeout, this spares subscriptions.
+        redis.run(&["CLIENT", "KILL", "TYPE", "normal"]);
+        (1..=20).for_each(|key| _ = redis.run(&["DEL", &key.to_string()]));
+        assert_eq!(read(20).await, vec![Value::Null; 20]);
+    });
+}
+
+#[test]
+#[ignore = "deep: starts Redis"]
+fn tasks_are_failed_while_they_make_no_progress() {
+    with_node(|node| async move {
+        let Some(mut redis) = Redis::start().await else { return };
+        let (worker, access) = (RestWorker::start(&node).await, redis.access());
+        let shared = with_access(&[("ottla.task.stall.timeout.ms", "200")], &access);
+        worker.put("source", &shared, &[("connector.class", RedisKeysSource.class()), ("topic", "keys")]).await;
+        worker.put("sink", &shared, &[("connector.class", RedisSink.class()), ("topics", "orders")]).await;
+        redis.kill();
+        node.produce("orders", &[r#"{"n":"1"}"#]).await;
+        for name in ["source", "sink"] {
+            assert!(worker.failure(name).await.contains("making no progress"));
+        }
+        redis.run_again().await;
+        for name in ["source", "sink"] {
+            eventually("the task recovers", async || worker.task(name).await["state"] == "RUNNING").await;
+            assert!(worker.task(name).await["failures"].is_null(), "it was not restarted");
+        }
+        worker.stop().await;
     });
 }

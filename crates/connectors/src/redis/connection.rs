@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use ottla_connect_api::connector::Guard;
 use ottla_env::{task, time};
 use ottla_security::Transport;
 pub(super) use redis::Value as Reply;
@@ -42,6 +43,9 @@ const PASSING: [&str; 11] = [
 /// Begin errors that every command would get.
 const GENERAL: [&str; 9] =
     ["ASK ", "CROSSSLOT", "DENIED", "ERR unknown command", "EXECABORT", "MOVED", "NOAUTH", "NOPERM", "WRONGPASS"];
+
+/// The idle time before a PING, which keeps a connection open and detects a dead one.
+pub(super) const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// Whether the same command may succeed later.
 pub(super) fn is_passing(error: &str) -> bool {
@@ -106,6 +110,19 @@ async fn transfer(
     // Closing a pipe does not fail.
     let _ = pipe.shutdown().await;
     std::future::pending().await
+}
+
+/// Connects to a server that the guard allows.
+pub(super) async fn open(
+    access: &Access,
+    guard: Option<&dyn Guard>,
+    server: &Server,
+) -> Result<Connection, DatabaseError> {
+    // The worker has checked a configured server, but only the first address of a list of Sentinels.
+    if let Some(guard) = guard.filter(|_| access.master.is_some() || !access.servers.contains(server)) {
+        guard.check(&server.0, server.1).await.map_err(|refused| DatabaseError::lasting(refused.0))?;
+    }
+    Connection::open(access, server).await
 }
 
 /// A connection to one server. It must be dropped after an I/O error, a timeout or a cancelled request.
@@ -194,15 +211,25 @@ impl Connection {
         // The driver ends the subscription without a handle for requests.
         let handle = requests.clone();
         task::spawn("redis-subscription", async move {
-            let (_handle, budget) = (handle, AtomicUsize::new(MAX_REPLY));
+            let (mut handle, budget) = (handle, AtomicUsize::new(MAX_REPLY));
             let mut transfer = std::pin::pin!(transfer(&transport, &mut pipe, &budget, &mut is_closed));
             // The socket is read only while the driver's unbounded queue is empty.
             while let Ok(permit) = sender.reserve().await {
+                let unresponsive = async {
+                    loop {
+                        time::sleep(KEEPALIVE).await;
+                        // An error reply, such as NOPERM, also shows that the connection works.
+                        if time::timeout(timeout, handle.ping::<Reply>()).await.is_err() {
+                            return;
+                        }
+                    }
+                };
                 let message = tokio::select! {
                     biased;
                     message = messages.next() => message,
                     () = sender.closed() => None,
                     _ = &mut transfer => None,
+                    () = unresponsive => None,
                 };
                 let Some(message) = message else { return };
                 budget.store(MAX_REPLY, Ordering::Relaxed);

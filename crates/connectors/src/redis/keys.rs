@@ -4,17 +4,19 @@
 //!   SCAN ──────────────┐
 //!   notification ──> changed ──> values ──> topic
 //! ```
-//! Redis remembers no notification. After a lost connection, all keys are read again.
+//! Redis remembers no notification. The subscription therefore outlives failures of the connection that reads values.
+//! If the subscription is lost, all keys are read again.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use futures_util::FutureExt as _;
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SourceKey;
+use ottla_env::time;
 use redis::Msg;
 use tokio::sync::mpsc::Receiver;
 
-use super::connection::{Connection, Reply};
+use super::connection::{Connection, KEEPALIVE, Reply, command};
 use super::nodes::Nodes;
 use super::session::{End, Session, reconnect};
 use super::settings::KeysSettings;
@@ -52,21 +54,22 @@ struct Reader {
     values: Values,
     output: Output,
     changed: Changed,
+    notifications: Option<Receiver<Msg>>,
+    /// The cursor of the scan, until it ends.
+    cursor: Option<String>,
 }
 
 /// Reads keys until the worker wants no more.
 pub(super) async fn run(settings: KeysSettings, output: Output) -> Result<(), DataError> {
     let values = Values::new(settings.topic.clone());
-    reconnect(Reader { settings, values, output, changed: Changed::default() }).await
+    reconnect(Reader { settings, values, output, changed: Changed::default(), notifications: None, cursor: None }).await
 }
 
-/// The key in a notification, whose channel is `__keyspace@0__:KEY`. Without a notification, the connection is lost.
-fn key(notification: Option<Msg>) -> Result<Option<Key>, DatabaseError> {
-    let notification =
-        notification.ok_or_else(|| DatabaseError::passing("the subscription has lost its connection"))?;
+/// The key in a notification, whose channel is `__keyspace@0__:KEY`.
+fn key(notification: &Msg) -> Option<Key> {
     let channel: Vec<u8> = notification.get_channel().unwrap_or_default();
     let end = channel.windows(2).position(|end| end == b"_:");
-    Ok(end.and_then(|end| channel.get(end + 2..)).map(<[u8]>::to_vec))
+    end.and_then(|end| channel.get(end + 2..)).map(<[u8]>::to_vec)
 }
 
 /// The classes that a value of `notify-keyspace-events` lacks. Fails if it disables keyspace notifications.
@@ -87,16 +90,15 @@ impl Session for Reader {
 
     async fn read(&mut self, has_read: &mut bool) -> Result<End, End> {
         let mut nodes = Nodes::new(self.settings.access.clone(), self.output.guard());
-        let mut notifications = self.subscribe(nodes.open(0).await?).await?;
+        if self.notifications.is_none() {
+            self.notifications = Some(self.subscribe(nodes.open(0).await?).await?);
+            // Notifications come already, so that no change is lost behind the scan.
+            self.cursor = self.settings.has_snapshot.then(|| "0".to_owned());
+        }
+        self.take_notifications()?;
         let mut connection = nodes.open(0).await?;
-        // Notifications come already, so that no change is lost behind the scan.
-        let mut cursor = self.settings.has_snapshot.then(|| "0".to_owned());
         loop {
-            while self.changed.queue.len() < MAX_CHANGED
-                && let Some(notification) = tokio::task::unconstrained(notifications.recv()).now_or_never()
-            {
-                self.changed.add(key(notification)?);
-            }
+            self.take_notifications()?;
             if self.output.closed().now_or_never().is_some() {
                 return Ok(End::Closed);
             }
@@ -106,15 +108,23 @@ impl Session for Reader {
             // After an error they stay for the next connection: nobody tells their changes again.
             self.changed.remove_oldest(changed.len());
             *has_read |= !changed.is_empty();
-            if let Some(from) = &cursor {
+            if let Some(from) = &self.cursor {
                 let (next, keys) = self.scan(&mut connection, from).await?;
-                cursor = Some(next).filter(|next| next != "0");
                 self.pass_on(&mut connection, &keys).await?;
+                self.cursor = Some(next).filter(|next| next != "0");
                 *has_read = true;
-            } else if changed.is_empty() {
+            }
+            self.output.health.working();
+            if self.cursor.is_none()
+                && changed.is_empty()
+                && let Some(notifications) = &mut self.notifications
+            {
                 tokio::select! {
                     () = self.output.closed() => return Ok(End::Closed),
-                    notification = notifications.recv() => self.changed.add(key(notification)?),
+                    notification = notifications.recv() => self.notice(notification)?,
+                    () = time::sleep(KEEPALIVE) => if connection.ask(vec![command(&[b"PING"])]).await.is_err() {
+                        connection = nodes.open(0).await?;
+                    },
                 }
             }
         }
@@ -122,6 +132,30 @@ impl Session for Reader {
 }
 
 impl Reader {
+    /// Queues the keys of the notifications that have arrived.
+    fn take_notifications(&mut self) -> Result<(), DatabaseError> {
+        while self.changed.queue.len() < MAX_CHANGED
+            && let Some(notifications) = &mut self.notifications
+            && let Some(notification) = tokio::task::unconstrained(notifications.recv()).now_or_never()
+        {
+            self.notice(notification)?;
+        }
+        Ok(())
+    }
+
+    /// Queues the key of a notification. `None` means that the subscription is lost.
+    fn notice(&mut self, notification: Option<Msg>) -> Result<(), DatabaseError> {
+        let Some(notification) = notification else {
+            self.notifications = None;
+            let lost = if self.settings.has_snapshot { "deletions" } else { "changes" };
+            let cause =
+                format!("the subscription has lost its connection; {lost} of keys are lost until it is restored");
+            return Err(DatabaseError::passing(cause));
+        };
+        self.changed.add(key(&notification));
+        Ok(())
+    }
+
     async fn subscribe(&self, mut connection: Connection) -> Result<Receiver<Msg>, DatabaseError> {
         // The user may lack the permission to ask.
         if let Ok(Reply::Array(setting)) = connection.run(&[b"CONFIG", b"GET", b"notify-keyspace-events"]).await
@@ -172,7 +206,7 @@ mod tests {
     fn a_notification_names_its_key() {
         let text = |text: &'static str| Reply::BulkString(text.into());
         let notification = |channel| Reply::Array(vec![text("pmessage"), text("x"), text(channel), text("set")]);
-        let key = |channel| key(Msg::from_owned_value(notification(channel))).unwrap();
+        let key = |channel| key(&Msg::from_owned_value(notification(channel)).unwrap());
         assert_eq!(key("__keyspace@0__:a_:b"), Some(b"a_:b".to_vec()));
         assert_eq!(key("other"), None);
     }

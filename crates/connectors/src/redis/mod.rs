@@ -12,6 +12,7 @@ mod connection;
 mod keys;
 mod nodes;
 mod properties;
+mod sentinels;
 mod session;
 mod settings;
 mod sink;

@@ -10,15 +10,14 @@ use std::time::Duration;
 
 use ottla_connect_api::connector::Guard;
 use ottla_env::time::Instant;
+use redis::Cmd;
 use redis::cluster_routing::Slot;
-use redis::{Cmd, from_redis_value};
 
 use super::access::{Access, Server};
-use super::connection::{Connection, Reply, command, error, refusal};
+use super::connection::{Connection, Reply, command, error, open, refusal};
+use super::sentinels::{self, Sentinels};
 use crate::database::DatabaseError;
 
-/// Time for a Sentinel to answer before the next one is asked.
-const SENTINEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long `WAIT` is repeated after a write.
 const REPLICATION_TIMEOUT: Duration = Duration::from_mins(2);
 /// The most open connections. Redis recommends at most 1,000 nodes for a cluster.
@@ -38,8 +37,9 @@ pub(super) struct Nodes {
     connections: BTreeMap<Server, Connection>,
     /// The servers that had enough replicas at their last `WAIT`.
     replicated: BTreeSet<Server>,
-    /// The Sentinel that named the primary.
-    sentinel: Option<Connection>,
+    sentinels: Sentinels,
+    /// Whether all Sentinels have confirmed the primary since it was found.
+    pub(super) is_confirmed: bool,
 }
 
 /// Reads an element of `CLUSTER SLOTS`: the last slot of a range, and its primary.
@@ -72,33 +72,20 @@ fn check_replicas(reply: Option<&Reply>, wanted: i64) -> Result<(), DatabaseErro
     }
 }
 
-async fn open(access: &Access, guard: Option<&dyn Guard>, server: &Server) -> Result<Connection, DatabaseError> {
-    // The worker has checked a configured server, but only the first address of a list of Sentinels.
-    if let Some(guard) = guard.filter(|_| access.master.is_some() || !access.servers.contains(server)) {
-        guard.check(&server.0, server.1).await.map_err(|refused| DatabaseError::lasting(refused.0))?;
-    }
-    Connection::open(access, server).await
-}
-
-/// The primary that a Sentinel names. Fails while the Sentinel is replacing it.
-async fn named_primary(sentinel: &mut Connection, master: &str) -> Result<Option<Server>, DatabaseError> {
-    // A user may lack the permission for this command.
-    let state = sentinel.ask(vec![command(&[b"SENTINEL", b"MASTER", master.as_bytes()])]).await?.pop();
-    let state: BTreeMap<String, String> = state.and_then(|state| from_redis_value(state).ok()).unwrap_or_default();
-    let reply = sentinel.run(&[b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", master.as_bytes()]).await?;
-    let Ok((host, port)) = from_redis_value::<Server>(reply) else { return Ok(None) };
-    // After the promotion, the state describes the old primary until all replicas are reconfigured.
-    let field = |name: &str| state.get(name).map_or("", String::as_str);
-    if field("flags").contains("failover_in_progress") && field("ip") == host && field("port").parse() == Ok(port) {
-        return Err(DatabaseError::passing(format!("a failover of {master} is in progress")));
-    }
-    Ok(Some((host, port)))
-}
-
 impl Nodes {
     pub(super) fn new(access: Access, guard: Option<Arc<dyn Guard>>) -> Self {
-        let (slots, connections, replicated) = Default::default();
-        Self { access, guard, primaries: Vec::new(), slots, is_current: false, connections, replicated, sentinel: None }
+        let (slots, connections, replicated, sentinels) = Default::default();
+        Self {
+            access,
+            guard,
+            primaries: Vec::new(),
+            slots,
+            is_current: false,
+            connections,
+            replicated,
+            sentinels,
+            is_confirmed: false,
+        }
     }
 
     /// Finds the primaries, unless they are known.
@@ -149,20 +136,12 @@ impl Nodes {
     }
 
     async fn ask_sentinel(&mut self, sentinel: &Server, master: &str) -> Result<Server, DatabaseError> {
-        let access = Access { database: 0, timeout: self.access.timeout.min(SENTINEL_TIMEOUT), ..self.access.clone() };
-        let guard = self.guard.as_deref();
-        // The credentials are those of the data nodes. A Sentinel gets them only if it requires a login.
-        let mut connection = match open(&Access { password: None, ..access.clone() }, guard, sentinel).await {
-            Err(error) if error.message.contains("NOAUTH") => open(&access, guard, sentinel).await?,
-            opened => opened?,
-        };
-        let primary = named_primary(&mut connection, master).await?.ok_or_else(|| {
-            DatabaseError::lasting(format!(
-                "the Sentinel at {}:{} has no master named {master}",
-                sentinel.0, sentinel.1
-            ))
-        })?;
-        self.sentinel = Some(connection);
+        let mut connection = sentinels::connect(&self.access, self.guard.as_deref(), sentinel).await?;
+        let sentinels::View { primary, is_failing_over, .. } =
+            sentinels::view(&mut connection, sentinel, master).await?;
+        if is_failing_over {
+            return Err(sentinels::failover(master));
+        }
         // A Sentinel may be out of date. A user without permission for ROLE gets READONLY from a replica later.
         let role = self.connection(&primary).await?.ask(vec![command(&[b"ROLE"])]).await?;
         match role.first().and_then(|role| role.as_sequence()?.first()) {
@@ -176,15 +155,10 @@ impl Nodes {
     /// Fails if Sentinel has replaced the primary or is replacing it. The old primary accepts writes for several more
     /// seconds, and then discards them.
     pub(super) async fn confirm_primary(&mut self) -> Result<(), DatabaseError> {
-        let (Some(sentinel), Some(master)) = (&mut self.sentinel, &self.access.master) else { return Ok(()) };
-        let named = named_primary(sentinel, master).await;
         let used = self.primary(0)?;
-        if !named.is_ok_and(|named| named.as_ref() == Some(&used)) {
-            // If only this Sentinel has failed, another one confirms the primary.
-            self.forget();
-            Box::pin(self.learn()).await?;
-        }
-        if self.primary(0)? == used { Ok(()) } else { Err(DatabaseError::passing("the primary has changed")) }
+        Box::pin(self.sentinels.confirm(&self.access, self.guard.as_deref(), &used)).await?;
+        self.is_confirmed = true;
+        Ok(())
     }
 
     /// The index of the primary with a slot.
@@ -214,7 +188,7 @@ impl Nodes {
 
     /// Closes all connections. The next ones may lead to other servers.
     pub(super) fn forget(&mut self) {
-        self.is_current = false;
+        (self.is_current, self.is_confirmed) = (false, false);
         self.replicated.clear();
         self.connections.clear();
     }

@@ -56,6 +56,7 @@ pub(super) async fn reconnect(mut session: impl Session) -> Result<(), DataError
         if has_read {
             pause = FIRST;
         }
+        session.output().health.blocked(&error);
         tracing::warn!(%error, "retrying the read from Redis in {} ms", pause.as_millis());
         tokio::select! {
             () = session.output().closed() => return Ok(()),

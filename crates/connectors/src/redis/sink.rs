@@ -137,6 +137,10 @@ impl RedisSinkTask {
             commands.insert(0, &multi);
             commands.push(&exec);
         }
+        // Otherwise each retry during a failover that is abandoned would add a copy of the batch.
+        if !self.nodes.is_confirmed {
+            self.nodes.confirm_primary().await?;
+        }
         let replies = self.nodes.ask(node, &commands, self.settings.replicas).await?;
         self.nodes.confirm_primary().await?;
         if self.settings.is_transactional { executed(replies) } else { Ok(replies) }

@@ -116,6 +116,7 @@ impl Session for Reader {
                 return Ok(End::Closed);
             }
             *has_read |= self.pass_on(">", &BTreeSet::new()).await?.is_some();
+            self.output.health.working();
         }
     }
 }
