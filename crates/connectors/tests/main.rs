@@ -10,6 +10,7 @@ mod jdbc;
 mod mirror;
 mod mongodb;
 mod mqtt;
+mod mqtt_rejections;
 mod mqtt_subscriptions;
 mod object_storage;
 mod redis;

@@ -6,8 +6,9 @@ use std::time::Duration;
 use ottla_env::time::{self, Instant};
 use ottla_security::Secret;
 
-use super::packet::{self, DISCONNECT, Login, PINGREQ, Packet, take};
+use super::packet::{self, DISCONNECT, Login, PINGREQ, Packet, Version, take};
 use super::settings::{Access, Server};
+use super::v5::{self, Limits};
 use crate::database::DatabaseError;
 use crate::database::socket::connect_with;
 use crate::database::wire::Wire;
@@ -19,7 +20,9 @@ const LEAVE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Connection {
     wire: Wire,
-    keepalive: Duration,
+    pub(super) version: Version,
+    pub(super) limits: Limits,
+    pub(super) keepalive: Duration,
     /// How long the broker may take to read a MiB: as long as for the login.
     patience: Duration,
     /// When the last packet was sent.
@@ -32,10 +35,11 @@ pub(super) struct Connection {
 fn refusal(code: u8) -> DatabaseError {
     match code {
         1 => DatabaseError::lasting("the broker does not support MQTT 3.1.1"),
-        2 => DatabaseError::lasting("the broker rejected the client ID"),
+        2 | 0x85 => DatabaseError::lasting("the broker rejected the client ID"),
         3 => DatabaseError::passing("the broker is not available"),
-        4 => DatabaseError::lasting("the broker rejected the username or password"),
-        5 => DatabaseError::lasting("the user is not authorized by the broker"),
+        4 | 0x86 => DatabaseError::lasting("the broker rejected the username or password"),
+        5 | 0x87 => DatabaseError::lasting("the user is not authorized by the broker"),
+        v5::FIRST_ERROR.. => v5::error("rejected the connection", code),
         _ => DatabaseError::lasting(format!("the broker rejected the connection with code {code}")),
     }
 }
@@ -43,9 +47,24 @@ fn refusal(code: u8) -> DatabaseError {
 impl Connection {
     /// Logs in to the first broker that lets the client in. Returns whether it remembers the client.
     pub(super) async fn open(access: &Access, client_id: &str, is_clean: bool) -> Result<(Self, bool), DatabaseError> {
+        Self::open_with(access, client_id, is_clean, Version::V311).await
+    }
+
+    /// As [`Self::open`], with a clean session. Uses MQTT 5 if the broker supports it.
+    pub(super) async fn for_publishing(access: &Access, client_id: &str) -> Result<Self, DatabaseError> {
+        Ok(Self::open_with(access, client_id, true, Version::V5).await?.0)
+    }
+
+    async fn open_with(
+        access: &Access,
+        client_id: &str,
+        is_clean: bool,
+        version: Version,
+    ) -> Result<(Self, bool), DatabaseError> {
         let (mut causes, mut is_passing) = (Vec::new(), false);
         for server in &access.servers {
-            let opened = time::timeout(access.connect_timeout, Self::log_in(access, server, client_id, is_clean)).await;
+            let opened =
+                time::timeout(access.connect_timeout, Self::log_in(access, server, client_id, is_clean, version)).await;
             match opened.unwrap_or_else(|_| Err(DatabaseError::passing("no response"))) {
                 Ok(opened) => return Ok(opened),
                 Err(error) => {
@@ -62,12 +81,46 @@ impl Connection {
         server: &Server,
         client_id: &str,
         is_clean: bool,
+        mut version: Version,
     ) -> Result<(Self, bool), DatabaseError> {
+        loop {
+            let mut connection = Self::connect(access, server, client_id, is_clean, version).await?;
+            match connection.wire.next(take).await {
+                Ok(Packet::Connected { code: 0, has_session, limits }) => {
+                    connection.limits = limits;
+                    if let Some(seconds) = limits.keepalive_seconds {
+                        connection.keepalive = Duration::from_secs(seconds.into());
+                    }
+                    return Ok((connection, has_session));
+                }
+                // Some brokers without MQTT 5 close the connection instead of answering.
+                Ok(Packet::Connected { code: ..v5::FIRST_ERROR | v5::UNSUPPORTED_VERSION, .. }) | Err(_)
+                    if version == Version::V5 =>
+                {
+                    version = Version::V311
+                }
+                Ok(Packet::Connected { code, .. }) => return Err(refusal(code)),
+                Ok(_) => return Err(DatabaseError::lasting("the broker did not acknowledge the connection")),
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Opens a connection, and sends CONNECT.
+    async fn connect(
+        access: &Access,
+        server: &Server,
+        client_id: &str,
+        is_clean: bool,
+        version: Version,
+    ) -> Result<Self, DatabaseError> {
         let tls = access.tls.as_ref().filter(|_| server.is_encrypted);
         let wire = Wire::new(connect_with(&server.host, server.port, tls).await?);
         let (keepalive, patience) = (access.keepalive, access.connect_timeout);
-        let mut connection = Self { wire, keepalive, patience, sent: Instant::now(), pinged: None };
+        let mut connection =
+            Self { wire, version, limits: Limits::default(), keepalive, patience, sent: Instant::now(), pinged: None };
         let login = Login {
+            version,
             client_id,
             is_clean,
             keepalive_seconds: u16::try_from(access.keepalive.as_secs()).unwrap_or(u16::MAX),
@@ -77,11 +130,7 @@ impl Connection {
         let mut out = Vec::new();
         packet::connect(&mut out, &login);
         connection.send(&out).await?;
-        match connection.wire.next(take).await? {
-            Packet::Connected { code: 0, has_session } => Ok((connection, has_session)),
-            Packet::Connected { code, .. } => Err(refusal(code)),
-            _ => Err(DatabaseError::lasting("the broker did not acknowledge the connection")),
-        }
+        Ok(connection)
     }
 
     pub(super) async fn send(&mut self, packets: &[u8]) -> io::Result<()> {
@@ -141,9 +190,15 @@ impl Connection {
     }
 
     /// Waits until the broker has read all that was sent.
-    pub(super) async fn settle(&mut self) -> io::Result<()> {
+    pub(super) async fn settle(&mut self) -> Result<(), DatabaseError> {
         self.send(PINGREQ).await?;
-        while self.wire.next(take).await? != Packet::Pong {}
+        loop {
+            match self.wire.next(take).await? {
+                Packet::Pong => break,
+                Packet::Disconnected(code) => return Err(v5::error("closed the connection", code)),
+                _ => {}
+            }
+        }
         self.pinged = None;
         Ok(())
     }

@@ -12,6 +12,7 @@ mod properties;
 mod settings;
 mod sink;
 mod source;
+mod v5;
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The packets of MQTT 3.1.1 that a client sends and gets.
+//! The packets of MQTT 3.1.1 that a client sends and gets, and those of MQTT 5 for a publisher.
 //!
 //! ```text
 //!   packet    type and flags (1 byte), length (1 to 4 bytes), body
@@ -10,11 +10,13 @@ use std::io::{self, ErrorKind};
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
+use super::v5::{FIRST_ERROR, Limits};
+
 /// The longest body.
 pub(super) const MAX_BODY: usize = (1 << 28) - 1;
 /// The longest text, such as a topic.
 pub(super) const MAX_TEXT: usize = u16::MAX as usize;
-const VERSION: &[u8] = b"\0\x04MQTT\x04";
+const PROTOCOL: &[u8] = b"\0\x04MQTT";
 
 const CONNECT: u8 = 0x10;
 const PUBLISH: u8 = 0x30;
@@ -28,6 +30,20 @@ const SUBSCRIBE: u8 = 0x82;
 pub(super) const PINGREQ: &[u8] = &[0xC0, 0];
 /// The client leaves.
 pub(super) const DISCONNECT: &[u8] = &[0xE0, 0];
+
+/// The protocol version of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Version {
+    V311 = 4,
+    V5 = 5,
+}
+
+impl Version {
+    /// An empty list of properties.
+    fn properties(self) -> &'static [u8] {
+        if self == Self::V5 { &[0] } else { &[] }
+    }
+}
 
 /// A message on its way.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +65,7 @@ pub(super) enum Packet {
     Connected {
         code: u8,
         has_session: bool,
+        limits: Limits,
     },
     Publish(Message),
     /// PUBACK: the broker has a message of QoS 1.
@@ -62,11 +79,19 @@ pub(super) enum Packet {
     /// The QoS of each subscription, or 128 if it is refused.
     Subscribed(Vec<u8>),
     Pong,
+    /// PUBACK or PUBREC with an error code: the broker has discarded the message.
+    Rejected {
+        id: u16,
+        code: u8,
+    },
+    /// DISCONNECT, with its reason code.
+    Disconnected(u8),
 }
 
 /// The login of a client.
 #[derive(Debug)]
 pub(super) struct Login<'l> {
+    pub(super) version: Version,
     pub(super) client_id: &'l str,
     /// Whether the broker forgets the client when it leaves.
     pub(super) is_clean: bool,
@@ -101,21 +126,23 @@ fn text(out: &mut Vec<u8>, text: &str) {
 pub(super) fn connect(out: &mut Vec<u8>, login: &Login<'_>) {
     let flag = |is_set: bool, bit: u8| if is_set { bit } else { 0 };
     let flags = flag(login.is_clean, 2) | flag(login.password.is_some(), 0x40) | flag(login.user.is_some(), 0x80);
-    let mut body = [VERSION, &[flags], &login.keepalive_seconds.to_be_bytes()].concat();
+    let mut body =
+        [PROTOCOL, &[login.version as u8, flags], &login.keepalive_seconds.to_be_bytes(), login.version.properties()]
+            .concat();
     text(&mut body, login.client_id);
     [login.user, login.password].into_iter().flatten().for_each(|part| text(&mut body, part));
     packet(out, CONNECT, &[&body]);
 }
 
 /// Appends a message.
-pub(super) fn publish(out: &mut Vec<u8>, message: &Message) {
+pub(super) fn publish(out: &mut Vec<u8>, message: &Message, version: Version) {
     let flags = u8::from(message.is_duplicate) << 3 | message.qos << 1 | u8::from(message.is_retained);
     let mut head = Vec::new();
     text(&mut head, &message.topic);
     if message.qos > 0 {
         head.extend_from_slice(&message.id.to_be_bytes());
     }
-    packet(out, PUBLISH | flags, &[&head, &message.payload]);
+    packet(out, PUBLISH | flags, &[&head, version.properties(), &message.payload]);
 }
 
 /// Appends the acknowledgment of a message: PUBACK, or PUBREC for one of QoS 2.
@@ -144,7 +171,7 @@ pub(super) fn subscribe(out: &mut Vec<u8>, id: u16, filters: &[String], qos: u8)
 }
 
 fn malformed(what: &str) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("the broker sent an invalid MQTT 3.1.1 packet: {what}"))
+    io::Error::new(ErrorKind::InvalidData, format!("the broker sent an invalid MQTT packet: {what}"))
 }
 
 /// Takes a whole packet off the front of what has arrived.
@@ -176,9 +203,11 @@ fn number(body: &mut Bytes) -> io::Result<u16> {
 
 fn read(kind: u8, mut body: Bytes) -> io::Result<Packet> {
     Ok(match kind & 0xF0 {
-        0x20 => match number(&mut body)?.to_be_bytes() {
-            [flags, code] => Packet::Connected { code, has_session: flags & 1 == 1 },
-        },
+        0x20 => {
+            let [flags, code] = number(&mut body)?.to_be_bytes();
+            let limits = Limits::read(body).ok_or_else(|| malformed("its properties are invalid"))?;
+            Packet::Connected { code, has_session: flags & 1 == 1, limits }
+        }
         PUBLISH => {
             let length = usize::from(number(&mut body)?);
             if body.len() < length {
@@ -194,6 +223,9 @@ fn read(kind: u8, mut body: Bytes) -> io::Result<Packet> {
             let (is_retained, is_duplicate) = (kind & 1 == 1, kind & 8 == 8);
             Packet::Publish(Message { topic, payload: body, qos, is_retained, is_duplicate, id })
         }
+        PUBACK | PUBREC if body.get(2).is_some_and(|code| *code >= FIRST_ERROR) => {
+            Packet::Rejected { id: number(&mut body)?, code: body.get_u8() }
+        }
         PUBACK => Packet::Acknowledged(number(&mut body)?),
         PUBREC => Packet::Received(number(&mut body)?),
         0x60 => Packet::Released(number(&mut body)?),
@@ -203,6 +235,7 @@ fn read(kind: u8, mut body: Bytes) -> io::Result<Packet> {
             Packet::Subscribed(body.to_vec())
         }
         0xD0 => Packet::Pong,
+        0xE0 => Packet::Disconnected(body.first().copied().unwrap_or_default()),
         _ => return Err(malformed("its type is not valid for a client to receive")),
     })
 }
@@ -239,8 +272,14 @@ mod tests {
 
     #[test]
     fn a_login_has_the_bytes_of_the_standard() {
-        let login =
-            Login { client_id: "c", is_clean: true, keepalive_seconds: 60, user: Some("u"), password: Some("p") };
+        let login = Login {
+            version: Version::V311,
+            client_id: "c",
+            is_clean: true,
+            keepalive_seconds: 60,
+            user: Some("u"),
+            password: Some("p"),
+        };
         let mut out = Vec::new();
         connect(&mut out, &login);
         assert_eq!(out, b"\x10\x13\0\x04MQTT\x04\xC2\0\x3C\0\x01c\0\x01u\0\x01p");
@@ -254,7 +293,7 @@ mod tests {
         let bytes =
             b"\x20\x02\x01\x00\x90\x04\0\x01\x01\x80\x40\x02\0\x07\x50\x02\0\x07\x62\x02\0\x07\x70\x02\0\x07\xD0\0";
         let expected = [
-            Packet::Connected { code: 0, has_session: true },
+            Packet::Connected { code: 0, has_session: true, limits: Limits::default() },
             Packet::Subscribed(vec![1, 128]),
             Packet::Acknowledged(7),
             Packet::Received(7),
@@ -275,15 +314,15 @@ mod tests {
         fn messages_are_read_as_they_were_written(qos in 0..3_u8, length in 0..40_000_usize, piece in 1..9_000_usize) {
             let message = message(qos, &vec![7; length]);
             let mut out = Vec::new();
-            publish(&mut out, &message);
-            publish(&mut out, &message);
+            publish(&mut out, &message, Version::V311);
+            publish(&mut out, &message, Version::V311);
             prop_assert_eq!(read_all(&out, piece).unwrap(), vec![Packet::Publish(message.clone()), Packet::Publish(message)]);
         }
 
         #[test]
         fn any_bytes_end_with_packets_or_an_error(bytes in edited({
             let mut sample = Vec::new();
-            (0..3).for_each(|qos| publish(&mut sample, &message(qos, b"payload")));
+            (0..3).for_each(|qos| publish(&mut sample, &message(qos, b"payload"), Version::V311));
             subscribe(&mut sample, 1, &["a".to_owned()], 1);
             vec![sample, b"\x20\x02\x01\x00\x90\x04\0\x01\x01\x80\xD0\0".to_vec()]
         })) {

@@ -10,8 +10,9 @@ use ottla_connect_api::{DataError, Work};
 use ottla_env::time::{self, Instant};
 
 use super::connection::Connection;
-use super::packet::{self, MAX_BODY, MAX_TEXT, Message, Packet};
+use super::packet::{self, MAX_BODY, MAX_TEXT, Message, Packet, Version};
 use super::settings::SinkSettings;
+use super::v5;
 use crate::database::DatabaseError;
 
 /// Messages that a broker has not acknowledged. Some take no more of a client.
@@ -78,7 +79,7 @@ impl MqttSinkTask {
         if topic.is_empty() || topic.len() > MAX_TEXT || topic.contains(['+', '#', '\0']) {
             return Err(DataError(format!("{topic} is not a valid MQTT topic name")));
         }
-        if payload.len() > MAX_BODY - MAX_TEXT - 4 {
+        if payload.len() > MAX_BODY - MAX_TEXT - 5 {
             return Err(DataError(format!("a message of {} bytes is too long for MQTT", payload.len())));
         }
         let (qos, is_retained) = (self.settings.qos, self.settings.is_retained);
@@ -112,14 +113,14 @@ impl MqttSinkTask {
         let settings = &self.settings;
         let connection = match &mut self.connection {
             Some(connection) => connection,
-            None => self.connection.insert(Connection::open(&settings.access, &settings.client_id, true).await?.0),
+            None => self.connection.insert(connect(settings).await?),
         };
         if settings.qos > 0 {
             return acknowledged(connection, messages, flight).await;
         }
         for messages in messages.chunks(WINDOW) {
             let mut out = Vec::new();
-            messages.iter().for_each(|message| packet::publish(&mut out, message));
+            messages.iter().for_each(|message| packet::publish(&mut out, message, connection.version));
             connection.send(&out).await?;
         }
         // The broker acknowledges no message of QoS 0. It has read them when it answers.
@@ -129,6 +130,20 @@ impl MqttSinkTask {
     }
 }
 
+async fn connect(settings: &SinkSettings) -> Result<Connection, DatabaseError> {
+    let connection = Connection::for_publishing(&settings.access, &settings.client_id).await?;
+    if settings.qos == 0 || connection.version != Version::V5 {
+        tracing::warn!(
+            client_id = settings.client_id,
+            qos = settings.qos,
+            mqtt5 = connection.version == Version::V5,
+            "messages that the broker's ACL denies are lost without an error; detecting that requires mqtt.qos=1 or 2, \
+             and a broker with MQTT 5"
+        );
+    }
+    Ok(connection)
+}
+
 /// Publishes messages that the broker acknowledges.
 async fn acknowledged(
     connection: &mut Connection,
@@ -136,6 +151,7 @@ async fn acknowledged(
     flight: &mut Flight,
 ) -> Result<(), DatabaseError> {
     let window = if messages.first().is_some_and(|message| message.qos == 2) { WINDOW_QOS_2 } else { WINDOW };
+    let window = window.min(connection.limits.receive_maximum.unwrap_or(u16::MAX).into());
     loop {
         let mut out = Vec::new();
         while flight.waiting.len() < window
@@ -144,7 +160,7 @@ async fn acknowledged(
         {
             // Ids come again after more messages than are under way.
             message.id = (flight.next % usize::from(u16::MAX)) as u16 + 1;
-            packet::publish(&mut out, message);
+            packet::publish(&mut out, message, connection.version);
             flight.waiting.insert(message.id, flight.next);
             flight.next += 1;
         }
@@ -154,6 +170,12 @@ async fn acknowledged(
         }
         match time::timeout(PATIENCE, connection.next()).await.map_err(late)?? {
             Packet::Acknowledged(id) | Packet::Completed(id) => _ = flight.waiting.remove(&id),
+            Packet::Rejected { id, code } => {
+                let message = flight.waiting.get(&id).and_then(|place| messages.get(*place));
+                let topic = message.map_or("", |message| &message.topic);
+                return Err(v5::error(&format!("rejected a message for topic {topic}"), code));
+            }
+            Packet::Disconnected(code) => return Err(v5::error("closed the connection", code)),
             Packet::Received(id) => {
                 let mut out = Vec::new();
                 packet::release(&mut out, id);
@@ -200,7 +222,7 @@ impl SinkTask for MqttSinkTask {
     }
 
     fn patience(&self) -> Option<Duration> {
-        self.connection.as_ref().map(|_| self.settings.access.keepalive / 2)
+        self.connection.as_ref().map(|connection| connection.keepalive / 2)
     }
 
     fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
