@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::support::{Node, eventually, with_node};
 use crate::systems::opensearch::OpenSearch;
-use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION, produce_all};
+use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION, produce_all, recreate};
 use crate::systems::worker::KilledWorker;
 
 const OPENSEARCH: (&str, &str) = ("connector.class", "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector");
@@ -25,6 +25,7 @@ fn opensearch_gets_the_right_documents() {
         dates_near_1970_are_not_years(&node, &server, &worker, &sink).await;
         repeated_keys_and_records_are_no_errors(&node, &server, &worker, &sink).await;
         a_forbidden_write_is_no_dead_letter(&node, &server, &worker, &sink).await;
+        a_recreated_topic_loses_no_records(&node, &server, &worker, &sink).await;
         worker.stop().await;
         crashes_lose_nothing(&node, &mut server, &sink).await;
     });
@@ -85,6 +86,34 @@ async fn repeated_keys_and_records_are_no_errors(
     }
     worker.seek("strict", "keys", 0).await;
     assert!(worker.failure("strict").await.contains("behavior.on.version.conflict"));
+}
+
+async fn a_recreated_topic_loses_no_records(
+    node: &Node,
+    server: &OpenSearch,
+    worker: &RestWorker,
+    sink: &[(&str, &str)],
+) {
+    for (name, ignores_key, expected) in [("keyed", "false", 40..50), ("keyless", "true", 0..50)] {
+        produce(node, name, 0..20, 10).await;
+        worker.put(name, sink, &[("topics", name), ("key.ignore", ignores_key)]).await;
+        worker.commits(name, 20).await;
+        // The first new topic is longer than the task's position, and the second is shorter.
+        for (numbers, count) in [(20..45, 25), (45..50, 5)] {
+            recreate(node, name).await;
+            produce(node, name, numbers, 10).await;
+            worker.commits(name, count).await;
+        }
+        assert_eq!(numbers(server, name).await, Vec::from_iter(expected));
+        let all = json!({"sort": "n", "seq_no_primary_term": name == "keyed"});
+        let before = server.search(name, &all).await;
+        worker.seek(name, name, 0).await;
+        worker.commits(name, 5).await;
+        assert_eq!(server.search(name, &all).await, before, "a replay changes nothing");
+    }
+    server.process.request(Method::PUT, "/keyed/_mapping", Some(r#"{"_meta": {"owner": "shop"}}"#)).await;
+    worker.seek("keyed", "keyed", 0).await;
+    assert!(worker.failure("keyed").await.contains("restore the topic IDs"));
 }
 
 /// A write block results in status 403, like a missing privilege.

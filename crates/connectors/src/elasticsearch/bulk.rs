@@ -11,6 +11,7 @@ use serde_json::Value as Json;
 
 use super::access::Client;
 use super::conflicts::Conflicts;
+use super::generations::check_conflict;
 use super::operation::Operation;
 use super::settings::{OnRefusal, Settings};
 use super::verdict::{Verdict, verdicts};
@@ -59,6 +60,11 @@ pub(super) async fn write(
                 let cause = String::clone(cause);
                 again.push(((number, operation), cause));
                 continue;
+            }
+            if let Verdict::Conflict(cause) = &verdict
+                && settings.documents.version_header.is_none()
+            {
+                check_conflict(cause)?;
             }
             let (on_refusal, cause) = match verdict {
                 Verdict::Written => continue,

@@ -20,8 +20,8 @@ impl Conflicts {
             Some(total) => tracing::warn!(
                 total,
                 cause,
-                "discarded a record after a version conflict; this loses data if the topic was recreated or the key \
-                 has moved to another partition"
+                "discarded a record after a version conflict; this is harmless after a redelivery, but loses data if \
+                 another partition or topic has written the document"
             ),
             None => tracing::debug!(cause, "discarded a record after a version conflict"),
         }

@@ -12,6 +12,7 @@ mod access;
 mod bulk;
 mod conflicts;
 mod document;
+mod generations;
 mod index;
 mod mapping;
 mod operation;

@@ -7,6 +7,7 @@ use ottla_connect_api::data::{Data, Value, java_text};
 use serde_json::{Map, Value as Json, json};
 
 use super::document::{Style, member, plain};
+use super::generations::VERSIONS;
 use super::settings::{Documents, Id, OnNull, Routing};
 
 /// The longest id of a document. A longer one would make the nodes refuse the whole request.
@@ -25,6 +26,15 @@ pub(super) struct Operation {
     pub(super) updates: bool,
 }
 
+/// Whether offsets determine the IDs or the versions of a topic's documents.
+pub(super) fn uses_offsets(documents: &Documents, topic: &str, is_stream: bool) -> bool {
+    match documents.id(topic) {
+        Id::Generated => false,
+        Id::Key => !is_stream && !documents.updates && documents.version_header.is_none(),
+        Id::Place => true,
+    }
+}
+
 /// Makes the operation of a record. `None` if the record changes nothing.
 ///
 /// # Errors
@@ -33,6 +43,7 @@ pub(super) fn operation(
     documents: &Documents,
     json: &JsonConverter,
     (resource, is_stream): (&str, bool),
+    generation: i64,
     SinkRecord { record, partition, offset }: SinkRecord,
 ) -> Result<Option<Operation>, DataError> {
     let deletes = record.value.value == Value::Null;
@@ -57,13 +68,16 @@ pub(super) fn operation(
     match id {
         Id::Generated => {}
         Id::Key => _ = action.insert("_id".to_owned(), json!(key(&record.key)?)),
-        Id::Place => _ = action.insert("_id".to_owned(), json!(format!("{}+{partition}+{offset}", record.topic))),
+        Id::Place => {
+            let suffix = if generation == 0 { String::new() } else { format!("+{generation}") };
+            action.insert("_id".to_owned(), json!(format!("{}+{partition}+{offset}{suffix}", record.topic)));
+        }
     }
     // The document of a later offset stays when records are read again. Updates raise the document's own version, so a
     // deletion with the offset as version could be refused.
     if id == Id::Key && !is_stream && !documents.updates {
         let version = match &documents.version_header {
-            None => offset,
+            None => offset.saturating_add(generation * VERSIONS),
             Some(name) => version(name, &record.headers)?,
         };
         action.insert("version".to_owned(), json!(version));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Origin, SinkRecord, SinkTask};
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::task::{self, JoinHandle};
@@ -20,8 +20,9 @@ use parking_lot::Mutex;
 use super::access::Client;
 use super::bulk::{Numbered, refuse, write};
 use super::conflicts::Conflicts;
+use super::generations::Generations;
 use super::index::Indexes;
-use super::operation::operation;
+use super::operation::{operation, uses_offsets};
 use super::settings::{OnRefusal, Settings};
 
 /// How often the task looks at its requests while there are no records.
@@ -34,6 +35,9 @@ pub(super) struct ElasticsearchTask {
     client: Arc<Client>,
     json: JsonConverter,
     indexes: Indexes,
+    generations: Generations,
+    /// The topics of the next records.
+    origins: Vec<Origin>,
     conflicts: Arc<Mutex<Conflicts>>,
     /// Operations of the next request.
     waiting: Vec<Numbered>,
@@ -70,6 +74,8 @@ impl ElasticsearchTask {
             settings: Arc::new(settings),
             json: JsonConverter::new(&json)?,
             indexes: Indexes::default(),
+            generations: Generations::default(),
+            origins: Vec::new(),
             conflicts: Arc::default(),
             waiting: Vec::new(),
             waiting_bytes: 0,
@@ -82,14 +88,19 @@ impl ElasticsearchTask {
     }
 
     /// Adds the operation of a record to the next request.
-    async fn add(&mut self, record: SinkRecord) -> Result<(), DataError> {
+    async fn add(&mut self, record: SinkRecord, origin: Option<&Origin>) -> Result<(), DataError> {
         let (settings, client) = (Arc::clone(&self.settings), Arc::clone(&self.client));
         let number = self.next;
         self.next += 1;
         let resource = self.indexes.resource(&client, &settings.target, &record.record.topic).await?;
         let mapped = self.indexes.map(&client, &settings.documents, &resource, &record.record).await?;
-        let resource = (resource.as_str(), settings.target.is_stream());
-        match mapped.and_then(|()| operation(&settings.documents, &self.json, resource, record)) {
+        let is_stream = settings.target.is_stream();
+        let generation = match origin.filter(|_| uses_offsets(&settings.documents, &record.record.topic, is_stream)) {
+            Some(origin) => self.generations.of(&client, &resource, origin).await?,
+            None => 0,
+        };
+        let resource = (resource.as_str(), is_stream);
+        match mapped.and_then(|()| operation(&settings.documents, &self.json, resource, generation, record)) {
             Ok(None) => {}
             Ok(Some(operation)) => {
                 if self.waiting.is_empty() {
@@ -173,13 +184,19 @@ impl ElasticsearchTask {
 }
 
 impl SinkTask for ElasticsearchTask {
+    fn origins(&mut self, origins: Vec<Origin>) {
+        self.origins = origins;
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             while self.flights.front().is_some_and(|flight| flight.outcome.is_finished()) {
                 self.land().await?;
             }
-            for record in records {
-                self.add(record).await?;
+            let runs = std::mem::take(&mut self.origins);
+            let origins: Vec<_> = runs.iter().flat_map(|run| std::iter::repeat_n(run, run.records)).collect();
+            for (place, record) in records.into_iter().enumerate() {
+                self.add(record, origins.get(place).copied()).await?;
                 if self.is_full() {
                     self.send().await?;
                 }

@@ -1,0 +1,111 @@
+//! [`Generations`]: orders the topics that have had the same name.
+//!
+//! Offsets restart when a topic is recreated, so they cannot be the whole version of a document. The `_meta` field of
+//! the index's mapping lists the IDs of each topic, oldest first. The position of an ID in that list is the generation
+//! of its records.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::DataError;
+use ottla_connect_api::connector::Origin;
+use ottla_http::{Method, path_segment};
+use serde_json::{Map, Value as Json, json};
+
+use super::access::Client;
+
+/// The member of `_meta` for a topic is this prefix and its name.
+const PREFIX: &str = "ottla_topic_ids:";
+/// The versions of one generation. The number is decimal so that a version shows its offset.
+pub(super) const VERSIONS: i64 = 1_000_000_000_000_000;
+/// The versions of later generations would exceed 63 bits.
+const MAX_GENERATIONS: usize = 9_000;
+/// Indexes that the task remembers.
+const MAX_KNOWN: usize = 1_000;
+/// The server replaces `_meta` as a whole, so a task for another topic can undo an update.
+const MAX_UPDATES: usize = 5;
+
+/// The known topic IDs by index and topic.
+#[derive(Debug, Default)]
+pub(super) struct Generations(BTreeMap<String, BTreeMap<Arc<str>, Vec<String>>>);
+
+impl Generations {
+    /// The generation of a topic in an index, alias or data stream.
+    pub(super) async fn of(&mut self, client: &Client, resource: &str, origin: &Origin) -> Result<i64, DataError> {
+        let Origin { topic, topic_id: Some(id), .. } = origin else { return Ok(0) };
+        let position = |ids: &[String]| (0..).zip(ids).find(|(_, known)| *known == id).map(|(position, _)| position);
+        let known = self.0.get(resource).and_then(|topics| topics.get(topic)).map_or(&[][..], Vec::as_slice);
+        if let Some(generation) = position(known) {
+            return Ok(generation);
+        }
+        let mut ids = known.to_vec();
+        if let Err(cause) = register(client, resource, &format!("{PREFIX}{topic}"), id, &mut ids).await? {
+            if ids.iter().any(|known| known != id) {
+                return Err(DataError(format!(
+                    "topic {topic} was recreated, and its ID cannot be stored in the mapping of {resource}: {cause}"
+                )));
+            }
+            tracing::warn!(%topic, index = resource, cause, "cannot store the topic ID in the mapping; records are lost if the topic is recreated");
+            ids = vec![id.clone()];
+        }
+        if self.0.len() >= MAX_KNOWN {
+            self.0.clear();
+        }
+        let generation = position(&ids).unwrap_or_default();
+        self.0.entry(resource.to_owned()).or_default().insert(Arc::clone(topic), ids);
+        Ok(generation)
+    }
+}
+
+/// Updates `ids` from the mapping, and adds `id` to both. The inner error says why the mapping lacks it.
+async fn register(
+    client: &Client,
+    resource: &str,
+    member: &str,
+    id: &String,
+    ids: &mut Vec<String>,
+) -> Result<Result<(), String>, DataError> {
+    let path = |index: &str| format!("/{}/_mapping", path_segment(index));
+    let meta = |index: &Json| index.pointer("/mappings/_meta").and_then(Json::as_object).cloned().unwrap_or_default();
+    let listed = |index: &Json| serde_json::from_value::<Vec<String>>(meta(index).remove(member)?).ok();
+    for _ in 0..MAX_UPDATES {
+        let (status, answer) = client.ask(Method::GET, &path(resource), "application/json", Vec::new()).await?;
+        let indexes: Map<String, Json> = serde_json::from_slice(&answer).unwrap_or_default();
+        // The index with the highest name is the newest of an alias or a data stream, and is deleted last.
+        let Some((name, newest)) = indexes.iter().max_by_key(|(name, _)| *name).filter(|_| status == 200) else {
+            return Ok(Err(format!("reading the mapping returned status {status}")));
+        };
+        if let Some(stored) = indexes.values().filter_map(listed).max_by_key(Vec::len) {
+            *ids = stored;
+        }
+        if !ids.contains(id) {
+            ids.push(id.clone());
+        }
+        if ids.len() > MAX_GENERATIONS {
+            return Ok(Err(format!("it lists {MAX_GENERATIONS} IDs already; use a new index")));
+        }
+        if listed(newest).as_ref() == Some(ids) {
+            return Ok(Ok(()));
+        }
+        let mut updated = meta(newest);
+        updated.insert(member.to_owned(), json!(ids));
+        let body = json!({ "_meta": updated }).to_string().into_bytes();
+        let (status, _) = client.ask(Method::PUT, &path(name), "application/json", body).await?;
+        if status != 200 {
+            return Ok(Err(format!("updating the mapping returned status {status}")));
+        }
+    }
+    Ok(Err("the server did not keep the update".to_owned()))
+}
+
+/// Fails if the message of a version conflict shows a document of a later generation. No offset could replace it.
+pub(super) fn check_conflict(cause: &str) -> Result<(), DataError> {
+    let generation = |label: &str| Some(cause.rsplit_once(label)?.1.split_once(']')?.0.parse::<i64>().ok()? / VERSIONS);
+    match generation("current version [").zip(generation("provided [")) {
+        Some((stored, own)) if stored > own => Err(DataError(format!(
+            "{cause}; the document was written from a recreated topic: restore the topic IDs in the _meta field of the \
+             mapping, or use a new index"
+        ))),
+        _ => Ok(()),
+    }
+}
