@@ -7,7 +7,7 @@ use ottla_object_store::{ObjectStoreExt as _, open};
 
 use crate::support::{Node, eventually, with_node};
 use crate::systems::object_stores::{BUCKET, SECRET, Store};
-use crate::systems::sinks::{RestWorker, SHORT_SESSION, produce_all};
+use crate::systems::sinks::{RestWorker, SHORT_SESSION, produce_all, recreate};
 use crate::systems::worker::KilledWorker;
 
 const RECORDS: usize = 600;
@@ -94,5 +94,34 @@ fn records_reach_s3_and_come_back_despite_crashes() {
         let _worker = KilledWorker::start(&node, &source);
         let all: BTreeSet<String> = (0..RECORDS).map(value).collect();
         eventually("all are restored", async || BTreeSet::from_iter(node.values("restored").await) == all).await;
+    });
+}
+
+#[test]
+#[ignore = "deep: starts SeaweedFS"]
+fn only_a_replay_overwrites_files() {
+    with_node(|node| async move {
+        let Some(store) = Store::seaweedfs().await else { return };
+        let own = [
+            ("store.url", store.url.as_str()),
+            ("s3.bucket.name", BUCKET),
+            ("aws.access.key.id", "broker"),
+            ("aws.secret.access.key", SECRET),
+            ("format.class", "io.confluent.connect.s3.format.json.JsonFormat"),
+        ];
+        let (sink, worker) = ([&SINK[..], &own].concat(), RestWorker::start(&node).await);
+        produce(&node, 0..RECORDS).await;
+        worker.put("first", &sink, &[]).await;
+        worker.commits("first", 600).await;
+        worker.seek("first", "orders", 0).await;
+        worker.commits("first", 600).await;
+
+        worker.put("second", &sink, &[("flush.size", "7")]).await;
+        assert!(worker.failure("second").await.contains("connector=first"));
+        recreate(&node, "orders").await;
+        produce(&node, 1_000..1_100).await;
+        assert!(worker.failure("first").await.contains("refusing to overwrite"));
+        has_each_record_once(&store, "topics").await;
+        worker.stop().await;
     });
 }

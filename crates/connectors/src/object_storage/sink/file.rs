@@ -10,6 +10,7 @@ use ottla_object_store::{Error, ObjectStore, ObjectWriter};
 
 use super::super::format::Encoder;
 use super::super::view::View;
+use super::overwrite::{ORIGIN, Overwrites, origin};
 use super::settings::Settings;
 
 /// Why a file cannot be written.
@@ -17,6 +18,8 @@ use super::settings::Settings;
 pub(super) enum Failure {
     /// Its records cannot be encoded, though each was taken.
     Encoder(DataError),
+    /// Its name belongs to a file with other records.
+    Conflict(DataError),
     /// The store has refused the file, or cannot be reached.
     Store(Error),
 }
@@ -38,6 +41,7 @@ impl From<Error> for Failure {
 pub(super) struct Target {
     pub(super) settings: Arc<Settings>,
     pub(super) store: Arc<dyn ObjectStore>,
+    pub(super) overwrites: Arc<Overwrites>,
 }
 
 /// A file that grows, with those for keys and headers beside it.
@@ -48,6 +52,8 @@ pub(super) struct OpenFile {
     /// Of the keys, if they are written.
     key_schema: Option<Option<Arc<Schema>>>,
     parts: Vec<Part>,
+    target: Target,
+    origin: String,
 }
 
 #[derive(Debug)]
@@ -57,12 +63,14 @@ struct Part {
     needs_struct: bool,
     encoder: Box<dyn Encoder>,
     writer: ObjectWriter,
+    path: Path,
 }
 
 impl OpenFile {
     /// Begins a file with its first record, which [`Self::keep`] adds. `name` has no ending.
     pub(super) fn new(target: &Target, name: &str, record: &SinkRecord) -> Result<Self, DataError> {
-        let Target { settings, store } = target;
+        let Target { settings, store, .. } = target;
+        let origin = origin(&settings.connector, record);
         let mut parts = Vec::new();
         for (view, format) in &settings.views {
             // A record without a value has only a key and headers.
@@ -75,12 +83,13 @@ impl OpenFile {
             encoder.stage(&data)?;
             let path = Path::parse(format!("{name}{}{}", view.infix(), format.extension()))
                 .map_err(|error| DataError::new(error.to_string()))?;
-            let writer = ObjectWriter::new(Arc::clone(store), &settings.store, path);
-            parts.push(Part { view: *view, needs_struct, encoder, writer });
+            let writer =
+                ObjectWriter::new(Arc::clone(store), &settings.store, path.clone()).with_attribute(ORIGIN, &origin);
+            parts.push(Part { view: *view, needs_struct, encoder, writer, path });
         }
         let has_keys = parts.iter().any(|part| part.view == View::Key);
         let key_schema = has_keys.then(|| record.record.key.schema.clone());
-        Ok(Self { schema: record.record.value.schema.clone(), key_schema, parts })
+        Ok(Self { schema: record.record.value.schema.clone(), key_schema, parts, target: target.clone(), origin })
     }
 
     /// Whether a record has the schemas of the file.
@@ -118,7 +127,7 @@ impl OpenFile {
     pub(super) async fn finish(self) -> Result<(), Failure> {
         let mut parts = self.parts.into_iter();
         while let Some(part) = parts.next() {
-            if let Err(failure) = part.finish().await {
+            if let Err(failure) = part.finish(&self.target, &self.origin).await {
                 for part in parts {
                     part.writer.abort().await;
                 }
@@ -137,8 +146,8 @@ impl OpenFile {
 }
 
 impl Part {
-    async fn finish(self) -> Result<(), Failure> {
-        let Self { encoder, mut writer, .. } = self;
+    async fn finish(self, target: &Target, origin: &str) -> Result<(), Failure> {
+        let Self { encoder, mut writer, path, .. } = self;
         let written = match encoder.finish() {
             Ok(last) => writer.write(last.into()).await.map_err(Failure::from),
             Err(error) => Err(error.into()),
@@ -147,7 +156,6 @@ impl Part {
             writer.abort().await;
             return Err(failure);
         }
-        writer.finish().await?;
-        Ok(())
+        Box::pin(target.overwrites.finish(&*target.store, &path, origin, writer)).await
     }
 }

@@ -10,6 +10,7 @@
 //! where files end.
 
 mod file;
+mod overwrite;
 mod partition;
 mod partitioner;
 mod path_format;
@@ -25,7 +26,7 @@ use std::time::Duration;
 
 use ottla_connect_api::connector::{Errant, Offsets, SinkRecord, SinkTask};
 use ottla_connect_api::data::Value;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time;
 use ottla_object_store::{Error, open};
 
@@ -48,6 +49,7 @@ pub(super) struct ObjectTask {
     rewound: Offsets,
     /// Where the last failed upload of each partition began.
     failures: Offsets,
+    health: Health,
 }
 
 /// Whether a person must mend the cause. Once, the store can also have dropped an upload that took too long.
@@ -58,13 +60,14 @@ fn is_lasting(cause: &Error) -> bool {
 impl ObjectTask {
     pub(super) fn new(settings: Settings) -> Result<Self, DataError> {
         let store = open(&settings.store).map_err(|error| DataError::new(error.to_string()))?;
-        let target = Target { settings: Arc::new(settings), store };
+        let target = Target { settings: Arc::new(settings), store, overwrites: Arc::default() };
         Ok(Self {
             target,
             partitions: BTreeMap::new(),
             errant: Vec::new(),
             rewound: Offsets::new(),
             failures: Offsets::new(),
+            health: Health::default(),
         })
     }
 
@@ -92,7 +95,7 @@ impl ObjectTask {
     /// Gives up the files of a partition after a failure of the store, so that their records are read again.
     async fn recover(&mut self, id: &(String, i32), failure: Failure) -> Result<(), DataError> {
         let cause = match failure {
-            Failure::Encoder(cause) => return Err(cause),
+            Failure::Encoder(cause) | Failure::Conflict(cause) => return Err(cause),
             Failure::Store(cause) => cause,
         };
         if let Some(partition) = self.partitions.get_mut(id) {
@@ -101,11 +104,25 @@ impl ObjectTask {
             if is_repeated && is_lasting(&cause) {
                 return Err(DataError::new(cause.to_string()));
             }
+            // After one failure, the next attempt may be a whole rotation interval away.
+            if is_repeated {
+                self.health.blocked(&cause);
+            }
             let (topic, number) = id;
             tracing::warn!("rereading {topic}-{number} from offset {offset}: its files cannot be written: {cause}");
             self.rewound.insert(id.clone(), offset);
         }
         Ok(())
+    }
+
+    /// Forgets the failures of partitions that have since been written or closed.
+    fn note_progress(&mut self) {
+        let Self { failures, partitions, health, .. } = self;
+        failures
+            .retain(|id, offset| partitions.get(id).is_some_and(|partition| partition.committable() <= Some(*offset)));
+        if failures.is_empty() {
+            health.working();
+        }
     }
 
     /// The wait after a failed upload.
@@ -115,6 +132,10 @@ impl ObjectTask {
 }
 
 impl SinkTask for ObjectTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             for (place, record) in records.iter().enumerate() {
@@ -125,6 +146,7 @@ impl SinkTask for ObjectTask {
                 let refused = self.write(&id, record).await?;
                 self.errant.extend(refused.map(|cause| Errant { place, cause }));
             }
+            self.note_progress();
             if let Some(pause) = self.pause() {
                 time::sleep(pause).await;
             }
@@ -161,6 +183,7 @@ impl SinkTask for ObjectTask {
                     self.recover(&id, failure).await?;
                 }
             }
+            self.note_progress();
             if let Some(pause) = self.pause() {
                 time::sleep(pause).await;
             }
@@ -185,6 +208,7 @@ impl SinkTask for ObjectTask {
                     partition.abort().await;
                 }
             }
+            self.note_progress();
         })
     }
 }

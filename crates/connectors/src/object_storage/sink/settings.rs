@@ -21,6 +21,7 @@ const TOLERANCE: &str = "errors.tolerance";
 #[derive(Debug, Clone)]
 pub(in super::super) struct Settings {
     pub(in super::super) store: ObjectStoreConfig,
+    pub(super) connector: String,
     pub(super) names: Names,
     pub(super) partitioner: Partitioner,
     pub(super) rotation: Rotation,
@@ -99,6 +100,7 @@ impl Settings {
         let partitioner = Partitioner::new(config, sink == ObjectSink::S3)?;
         Ok(Self {
             store,
+            connector: config.0.get("name").cloned().unwrap_or_default(),
             names,
             rotation: Rotation::new(config, partitioner.goes_by_time())?,
             partitioner,

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::super::ObjectSource;
 use super::super::sink::tests::{record, row, row_schema, task};
+use super::progress::PAGE_FILES;
 use super::{MAX_FILES, ObjectSourceTask, Settings, Skipped};
 
 /// The offsets that a worker has stored.
@@ -139,7 +140,7 @@ fn skipped_files_are_reported_once() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     let write = |name: &str| ottla_env::fs::write_atomically(root.join(name), "{}\n").unwrap();
-    let (late, unrecognized) = ("topics/y/y+0+0.json", "topics/y/export.json");
+    let (replaced, unrecognized) = ("topics/y/y+0+10.json", "topics/y/export.json");
     Runtime::new(2).unwrap().block_on(async {
         ottla_env::fs::create_dir_all(root.join("topics/y")).unwrap();
         write("topics/y/y+0+10.json");
@@ -148,10 +149,62 @@ fn skipped_files_are_reported_once() {
         assert_eq!(task.read().await.unwrap(), []);
         // The file system may give all files the same time.
         task.newest_ms = task.newest_ms.map(|ms| ms - 1);
-        write(late);
+        write(replaced);
         write(unrecognized);
         let skipped = task.look().await.unwrap();
-        assert_eq!((skipped.late.as_deref(), skipped.unrecognized.as_deref()), (Some(late), Some(unrecognized)));
+        assert_eq!(
+            (skipped.replaced.as_deref(), skipped.unrecognized.as_deref()),
+            (Some(replaced), Some(unrecognized))
+        );
         assert_eq!(task.look().await.unwrap(), Skipped::default());
+    });
+}
+
+#[test]
+fn late_files_are_read_once_wherever_the_task_restarts() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    ottla_env::fs::create_dir_all(root.join("topics/y")).unwrap();
+    let write = |offset: usize| {
+        let lines = format!("{offset}\n{}\n", offset + 1);
+        ottla_env::fs::write_atomically(root.join(format!("topics/y/y+0+{offset}.json")), lines).unwrap();
+    };
+    let values = |records: &[SourceRecord]| {
+        let mut values: Vec<_> = records
+            .iter()
+            .filter(|record| !record.record.topic.is_empty())
+            .map(|record| format!("{:?}", record.record.value.value))
+            .collect();
+        values.sort();
+        values
+    };
+    let start = |stored: &[SourceRecord]| source(root, &[("format.class", "JsonFormat")], Stored::of(stored));
+    let drain = async |task: &mut ObjectSourceTask| {
+        let mut records = Vec::new();
+        loop {
+            task.look().await.unwrap();
+            if task.files.is_empty() {
+                return records;
+            }
+            records.extend(task.open_next().await.unwrap());
+            while task.reader.is_some() {
+                records.extend(task.read().await.unwrap());
+            }
+        }
+    };
+    Runtime::new(2).unwrap().block_on(async {
+        (1..=PAGE_FILES + 2).for_each(|file| write(file * 10));
+        let mut task = start(&[]);
+        let mut all = drain(&mut task).await;
+        [0, 15].into_iter().for_each(write);
+        all.extend(drain(&mut task).await);
+        assert_eq!(values(&all).len(), 2 * (PAGE_FILES + 4));
+        for stored in (2 * PAGE_FILES - 1..=all.len()).chain([1]) {
+            assert_eq!(values(&drain(&mut start(&all[..stored])).await), values(&all[stored..]), "{stored}");
+        }
+        // An offset of release 0.2.0 has no list, and covers all files before its own.
+        let mut old = all[4].clone();
+        old.source_offset.retain(|name, _| ["offset", "records"].contains(&name.as_str()));
+        assert_eq!(values(&drain(&mut start(&[old])).await), values(&all[5..all.len() - 4]));
     });
 }

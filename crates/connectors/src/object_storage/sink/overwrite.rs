@@ -1,0 +1,110 @@
+//! [`Overwrites`]: lets a file replace only an earlier attempt at the same file.
+//!
+//! A name has only topic, partition and offset, so a second connector or a recreated topic produces the same names. The
+//! metadata of a file therefore has its connector and the timestamp of its first record. Unlike the topic ID, that
+//! timestamp is the same in a copy of the cluster.
+
+use std::borrow::Cow;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ottla_connect_api::DataError;
+use ottla_connect_api::connector::SinkRecord;
+use ottla_object_store::path::Path;
+use ottla_object_store::{Attribute, Error, GetOptions, ObjectStore, ObjectWriter};
+
+use super::file::Failure;
+
+pub(super) const ORIGIN: Attribute = Attribute::Metadata(Cow::Borrowed("ottla-origin"));
+/// S3 allows 2 KB of metadata.
+const MAX_NAME_BYTES: usize = 1_000;
+
+/// The value of [`ORIGIN`] for a file that begins with a record.
+pub(super) fn origin(connector: &str, first: &SinkRecord) -> String {
+    let mut name = ottla_http::path_segment(connector);
+    name.truncate(MAX_NAME_BYTES);
+    format!("connector={name};timestamp={}", first.record.timestamp_ms.unwrap_or(-1))
+}
+
+/// What the store has under the name of a new file.
+#[derive(Debug, PartialEq, Eq)]
+enum Existing {
+    Nothing,
+    /// The connector has no permission to read.
+    Hidden,
+    /// A file, with its origin if it has one.
+    File(Option<String>),
+}
+
+async fn existing(store: &dyn ObjectStore, path: &Path) -> Result<Existing, Error> {
+    match store.get_opts(path, GetOptions { head: true, ..GetOptions::default() }).await {
+        Ok(found) => Ok(Existing::File(found.attributes.get(&ORIGIN).map(|origin| origin.to_string()))),
+        Err(Error::NotFound { .. }) => Ok(Existing::Nothing),
+        Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => Ok(Existing::Hidden),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether a store has rejected the header `If-None-Match`.
+fn is_unsupported(error: &Error) -> bool {
+    let text = error.to_string();
+    matches!(error, Error::NotImplemented { .. })
+        || text.contains("501 Not Implemented")
+        || text.contains("400 Bad Request")
+}
+
+/// What a task has learned about its store.
+#[derive(Debug, Default)]
+pub(super) struct Overwrites {
+    lacks_conditional_writes: AtomicBool,
+    has_warned: AtomicBool,
+}
+
+impl Overwrites {
+    /// Completes a file, unless that would replace a file of another origin.
+    pub(super) async fn finish(
+        &self,
+        store: &dyn ObjectStore,
+        path: &Path,
+        origin: &str,
+        mut writer: ObjectWriter,
+    ) -> Result<(), Failure> {
+        // Reading comes first, because some stores ignore the condition of a write.
+        let (mut found, mut was_rejected) = (existing(store, path).await?, false);
+        if !matches!(found, Existing::File(_)) && !self.lacks_conditional_writes.load(Ordering::Relaxed) {
+            match writer.try_create().await {
+                Ok(true) => return Ok(()),
+                Ok(false) => {}
+                Err(Error::AlreadyExists { .. }) => {
+                    found = match existing(store, path).await? {
+                        Existing::Hidden => Existing::File(None),
+                        found => found,
+                    }
+                }
+                Err(error) if is_unsupported(&error) => was_rejected = true,
+                Err(error) => return Err(error.into()),
+            }
+        }
+        match found {
+            Existing::File(Some(other)) if other != origin => {
+                writer.abort().await;
+                return Err(Failure::Conflict(DataError(format!(
+                    "refusing to overwrite {path}, which is from another connector or an earlier topic of this name \
+                     ({other} instead of {origin}): use another topics.dir, or move the existing files"
+                ))));
+            }
+            Existing::File(None) => tracing::warn!(
+                %path,
+                "overwriting a file of unknown origin; this is harmless after a restart, but loses records if the file \
+                 is from another connector or an earlier topic of this name"
+            ),
+            Existing::Hidden if !self.has_warned.swap(true, Ordering::Relaxed) => tracing::warn!(
+                %path,
+                "cannot check whether files are overwritten; allow the connector to read and list the bucket"
+            ),
+            _ => {}
+        }
+        writer.finish().await?;
+        self.lacks_conditional_writes.fetch_or(was_rejected, Ordering::Relaxed);
+        Ok(())
+    }
+}
