@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::support::{Node, eventually, with_node};
 use crate::systems::opensearch::OpenSearch;
-use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION, produce_all, recreate};
+use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION, delete, produce_all};
 use crate::systems::worker::KilledWorker;
 
 const OPENSEARCH: (&str, &str) = ("connector.class", "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector");
@@ -100,7 +100,7 @@ async fn a_recreated_topic_loses_no_records(
         worker.commits(name, 20).await;
         // The first new topic is longer than the task's position, and the second is shorter.
         for (numbers, count) in [(20..45, 25), (45..50, 5)] {
-            recreate(node, name).await;
+            delete(node, name).await;
             produce(node, name, numbers, 10).await;
             worker.commits(name, count).await;
         }

@@ -7,7 +7,7 @@ use ottla_object_store::{ObjectStoreExt as _, open};
 
 use crate::support::{Node, eventually, with_node};
 use crate::systems::object_stores::{BUCKET, SECRET, Store};
-use crate::systems::sinks::{RestWorker, SHORT_SESSION, produce_all, recreate};
+use crate::systems::sinks::{RestWorker, SHORT_SESSION, delete, produce_all};
 use crate::systems::worker::KilledWorker;
 
 const RECORDS: usize = 600;
@@ -118,7 +118,7 @@ fn only_a_replay_overwrites_files() {
 
         worker.put("second", &sink, &[("flush.size", "7")]).await;
         assert!(worker.failure("second").await.contains("connector=first"));
-        recreate(&node, "orders").await;
+        delete(&node, "orders").await;
         produce(&node, 1_000..1_100).await;
         assert!(worker.failure("first").await.contains("refusing to overwrite"));
         has_each_record_once(&store, "topics").await;

@@ -109,6 +109,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_node.sql",
     "ottla_node.users",
     "ottla_object_store",
+    "ottla_object_store.connector",
     "ottla_object_store.credentials",
     "ottla_object_store.writer",
     "ottla_remote_log",

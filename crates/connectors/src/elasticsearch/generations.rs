@@ -1,8 +1,8 @@
 //! [`Generations`]: orders the topics that have had the same name.
 //!
 //! Offsets restart when a topic is recreated, so they cannot be the whole version of a document. The `_meta` field of
-//! the index's mapping lists the IDs of each topic, oldest first. The position of an ID in that list is the generation
-//! of its records.
+//! the index's mapping lists the IDs of each topic, oldest first. The last position is the current generation. An ID
+//! that returns after a failback is added again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +33,8 @@ impl Generations {
     /// The generation of a topic in an index, alias or data stream.
     pub(super) async fn of(&mut self, client: &Client, resource: &str, origin: &Origin) -> Result<i64, DataError> {
         let Origin { topic, topic_id: Some(id), .. } = origin else { return Ok(0) };
-        let position = |ids: &[String]| (0..).zip(ids).find(|(_, known)| *known == id).map(|(position, _)| position);
+        let position =
+            |ids: &[String]| (0..).zip(ids).last().filter(|(_, known)| *known == id).map(|(position, _)| position);
         let known = self.0.get(resource).and_then(|topics| topics.get(topic)).map_or(&[][..], Vec::as_slice);
         if let Some(generation) = position(known) {
             return Ok(generation);
@@ -78,7 +79,7 @@ async fn register(
         if let Some(stored) = indexes.values().filter_map(listed).max_by_key(Vec::len) {
             *ids = stored;
         }
-        if !ids.contains(id) {
+        if ids.last() != Some(id) {
             ids.push(id.clone());
         }
         if ids.len() > MAX_GENERATIONS {

@@ -16,7 +16,7 @@ pub(super) enum Authorization {
     /// A header that stays the same.
     Static(HeaderValue),
     /// A token of an OAuth 2 server.
-    Token(Tokens),
+    Token(Box<Tokens>),
 }
 
 /// Gets tokens for a client id.
@@ -48,7 +48,7 @@ impl Authorization {
                 .map(Self::Static)
                 .ok_or_else(|| invalid("contains characters that are invalid in a header")),
             _ if !header.is_empty() => Err(invalid("applies only to the static authorization type")),
-            "oauth2" => Tokens::new(config).map(Self::Token),
+            "oauth2" => Tokens::new(config).map(Box::new).map(Self::Token),
             _ => Ok(Self::None),
         }
     }

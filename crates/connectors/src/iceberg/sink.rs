@@ -124,7 +124,7 @@ impl IcebergTask {
     }
 
     /// One failure is not reported as a stall, because the next commit may be minutes away.
-    fn note_failure(&mut self, cause: &DataError) {
+    fn note_failure(&mut self, cause: &str) {
         if std::mem::replace(&mut self.has_failed, true) {
             self.health.blocked(cause);
         }

@@ -27,10 +27,9 @@ pub(crate) async fn produce_all(bootstrap: &str, topic: &str, records: impl Iter
     }
 }
 
-/// Deletes a topic, and creates it with one partition.
-pub(crate) async fn recreate(node: &Node, topic: &str) {
+/// Deletes a topic. The next consumer or producer creates it again.
+pub(crate) async fn delete(node: &Node, topic: &str) {
     node.admin().await.delete_topics(&[topic.to_owned()]).await.unwrap().remove(topic).unwrap().unwrap();
-    node.create(topic, 1).await;
 }
 
 /// A standalone worker for JSON without schemas.
