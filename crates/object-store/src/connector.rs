@@ -138,9 +138,13 @@ impl Service {
             let mut body = Vec::new();
             while let Ok(true) = response.body_mut().read(&mut body, MAX_ERROR_BYTES).await {}
             let body = String::from_utf8_lossy(&body).into_owned();
-            if status == 400 && lacks_md5(&request) && body.to_ascii_lowercase().contains("md5") {
+            if status == 400 && lacks_md5(&request) && asks_for_md5(&body) {
                 needs_md5.store(true, Ordering::Relaxed);
                 continue;
+            }
+            if status == 403 && body.contains("HeadersNotSigned") && needs_md5.swap(false, Ordering::Relaxed) {
+                let cause = "the store requires a signed checksum: set AWS_REQUEST_CHECKSUM_CALCULATION=when_supported";
+                return Err(HttpError::new(HttpErrorKind::Unknown, io::Error::other(cause)));
             }
             if !is_transient(status, &body) {
                 return Ok(response.map(|_| body.into()));
@@ -181,6 +185,11 @@ impl Service {
     }
 }
 
+fn asks_for_md5(error: &str) -> bool {
+    error.to_ascii_lowercase().replace('-', "").contains("contentmd5")
+}
+
+/// The request is signed already, so this header is not. Amazon S3 would reject it, and gets SHA-256 instead.
 async fn add_md5(request: &mut Request<Vec<Bytes>>) -> Result<(), HttpError> {
     let body = request.body().clone();
     let digest = move || STANDARD.encode(body.iter().fold(Md5::new(), Md5::chain_update).finalize());

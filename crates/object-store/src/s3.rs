@@ -16,6 +16,13 @@ use crate::open::{Opened, invalid, unreadable};
 use crate::retry::RetryPolicy;
 use crate::{InvalidObjectStore, S3Config};
 
+/// Unsupported settings that select an endpoint, as variables and in a profile.
+const ENDPOINT_SETTINGS: [(&[&str], &str); 3] = [
+    (&[], "services"),
+    (&["AWS_USE_FIPS_ENDPOINT"], "use_fips_endpoint"),
+    (&["AWS_USE_DUALSTACK_ENDPOINT"], "use_dualstack_endpoint"),
+];
+
 pub(crate) fn open(config: &S3Config, shared: &SharedConfig) -> Opened {
     Ok(Arc::new(builder(config, shared)?.build().map_err(invalid)?))
 }
@@ -24,7 +31,15 @@ pub(crate) fn builder(config: &S3Config, shared: &SharedConfig) -> Result<Amazon
     if config.bucket.is_empty() {
         return Err(invalid("the S3 bucket name is missing"));
     }
-    let region = config.region.clone().or_else(|| shared.setting(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region"));
+    // The profile may describe another store than the one that these credentials are for.
+    let uses_profile = !config.anonymous && config.access_key_id.is_none() && config.credentials_file.is_none();
+    let setting = |variables: &[&str], name: &str, uses_profile: bool| match uses_profile {
+        true => shared.setting(variables, name),
+        false => variables.iter().find_map(|name| shared.variable(name)).map(str::to_owned),
+    };
+    let region = config.region.clone().or_else(|| {
+        setting(&["AWS_REGION", "AWS_DEFAULT_REGION"], "region", uses_profile || config.endpoint.is_none())
+    });
     let region = region.unwrap_or_else(|| "us-east-1".to_owned());
     let retries = retry_policy(config, shared)?;
     let mut builder = with_credentials(config, shared, &region, retries.timeout)?
@@ -32,8 +47,17 @@ pub(crate) fn builder(config: &S3Config, shared: &SharedConfig) -> Result<Amazon
         .with_retry(retries.for_connections())
         .with_bucket_name(&config.bucket)
         .with_region(&region);
-    let of_environment = || shared.variable("AWS_ENDPOINT_URL_S3").or(shared.variable("AWS_ENDPOINT_URL"));
-    let mut endpoint = config.endpoint.as_deref().or_else(of_environment).map(str::to_owned);
+    let mut endpoint = config
+        .endpoint
+        .clone()
+        .or_else(|| setting(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"], "endpoint_url", uses_profile));
+    for (variables, name) in ENDPOINT_SETTINGS {
+        if endpoint.is_none()
+            && setting(variables, name, uses_profile).is_some_and(|value| !value.eq_ignore_ascii_case("false"))
+        {
+            tracing::warn!(setting = name, "an AWS setting has no effect on S3; set AWS_ENDPOINT_URL_S3 instead");
+        }
+    }
     // The crate `object_store` uses AWS_ENDPOINT as it is.
     let verbatim = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
     if endpoint.is_none() && verbatim.is_none() && region.starts_with("cn-") {
@@ -74,10 +98,9 @@ fn retry_policy(config: &S3Config, shared: &SharedConfig) -> Result<RetryPolicy,
 /// The checksum of uploads, which Object Lock requires. SHA-256 costs nothing, because the signature needs it too.
 /// Some S3-compatible stores reject it, so they get `Content-MD5` when they ask for a checksum.
 fn checksum<'s>(endpoint: Option<&str>, shared: &'s SharedConfig) -> Option<&'s str> {
-    let is_wanted = match shared.setting(&["AWS_REQUEST_CHECKSUM_CALCULATION"], "request_checksum_calculation") {
-        Some(when) => !when.eq_ignore_ascii_case("when_required"),
-        None => endpoint.is_none_or(|url| url.contains(".amazonaws.com") && !url.contains(".elb.")),
-    };
+    let when = shared.setting(&["AWS_REQUEST_CHECKSUM_CALCULATION"], "request_checksum_calculation");
+    let is_wanted = when.is_some_and(|when| when.eq_ignore_ascii_case("when_supported"))
+        || endpoint.is_none_or(|url| url.contains(".amazonaws.com") && !url.contains(".elb."));
     shared.variable("AWS_CHECKSUM_ALGORITHM").or(is_wanted.then_some("sha256"))
 }
 
@@ -116,7 +139,13 @@ fn with_credentials(
             builder = builder.with_config(key, value);
         }
     }
-    let chain = CredentialChain::new(shared.clone(), region).map_err(invalid)?;
+    if shared.variable("AWS_IMDSV1_FALLBACK").is_some() {
+        tracing::warn!("AWS_IMDSV1_FALLBACK has no effect; instance metadata requires IMDSv2");
+    }
+    let trusted = config.http.ca_file.as_ref().and_then(|path| Some(("AWS_CA_BUNDLE", path.to_str()?)));
+    let variables = shared.variables().chain(trusted).map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let chain = CredentialChain::new(SharedConfig::new(variables.collect(), config.profile.clone()), region)
+        .map_err(invalid)?;
     Ok(builder.with_credentials(Arc::new(Provider { chain, retry_time })))
 }
 

@@ -60,6 +60,12 @@ impl<T: Clone + Send + 'static> Renewing<T> {
 
     /// Returns the value, after renewing it if that is due. After a failure, the old value is used until it expires.
     pub(crate) async fn get(&self, fetch: impl FnOnce() -> Fetch<T>) -> io::Result<T> {
+        // Only the caller that began a renewal waits for it while the old value is valid.
+        if self.turn.available_permits() == 0
+            && let Ok(value) = self.state.lock().current(false, time::wall_clock_ms())
+        {
+            return Ok(value);
+        }
         let renewal = async {
             let turn = Arc::clone(&self.turn).acquire_owned().await;
             if time::wall_clock_ms() < self.state.lock().next_fetch_ms {

@@ -111,6 +111,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_object_store",
     "ottla_object_store.connector",
     "ottla_object_store.credentials",
+    "ottla_object_store.s3",
     "ottla_object_store.writer",
     "ottla_remote_log",
     "ottla_remote_log.metadata",

@@ -26,6 +26,7 @@ region = cn-north-1
 role_arn = r
 source_profile = keys
 [profile process]
+endpoint_url = http://127.0.0.1:1
 credential_process = echo '{"Version":1,"AccessKeyId":"of-process","SecretAccessKey":"s"}'
 [profile sso]
 sso_session = s
@@ -122,6 +123,8 @@ fn requests_are_signed_by_the_configured_identity() {
             (&[("AWS_PROFILE", "process")], "of-process"),
             (&[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &container)], "of-container"),
             (&[], "of-instance"),
+            (&[("AWS_PROFILE", "default")], "of-instance"),
+            (&[("AWS_ACCESS_KEY_ID", "minio"), ("AWS_SECRET_ACCESS_KEY", "it's ü")], "minio"),
         ] {
             let request = aws.put(variables, &[]).await.unwrap();
             assert!(request.contains(expected), "{variables:?}: {request}");
@@ -176,6 +179,7 @@ fn uploads_have_the_checksum_that_object_lock_requires() {
         let (aws, locked) = (Aws::start().await, (400, "MissingContentMD5"));
         assert!(aws.put(&[KEYS], &[]).await.unwrap().ends_with("None, None]"));
         assert!(aws.put(&[KEYS], &[locked]).await.unwrap().contains("kAFQmDzST7DWlj99KOF/cg=="));
+        assert!(aws.put(&[KEYS], &[locked, (403, "HeadersNotSigned")]).await.unwrap_err().contains("when_supported"));
         aws.put(&[KEYS], &[locked; 2]).await.unwrap_err();
         let request = aws.put(&[KEYS, ("AWS_REQUEST_CHECKSUM_CALCULATION", "WHEN_SUPPORTED")], &[]).await.unwrap();
         assert!(request.contains("ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0="), "{request}");
@@ -184,13 +188,16 @@ fn uploads_have_the_checksum_that_object_lock_requires() {
 
 /// Only inspects the builder, which sends no request.
 #[test]
-fn amazon_gets_checksums_in_the_domain_of_the_region() {
+fn the_endpoint_follows_the_region_and_the_profile() {
     run(async || {
         let aws = Aws::start().await;
         let builder = s3::builder(&S3Config { endpoint: None, ..aws.config.clone() }, &aws.shared(&[KEYS])).unwrap();
         let values = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Checksum]
             .map(|key| builder.get_config_value(&key).unwrap());
         assert_eq!(values, ["https://b.s3.cn-north-1.amazonaws.com.cn", "sha256"]);
+        let builder =
+            s3::builder(&S3Config { endpoint: None, ..aws.config.clone() }, &aws.shared(&[("AWS_PROFILE", "process")]));
+        assert_eq!(builder.unwrap().get_config_value(&AmazonS3ConfigKey::S3Endpoint).unwrap(), "http://127.0.0.1:1");
     });
 }
 

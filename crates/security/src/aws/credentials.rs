@@ -36,7 +36,13 @@ impl Credentials {
     /// Reads the settings with the key id, the secret key and the session token.
     pub(super) fn read<'v>(names: [&str; 3], get: impl Fn(&str) -> Option<&'v str>) -> Result<Option<Self>, String> {
         let is_invalid = |value: &str| value.contains(|c: char| !c.is_ascii_graphic() || "\"'".contains(c));
-        if let Some(name) = names.iter().find(|name| get(name).is_some_and(is_invalid)) {
+        // The secret is not sent, and S3-compatible stores allow any password. Enclosing quotes are still a mistake.
+        let is_password = |name: &str, value: &str| {
+            name == names[1] && !['"', '\''].iter().any(|quote| value.starts_with(*quote) && value.ends_with(*quote))
+        };
+        if let Some(name) =
+            names.iter().find(|name| get(name).is_some_and(|value| is_invalid(value) && !is_password(name, value)))
+        {
             return Err(format!("`{name}` contains quotes, whitespace or non-ASCII characters"));
         }
         match names.map(|name| get(name).filter(|value| !value.is_empty())) {

@@ -195,13 +195,13 @@ impl Search<'_> {
             let role = Role::new(arn, environment.get("AWS_ROLE_SESSION_NAME"), None, None);
             return Ok(Source::WebIdentity { token_file: file.to_owned(), role });
         }
-        let named = environment.get("AWS_PROFILE");
+        let named = environment.get("AWS_PROFILE").filter(|name| *name != "default");
         if let Some(name) = named.filter(|name| !self.profiles.has(name)) {
             return Err(format!("the profile `{name}` specified by AWS_PROFILE does not exist"));
         }
         match (self.profile(named.unwrap_or("default"), false)?, named) {
             (Some(source), _) => Ok(source),
-            (None, Some(name)) if name != "default" => Err(format!(
+            (None, Some(name)) => Err(format!(
                 "the profile `{name}` specified by AWS_PROFILE has no credentials: to use the role of the container or \
                  instance, unset AWS_PROFILE"
             )),
