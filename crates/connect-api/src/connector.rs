@@ -372,6 +372,17 @@ pub trait SinkTask: Debug + Send {
     fn committed(&mut self) -> Work<'_, Result<(), DataError>> {
         Box::pin(async { Ok(()) })
     }
+    /// As [`SourceTask::needs_user`], for the error of the last put.
+    #[doc(hidden)]
+    fn needs_user(&self) -> bool {
+        false
+    }
+    /// Writes the records that the task keeps beyond [`Self::flush`] for a deleted topic. They cannot be read again.
+    #[doc(hidden)]
+    fn finish_topic<'a>(&'a mut self, topic: &'a str) -> Work<'a, Result<(), DataError>> {
+        let _ = topic;
+        Box::pin(async { Ok(()) })
+    }
     /// Drops the records of partitions that other tasks read from now on, from the committed offsets.
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         let _ = partitions;

@@ -48,7 +48,7 @@ fn a_broker_without_mqtt_5_gets_the_older_protocol() {
         let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let uri = format!("tcp://{}", listener.local_addr().unwrap());
         let properties = [("mqtt.server.uri", &*uri), ("mqtt.qos", "1")];
-        for refusal in [&[0x20, 2, 0, 1][..], &[]] {
+        for refusal in [&[0x20, 2, 0, 1][..], &[0x20, 2, 0, 0], &[]] {
             let broker = async {
                 assert_eq!(exchange(&listener.accept().await.unwrap().0, refusal).await[6], 5);
                 let (stream, _) = listener.accept().await.unwrap();

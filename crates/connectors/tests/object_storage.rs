@@ -118,9 +118,13 @@ fn only_a_replay_overwrites_files() {
 
         worker.put("second", &sink, &[("flush.size", "7")]).await;
         assert!(worker.failure("second").await.contains("connector=first"));
+        // This connector has an open file when the topic is deleted.
+        worker.put("open", &sink, &[("topics.dir", "open"), ("flush.size", "400")]).await;
+        worker.commits("open", 400).await;
         delete(&node, "orders").await;
         produce(&node, 1_000..1_100).await;
         assert!(worker.failure("first").await.contains("refusing to overwrite"));
+        eventually("the open file is finished", async || store.list("open").await.len() == 2).await;
         has_each_record_once(&store, "topics").await;
         worker.stop().await;
     });

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Origin;
+use ottla_env::time::{self, Instant};
 use ottla_http::{Method, path_segment};
 use serde_json::{Map, Value as Json, json};
 
@@ -27,7 +28,11 @@ const MAX_UPDATES: usize = 5;
 
 /// The known topic IDs by index and topic.
 #[derive(Debug, Default)]
-pub(super) struct Generations(BTreeMap<String, BTreeMap<Arc<str>, Vec<String>>>);
+pub(super) struct Generations {
+    known: BTreeMap<String, BTreeMap<Arc<str>, Vec<String>>>,
+    /// Whether only this task knows that a topic was recreated, so that a restart would discard records.
+    pub(super) needs_user: bool,
+}
 
 impl Generations {
     /// The generation of a topic in an index, alias or data stream.
@@ -35,25 +40,27 @@ impl Generations {
         let Origin { topic, topic_id: Some(id), .. } = origin else { return Ok(0) };
         let position =
             |ids: &[String]| (0..).zip(ids).last().filter(|(_, known)| *known == id).map(|(position, _)| position);
-        let known = self.0.get(resource).and_then(|topics| topics.get(topic)).map_or(&[][..], Vec::as_slice);
+        let known = self.known.get(resource).and_then(|topics| topics.get(topic)).map_or(&[][..], Vec::as_slice);
         if let Some(generation) = position(known) {
             return Ok(generation);
         }
         let mut ids = known.to_vec();
         if let Err(cause) = register(client, resource, &format!("{PREFIX}{topic}"), id, &mut ids).await? {
             if ids.iter().any(|known| known != id) {
+                self.needs_user = true;
                 return Err(DataError(format!(
-                    "topic {topic} was recreated, and its ID cannot be stored in the mapping of {resource}: {cause}"
+                    "topic {topic} was recreated, and its ID cannot be stored in the mapping of {resource}: {cause}; \
+                     use a new index, because a restart with this one discards records"
                 )));
             }
             tracing::warn!(%topic, index = resource, cause, "cannot store the topic ID in the mapping; records are lost if the topic is recreated");
             ids = vec![id.clone()];
         }
-        if self.0.len() >= MAX_KNOWN {
-            self.0.clear();
+        if self.known.len() >= MAX_KNOWN {
+            self.known.clear();
         }
         let generation = position(&ids).unwrap_or_default();
-        self.0.entry(resource.to_owned()).or_default().insert(Arc::clone(topic), ids);
+        self.known.entry(resource.to_owned()).or_default().insert(Arc::clone(topic), ids);
         Ok(generation)
     }
 }
@@ -91,10 +98,21 @@ async fn register(
         let mut updated = meta(newest);
         updated.insert(member.to_owned(), json!(ids));
         let body = json!({ "_meta": updated }).to_string().into_bytes();
+        if ids.len() > 1 {
+            tracing::warn!(
+                index = name,
+                member,
+                id,
+                "the topic has a new ID; its records supersede existing documents"
+            );
+        }
+        let began = Instant::now();
         let (status, _) = client.ask(Method::PUT, &path(name), "application/json", body).await?;
         if status != 200 {
             return Ok(Err(format!("updating the mapping returned status {status}")));
         }
+        // A concurrent update takes about as long, and must have finished before this one is verified.
+        time::sleep(began.elapsed()).await;
     }
     Ok(Err("the server did not keep the update".to_owned()))
 }
@@ -105,7 +123,7 @@ pub(super) fn check_conflict(cause: &str) -> Result<(), DataError> {
     match generation("current version [").zip(generation("provided [")) {
         Some((stored, own)) if stored > own => Err(DataError(format!(
             "{cause}; the document was written from a recreated topic: restore the topic IDs in the _meta field of the \
-             mapping, or use a new index"
+             mapping, or use a new index if other topics or clusters write the same documents"
         ))),
         _ => Ok(()),
     }

@@ -214,6 +214,10 @@ impl SinkTask for ElasticsearchTask {
         errant.map(|(number, cause)| Errant { place: place(number), cause }).collect()
     }
 
+    fn needs_user(&self) -> bool {
+        self.generations.needs_user
+    }
+
     fn unjudged(&self) -> usize {
         usize::try_from(self.next - self.remembered).unwrap_or(usize::MAX)
     }

@@ -244,6 +244,10 @@ impl SinkTask for IcebergTask {
         })
     }
 
+    fn finish_topic<'a>(&'a mut self, _: &'a str) -> Work<'a, Result<(), DataError>> {
+        Box::pin(self.commit())
+    }
+
     /// Files have records of several partitions. If one goes to another task, the others are read again too.
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         Box::pin(async move {

@@ -85,15 +85,20 @@ impl Connection {
     ) -> Result<(Self, bool), DatabaseError> {
         loop {
             let mut connection = Self::connect(access, server, client_id, is_clean, version).await?;
-            match connection.wire.next(take).await {
-                Ok(Packet::Connected { code: 0, has_session, limits }) => {
-                    connection.limits = limits;
-                    if let Some(seconds) = limits.keepalive_seconds {
+            // Half of the time remains for MQTT 3.1.1.
+            let limit = access.connect_timeout / if version == Version::V5 { 2 } else { 1 };
+            let answer = time::timeout(limit, connection.wire.next(take)).await;
+            match answer.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())) {
+                Ok(Packet::Connected { code: 0, has_session, limits })
+                    if limits.is_some() || version == Version::V311 =>
+                {
+                    connection.limits = limits.unwrap_or_default();
+                    if let Some(seconds) = connection.limits.keepalive_seconds {
                         connection.keepalive = Duration::from_secs(seconds.into());
                     }
                     return Ok((connection, has_session));
                 }
-                // Some brokers without MQTT 5 close the connection instead of answering.
+                // Some brokers without MQTT 5 close the connection, stay silent, or ignore the version.
                 Ok(Packet::Connected { code: ..v5::FIRST_ERROR | v5::UNSUPPORTED_VERSION, .. }) | Err(_)
                     if version == Version::V5 =>
                 {

@@ -65,7 +65,8 @@ pub(super) enum Packet {
     Connected {
         code: u8,
         has_session: bool,
-        limits: Limits,
+        /// `None` in MQTT 3.1.1.
+        limits: Option<Limits>,
     },
     Publish(Message),
     /// PUBACK: the broker has a message of QoS 1.
@@ -205,7 +206,9 @@ fn read(kind: u8, mut body: Bytes) -> io::Result<Packet> {
     Ok(match kind & 0xF0 {
         0x20 => {
             let [flags, code] = number(&mut body)?.to_be_bytes();
-            let limits = Limits::read(body).ok_or_else(|| malformed("its properties are invalid"))?;
+            let limits = (!body.is_empty())
+                .then(|| Limits::read(body).ok_or_else(|| malformed("its properties are invalid")))
+                .transpose()?;
             Packet::Connected { code, has_session: flags & 1 == 1, limits }
         }
         PUBLISH => {
@@ -293,7 +296,7 @@ mod tests {
         let bytes =
             b"\x20\x02\x01\x00\x90\x04\0\x01\x01\x80\x40\x02\0\x07\x50\x02\0\x07\x62\x02\0\x07\x70\x02\0\x07\xD0\0";
         let expected = [
-            Packet::Connected { code: 0, has_session: true, limits: Limits::default() },
+            Packet::Connected { code: 0, has_session: true, limits: None },
             Packet::Subscribed(vec![1, 128]),
             Packet::Acknowledged(7),
             Packet::Received(7),

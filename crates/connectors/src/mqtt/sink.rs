@@ -33,6 +33,8 @@ pub(super) struct MqttSinkTask {
     settings: SinkSettings,
     connection: Option<Connection>,
     errant: Vec<Errant>,
+    /// Whether the broker has rejected a message. Each automatic restart would repeat the messages before it.
+    needs_user: bool,
 }
 
 /// Messages on their way.
@@ -42,6 +44,7 @@ struct Flight {
     next: usize,
     /// Places of messages by their ids.
     waiting: BTreeMap<u16, usize>,
+    is_rejected: bool,
 }
 
 impl Flight {
@@ -57,7 +60,7 @@ fn late(_: time::Elapsed) -> DatabaseError {
 
 impl MqttSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Self {
-        Self { settings, connection: None, errant: Vec::new() }
+        Self { settings, connection: None, errant: Vec::new(), needs_user: false }
     }
 
     /// Makes the message of a record.
@@ -100,6 +103,7 @@ impl MqttSinkTask {
                 (began, pause) = (Instant::now(), FIRST_PAUSE);
             }
             if !error.is_passing || began.elapsed() > self.settings.access.retry_time {
+                self.needs_user = flight.is_rejected && !error.is_passing;
                 return Err(error.into());
             }
             tracing::warn!(%error, "retrying the publish in {} ms", pause.as_millis());
@@ -171,6 +175,7 @@ async fn acknowledged(
         match time::timeout(PATIENCE, connection.next()).await.map_err(late)?? {
             Packet::Acknowledged(id) | Packet::Completed(id) => _ = flight.waiting.remove(&id),
             Packet::Rejected { id, code } => {
+                flight.is_rejected = true;
                 let message = flight.waiting.get(&id).and_then(|place| messages.get(*place));
                 let topic = message.map_or("", |message| &message.topic);
                 return Err(v5::error(&format!("rejected a message for topic {topic}"), code));
@@ -219,6 +224,10 @@ impl SinkTask for MqttSinkTask {
 
     fn errant(&mut self) -> Vec<Errant> {
         std::mem::take(&mut self.errant)
+    }
+
+    fn needs_user(&self) -> bool {
+        self.needs_user
     }
 
     fn patience(&self) -> Option<Duration> {

@@ -17,7 +17,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// Reads the rest of CONNACK, which is empty in MQTT 3.1.1. `None` if it is malformed.
+    /// Reads the properties of CONNACK. `None` if they are malformed.
     pub(super) fn read(mut rest: Bytes) -> Option<Self> {
         // The properties end with the packet, so their length is not needed.
         while rest.try_get_u8().is_ok_and(|byte| byte >= 0x80) {}

@@ -57,12 +57,23 @@ struct Reader {
     notifications: Option<Receiver<Msg>>,
     /// The cursor of the scan, until it ends.
     cursor: Option<String>,
+    /// The run ID of the server with the subscription.
+    server: Option<String>,
 }
 
 /// Reads keys until the worker wants no more.
 pub(super) async fn run(settings: KeysSettings, output: Output) -> Result<(), DataError> {
     let values = Values::new(settings.topic.clone());
-    reconnect(Reader { settings, values, output, changed: Changed::default(), notifications: None, cursor: None }).await
+    reconnect(Reader {
+        settings,
+        values,
+        output,
+        changed: Changed::default(),
+        notifications: None,
+        cursor: None,
+        server: None,
+    })
+    .await
 }
 
 /// The key in a notification, whose channel is `__keyspace@0__:KEY`.
@@ -83,6 +94,13 @@ fn missing_classes(events: &str) -> Result<String, DatabaseError> {
     Ok(TYPE_CLASSES.chars().chain(REMOVAL_CLASSES.chars()).filter(|class| !has(*class)).collect())
 }
 
+/// Identifies a server process. `None` without permission for INFO.
+async fn run_id(connection: &mut Connection) -> Result<Option<String>, DatabaseError> {
+    let reply = connection.ask(vec![command(&[b"INFO", b"server"])]).await?.pop();
+    let Some(Reply::BulkString(info)) = reply else { return Ok(None) };
+    Ok(String::from_utf8_lossy(&info).lines().find_map(|line| line.strip_prefix("run_id:")).map(str::to_owned))
+}
+
 impl Session for Reader {
     fn output(&self) -> &Output {
         &self.output
@@ -91,12 +109,14 @@ impl Session for Reader {
     async fn read(&mut self, has_read: &mut bool) -> Result<End, End> {
         let mut nodes = Nodes::new(self.settings.access.clone(), self.output.guard());
         if self.notifications.is_none() {
-            self.notifications = Some(self.subscribe(nodes.open(0).await?).await?);
+            let mut connection = nodes.open(0).await?;
+            self.server = run_id(&mut connection).await?;
+            self.notifications = Some(self.subscribe(connection).await?);
             // Notifications come already, so that no change is lost behind the scan.
             self.cursor = self.settings.has_snapshot.then(|| "0".to_owned());
         }
         self.take_notifications()?;
-        let mut connection = nodes.open(0).await?;
+        let mut connection = self.connect(&mut nodes).await?;
         loop {
             self.take_notifications()?;
             if self.output.closed().now_or_never().is_some() {
@@ -123,7 +143,7 @@ impl Session for Reader {
                     () = self.output.closed() => return Ok(End::Closed),
                     notification = notifications.recv() => self.notice(notification)?,
                     () = time::sleep(KEEPALIVE) => if connection.ask(vec![command(&[b"PING"])]).await.is_err() {
-                        connection = nodes.open(0).await?;
+                        connection = self.connect(&mut nodes).await?;
                     },
                 }
             }
@@ -132,6 +152,16 @@ impl Session for Reader {
 }
 
 impl Reader {
+    /// Opens the connection that reads values. Ends the subscription if the address now leads to another server.
+    async fn connect(&mut self, nodes: &mut Nodes) -> Result<Connection, DatabaseError> {
+        let mut connection = nodes.open(0).await?;
+        if self.server.is_some() && run_id(&mut connection).await? != self.server {
+            self.take_notifications()?;
+            self.notice(None)?;
+        }
+        Ok(connection)
+    }
+
     /// Queues the keys of the notifications that have arrived.
     fn take_notifications(&mut self) -> Result<(), DatabaseError> {
         while self.changed.queue.len() < MAX_CHANGED

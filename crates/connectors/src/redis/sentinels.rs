@@ -19,6 +19,8 @@ use crate::database::DatabaseError;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// How often new Sentinels are discovered, and unreachable ones are tried again.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
+/// Unreachable Sentinels block writes for at most one part in this many.
+const DISCOVERY_RATIO: u32 = 50;
 /// The most Sentinels that are asked in addition to the configured ones.
 const MAX_DISCOVERED: usize = 32;
 
@@ -81,7 +83,7 @@ pub(super) async fn view(
 pub(super) struct Sentinels {
     /// Those that have not failed since the last discovery.
     connections: BTreeMap<Server, Option<Connection>>,
-    discovered_at: Option<Instant>,
+    next_discovery: Option<Instant>,
 }
 
 impl Sentinels {
@@ -93,10 +95,15 @@ impl Sentinels {
         primary: &Server,
     ) -> Result<(), DatabaseError> {
         let Some(master) = &access.master else { return Ok(()) };
-        if self.connections.is_empty() || self.discovered_at.is_none_or(|at| at.elapsed() >= DISCOVERY_INTERVAL) {
+        let began = Instant::now();
+        let discovers = self.connections.is_empty() || self.next_discovery.is_none_or(|at| began >= at);
+        if discovers {
             self.discover(access, guard, master).await;
         }
         let views = self.views(access, guard, master).await;
+        if discovers {
+            self.next_discovery = Some(began + DISCOVERY_INTERVAL.max(began.elapsed() * DISCOVERY_RATIO));
+        }
         verdict(&views, master, primary)
     }
 
@@ -123,7 +130,6 @@ impl Sentinels {
             .take(MAX_DISCOVERED)
             .filter_map(address)
             .for_each(|server| _ = self.connections.entry(server).or_default());
-        self.discovered_at = Some(Instant::now());
     }
 
     async fn views(&mut self, access: &Access, guard: Option<&dyn Guard>, master: &str) -> Vec<View> {
@@ -155,14 +161,15 @@ impl Sentinels {
     }
 }
 
-/// Sentinels that have not learned of the latest failover do not count.
+/// Sentinels that have not learned of the latest failover do not count. Without epochs, all must agree.
 fn verdict(views: &[View], master: &str, primary: &Server) -> Result<(), DatabaseError> {
     let latest =
         views.iter().map(|view| view.epoch).max().ok_or_else(|| DatabaseError::passing("no Sentinel responds"))?;
     let current = || views.iter().filter(|view| view.epoch == latest);
+    let agreeing = current().filter(|view| view.primary == *primary).count();
     if current().any(|view| view.is_failing_over) {
         Err(failover(master))
-    } else if current().any(|view| view.primary == *primary) {
+    } else if agreeing == views.len() || latest.is_some() && agreeing > 0 {
         Ok(())
     } else {
         Err(DatabaseError::passing("the primary has changed"))

@@ -167,12 +167,15 @@ fn a_change_is_not_lost_when_its_value_cannot_be_read() {
         let mut task = CaptureTask::new(SourceKey::new(), 10, |output| Box::pin(keys::run(settings, output)));
         let server = async {
             let change = "+OK\r\n*4\r\n$8\r\npmessage\r\n$1\r\n*\r\n$16\r\n__keyspace@0__:k\r\n$3\r\nset\r\n";
-            let notifications = serve(&listener, &["+OK\r\n", "*0\r\n", change]).await;
+            let (ok, old, new) = ("+OK\r\n", "$8\r\nrun_id:a\r\n", "$8\r\nrun_id:b\r\n");
+            let notifications = serve(&listener, &[ok, old, "*0\r\n", change]).await;
             let starting = "-LOADING Redis is loading the dataset in memory\r\n";
-            let commands = serve(&listener, &["+OK\r\n", &starting.repeat(2)]).await;
-            let later_notifications = serve(&listener, &["+OK\r\n", "*0\r\n", "+OK\r\n"]).await;
-            let later_commands = serve(&listener, &["+OK\r\n", ":-1\r\n+string\r\n", "$1\r\nv\r\n"]).await;
-            (notifications, commands, later_notifications, later_commands)
+            let commands = serve(&listener, &[ok, old, &starting.repeat(2)]).await;
+            // The address now leads to another server, so the subscription moves too.
+            let moved = serve(&listener, &[ok, new]).await;
+            let later_notifications = serve(&listener, &[ok, new, "*0\r\n", ok]).await;
+            let later_commands = serve(&listener, &[ok, new, ":-1\r\n+string\r\n", "$1\r\nv\r\n"]).await;
+            (notifications, commands, moved, later_notifications, later_commands)
         };
         let (records, _connections) = tokio::join!(task.poll(), server);
         let records = records.unwrap();

@@ -1,6 +1,7 @@
 //! [`SourceOffsets`]: the positions of one source connector. They are in the worker's topic or file, or in a topic of
 //! the connector's own (`offsets.storage.topic`), which comes first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::{DataError, History, HistoryTopic, Work};
 use ottla_env::time;
 
-use super::{Entry, Offsets, Positions};
+use super::{Entry, Offsets, Positions, key};
 use crate::runtime::config::{StorageTopic, WorkerConfig};
 use crate::runtime::context::Context;
 use crate::runtime::fault::Fault;
@@ -68,8 +69,9 @@ impl SourceOffsets {
     pub(crate) async fn all(&self) -> Result<Vec<(SourceKey, SourceKey)>, Fault> {
         self.refresh().await?;
         let mut all = self.own.as_ref().map(|(_, own)| own.of(&self.connector)).unwrap_or_default();
+        let own: BTreeSet<String> = all.iter().map(|(partition, _)| key::name(partition)).collect();
         for (partition, position) in self.worker.of(&self.connector) {
-            if !all.iter().any(|(known, _)| *known == partition) {
+            if !own.contains(&key::name(&partition)) {
                 all.push((partition, position));
             }
         }

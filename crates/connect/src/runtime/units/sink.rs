@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::cluster::Topics;
 use ottla_client::consumer::Rebalance;
 use ottla_client::{Cluster, Consumer, ConsumerRecord, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::DataError;
@@ -30,6 +31,8 @@ use topic_ids::TopicIds;
 
 /// One wait for records.
 const POLL: Duration = Duration::from_secs(1);
+/// How long a commit waits for the current topic IDs.
+const REFRESH: Duration = Duration::from_secs(1);
 
 type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
@@ -120,7 +123,11 @@ pub(super) async fn run(
     };
     sink.task.guard(guard);
     stalls.retries.get_or_init(|| sink.task.health());
-    let outcome = sink.follow(&mut wishes, &mut revocations).await;
+    let probe = stalls.probe(sink.consumer.cluster().clone());
+    let outcome = tokio::select! {
+        outcome = sink.follow(&mut wishes, &mut revocations) => outcome,
+        never = probe => match never {},
+    };
     let committed = if outcome.is_ok() { sink.commit().await } else { Ok(()) };
     sink.close(sink.consumer.assignment()).await;
     // The consumer asks for the offsets of its partitions once more: they are committed.
@@ -171,11 +178,13 @@ impl Sink<'_> {
                     },
                     Some((mut positions, written)) = revocations.recv() => {
                         self.flush().await?;
+                        self.check_topics().await?;
                         let revoked = std::mem::take(&mut self.gone.lock().revoked);
                         if let Some(mut offsets) = self.offsets() {
                             offsets.retain(|partition, _| revoked.contains(partition));
                             positions = offsets;
                         }
+                        positions.retain(|partition, _| !self.topic_ids.unread.contains(&partition.topic));
                         // The consumer commits them before it gives the partitions up.
                         let _ = written.send(positions);
                         self.close(revoked).await;
@@ -211,15 +220,25 @@ impl Sink<'_> {
         Ok(())
     }
 
+    /// Precedes a commit, which names its topics, and would store the offsets of a deleted topic for its successor.
+    async fn check_topics(&mut self) -> Result<(), Halt> {
+        // Without brokers, the commit fails too.
+        let _ = time::timeout(REFRESH, self.consumer.cluster().refresh(Topics::Used, false)).await;
+        self.rewind_recreated().await.map(drop)
+    }
+
     /// Discards the positions in recreated topics, which would skip their first records. Returns these topics.
     async fn rewind_recreated(&mut self) -> Result<Vec<Arc<str>>, Halt> {
         let recreated = self.topic_ids.update(self.consumer.cluster().view(), |topic| self.topics.contains(topic));
         for topic in &recreated {
+            self.flush().await?;
+            self.stalls.write(self.task.finish_topic(topic)).await?;
             let partitions: Vec<_> = self.consumer.assignment().into_iter().filter(|tp| tp.topic == *topic).collect();
             if partitions.is_empty() {
                 continue;
             }
             tracing::warn!(unit = %self.unit, %topic, "the topic ID has changed; resetting the task's positions");
+            self.close(partitions.clone()).await;
             // After a failover to a copy of the cluster, the group has offsets in the new topic.
             let committed = self.consumer.committed(&partitions).await.map_err(failed)?;
             for partition in &partitions {
@@ -245,6 +264,7 @@ impl Sink<'_> {
         }
         let mut converted = Vec::with_capacity(records.len());
         for record in records {
+            self.topic_ids.unread.remove(&record.topic);
             if !self.topics.contains(&record.topic) {
                 self.topics.insert(Arc::clone(&record.topic));
                 self.context.uses(self.unit, &record.topic).await;
@@ -267,7 +287,8 @@ impl Sink<'_> {
         }
         let count = converted.len() as u64;
         self.task.origins(self.topic_ids.origins(self.unjudged.range(self.unjudged.len() - converted.len()..)));
-        self.stalls.write(self.task.put(converted)).await?;
+        let outcome = self.stalls.write(self.task.put(converted)).await;
+        outcome.map_err(|cause| Halt { cause, may_pass: !self.task.needs_user() })?;
         self.errors.counters.written.add(count);
         self.judge().await
     }
@@ -347,7 +368,9 @@ impl Sink<'_> {
     /// Writes what the task has kept, and commits the offsets after it.
     async fn commit(&mut self) -> Result<(), Halt> {
         self.flush().await?;
-        self.rewind_recreated().await?;
+        if self.is_dirty || self.offsets().is_some_and(|offsets| offsets != self.committed) {
+            self.check_topics().await?;
+        }
         let is_dirty = std::mem::take(&mut self.is_dirty);
         match self.offsets() {
             None if !is_dirty => Ok(()),
@@ -368,6 +391,7 @@ impl Sink<'_> {
             return Ok(());
         }
         self.close_lost().await;
+        self.check_topics().await?;
         let offsets = self.offsets().unwrap_or_default();
         if self.commit_own(offsets).await? {
             self.stalls.write(self.task.committed()).await?;

@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use ottla_client::cluster::{Cluster, Topics};
 use ottla_config::secrets::Secrets;
 use ottla_connect_api::Health;
 use ottla_env::time::{self, Instant};
@@ -17,6 +18,8 @@ use crate::runtime::context::Context;
 use crate::runtime::state::{Status, Target, Unit, UnitState};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between checks that the brokers of a sink respond.
+const PROBE_INTERVAL: Duration = Duration::from_secs(20);
 /// A pending write may only be slow, so its timeout is this many times longer.
 const PENDING_FACTOR: u32 = 5;
 
@@ -27,6 +30,7 @@ pub(super) struct Stalls {
     pub(super) retries: OnceLock<Health>,
     /// The write that the worker is waiting for.
     pub(super) pending: Health,
+    brokers: Health,
 }
 
 /// The sequence number of an outage, and when it was first seen.
@@ -52,6 +56,17 @@ impl Stalls {
         outcome
     }
 
+    /// Checks that the brokers respond. A consumer's polls do not distinguish an outage from idle topics.
+    pub(super) async fn probe(&self, cluster: Cluster) -> Infallible {
+        loop {
+            time::sleep(PROBE_INTERVAL).await;
+            match cluster.refresh(Topics::Used, false).await {
+                Ok(_) => self.brokers.working(),
+                Err(error) => self.brokers.blocked(error),
+            }
+        }
+    }
+
     /// Updates the status of a task when a stall begins or ends.
     pub(super) async fn watch(
         &self,
@@ -61,18 +76,19 @@ impl Stalls {
         secrets: &Secrets,
         mut wishes: watch::Receiver<Wish>,
     ) -> Infallible {
-        let (mut retries, mut pending, mut is_reported) = <(Timer, Timer, bool)>::default();
+        let (mut retries, mut pending, mut brokers, mut is_reported) = <(Timer, Timer, Timer, bool)>::default();
         loop {
             time::sleep(CHECK_INTERVAL).await;
             let has_changed = wishes.has_changed().unwrap_or(true);
             if *wishes.borrow_and_update() != Wish::Be(Target::Started) || has_changed {
                 // The task reports its own state when it is paused or resumed.
-                (retries, pending, is_reported) = Default::default();
+                (retries, pending, brokers, is_reported) = Default::default();
                 continue;
             }
             let now = Instant::now();
             let cause = self.retries.get().and_then(|health| retries.expired(health, timeout, now));
             let cause = cause.or(pending.expired(&self.pending, timeout.saturating_mul(PENDING_FACTOR), now));
+            let cause = cause.or(brokers.expired(&self.brokers, timeout, now));
             match (std::mem::replace(&mut is_reported, cause.is_some()), cause) {
                 (false, Some(cause)) => {
                     let cause = secrets.redact(&cause);

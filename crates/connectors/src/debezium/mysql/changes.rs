@@ -40,6 +40,8 @@ const MARIADB_COMPRESSED: std::ops::RangeInclusive<u8> = 165..=171;
 const STANDALONE: u8 = 1;
 /// Tables whose columns are known. The server gives a changed table another number.
 const MAX_TABLES: usize = 10_000;
+/// A stream that is idle for this long has recovered from its last failure.
+const CAUGHT_UP: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Reads the binary log, and makes records of the rows that change.
 #[derive(Debug)]
@@ -102,6 +104,7 @@ impl<'c> Changes<'c> {
                 Some(event) => event,
                 None => {
                     self.records.flush(&self.tracker.position()).await?;
+                    let is_recovering = self.records.output.health.outage().is_some();
                     let until = *silent_at.get_or_insert_with(|| Instant::now() + self.settings.keep_alive);
                     tokio::select! {
                         event = log.next() => event,
@@ -113,6 +116,7 @@ impl<'c> Changes<'c> {
                         }
                         () = self.records.output.closed() => return Err(Halt::Closed),
                         () = self.snapshots.due(), if self.tracker.is_between_transactions() => continue,
+                        () = time::sleep(CAUGHT_UP), if is_recovering => { self.records.output.health.working(); continue }
                         () = time::sleep_until(until) => return Err(silent()),
                     }
                 }
@@ -120,7 +124,10 @@ impl<'c> Changes<'c> {
             silent_at = None;
             let event = event.ok_or_else(silent)??;
             self.event(log, &event).await?;
-            self.records.output.health.working();
+            // Every new connection has other events, even if it always breaks at the same position.
+            if matches!(event.header().event_type(), Ok(EventType::HEARTBEAT_EVENT)) {
+                self.records.output.health.working();
+            }
             self.records.pass(|| self.tracker.position()).await?;
             self.beat().await?;
         }

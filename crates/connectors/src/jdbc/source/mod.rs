@@ -154,11 +154,12 @@ impl JdbcSourceTask {
     }
 
     /// Asks a database again later that is out of reach or busy.
-    fn postpone(&mut self, reader: Reader, error: DatabaseError) -> Result<(), DataError> {
+    fn postpone(&mut self, mut reader: Reader, error: DatabaseError) -> Result<(), DataError> {
         self.database = None;
         if !error.is_passing {
             return Err(error.into());
         }
+        reader.has_failed = true;
         self.health.blocked(&error);
         tracing::warn!(%error, "database query failed; will retry");
         self.rest(reader, self.settings.access.backoff);
@@ -177,7 +178,10 @@ impl JdbcSourceTask {
             // A poll that is dropped here has lost no row.
             let error = match running.selected.rows.next().await.transpose() {
                 Ok(row) => {
-                    self.health.working();
+                    if std::mem::take(&mut running.reader.has_failed) && !self.idle.iter().any(|other| other.has_failed)
+                    {
+                        self.health.working();
+                    }
                     let is_last = row.is_none();
                     self.ready.extend(running.take(&self.settings, row)?);
                     if !is_last {

@@ -36,6 +36,8 @@ pub(super) struct Reader {
     is_local: bool,
     /// When the next query is due, by the monotonic clock.
     pub(super) due_ms: i64,
+    /// Whether the last query failed.
+    pub(super) has_failed: bool,
 }
 
 impl Reader {
@@ -60,6 +62,7 @@ impl Reader {
             fields: None,
             is_local: false,
             due_ms: 0,
+            has_failed: false,
         })
     }
 

@@ -222,14 +222,12 @@ impl Work {
             };
             if began.elapsed() >= timeout {
                 self.timeout_factor = (self.timeout_factor * 2).min(MAX_TIMEOUT_FACTOR);
+            } else if batch.is_ok() && began.elapsed() < configured {
+                self.timeout_factor = self.timeout_factor.div_ceil(2);
             }
             // The stream ends with its collection.
             let Some(batch) = batch? else { return Ok(()) };
             self.output.health.working();
-            // An empty batch means that the scan has reached the end of the oplog.
-            if batch.documents.is_empty() {
-                self.timeout_factor = 1;
-            }
             let mut is_quiet = true;
             for event in batch.documents {
                 // Fragments that the configured pipeline asks for are published as they are.

@@ -201,6 +201,22 @@ impl SinkTask for ObjectTask {
         Some(self.partitions.iter().filter_map(committable).collect())
     }
 
+    fn finish_topic<'a>(&'a mut self, topic: &'a str) -> Work<'a, Result<(), DataError>> {
+        Box::pin(async move {
+            for (_, partition) in self.partitions.iter_mut().filter(|(id, _)| id.0 == topic) {
+                let cause = match partition.finish().await {
+                    Ok(()) => continue,
+                    Err(Failure::Encoder(cause) | Failure::Conflict(cause)) => cause.0,
+                    Err(Failure::Store(cause)) => cause.to_string(),
+                };
+                return Err(DataError(format!(
+                    "the last records of the deleted topic {topic} were not written: {cause}"
+                )));
+            }
+            Ok(())
+        })
+    }
+
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         Box::pin(async move {
             for id in partitions {

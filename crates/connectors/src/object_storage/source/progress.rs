@@ -104,7 +104,10 @@ impl Progress {
         if file.offset < previous {
             tracing::warn!(file = %file.path, "reading a file that arrived late; its records are out of order");
         }
-        self.finished.insert(previous);
+        // An interrupted file that is missing from the listing is read again if it returns.
+        if !self.finished.contains(&previous) {
+            return None;
+        }
         self.recent.push(previous);
         if self.recent.len() < PAGE_FILES {
             return None;

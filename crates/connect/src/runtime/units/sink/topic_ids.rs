@@ -1,6 +1,6 @@
 //! [`TopicIds`]: detects that a topic of a sink was deleted and created again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_client::cluster::ClusterView;
@@ -12,6 +12,8 @@ use ottla_connect_api::connector::Origin;
 pub(super) struct TopicIds {
     view: Option<Arc<ClusterView>>,
     ids: BTreeMap<Arc<str>, Uuid>,
+    /// Recreated topics from which no record has been read yet.
+    pub(super) unread: BTreeSet<Arc<str>>,
 }
 
 impl TopicIds {
@@ -27,6 +29,8 @@ impl TopicIds {
                 recreated.push(Arc::clone(&topic.name));
             }
         }
+        self.unread.retain(|name| self.ids.contains_key(name));
+        self.unread.extend(recreated.iter().cloned());
         self.view = Some(view);
         recreated
     }
