@@ -10,4 +10,5 @@ mod rest;
 mod restarts;
 mod standalone;
 mod support;
+mod topic_changes;
 mod transactions;

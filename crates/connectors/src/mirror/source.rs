@@ -100,7 +100,9 @@ impl SourceTask {
                 consumer.seek(tp, offset.saturating_add(1)).map_err(|e| failed(Side::Source, e))?;
             }
         }
-        self.probe = Some(task::spawn("mirror-probe", probe(consumer.cluster().clone(), self.health.clone())));
+        // Refreshing the consumer's own metadata would suppress its refreshes.
+        let cluster = Cluster::lazy(consumer.cluster().config()).map_err(|e| failed(Side::Source, e))?;
+        self.probe = Some(task::spawn("mirror-probe", probe(cluster, self.health.clone())));
         self.consumer = Some(consumer);
         Ok(())
     }

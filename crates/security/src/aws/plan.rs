@@ -199,15 +199,9 @@ impl Search<'_> {
         if let Some(name) = named.filter(|name| !self.profiles.has(name)) {
             return Err(format!("the profile `{name}` specified by AWS_PROFILE does not exist"));
         }
-        match (self.profile(named.unwrap_or("default"), false)?, named) {
-            (Some(source), _) => Ok(source),
-            (None, Some(name)) => Err(format!(
-                "the profile `{name}` specified by AWS_PROFILE has no credentials: to use the role of the container or \
-                 instance, unset AWS_PROFILE"
-            )),
-            _ if super::credentials::container_url(environment).is_some() => Ok(Source::Container),
-            _ => Ok(Source::Instance),
-        }
+        let machine =
+            if super::credentials::container_url(environment).is_some() { Source::Container } else { Source::Instance };
+        Ok(self.profile(named.unwrap_or("default"), false)?.unwrap_or(machine))
     }
 
     fn environment_keys(&self) -> Result<Option<Source>, String> {

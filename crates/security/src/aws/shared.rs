@@ -97,6 +97,12 @@ impl SharedConfig {
                 Plan::new(options, &self.environment, &Profiles::load(&self.environment)?).map_err(io::Error::other)?
             }
         };
+        if plan.uses_machine_role() && self.profile() != "default" {
+            return Err(io::Error::other(format!(
+                "the profile `{}` has no credentials: to use the role of the container or instance, unset AWS_PROFILE",
+                self.profile()
+            )));
+        }
         plan.name_sessions(SESSION_NAME);
         Ok(plan)
     }

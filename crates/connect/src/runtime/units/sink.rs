@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::cluster::Topics;
 use ottla_client::consumer::Rebalance;
 use ottla_client::{Cluster, Consumer, ConsumerRecord, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::DataError;
@@ -31,8 +30,6 @@ use topic_ids::TopicIds;
 
 /// One wait for records.
 const POLL: Duration = Duration::from_secs(1);
-/// How long a commit waits for the current topic IDs.
-const REFRESH: Duration = Duration::from_secs(1);
 
 type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
@@ -46,6 +43,8 @@ struct Sink<'c> {
     pipeline: Pipeline,
     errors: Errors,
     consumer: Consumer,
+    /// A client of its own. Refreshing the consumer's metadata would keep it from noticing new topics and partitions.
+    metadata: Cluster,
     task: Box<dyn SinkTask>,
     class: &'static str,
     /// Whether records were put since the last commit.
@@ -84,6 +83,7 @@ pub(super) async fn run(
     let consumer = consumer.map_err(failed)?;
     // The task waits for brokers that cannot be reached yet.
     let cluster = Cluster::lazy(&consumer.client).map_err(failed)?;
+    let metadata = Cluster::lazy(&consumer.client).map_err(failed)?;
     let mut consumer = Consumer::with_cluster(consumer, cluster);
     let (revoked, mut revocations) = mpsc::channel(1);
     consumer.on_revoke(move |positions| {
@@ -112,6 +112,7 @@ pub(super) async fn run(
         pipeline: Pipeline::new(context, connector).map_err(Halt::lasting)?,
         errors,
         consumer,
+        metadata,
         task: plugin.sink_task(config.clone()).map_err(Halt::lasting)?,
         class: plugin.class(),
         is_dirty: false,
@@ -123,7 +124,7 @@ pub(super) async fn run(
     };
     sink.task.guard(guard);
     stalls.retries.get_or_init(|| sink.task.health());
-    let probe = stalls.probe(sink.consumer.cluster().clone());
+    let probe = stalls.probe(sink.metadata.clone());
     let outcome = tokio::select! {
         outcome = sink.follow(&mut wishes, &mut revocations) => outcome,
         never = probe => match never {},
@@ -168,6 +169,8 @@ impl Sink<'_> {
             }
             self.pause(is_paused);
             loop {
+                // A poll that is interrupted by each commit never reaches the check in `put`.
+                self.rewind_recreated().await?;
                 self.commit_if_wanted().await?;
                 let patience = self.task.patience().map_or(POLL, |patience| patience.min(POLL));
                 tokio::select! {
@@ -178,13 +181,13 @@ impl Sink<'_> {
                     },
                     Some((mut positions, written)) = revocations.recv() => {
                         self.flush().await?;
-                        self.check_topics().await?;
+                        let deleted = self.finish_deleted(positions.keys()).await?;
                         let revoked = std::mem::take(&mut self.gone.lock().revoked);
                         if let Some(mut offsets) = self.offsets() {
                             offsets.retain(|partition, _| revoked.contains(partition));
                             positions = offsets;
                         }
-                        positions.retain(|partition, _| !self.topic_ids.unread.contains(&partition.topic));
+                        positions.retain(|partition, _| !deleted.contains(&partition.topic));
                         // The consumer commits them before it gives the partitions up.
                         let _ = written.send(positions);
                         self.close(revoked).await;
@@ -220,11 +223,35 @@ impl Sink<'_> {
         Ok(())
     }
 
-    /// Precedes a commit, which names its topics, and would store the offsets of a deleted topic for its successor.
-    async fn check_topics(&mut self) -> Result<(), Halt> {
-        // Without brokers, the commit fails too.
-        let _ = time::timeout(REFRESH, self.consumer.cluster().refresh(Topics::Used, false)).await;
-        self.rewind_recreated().await.map(drop)
+    /// Finishes the deleted topics of these partitions, and returns them. Their offsets must not be committed, because
+    /// a commit would apply to a new topic of the same name.
+    async fn finish_deleted(
+        &mut self,
+        partitions: impl Iterator<Item = &TopicPartition>,
+    ) -> Result<BTreeSet<Arc<str>>, Halt> {
+        let topics = partitions.map(|partition| Arc::clone(&partition.topic)).collect();
+        let deleted = self.topic_ids.deleted(&self.metadata, topics).await;
+        for topic in &deleted {
+            self.stalls.write(self.task.finish_topic(topic)).await?;
+        }
+        Ok(deleted)
+    }
+
+    /// Commits the consumer's positions.
+    async fn commit_positions(&mut self) -> Result<(), Halt> {
+        let mut assigned = self.consumer.assignment();
+        let deleted = self.finish_deleted(assigned.iter()).await?;
+        let outcome = if deleted.is_empty() {
+            self.consumer.commit().await
+        } else {
+            // A broker with old metadata may only have seemed to lack the topic.
+            self.is_dirty = true;
+            assigned.retain(|partition| !deleted.contains(&partition.topic));
+            let position = |tp: TopicPartition| self.consumer.position(&tp).map(|at| (tp, OffsetAndMetadata::new(at)));
+            let positions = assigned.into_iter().filter_map(position).collect();
+            self.consumer.commit_offsets(positions).await
+        };
+        self.judge_commit(outcome).map(drop)
     }
 
     /// Discards the positions in recreated topics, which would skip their first records. Returns these topics.
@@ -368,16 +395,10 @@ impl Sink<'_> {
     /// Writes what the task has kept, and commits the offsets after it.
     async fn commit(&mut self) -> Result<(), Halt> {
         self.flush().await?;
-        if self.is_dirty || self.offsets().is_some_and(|offsets| offsets != self.committed) {
-            self.check_topics().await?;
-        }
         let is_dirty = std::mem::take(&mut self.is_dirty);
         match self.offsets() {
             None if !is_dirty => Ok(()),
-            None => {
-                let outcome = self.consumer.commit().await;
-                self.judge_commit(outcome).map(drop)
-            }
+            None => self.commit_positions().await,
             Some(mut offsets) => {
                 offsets.retain(|partition, offset| self.committed.get(partition) != Some(offset));
                 self.commit_own(offsets).await.map(drop)
@@ -391,7 +412,6 @@ impl Sink<'_> {
             return Ok(());
         }
         self.close_lost().await;
-        self.check_topics().await?;
         let offsets = self.offsets().unwrap_or_default();
         if self.commit_own(offsets).await? {
             self.stalls.write(self.task.committed()).await?;
@@ -403,7 +423,8 @@ impl Sink<'_> {
     /// Commits offsets of the task's own. Returns whether the group has them now.
     async fn commit_own(&mut self, mut offsets: Offsets) -> Result<bool, Halt> {
         let assigned = self.consumer.assignment();
-        offsets.retain(|partition, _| assigned.contains(partition));
+        let deleted = self.finish_deleted(offsets.keys()).await?;
+        offsets.retain(|partition, _| assigned.contains(partition) && !deleted.contains(&partition.topic));
         if offsets.is_empty() {
             return Ok(false);
         }

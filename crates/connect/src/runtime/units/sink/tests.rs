@@ -75,6 +75,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
                 ConsumerConfig::default(),
                 Cluster::lazy(&ClientConfig::default()).unwrap(),
             ),
+            metadata: Cluster::lazy(&ClientConfig::default()).unwrap(),
             task: Box::new(Down),
             class: "Down",
             is_dirty: false,

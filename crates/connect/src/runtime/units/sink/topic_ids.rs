@@ -2,10 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use ottla_client::cluster::ClusterView;
-use ottla_client::{ConsumerRecord, Uuid};
+use ottla_client::cluster::{Cluster, ClusterView, TopicView, Topics};
+use ottla_client::{ConsumerRecord, ErrorCode, Uuid};
 use ottla_connect_api::connector::Origin;
+use ottla_env::time;
+
+/// How long a commit waits for the current topic IDs.
+const REFRESH: Duration = Duration::from_secs(1);
 
 /// The IDs of the topics that a consumer knows.
 #[derive(Debug, Default)]
@@ -33,6 +38,22 @@ impl TopicIds {
         self.unread.extend(recreated.iter().cloned());
         self.view = Some(view);
         recreated
+    }
+
+    /// Those of the topics that have been deleted or recreated since their last records were read.
+    pub(super) async fn deleted(&self, metadata: &Cluster, mut topics: BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+        if topics.is_empty() {
+            return topics;
+        }
+        topics.iter().for_each(|topic| metadata.use_topic(topic));
+        let fresh = time::timeout(REFRESH, metadata.refresh(Topics::Used, false)).await.ok().and_then(Result::ok);
+        let is_gone = |topic: &Arc<TopicView>| {
+            topic.error == ErrorCode::UnknownTopicOrPartition
+                || !topic.id.is_zero() && self.ids.get(&topic.name).is_some_and(|id| *id != topic.id)
+        };
+        let view = fresh.as_ref().or(self.view.as_ref());
+        topics.retain(|name| self.unread.contains(name) || view.and_then(|view| view.topic(name)).is_some_and(is_gone));
+        topics
     }
 
     pub(super) fn origins<'r>(&self, records: impl Iterator<Item = &'r ConsumerRecord>) -> Vec<Origin> {

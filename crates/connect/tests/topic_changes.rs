@@ -1,0 +1,37 @@
+//! A running sink whose topics are created and recreated.
+
+use ottla_connect::runtime::Mode;
+use ottla_connect_api::config::Config;
+use ottla_env::fs;
+
+use crate::support::{config, eventually, with_node};
+
+#[test]
+fn a_busy_sink_finds_new_topics_and_reads_a_recreated_one_from_its_start() {
+    with_node(|node| async move {
+        let (file, offsets) = (node.path("lines.txt"), node.path("connect.offsets"));
+        let sink = config(&[
+            ("name", "sink"),
+            ("connector.class", "FileStreamSink"),
+            ("topics.regex", "in-.*"),
+            ("file", &file),
+            ("consumer.override.metadata.max.age.ms", "1000"),
+        ]);
+        let has = |line: &str| fs::read_to_string(&file).unwrap_or_default().lines().any(|found| found == line);
+        node.produce("in-a", &["first"]).await;
+        let worker =
+            node.worker(Mode::Standalone(vec![Config(sink)]), &[("offset.storage.file.filename", &offsets)]).await;
+        eventually("the sink runs", async || has("first")).await;
+        node.produce("in-b", &["old"]).await;
+        eventually("the new topic is read", async || {
+            node.produce("in-a", &["busy"]).await;
+            has("old")
+        })
+        .await;
+        node.admin().await.delete_topics(&["in-b".to_owned()]).await.unwrap();
+        let lines = ["new 0", "new 1", "new 2"];
+        node.produce("in-b", &lines).await;
+        eventually("no record is skipped", async || lines.into_iter().all(has)).await;
+        worker.stop().await;
+    });
+}
