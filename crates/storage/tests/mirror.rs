@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ottla_protocol::control_record::ControlRecordType;
 use ottla_protocol::mirror::{AppendOffsets, PRODUCER_ID_SHIFT};
 use ottla_protocol::record_batch::{self, BatchHeader, BatchOptions};
+use ottla_storage::inspect::{self, Finding, Watcher};
 use ottla_storage::{AppendError, KeyIndexing, Log, LogConfig, LogDir, MirrorBatches, OpenOptions, RemoteConfig};
 use source_log::{OPEN_PRODUCER, SourceLog, control, data, of_producer};
 
@@ -148,7 +149,6 @@ fn invalid_batches_leave_the_log_unchanged() {
         (control(20, 4, &[0xff, 0, 0, 1]), "control records"),
         (control(20, -1, &ControlRecordType::Abort.key()), "control records"),
         ([in_transaction, data(23, of_producer(4, 3))].concat(), "outside the open transaction"),
-        (batch_by(BatchOptions { base_offset: 20, ..BatchOptions::default() }, 50, "large"), "segment"),
     ];
     with_dir(|dir| {
         let log = open(dir, &small(400), OpenOptions::default());
@@ -177,5 +177,49 @@ fn no_header_value_breaks_the_log() {
         let written = read_all(&log, 0);
         drop(log);
         assert_eq!(read_all(&open(dir, &config, OpenOptions::default()), 0), written);
+    });
+}
+
+#[test]
+fn a_batch_above_the_current_size_limits_is_copied() {
+    with_dir(|dir| {
+        let config = Arc::new(LogConfig { max_decompressed_message_bytes: 1, ..(*small(400)).clone() });
+        let large = |base_offset| batch_by(BatchOptions { base_offset, ..BatchOptions::default() }, 50, "large");
+        let log = open(dir, &config, OpenOptions::default());
+        copy(&log, [large(0), plain(50), large(53)].concat(), 0, 0).unwrap();
+        let written = read_all(&log, 0);
+        assert_eq!(log.log_end_offset(), 103);
+        drop(log);
+        assert_eq!(read_all(&open(dir, &config, OpenOptions::default()), 0), written);
+    });
+}
+
+#[test]
+fn a_missing_maximum_timestamp_is_computed() {
+    with_dir(|dir| {
+        let (log, mut batch) = (open(dir, &small(400), OpenOptions::default()), plain(0));
+        record_batch::set_max_timestamp(&mut batch, -1);
+        copy(&log, batch, 0, 0).unwrap();
+        assert_eq!(BatchHeader::read(&read_all(&log, 0)).unwrap().max_timestamp, 1000);
+    });
+}
+
+#[test]
+fn verification_names_a_lost_segment_of_a_log_with_gaps() {
+    struct Problems(String);
+    impl Watcher for Problems {
+        fn begin(&mut self, _: &str) {}
+        fn read(&mut self, _: u64) {}
+        fn found(&mut self, finding: Finding) {
+            self.0 += &finding.problem;
+        }
+    }
+    with_dir(|dir| {
+        let (log, mut found) = (open(dir, &small(100), OpenOptions::default()), Problems(String::new()));
+        copy(&log, [0, 10, 20].map(plain).concat(), 0, 0).unwrap();
+        log.close().unwrap();
+        ottla_env::fs::remove_file(log.path().join("00000000000000000003.log")).unwrap();
+        inspect::verify(&log.path(), &mut found).unwrap();
+        assert!(found.0.contains("offset gaps") && found.0.contains("offsets 3 to 12 are missing"), "{}", found.0);
     });
 }

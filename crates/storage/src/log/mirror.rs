@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 
 use ottla_env::task;
 use ottla_protocol::mirror::{AppendOffsets, copied_producer_id};
-use ottla_protocol::record_batch::{self, BatchHeader, RecordShape};
+use ottla_protocol::record_batch::{self, BatchHeader, NO_TIMESTAMP, RecordShape, TimestampType};
 
 use super::Log;
 use super::append::WINDOW;
@@ -22,6 +22,8 @@ const OFFSET_MAX: i64 = 1 << 62;
 const RELATIVE_OFFSET_MAX: i64 = i32::MAX as i64;
 /// Maximum number of offsets in one append. A gap needs a segment for every [`RELATIVE_OFFSET_MAX`] offsets.
 const APPEND_OFFSETS_MAX: i64 = 1 << 40;
+/// Maximum size of a decompressed batch. The topic's own limit may have been lowered after the batch was written.
+const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
 /// Validated batches of another cluster, with the producer IDs that they have in a mirror topic.
 #[derive(Debug)]
@@ -34,7 +36,7 @@ pub struct MirrorBatches<'a> {
 
 impl<'a> MirrorBatches<'a> {
     /// Validates batches, and changes their producer IDs in place. Limits that the source has applied to its producers,
-    /// such as `max.message.bytes`, do not apply again.
+    /// such as `max.message.bytes` and `segment.bytes`, do not apply again.
     ///
     /// # Errors
     /// If a batch is invalid, or the offsets do not ascend from the expected log end offset.
@@ -47,10 +49,15 @@ impl<'a> MirrorBatches<'a> {
             if offset < next {
                 return Err(invalid(format!("the batch at offset {offset} overlaps the offsets below {next}")));
             }
-            if batch.len() > config.segment_bytes {
-                return Err(AppendError::LargerThanSegment { size: batch.len(), max: config.segment_bytes });
+            let latest =
+                validate(header, batch).map_err(|why| invalid(format!("the batch at offset {offset}: {why}")))?;
+            // Some sources store a batch without its maximum timestamp, which lookups by time and retention need.
+            if header.max_timestamp == NO_TIMESTAMP
+                && latest >= 0
+                && header.timestamp_type() == TimestampType::CreateTime
+            {
+                record_batch::set_max_timestamp(batch, latest);
             }
-            validate(header, batch, config).map_err(|why| invalid(format!("the batch at offset {offset}: {why}")))?;
             if header.has_producer_id() {
                 let id = copied_producer_id(header.producer_id);
                 record_batch::set_producer(batch, id, header.producer_epoch, header.base_sequence);
@@ -66,6 +73,20 @@ impl<'a> MirrorBatches<'a> {
         let padding = padding(received, first..end, config.remote.is_some());
         let padded = (!padding.is_empty()).then(|| pad(received, padding));
         Ok(Self { received, padded, log_start })
+    }
+
+    /// Checks whether a mirror topic would accept a batch. `open` has the producers whose transactions the preceding
+    /// batches have left open.
+    ///
+    /// # Errors
+    /// The reason for the rejection.
+    #[doc(hidden)]
+    pub fn check(header: &BatchHeader, batch: &[u8], open: &mut BTreeSet<i64>) -> Result<(), String> {
+        if header.next_offset() > OFFSET_MAX {
+            return Err("offsets are limited to 2^62".to_owned());
+        }
+        validate(header, batch)?;
+        track_transaction(open, header).map_err(|error| error.to_string())
     }
 }
 
@@ -124,7 +145,8 @@ fn for_each_batch(
 }
 
 /// Checks that a Kafka log can contain a batch. Compaction may have removed some or all of its records.
-fn validate(header: &BatchHeader, batch: &[u8], config: &LogConfig) -> Result<(), String> {
+/// Returns the latest timestamp of its records.
+fn validate(header: &BatchHeader, batch: &[u8]) -> Result<i64, String> {
     if !record_batch::check_crc(batch) {
         return Err("checksum mismatch".to_owned());
     }
@@ -138,15 +160,16 @@ fn validate(header: &BatchHeader, batch: &[u8], config: &LogConfig) -> Result<()
         return Err("the sequence is negative".to_owned());
     }
     record_batch::check_compatible(batch).map_err(|error| error.to_string())?;
-    let mut previous = -1;
-    let ascends = |RecordShape { offset_delta, .. }| {
+    let (mut previous, mut latest) = (-1, NO_TIMESTAMP);
+    let ascends = |RecordShape { offset_delta, timestamp_delta, .. }| {
+        latest = latest.max(header.base_timestamp.saturating_add(timestamp_delta));
         let is_valid = previous < offset_delta && offset_delta <= header.last_offset_delta;
         previous = offset_delta;
         if is_valid { ControlFlow::Continue(()) } else { ControlFlow::Break(offset_delta) }
     };
-    let (limit, record_limit) = (config.max_decompressed_batch_bytes(), config.max_decompressed_message_bytes);
-    match WINDOW.with_borrow_mut(|w| record_batch::walk_limited(batch, w, limit, record_limit, |_, _| (), ascends)) {
-        Ok(ControlFlow::Continue(())) => Ok(()),
+    let limit = DECOMPRESSED_BYTES_MAX;
+    match WINDOW.with_borrow_mut(|w| record_batch::walk_limited(batch, w, limit, limit, |_, _| (), ascends)) {
+        Ok(ControlFlow::Continue(())) => Ok(latest),
         Ok(ControlFlow::Break(delta)) => Err(format!("the offset delta {delta} is out of order")),
         Err(error) => Err(error.to_string()),
     }
@@ -208,7 +231,7 @@ fn padding(batches: &[u8], offsets: Range<i64>, is_tiered: bool) -> Vec<i64> {
 /// Copies batches, and adds empty ones at the offsets of `padding`.
 fn pad(batches: &[u8], padding: Vec<i64>) -> Vec<u8> {
     let mut padded = Vec::with_capacity(batches.len() + padding.len() * record_batch::HEADER_BYTES);
-    let (mut padding, mut timestamp) = (padding.into_iter().peekable(), record_batch::NO_TIMESTAMP);
+    let (mut padding, mut timestamp) = (padding.into_iter().peekable(), NO_TIMESTAMP);
     for (header, batch) in record_batch::batches(batches).flatten() {
         // `segment.ms` and `max.compaction.lag.ms` count from the first batch of a segment, so it needs a timestamp.
         // The largest timestamp must remain that of a record.
@@ -232,7 +255,7 @@ fn write_empty(base_offset: i64, max_timestamp: i64, out: &mut Vec<u8>) {
         crc: 0,
         attributes: 0,
         last_offset_delta: 0,
-        base_timestamp: record_batch::NO_TIMESTAMP,
+        base_timestamp: NO_TIMESTAMP,
         max_timestamp,
         producer_id: record_batch::NO_PRODUCER_ID,
         producer_epoch: record_batch::NO_PRODUCER_EPOCH,

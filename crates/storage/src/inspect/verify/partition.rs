@@ -138,6 +138,14 @@ fn end(p: &mut Partition, name: &str, reporter: &mut Reporter<'_>) {
         }
     }
     let compacted = p.compacted && !name.starts_with(CLUSTER_METADATA);
+    // A cleaner checkpoint of 0 means that the log has received gaps, but that the cleaner has finished no pass.
+    if compacted && p.known.clean_until == Some(0) {
+        let problem =
+            "the log can have offset gaps from its leader or source cluster, so missing offsets do not count as damage";
+        let remedy = "to rule out lost records, compare it with another replica, or run `ottla link verify`";
+        reporter.found(Finding::new(Severity::Note, &p.files.path, problem).remedy(remedy));
+        p.holes.drain(..).for_each(|hole| reporter.found(Finding { severity: Severity::Note, ..hole }));
+    }
     for hole in p.holes.drain(..).filter(|_| !compacted) {
         reporter.found(hole);
     }
