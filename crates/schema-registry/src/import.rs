@@ -35,6 +35,13 @@ impl Import {
         }
     }
 
+    /// As [`Self::replay`], but also ignores a record that is void at its offset.
+    pub fn replay_at(&mut self, offset: i64, key: &[u8], value: Option<&[u8]>) {
+        if !self.saved.collisions.is_void(offset, key, value.is_some()) {
+            self.replay(key, value);
+        }
+    }
+
     /// Whether the saved registry has no schemas.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -15,6 +15,7 @@
 
 mod access;
 mod change;
+mod collisions;
 mod compatibility;
 mod config;
 mod content;

@@ -90,6 +90,9 @@ pub(crate) fn journal(
 impl Replayed for State {
     fn replay(&mut self, record: &ConsumerRecord) {
         let Some(key) = record.key.as_deref() else { return };
+        if self.collisions.is_void(record.offset, key, record.value.is_some()) {
+            return;
+        }
         match Record::decode(key, record.value.as_deref()) {
             Ok(decoded) => decoded.into_iter().for_each(|decoded| self.apply(decoded, record.timestamp_ms)),
             Err(error) => {

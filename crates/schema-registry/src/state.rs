@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_http::Budget;
 
+use crate::collisions::Collisions;
 use crate::config::Policy;
 use crate::content::{Content, Guid};
 use crate::record::{Record, Stored};
@@ -49,6 +50,7 @@ pub(crate) struct State {
     /// The compatibility where no configuration names one.
     pub(crate) default_level: Level,
     pub(crate) policy: Policy,
+    pub(crate) collisions: Collisions,
     /// Versions that refer to a version.
     referrers: BTreeMap<Place, BTreeSet<Place>>,
     /// Bytes of all schemas and versions, about.
