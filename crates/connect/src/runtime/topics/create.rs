@@ -24,6 +24,10 @@ pub(crate) async fn ensure(admin: &Admin, topic: &StorageTopic) -> Result<i32, F
         // Kafka's worker also skips the check.
         Err(error) if error.is_unsupported_or_denied() => {
             tracing::warn!(topic = topic.name, %error, "cannot verify cleanup.policy=compact; any other policy loses connector state");
+            tracing::warn!(
+                topic = topic.name,
+                "cannot verify that this is not a mirror topic, whose connectors would run in both clusters; grant DescribeConfigs"
+            );
             Vec::new()
         }
         entries => entries?,

@@ -1,9 +1,12 @@
 //! `/ksql`: executes statements one after the other, and answers with an element for each.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_client::rights::Actor;
+use ottla_env::time;
 use ottla_http::{ApiError as _, Auditor, StatusCode};
+use ottla_journal::JournalError;
 use serde_json::{Value as Json, json};
 
 use super::{audit, describe, list};
@@ -46,6 +49,7 @@ pub(super) async fn run(
         return Err(Fault::request(format!("A request is limited to {MAX_STATEMENTS} statements")));
     }
     let (mut entities, mut bytes) = (Vec::new(), 0);
+    let warning = mirror_warning(engine).await;
     for statement in statements {
         let text = statement.to_owned();
         let refused = |fault: Fault, entities: &[Json]| fault.of_statement(&text, entities);
@@ -69,12 +73,26 @@ pub(super) async fn run(
                 entity = one(engine, &parsed, &mut request).await;
             }
             auditor.finish(pending, &entity).await;
-            let entity = entity.map_err(|fault| refused(fault, &entities))?;
+            let mut entity = entity.map_err(|fault| refused(fault, &entities))?;
+            if let Some(Json::Array(warnings)) = entity.as_mut().and_then(|entity| entity.get_mut("warnings")) {
+                warnings.extend(warning.clone());
+            }
             bytes += entity.as_ref().map_or(0, |entity| entity.to_string().len());
             entities.extend(entity);
         }
     }
     Ok(entities.into())
+}
+
+/// Explains the empty lists of a server whose command topic is a mirror topic.
+async fn mirror_warning(engine: &Engine) -> Option<Json> {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    if engine.journal.is_read() {
+        return None;
+    }
+    let error = time::timeout(TIMEOUT, engine.journal.refresh()).await.ok()?.err()?;
+    let message = format!("No streams, tables or queries are loaded, because {error}");
+    matches!(error, JournalError::ReadOnly { .. }).then(|| json!({ "message": message }))
 }
 
 /// Adds what all elements have.
