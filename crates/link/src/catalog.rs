@@ -6,11 +6,14 @@
 
 mod acls;
 mod fit;
+mod group_reads;
+mod group_survey;
 mod groups;
 mod selection;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod users;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,10 +24,17 @@ use serde::{Deserialize, Serialize};
 
 pub use acls::{Acl, AclPlan, confine_acls, read_acls};
 pub use fit::Capacity;
-pub use groups::{Group, GroupOffset, apply_groups, follow_groups, note_extra_offsets, read_groups};
+pub(crate) use group_reads::properties as group_properties;
+pub use group_survey::read_groups;
+#[doc(hidden)]
+pub use group_survey::{GroupSurvey, note_group_defaults};
+pub(crate) use groups::renew_offsets;
+pub use groups::{Group, GroupOffset, apply_groups, follow_groups, note_extra_offsets};
 pub use selection::{Filter, InvalidPattern, Selection};
 pub use topics::{Topic, read_topics, update_topics};
 pub(crate) use topics::{describe_named, describe_topics};
+#[doc(hidden)]
+pub use users::{note_missing_users, read_users};
 
 /// A snapshot of the selected parts of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,13 +88,21 @@ pub enum NoteKind {
 }
 
 impl Note {
-    fn skipped(subject: &str, text: impl ToString) -> Self {
+    pub(crate) fn skipped(subject: &str, text: impl ToString) -> Self {
         Self { kind: NoteKind::Skipped, subject: subject.to_owned(), text: text.to_string() }
     }
 
-    fn failed(subject: &str, text: impl ToString) -> Self {
+    pub(crate) fn failed(subject: &str, text: impl ToString) -> Self {
         Self { kind: NoteKind::Failed, ..Self::skipped(subject, text) }
     }
+}
+
+/// Reports a client property that links and backups cannot obey.
+#[doc(hidden)]
+#[must_use]
+pub fn note_of_rack(source: &Admin) -> Option<Note> {
+    let text = "has no effect: records are fetched from the leaders, which can cause traffic between zones";
+    (!source.cluster().config().client_rack.is_empty()).then(|| Note::skipped("client.rack", text))
 }
 
 impl fmt::Display for Note {
@@ -95,8 +113,8 @@ impl fmt::Display for Note {
 
 type Properties = BTreeMap<String, String>;
 
-/// The changes that turn `current` into `wanted`. Ottla's own properties are never deleted, because an Apache Kafka
-/// source cannot have them.
+/// The changes that turn `current` into `wanted`. Ottla's own properties are not deleted here, because the
+/// target's operator may have set them.
 fn config_changes(current: &Properties, wanted: &Properties) -> Vec<(String, ConfigChange)> {
     let set = wanted.iter().filter(|(name, value)| current.get(*name) != Some(value));
     let deleted = current.keys().filter(|name| !wanted.contains_key(*name) && !name.starts_with("ottla."));

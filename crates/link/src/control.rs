@@ -165,6 +165,12 @@ impl Control {
                 }
                 obstacles = reasons(&status);
                 if status.is_settled() && status.mirrors().any(|topic| topic.state == State::Stopped) {
+                    // The coordinator's last pass may be older than the stop.
+                    for topic in status.mirrors().filter(|topic| topic.state == State::Stopped) {
+                        let subject = format!("topic {} ", topic.name);
+                        obstacles.retain(|obstacle| !obstacle.starts_with(&subject));
+                        obstacles.push(format!("{subject}is stopped: {}", topic.reason.as_deref().unwrap_or_default()));
+                    }
                     break;
                 }
             }

@@ -34,6 +34,9 @@ pub struct Definition {
     pub replication_factor: Option<i16>,
     /// Maximum bytes per second that each broker reads from the source.
     pub throttle: Option<u64>,
+    /// Milliseconds between two copies of properties, ACLs and group offsets; by default 5,000.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync_interval_ms: Option<u64>,
     /// Whether this cluster was the source of a promoted link in the opposite direction.
     #[serde(default)]
     pub is_reversed: bool,
@@ -100,6 +103,7 @@ impl Default for Definition {
             acls: true,
             replication_factor: None,
             throttle: None,
+            sync_interval_ms: None,
             is_reversed: false,
             since_ms: ottla_env::time::wall_clock_ms(),
             detached: BTreeSet::new(),

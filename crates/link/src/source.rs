@@ -84,6 +84,29 @@ pub struct Chunk {
     pub last_stable_offset: i64,
 }
 
+impl Chunk {
+    /// Whether compaction has removed offsets from the batches, and what that means for the records before them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gap(&self) -> Option<Gap> {
+        self.position.gap
+    }
+}
+
+/// Whether removed offsets may have had a tombstone or marker for records that were already copied. Only a comparison
+/// with the source, or a new copy, can rule that out. Backups store this type.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Gap {
+    /// No: the copy was empty, or the source keeps all tombstones.
+    Harmless,
+    /// Only if `delete.retention.ms` was temporarily lower than it is now.
+    Recent,
+    /// Only if the cleaner ran during the first copy of an idle log, which has outlasted `delete.retention.ms`.
+    Overdue,
+}
+
 /// Why a copy cannot continue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(tag = "reason", rename_all = "snake_case")]

@@ -1,6 +1,6 @@
 //! The status of links, merged from the reports of all brokers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,6 +13,7 @@ use crate::definition::{Link, Phase};
 /// Begins the problem of a link whose address or credentials do not lead to its source.
 pub(crate) const UNUSABLE_SOURCE: &str = "cannot connect to the source";
 
+const UNCOMPARED: &str = "it was compacted before it was copied, so it may have keys that the source has deleted";
 /// How long to wait for the report of one broker.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -46,6 +47,9 @@ pub struct Status {
     pub pass: Pass,
     /// The topics, ordered by name.
     pub topics: Vec<TopicStatus>,
+    /// Digests of the ACLs that a promoted link has created.
+    #[serde(skip)]
+    pub(crate) copied_acls: BTreeSet<u64>,
 }
 
 /// The state of a link or one of its topics.
@@ -98,6 +102,8 @@ pub struct Pass {
     pub notes: Vec<String>,
     /// What a requested promotion waits for, in addition to the problems.
     pub obstacles: Vec<String>,
+    /// Whether group offsets wait for their records to be copied.
+    pub has_pending_offsets: bool,
 }
 
 /// The status of one topic.
@@ -143,6 +149,8 @@ pub struct PartitionStatus {
     pub stopped: Option<String>,
     /// The transactions that were aborted when the partition became writable.
     pub aborted: Vec<AbortedTransaction>,
+    /// Whether the link has yet to confirm that compaction in the source removed no tombstone before it was copied.
+    pub needs_comparison: bool,
 }
 
 /// A transaction whose marker was not copied. It may have been committed in the source, and in other partitions.
@@ -169,7 +177,10 @@ impl TopicStatus {
             partitions.iter().find_map(|p| Some(format!("partition {}: {}", p.partition, reason(p)?)))
         };
         let (state, reason) = match (first(|p| p.stopped.as_ref()), first(|p| p.error.as_ref())) {
-            (stopped, _) if !is_mirror => (State::Writable, stopped),
+            (stopped, _) if !is_mirror => {
+                let is_uncompared = partitions.iter().any(|partition| partition.needs_comparison);
+                (State::Writable, stopped.or_else(|| is_uncompared.then(|| UNCOMPARED.to_owned())))
+            }
             (Some(reason), _) => (State::Stopped, Some(reason)),
             (None, Some(reason)) => (State::Failing, Some(reason)),
             (None, None) => (State::Mirror, None),
@@ -205,13 +216,15 @@ impl Status {
     fn summary(&self) -> State {
         let is_finished = self.is_settled() && self.mirrors().next().is_none();
         let is_healthy = self.pass.problems.is_empty() && self.mirrors().all(|topic| topic.state == State::Mirror);
+        let is_pending = self.pass.has_pending_offsets
+            || self.mirrors().flat_map(|topic| &topic.partitions).any(|partition| partition.needs_comparison);
         match self.link.definition.phase {
             Phase::Promoted { .. } if is_finished => State::Promoted,
             Phase::FailedOver { .. } if is_finished => State::FailedOver,
             Phase::Promoted { .. } | Phase::FailedOver { .. } => State::Finishing,
             Phase::Draining { .. } => State::Draining,
             Phase::Following if !is_healthy => State::Degraded,
-            Phase::Following if self.is_settled() && self.lag == Some(0) => State::Following,
+            Phase::Following if self.is_settled() && self.lag == Some(0) && !is_pending => State::Following,
             Phase::Following => State::Copying,
         }
     }
@@ -235,6 +248,8 @@ pub(crate) struct LinkReport {
     /// Only the coordinator reports the pass and the final states of writable topics.
     pub(crate) pass: Option<Pass>,
     pub(crate) finished: BTreeMap<String, Vec<PartitionStatus>>,
+    #[serde(default)]
+    pub(crate) copied_acls: BTreeSet<u64>,
 }
 
 /// Asks all active brokers for the status of their links.
@@ -286,7 +301,8 @@ fn merge(active: &[i32], mut reports: Vec<(i32, BrokerReport)>) -> Option<Overvi
         let counts = |topic: &&TopicStatus| topic.state != State::Writable || link.definition.phase.is_final();
         let lag = topics.iter().filter(counts).map(|topic| topic.lag).sum();
         let (link, pass, time_ms) = (link.clone(), pass.unwrap_or_default(), latest.time_ms);
-        let status = Status { link, state: State::Copying, time_ms, lag, pending_brokers, pass, topics };
+        let copied_acls = parts.iter().flat_map(|part| &part.copied_acls).copied().collect();
+        let status = Status { link, copied_acls, state: State::Copying, time_ms, lag, pending_brokers, pass, topics };
         Status { state: status.summary(), ..status }
     };
     Some(Overview { links: latest.links.iter().map(status).collect(), unreadable: latest.unreadable.clone() })

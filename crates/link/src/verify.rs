@@ -3,6 +3,7 @@
 //! The comparison covers offsets, timestamps, keys, values, headers and the outcomes of transactions. Leader epochs and
 //! producer IDs differ by design. It shares no code with the reader that made the copy.
 
+pub(crate) mod erased;
 mod last_values;
 mod scan;
 

@@ -196,6 +196,8 @@ fn copied_sql_statements_take_effect_at_the_promotion() {
         assert!(refused.stderr.contains("read-only mirror topic"), "{}", refused.stderr);
         let has_stream = async || sql(&new_sql, "SHOW STREAMS;").stdout.contains("SALES");
         assert!(!has_stream().await);
+        let listed = sql(&new_sql, "SHOW STREAMS;");
+        assert!((listed.stdout + &listed.stderr).contains("read-only mirror topic"));
         succeeds(&new, "link promote move --quiet-period 0s");
         eventually("the stream exists", has_stream).await;
 

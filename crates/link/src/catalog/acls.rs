@@ -96,7 +96,7 @@ impl Acl {
         obstacle(&self.0, &[]).is_none().then(|| Note::skipped(SUBJECT, text))
     }
 
-    fn covers(&self, topic: &str) -> bool {
+    pub(crate) fn covers(&self, topic: &str) -> bool {
         let resource_type = ResourceType::Topic.code();
         AclFilter { resource_type, resource_name: Some(topic), pattern_type: MATCH, ..ALL }.matches(&self.0)
     }
@@ -186,6 +186,23 @@ impl AclPlan {
     pub(crate) fn keep_for(&mut self, topics: &[&str]) {
         let is_needed = |acl: Acl| acl.0.resource_name != WILDCARD && topics.iter().any(|topic| acl.covers(topic));
         self.delete.retain(|acl| !is_needed(Acl(acl.clone())));
+    }
+
+    /// Cancels the changes that would expose, or lock everyone out of, copies whose originals are gone. A revoked
+    /// grant with a prefix or wildcard remains for these topics only.
+    pub(crate) fn freeze(&mut self, topics: &BTreeSet<String>) {
+        let applies = |acl: &AclBinding| topics.iter().any(|topic| Acl(acl.clone()).covers(topic));
+        let is_own =
+            |acl: &AclBinding| acl.pattern_type == PatternType::Literal.code() && acl.resource_name != WILDCARD;
+        self.delete.retain(|acl| !(applies(acl) && (is_denial(acl) || is_own(acl))));
+        self.create.retain(|acl| !(applies(acl) && !is_denial(acl) && is_own(acl)));
+        // With `allow.everyone.if.no.acl.found`, a topic that loses its last grant would be open to everyone.
+        for revoked in self.delete.iter().cloned().map(Acl) {
+            for Acl(kept) in topics.iter().filter_map(|topic| revoked.narrowed(topic, topic)) {
+                self.owned.insert(digest(&kept));
+                self.create.push(kept);
+            }
+        }
     }
 
     /// Creates denials first and deletes them last, so that no intermediate state allows too much.

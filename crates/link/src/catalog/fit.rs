@@ -4,6 +4,7 @@ use ottla_client::admin::{ConfigChange, ConfigResource, NewTopic};
 use ottla_client::{Admin, Error};
 use ottla_metadata::config::{TopicConfigError, check_topic_configs, replication_defaults};
 
+use super::topics::is_changed;
 use super::{Note, Properties, Topic, config_changes};
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -12,6 +13,10 @@ const REMOTE_STORAGE: &str = "remote.storage.enable";
 /// Kafka 4.0 has replaced this property by [`TIMESTAMP_LIMITS`].
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
+
+const DELETE_RETENTION: &str = "delete.retention.ms";
+/// Stands for Redpanda's -1. Kafka adds the current time to the value, so the highest one would overflow.
+const UNLIMITED_MS: i64 = i64::MAX / 2;
 
 /// The size and the defaults of a target cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +27,8 @@ pub struct Capacity {
     pub(super) min_isr: i16,
     pub(super) has_unclean_elections: bool,
     pub(super) has_remote_storage: bool,
+    /// The defaults of topic properties that differ from Kafka's.
+    pub(super) defaults: Properties,
 }
 
 impl Capacity {
@@ -34,7 +41,18 @@ impl Capacity {
         let entries = target.describe_configs(&ConfigResource::Broker(Some(cluster.controller_id))).await?;
         let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
         let count = |name: &str| value(name)?.trim().parse::<i16>().ok().filter(|count| *count > 0);
+        let defaults = ottla_metadata::config::topic::rows().filter_map(|row| {
+            let default = row.synonyms.iter().find_map(|synonym| {
+                let text = value(synonym.name)?.trim();
+                Some(
+                    text.parse::<i64>()
+                        .map_or_else(|_| text.to_owned(), |n| n.saturating_mul(synonym.factor).to_string()),
+                )
+            })?;
+            is_changed(row.name, &default).then(|| (row.name.to_owned(), default))
+        });
         Ok(Self {
+            defaults: defaults.collect(),
             brokers: cluster.brokers.len().try_into().unwrap_or(i16::MAX),
             replication_factor: count(replication_defaults::FACTOR)
                 .or(count("default.replication.factor"))
@@ -76,8 +94,31 @@ impl Capacity {
         if self.has_unclean_elections {
             configs.entry(UNCLEAN_ELECTION.to_owned()).or_insert_with(|| "false".to_owned());
         }
+        self.note_defaults(topic, &configs, notes);
         let (name, partitions) = (topic.name.clone(), Some(topic.partitions));
         NewTopic { name, partitions, replication_factor: Some(replicas), configs, ..NewTopic::default() }
+    }
+
+    /// Reports once each default of the target that applies where the source has Kafka's default.
+    fn note_defaults(&self, topic: &Topic, configs: &Properties, notes: &mut Vec<Note>) {
+        for (name, value) in &self.defaults {
+            let is_decided = configs.contains_key(name) || topic.config(name).is_some();
+            if is_decided || is_tiering(name) && !is_tiered(topic) {
+                continue;
+            }
+            let note =
+                Note::skipped("topic properties", format!("the target's default {name}={value} applies to the copies"));
+            if !notes.contains(&note) {
+                notes.push(note);
+            }
+        }
+    }
+
+    /// Whether an inherited property would make the copy less durable than the target's own topics.
+    fn is_less_durable(&self, topic: &Topic, name: &str) -> bool {
+        let own = self.defaults.get(name).and_then(|own| own.parse::<i64>().ok());
+        let flushes_later = name.starts_with("flush.") && own.is_some() && topic.number(name) > own;
+        !topic.configs.contains_key(name) && (flushes_later || name == UNCLEAN_ELECTION)
     }
 
     /// The changes that bring the properties of a copy up to date.
@@ -99,6 +140,8 @@ impl Capacity {
                 "the target has no tiered storage, and keeps all records on local disks"
             }
             Ok(_) if is_tiering(name) && topic.is_compacted() => "a compacted topic cannot use tiered storage",
+            Ok(_) if self.is_less_durable(topic, name) => "this default of the source would reduce durability",
+            Ok(_) if exceeds_retention(topic, name) => "it exceeds the retention of the topic",
             Ok(_) => return None,
         };
         Some(reason.to_owned())
@@ -109,6 +152,10 @@ impl Capacity {
 fn effective_properties(topic: &Topic) -> Properties {
     let mut configs: Properties = topic.inherited.clone().into_iter().chain(topic.configs.clone()).collect();
     configs.retain(|name, _| !name.starts_with(ottla_protocol::mirror::PREFIX));
+    configs.retain(|name, _| !is_tiering(name) || is_tiered(topic) || topic.configs.contains_key(name));
+    if topic.number(DELETE_RETENTION).is_some_and(|ms| ms < 0) {
+        configs.insert(DELETE_RETENTION.to_owned(), UNLIMITED_MS.to_string());
+    }
     if let Some(difference) = configs.remove(TIMESTAMP_DIFFERENCE) {
         let unset = TIMESTAMP_LIMITS.into_iter().filter(|name| topic.number(name).is_none_or(|ms| ms == i64::MAX));
         configs.extend(unset.map(|name| (name.to_owned(), difference.clone())));
@@ -126,4 +173,14 @@ fn is_throttle(name: &str) -> bool {
 
 fn is_tiering(name: &str) -> bool {
     name.starts_with("remote.") || name.starts_with("local.retention.")
+}
+
+fn is_tiered(topic: &Topic) -> bool {
+    is_true(topic.config(REMOTE_STORAGE))
+}
+
+/// A topic can inherit a local retention that it could not set.
+fn exceeds_retention(topic: &Topic, name: &str) -> bool {
+    let total = name.strip_prefix("local.").and_then(|total| topic.number(total)).filter(|total| *total >= 0);
+    total.zip(topic.number(name)).is_some_and(|(total, local)| local > total || local == -1)
 }

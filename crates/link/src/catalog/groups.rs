@@ -3,21 +3,20 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use ottla_client::admin::{ConfigResource, ConfigSource, ListedGroup};
+use ottla_client::admin::ConfigResource;
 use ottla_client::{Admin, Error, ErrorCode, OffsetAndMetadata, TopicPartition};
 use serde::{Deserialize, Serialize};
 
-use super::{Filter, Note, Properties, config_changes};
+use super::group_reads::{Offsets, committed, properties};
+use super::{Filter, Note, config_changes, read_groups};
 
 /// How many groups are read or written concurrently.
-const CONCURRENT_GROUPS: usize = 64;
+pub(super) const CONCURRENT_GROUPS: usize = 64;
 
 /// Only the operator knows whether the consumers would skip records with the target's offsets, or repeat them without.
 const AHEAD: &str = "its offsets are higher in the target than in the source. To continue at the source's offsets, \
                      delete the group in the target; if its consumers have already moved, exclude it with \
                      `ottla link alter --exclude-groups`";
-
-type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
 /// A classic, consumer, streams or share group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,94 +46,6 @@ pub struct GroupOffset {
     pub offset: i64,
     /// The application's string. Kafka Streams stores the stream time in it.
     pub metadata: String,
-}
-
-/// The selected groups that have offsets in selected topics, ordered by ID.
-///
-/// # Errors
-/// When a broker is unavailable, because the list would be incomplete.
-pub async fn read_groups(source: &Admin, filter: &Filter, notes: &mut Vec<Note>) -> Result<Vec<Group>, Error> {
-    let mut listed = source.list_groups().await?;
-    listed.retain(|group| filter.group(&group.id));
-    listed.dedup_by(|a, b| a.id == b.id);
-    let (mut groups, mut are_configs_denied) = (Vec::new(), false);
-    for listed in listed.chunks(CONCURRENT_GROUPS) {
-        let read: Vec<_> = listed.iter().map(|listed| read_group(source, filter, listed)).collect();
-        for (listed, outcome) in listed.iter().zip(join_all(read).await) {
-            match outcome {
-                Ok((group, _)) if group.offsets.is_empty() => {}
-                Ok((group, is_denied)) => {
-                    are_configs_denied |= is_denied;
-                    groups.push(group);
-                }
-                Err(error) => {
-                    let remedy = if error.is_unsupported_or_denied() { "; grant Describe, or exclude it" } else { "" };
-                    notes.push(Note::failed(&format!("group {}", listed.id), format!("{error}{remedy}")));
-                }
-            }
-        }
-    }
-    // No broker lists the groups of an offline partition.
-    let offsets_topic = source.describe_topics(&["__consumer_offsets".to_owned()]).await?;
-    if offsets_topic.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0) {
-        notes.push(Note::failed("groups", "a partition of __consumer_offsets has no leader"));
-    }
-    if are_configs_denied {
-        notes.push(Note::skipped("group properties", "not copied without DescribeConfigs on the groups"));
-    }
-    Ok(groups)
-}
-
-/// Also returns whether access to the properties was denied.
-async fn read_group(source: &Admin, filter: &Filter, listed: &ListedGroup) -> Result<(Group, bool), Error> {
-    let (id, is_share) = (listed.id.clone(), listed.group_type.eq_ignore_ascii_case("share"));
-    let has_members = match listed.state.as_str() {
-        // Kafka before 2.6 lists no states.
-        "" => !source.describe_group(&id).await?.members.is_empty(),
-        state => !matches!(state, "Empty" | "Dead"),
-    };
-    let stable = if is_share { None } else { source.stable_group_offsets(&id).await? };
-    let is_pending = !is_share && stable.is_none();
-    let offsets = match stable {
-        Some(offsets) => offsets,
-        None => committed(source, &id, is_share).await?,
-    };
-    // Group properties apply only to the group types of Kafka 4, and older brokers log an error for the request.
-    let has_configs = !listed.group_type.is_empty() && !listed.group_type.eq_ignore_ascii_case("classic");
-    let configs = if has_configs { properties(source, &id).await } else { Ok(Properties::new()) };
-    let (configs, is_denied) = match configs {
-        Err(error) if error.is_retriable() => return Err(error),
-        Err(error) => (Properties::new(), error.is_unsupported_or_denied()),
-        Ok(configs) => (configs, false),
-    };
-    let offsets = offsets.into_iter().filter(|(at, _)| filter.topic(&at.topic)).map(|(at, committed)| GroupOffset {
-        topic: at.topic.to_string(),
-        partition: at.partition,
-        offset: committed.offset,
-        metadata: committed.metadata,
-    });
-    Ok((Group { id, is_share, has_members, is_pending, offsets: offsets.collect(), configs }, is_denied))
-}
-
-async fn committed(admin: &Admin, id: &str, is_share: bool) -> Result<Offsets, Error> {
-    let offsets = if is_share {
-        admin.share_group_offsets(id).await.map(|offsets| {
-            let started = offsets.into_iter().filter_map(|(at, share)| Some((at, share.start_offset?)));
-            started.map(|(at, offset)| (at, OffsetAndMetadata::new(offset))).collect()
-        })
-    } else {
-        admin.group_offsets(id).await
-    };
-    match offsets {
-        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Offsets::new()),
-        offsets => offsets,
-    }
-}
-
-async fn properties(admin: &Admin, id: &str) -> Result<Properties, Error> {
-    let entries = admin.describe_configs(&ConfigResource::Group(id.to_owned())).await?;
-    let own = entries.into_iter().filter(|entry| entry.source == ConfigSource::Group);
-    Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
 }
 
 /// Commits the offsets of groups in the partitions of `ends`, which are the end offsets of the copies. Returns the
@@ -189,14 +100,14 @@ async fn apply_group(
     ends: &BTreeMap<TopicPartition, i64>,
 ) -> Result<(bool, Vec<Note>), Error> {
     let (subject, mut notes) = (format!("group {}", group.id), Vec::new());
-    if !group.offsets.iter().any(|offset| ends.contains_key(&offset.topic_partition())) {
+    if !group.offsets.is_empty() && !group.offsets.iter().any(|offset| ends.contains_key(&offset.topic_partition())) {
         return Ok((false, notes));
     }
     let (commits, is_ahead) = commits(group, previous, &committed(target, &group.id, group.is_share).await?, ends);
     if is_ahead {
         notes.push(Note::failed(&subject, AHEAD));
     }
-    if !group.is_share {
+    if !group.is_share && !commits.is_empty() {
         target.alter_group_offsets(&group.id, &commits).await?;
     } else if !commits.is_empty() {
         let starts = commits.iter().map(|(at, start)| (at.clone(), start.offset)).collect();
@@ -204,7 +115,7 @@ async fn apply_group(
     }
     if !group.configs.is_empty() {
         // One at a time, so that a value outside the target's limits does not block the others.
-        for change in config_changes(&properties(target, &group.id).await?, &group.configs) {
+        for change in config_changes(&properties(target, &group.id).await?.0, &group.configs) {
             let (name, resource) = (change.0.clone(), ConfigResource::Group(group.id.clone()));
             match target.alter_configs(&resource, &[change], false).await {
                 Err(error) if !error.is_retriable() => {
@@ -243,6 +154,28 @@ pub(super) fn commits(
     (commits, is_ahead)
 }
 
+/// Commits the offsets of `groups` again where the target already has them, which restarts their retention. The offsets
+/// of share groups do not expire, and neither do those of a group with members.
+pub(crate) async fn renew_offsets(target: &Admin, groups: &[Group]) -> Result<(), Error> {
+    for groups in groups.chunks(CONCURRENT_GROUPS) {
+        let renewals: Vec<_> = groups.iter().map(|group| renew(target, group)).collect();
+        join_all(renewals).await.into_iter().collect::<Result<(), _>>()?;
+    }
+    Ok(())
+}
+
+async fn renew(target: &Admin, group: &Group) -> Result<(), Error> {
+    if group.is_share || group.offsets.is_empty() {
+        return Ok(());
+    }
+    let (wanted, mut offsets) = (offsets_of(Some(group)), committed(target, &group.id, false).await?);
+    offsets.retain(|at, own| wanted.get(at) == Some(&own.offset));
+    match target.alter_group_offsets(&group.id, &offsets).await {
+        Err(error) if matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup)) => Ok(()),
+        outcome => outcome,
+    }
+}
+
 /// Notes the target's groups with offsets in the partitions of `ends` that the source's `groups` lack. Such offsets are
 /// not deleted, because a deletion in the source looks like a lost permission or like a consumer that has moved.
 ///
@@ -275,8 +208,23 @@ fn offsets_of(group: Option<&Group>) -> BTreeMap<TopicPartition, i64> {
     group.iter().flat_map(|group| &group.offsets).map(|at| (at.topic_partition(), at.offset)).collect()
 }
 
+impl Group {
+    /// Reports an offset beyond the source's end offsets. A copy lowers it, whereas a consumer of the source would
+    /// apply `auto.offset.reset`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn note_of_lowered_offset(&self, ends: &BTreeMap<TopicPartition, i64>) -> Option<Note> {
+        self.offsets.iter().find_map(|source| {
+            let (at, offset) = (source.topic_partition(), source.offset);
+            let end = ends.get(&at).filter(|end| **end < offset)?;
+            let text = format!("its offset {offset} is beyond the end of {at}, and is lowered to {end}");
+            Some(Note::skipped(&format!("group {}", self.id), text))
+        })
+    }
+}
+
 impl GroupOffset {
-    fn topic_partition(&self) -> TopicPartition {
+    pub(crate) fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(self.topic.as_str(), self.partition)
     }
 }

@@ -51,6 +51,7 @@ impl Selection {
             topics: Names { included: any_of(&self.topics)?, excluded: any_of(&self.exclude_topics)? },
             groups: Names { included: any_of(&self.groups)?, excluded: any_of(&self.exclude_groups)? },
             listed_topics: self.topics.clone(),
+            listed_groups: self.groups.iter().flat_map(|pattern| literals(pattern)).collect(),
         })
     }
 }
@@ -62,12 +63,20 @@ fn any_of(patterns: &[String]) -> Result<Option<Regex>, InvalidPattern> {
     compiled.map_err(|cause| InvalidPattern { pattern, cause: cause.to_string() })
 }
 
+/// The alternatives of an expression that are plain names.
+fn literals(pattern: &str) -> impl Iterator<Item = String> {
+    let names = pattern.split('|').map(|name| name.replace("\\.", ".").replace("\\$", "$"));
+    names.filter(|name| !name.is_empty() && !name.contains(['*', '+', '?', '(', ')', '[', '{', '^', '\\']))
+}
+
 /// A compiled [`Selection`].
 #[derive(Debug, Clone)]
 pub struct Filter {
     topics: Names,
     groups: Names,
     listed_topics: Vec<String>,
+    /// The groups that are selected by name.
+    pub(super) listed_groups: Vec<String>,
 }
 
 impl Filter {

@@ -7,8 +7,14 @@ use ottla_protocol::acl::{AclBinding, Operation, PatternType, PermissionType, Re
 
 use super::*;
 
-const THREE_BROKERS: Capacity =
-    Capacity { brokers: 3, replication_factor: 3, min_isr: 2, has_unclean_elections: false, has_remote_storage: false };
+const THREE_BROKERS: Capacity = Capacity {
+    brokers: 3,
+    replication_factor: 3,
+    min_isr: 2,
+    has_unclean_elections: false,
+    has_remote_storage: false,
+    defaults: Properties::new(),
+};
 
 fn properties(text: &str) -> Properties {
     let pairs = text.split_whitespace().filter_map(|pair| pair.split_once('='));
@@ -63,7 +69,7 @@ fn durability_is_lowered_only_with_a_note() {
     let (safe, lax) =
         (topic("", "min.insync.replicas=2"), Capacity { replication_factor: 1, min_isr: 1, ..THREE_BROKERS });
     let pinned = properties("min.insync.replicas=2 unclean.leader.election.enable=false");
-    assert_eq!(fit(Capacity { has_unclean_elections: true, ..lax }, &safe), (3, pinned, 0));
+    assert_eq!(fit(Capacity { has_unclean_elections: true, ..lax.clone() }, &safe), (3, pinned, 0));
     assert_eq!(fit(Capacity { brokers: 1, ..lax }, &safe), (1, Properties::new(), 2));
     let diskless = Topic { replication_factor: 1, ..topic("", "min.insync.replicas=1") };
     assert_eq!(fit(THREE_BROKERS, &diskless), (3, Properties::new(), 0));
@@ -158,4 +164,34 @@ fn copied_acls_do_not_reach_the_targets_own_topics() {
     let confine = |acls: &[Acl]| confine_acls(acls, &["orders"], &["payments"], &mut Vec::new());
     assert_eq!(confine(&[allow("*"), allow("payments"), prefix.clone()]), [allow("orders"), prefix.clone()]);
     assert_eq!(confine(&[deny("*"), prefix]), [deny("orders"), allow("orders")]);
+}
+
+#[test]
+fn changed_defaults_of_the_source_are_copied_and_those_of_the_target_are_reported() {
+    let target = Capacity {
+        has_remote_storage: true,
+        defaults: properties("flush.messages=1 segment.bytes=2000000"),
+        ..THREE_BROKERS
+    };
+    let (inherited, mut notes) = ("segment.ms=1000 local.retention.ms=5 flush.messages=9", Vec::new());
+    assert_eq!(target.fit(&topic("", inherited), None, &mut notes).configs, properties("segment.ms=1000"));
+    assert!(
+        notes[0].text.starts_with("flush.messages=9") && notes[1].text.contains("segment.bytes=2000000"),
+        "{notes:?}"
+    );
+    let mut local = |own| target.fit(&topic(own, inherited), None, &mut notes).configs.remove("local.retention.ms");
+    assert_eq!(local("remote.storage.enable=true").as_deref(), Some("5"));
+    assert_eq!(local("remote.storage.enable=true retention.ms=4"), None);
+}
+
+#[test]
+fn unlimited_tombstones_remain_unlimited() {
+    let copy = THREE_BROKERS.fit(&topic("", "delete.retention.ms=-1"), None, &mut Vec::new());
+    assert_eq!(copy.configs, properties("delete.retention.ms=4611686018427387903"));
+}
+
+#[test]
+fn only_plain_names_of_groups_are_looked_up() {
+    let groups = ["a|b.c", r"\$Default", "d.*", "(e|f)g"].map(str::to_owned).into();
+    assert_eq!(Selection { groups, ..Selection::default() }.compile().unwrap().listed_groups, ["a", "b.c", "$Default"]);
 }

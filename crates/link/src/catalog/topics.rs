@@ -48,7 +48,7 @@ pub struct Topic {
     pub replication_factor: i16,
     /// Properties that are set on the topic.
     pub configs: BTreeMap<String, String>,
-    /// Defaults of the cluster that determine which records the topic accepts and keeps.
+    /// Defaults of the cluster that determine which records the topic accepts and keeps, or differ from Kafka's.
     pub inherited: BTreeMap<String, String>,
 }
 
@@ -66,7 +66,8 @@ impl Topic {
             let property = entry.value.map(|value| (entry.name.to_owned(), value.to_owned()));
             if ConfigSource::from_code(entry.config_source) == ConfigSource::Topic {
                 topic.configs.extend(property);
-            } else if ESSENTIAL.contains(&entry.name) {
+            } else if ESSENTIAL.contains(&entry.name) || entry.value.is_some_and(|value| is_changed(entry.name, value))
+            {
                 topic.inherited.extend(property);
             }
         }
@@ -88,6 +89,11 @@ impl Topic {
     pub fn is_compacted(&self) -> bool {
         self.config("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
     }
+}
+
+/// Whether a value differs from Kafka's default of a topic property that Ottla has.
+pub(super) fn is_changed(name: &str, value: &str) -> bool {
+    ottla_metadata::config::topic::row(name).is_some_and(|row| row.default != Some(value))
 }
 
 type Described = BTreeMap<String, Result<Topic, Error>>;

@@ -4,8 +4,9 @@
 //! act as the coordinator. The revision fences the outdated one: the controller rejects its phase changes, and group
 //! coordinators reject its offset commits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -14,15 +15,17 @@ use ottla_client::{Admin, Cluster, TopicPartition};
 use ottla_env::time::{self, Instant};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::link::client_id;
+use parking_lot::Mutex;
 
+use super::loss::{self, SourceLost};
 use super::store::{Key, Value};
 use super::{Running, TICK, acls, finish, groups, is_coordinator, mirrors, promotion, topics};
-use crate::catalog::{self, Note, NoteKind, Topic};
+use crate::catalog::{self, Group, Note, NoteKind, Topic};
 use crate::definition::{Definition, Link, Phase};
 use crate::status::{self, Pass, Status};
 use crate::target::OWNER;
 
-/// The pause between two passes.
+/// The default pause between two passes.
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause while a promotion waits.
 const DRAINING_INTERVAL: Duration = Duration::from_millis(200);
@@ -50,7 +53,16 @@ async fn coordinate(running: &Running, link: Option<&Link>) {
     let mut config = running.local.clone();
     config.client_id = client_id(&link.name, link.revision);
     let Ok(cluster) = Cluster::lazy(&config) else { return time::sleep(TICK).await };
-    let coordinator = Coordinator { running, link, target: Admin::with_cluster(cluster) };
+    let coordinator = Coordinator {
+        running,
+        link,
+        target: Admin::with_cluster(cluster),
+        has_pending_offsets: AtomicBool::new(false),
+        renewed_at: Mutex::default(),
+    };
+    let interval =
+        link.definition.sync_interval_ms.map_or(SYNC_INTERVAL, Duration::from_millis).clamp(TICK, 3600 * TICK);
+    let mut early = DRAINING_INTERVAL;
     let mut logged = Vec::new();
     loop {
         let (began, mut pass, mut notes) = (Instant::now(), Pass::default(), Vec::new());
@@ -58,7 +70,8 @@ async fn coordinate(running: &Running, link: Option<&Link>) {
             Ok(obstacles) => pass.obstacles = obstacles,
             Err(error) => pass.problems.push(format!("{error:#}")),
         }
-        for note in notes {
+        let mut seen = BTreeSet::new();
+        for note in notes.iter().filter(|note| seen.insert(*note)) {
             let messages = if note.kind == NoteKind::Failed { &mut pass.problems } else { &mut pass.notes };
             messages.push(note.to_string());
         }
@@ -68,13 +81,17 @@ async fn coordinate(running: &Running, link: Option<&Link>) {
         }
         logged.clone_from(&pass.problems);
         pass.groups = running.groups.lock().len();
+        let is_pending = coordinator.has_pending_offsets.load(Ordering::Relaxed);
+        pass.has_pending_offsets = is_pending;
         pass.checked_at_ms = Some(time::wall_clock_ms());
         *running.pass.lock() = Some((link.revision, pass));
         let pause = match link.definition.phase {
             Phase::Draining { .. } => began.elapsed().clamp(DRAINING_INTERVAL, TICK),
             phase if phase.is_final() && !coordinator.is_finished() => TICK,
-            _ => began.elapsed().max(SYNC_INTERVAL),
+            _ if is_pending => began.elapsed().max(early.min(interval)),
+            _ => began.elapsed().max(interval),
         };
+        early = if is_pending { SYNC_INTERVAL.min(early * 2) } else { DRAINING_INTERVAL };
         time::sleep(pause).await;
     }
 }
@@ -90,6 +107,10 @@ pub(super) struct Coordinator<'a> {
     pub(super) running: &'a Running,
     pub(super) link: &'a Link,
     pub(super) target: Admin,
+    /// See [`Pass::has_pending_offsets`].
+    pub(super) has_pending_offsets: AtomicBool,
+    /// When unchanged group offsets were last committed again.
+    pub(super) renewed_at: Mutex<Option<Instant>>,
 }
 
 impl Coordinator<'_> {
@@ -101,14 +122,15 @@ impl Coordinator<'_> {
         }
         self.running.store.refresh().await?;
         Box::pin(finish::release_topics(self, notes)).await?;
-        if matches!(definition.phase, Phase::Promoted { .. }) {
+        if definition.phase.is_final() {
             notes.extend(self.running.store.notes(&definition.id));
             // `promote` waits for the first pass. Errors are expected, because the source will be shut down.
-            if self.running.pass.lock().is_some() && self.is_finished() {
+            if matches!(definition.phase, Phase::Promoted { .. })
+                && self.running.pass.lock().is_some()
+                && self.is_finished()
+            {
                 notes.extend(Box::pin(self.late_writes()).await.unwrap_or_default());
             }
-        }
-        if definition.phase.is_final() {
             return Ok(Vec::new());
         }
         let (source, found) = Box::pin(self.connect()).await.context(status::UNUSABLE_SOURCE)?;
@@ -118,27 +140,67 @@ impl Coordinator<'_> {
 
         // The status precedes the group offsets, so the brokers that it lists as current reject older commits.
         let status = self.status().await?;
-        let filter = definition.selection.compile()?;
-        let selected =
-            catalog::read_topics(&source, &filter, notes).await.context("cannot read the source's topics")?;
-        // ACLs precede topics, so that a new topic is never readable without its ACLs.
-        if definition.acls {
-            Box::pin(acls::copy(self, &source, &filter, &selected, notes)).await.context("cannot copy ACLs")?;
-        }
-        let topics = Box::pin(topics::copy(self, selected, &status, notes)).await.context("cannot copy topics")?;
-        let groups = Box::pin(groups::copy(self, &source, &filter, &topics, &status, notes)).await?;
-
+        let (topics, groups) = match Box::pin(self.copy(&source, &status, notes)).await {
+            Err(error) if error.is::<SourceLost>() => {
+                notes.push(Note::failed("source", SourceLost));
+                Default::default()
+            }
+            copied => {
+                let copied = copied?;
+                self.store_notes(notes).await?;
+                copied
+            }
+        };
         let Phase::Draining { expires_ms, quiet_ms } = definition.phase else { return Ok(Vec::new()) };
         let ends = end_offsets(&source, &topics).await.context("cannot read the source's end offsets")?;
         let obstacles = promotion::obstacles(&status, &ends, &groups, quiet_ms);
         if !obstacles.is_empty() || notes.iter().any(|note| note.kind == NoteKind::Failed) {
             return Ok(obstacles);
         }
-        let kept = Value::Notes(notes.iter().rev().take(MAX_MESSAGES).cloned().collect());
-        self.running.store.put(vec![(Key::Notes(definition.id.clone()), kept)]).await?;
+
         let at_ms = time::wall_clock_ms();
         let phase = if at_ms < expires_ms { Phase::Promoted { at_ms } } else { Phase::Following };
         self.revise(Definition { phase, ..definition.clone() }).await
+    }
+
+    /// Returns the topics and groups that are being copied.
+    async fn copy(
+        &self,
+        source: &Admin,
+        status: &Status,
+        notes: &mut Vec<Note>,
+    ) -> anyhow::Result<(Vec<Topic>, Vec<(Group, i64)>)> {
+        let filter = self.link.definition.selection.compile()?;
+        notes.extend(catalog::note_of_rack(source));
+        let selected = catalog::read_topics(source, &filter, notes).await.context("cannot read the source's topics")?;
+        loss::vanished_topics(self.running, source, status).await?;
+        // ACLs precede topics, so that a new topic is never readable without its ACLs.
+        if self.link.definition.acls {
+            let acls = Box::pin(acls::copy(self, source, &filter, &selected, status, notes))
+                .await
+                .context("cannot copy ACLs")?;
+            let users = catalog::read_users(source).await;
+            notes.extend(catalog::note_missing_users(&self.target, users.as_ref(), &acls).await);
+        }
+        let topics = Box::pin(topics::copy(self, selected, status, notes)).await.context("cannot copy topics")?;
+        let groups = Box::pin(groups::copy(self, source, &filter, &topics, status, notes)).await?;
+        Ok((topics, groups))
+    }
+
+    /// Keeps the differences from the source for the report of a promotion or failover, where nothing is retried.
+    async fn store_notes(&self, notes: &[Note]) -> anyhow::Result<()> {
+        // Problems come first, and the notes that repeat for each topic last.
+        let mut sorted = Vec::from_iter(notes);
+        sorted.sort_by_key(|note| (note.kind, note.subject.starts_with("topic "), *note));
+        sorted.dedup();
+        let omitted = sorted.split_off(sorted.len().min(MAX_MESSAGES - 1)).len();
+        let mut kept: Vec<_> = sorted.into_iter().map(|note| Note::skipped(&note.subject, &note.text)).collect();
+        kept.extend((omitted > 0).then(|| Note::skipped("notes", format!("{omitted} more are not shown"))));
+        let Running { store, id, .. } = self.running;
+        if kept == store.notes(id) {
+            return Ok(());
+        }
+        store.put(vec![(Key::Notes(id.clone()), Value::Notes(kept))]).await
     }
 
     /// Connects to the source, and checks its identity. Returns the client and the cluster ID.

@@ -13,13 +13,14 @@ use ottla_env::time::{self, Instant};
 use super::progress::{list_backlogs, store_checkpoints};
 use super::resume::{self, Positions};
 use super::store::{Checkpoint, Key, Value};
-use super::{Running, TICK, Task, led_partitions, mirrors};
-use crate::source::{Chunk, Divergence, Event, Options, Reader};
+use super::{Running, TICK, Task, gaps, led_partitions, mirrors};
+use crate::source::{Chunk, Divergence, Event, Gap, Options, Reader};
 use crate::target::{Append, Appended, MirrorPartition, Target};
 
 pub(super) async fn run(running: Arc<Running>) {
     let _checkpoints = Task(task::spawn("link checkpoints", store_checkpoints(Arc::clone(&running))));
     let _backlogs = Task(task::spawn("link backlogs", list_backlogs(Arc::clone(&running))));
+    let _gaps = Task(task::spawn("link comparisons", gaps::compare_all(Arc::clone(&running))));
     let mut images = running.images.clone();
     loop {
         let image = Arc::clone(&images.borrow_and_update());
@@ -175,6 +176,12 @@ impl Copier {
                             skipped: 0,
                         };
                         records.push((Key::checkpoint(&running.id, &at), Value::Checkpoint(first)));
+                    }
+                    if chunk.gap() > Some(Gap::Harmless) {
+                        records.push((
+                            Key::of_partition(Key::Gap, &running.id, &at),
+                            Value::Offset(chunk.position.offset),
+                        ));
                     }
                     chunks.push((at, chunk));
                 }

@@ -3,15 +3,24 @@
 //! The final status of a partition is stored after its copy is fenced and before its transactions are aborted. It is
 //! never replaced, so the report is the same however often the steps are repeated.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use anyhow::Context as _;
+use ottla_env::time;
 use ottla_metadata::image::{NO_LEADER, TopicImage};
 
 use super::coordinator::{Coordinator, note};
 use super::mirrors;
 use super::store::{Key, Value};
-use crate::catalog::{Note, NoteKind};
+use crate::catalog::{self, Note, NoteKind};
 use crate::status::{AbortedTransaction, PartitionStatus, Status};
 use crate::target::{MirrorPartition, PRODUCER_ID_SHIFT, PartitionState, Target};
+
+/// How long unavailable group coordinators may delay a failover.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
+const NOT_RENEWED: &str =
+    "not all offsets could be committed again, so some may expire before offsets.retention.minutes has passed";
 
 pub(super) async fn release_topics(coordinator: &Coordinator<'_>, notes: &mut Vec<Note>) -> anyhow::Result<()> {
     let image = coordinator.running.image();
@@ -23,6 +32,13 @@ pub(super) async fn release_topics(coordinator: &Coordinator<'_>, notes: &mut Ve
     if topics.is_empty() {
         return Ok(());
     }
+    if !matches!(time::timeout(RENEWAL_TIMEOUT, Box::pin(renew_offsets(coordinator, &topics))).await, Ok(Ok(()))) {
+        let (running, note) = (coordinator.running, Note::skipped("groups", NOT_RENEWED));
+        let mut stored = running.store.notes(&running.id);
+        stored.retain(|known| *known != note);
+        stored.insert(0, note);
+        running.store.put(vec![(Key::Notes(running.id.clone()), Value::Notes(stored))]).await?;
+    }
     let status = coordinator.status().await?;
     if release(coordinator, &topics, &status).await.is_err() {
         // A topic without enough replicas must not keep the others read-only.
@@ -32,6 +48,17 @@ pub(super) async fn release_topics(coordinator: &Coordinator<'_>, notes: &mut Ve
             }
         }
     }
+    Ok(())
+}
+
+/// Gives the offsets in these topics a full retention period, as if their consumers had just stopped.
+async fn renew_offsets(coordinator: &Coordinator<'_>, topics: &[&TopicImage]) -> anyhow::Result<()> {
+    let names: BTreeSet<&str> = topics.iter().map(|topic| &*topic.name).collect();
+    let (filter, mut notes) = (coordinator.link.definition.selection.compile()?, Vec::new());
+    let mut groups = catalog::read_groups(&coordinator.target, &filter, &mut notes).await?;
+    groups.iter_mut().for_each(|group| group.offsets.retain(|at| names.contains(at.topic.as_str())));
+    catalog::renew_offsets(&coordinator.target, &groups).await?;
+    anyhow::ensure!(notes.iter().all(|note| note.kind != NoteKind::Failed), "a group is unavailable");
     Ok(())
 }
 

@@ -69,6 +69,7 @@ impl Running {
             error: progress.error,
             stopped: stop.map(|(_, reason)| reason),
             aborted: Vec::new(),
+            needs_comparison: self.store.uncompared_gap(&self.id, at).is_some(),
         }
     }
 

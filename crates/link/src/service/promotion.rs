@@ -58,6 +58,8 @@ fn of_partition(partition: Option<&PartitionStatus>, source_end: i64, required_m
         Some("has records that are not copied yet".to_owned())
     } else if partition.copied != Some(source_end) {
         Some("is still being written to in the source".to_owned())
+    } else if partition.needs_comparison && partition.open_transaction.is_none() {
+        Some("was compacted before it was copied, and is being compared with the source".to_owned())
     } else if quiet_ms < required_ms {
         Some("was written to in the source, or not observed there, within the quiet period".to_owned())
     } else {
@@ -96,6 +98,7 @@ mod tests {
             lag: None,
             pending_brokers: facts.pending_brokers,
             pass: Pass::default(),
+            copied_acls: Default::default(),
             topics: vec![TopicStatus::new("t".into(), vec![facts.partition], true)],
         };
         let ends = (0..).map(|index| TopicPartition::new("t", index)).zip(facts.ends).collect();
@@ -112,6 +115,7 @@ mod tests {
             (after(|f| f.partition.quiet_ms = Some(999)), "within the quiet period"),
             (after(|f| f.partition.quiet_ms = None), "has not been compared"),
             (after(|f| f.ends = vec![9, 0]), "has not been compared"),
+            (after(|f| f.partition.needs_comparison = true), "is being compared"),
             (after(|f| f.ends.clear()), "is not being copied"),
             (after(|f| f.partition.open_transaction = Some(4)), "open transaction in the source, from offset 4"),
             (after(|f| f.partition.stopped = Some("truncated".into())), "is stopped: partition 0: truncated"),

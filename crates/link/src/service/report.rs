@@ -84,12 +84,21 @@ fn led(report: &LinkReport) -> impl Iterator<Item = &PartitionStatus> {
 
 /// `running` is `None` until the tasks of a new link have started.
 fn of_link(image: &MetadataImage, link: Link, running: Option<&Running>) -> LinkReport {
-    let mut report = LinkReport { mirrors: BTreeMap::new(), pass: None, finished: BTreeMap::new(), link };
+    let mut report = LinkReport {
+        mirrors: BTreeMap::new(),
+        pass: None,
+        finished: BTreeMap::new(),
+        copied_acls: Default::default(),
+        link,
+    };
     for topic in mirrors(image, &report.link.owner()) {
         let led = running.map(|on| led_partitions(topic, on.node_id).map(|at| on.partition_status(&at)).collect());
         report.mirrors.insert(topic.name.to_string(), (topic.partitions.len() as i32, led.unwrap_or_default()));
     }
     let Some(running) = running.filter(|running| is_coordinator(image, running.node_id)) else { return report };
+    if report.link.definition.phase.is_final() {
+        report.copied_acls = running.store.acls(&running.id);
+    }
     let pass = running.pass.lock().clone();
     report.pass = pass.filter(|(revision, _)| *revision == report.link.revision).map(|(_, pass)| pass);
     for topic in image.topics.iter().filter(|topic| report.link.definition.releases(topic.id)) {

@@ -39,11 +39,20 @@ pub(super) enum Key {
     Final(String, String, i32),
     Acls(String),
     Notes(String),
+    Properties(String),
+    /// The end of the last batches from which compaction may have removed a tombstone or marker.
+    Gap(String, String, i32),
+    /// The offset up to which the copy was found to lack none.
+    Compared(String, String, i32),
 }
 
 impl Key {
     pub(super) fn checkpoint(link: &str, at: &MirrorPartition) -> Self {
-        Self::Checkpoint(link.to_owned(), at.topic_id.to_string(), at.partition.partition)
+        Self::of_partition(Self::Checkpoint, link, at)
+    }
+
+    pub(super) fn of_partition(kind: fn(String, String, i32) -> Self, link: &str, at: &MirrorPartition) -> Self {
+        kind(link.to_owned(), at.topic_id.to_string(), at.partition.partition)
     }
 }
 
@@ -57,8 +66,20 @@ pub(super) enum Value {
     Final(PartitionStatus),
     /// Digests of the ACLs that the link has created.
     Acls(BTreeSet<u64>),
-    /// The notes of the pass that promoted the link.
+    /// The notes of the last pass that reached the source.
     Notes(Vec<Note>),
+    Properties(Copied),
+    Offset(i64),
+}
+
+/// Properties by the name of their topic or group.
+pub(super) type ByName = BTreeMap<String, BTreeMap<String, String>>;
+
+/// The properties that a link removes when its source does.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Copied {
+    pub(super) topics: ByName,
+    pub(super) groups: ByName,
 }
 
 /// A position of a partition, which may be ahead of its log or behind it.
@@ -151,6 +172,17 @@ impl Store {
     pub(super) fn notes(&self, link: &str) -> Vec<Note> {
         let Some(Value::Notes(notes)) = self.get(&Key::Notes(link.into())) else { return Vec::new() };
         notes
+    }
+
+    pub(super) fn properties(&self, link: &str) -> Copied {
+        let Some(Value::Properties(copied)) = self.get(&Key::Properties(link.into())) else { return Copied::default() };
+        copied
+    }
+
+    /// The offset up to which a partition has yet to be compared with the source.
+    pub(super) fn uncompared_gap(&self, link: &str, at: &MirrorPartition) -> Option<i64> {
+        let Value::Offset(end) = self.get(&Key::of_partition(Key::Gap, link, at))? else { return None };
+        (self.get(&Key::of_partition(Key::Compared, link, at)) != Some(Value::Offset(end))).then_some(end)
     }
 
     /// Writes values, and returns when they can be read.
@@ -266,8 +298,12 @@ impl Store {
         let ids = names(image).into_iter().map(|name| Some(read(image, name).ok()?.0.definition.id));
         let Some(links) = ids.collect::<Option<BTreeSet<_>>>() else { return Vec::new() };
         let exists = |key: &Key| match key {
-            Key::Acls(link) | Key::Notes(link) => links.contains(link),
-            Key::Checkpoint(link, topic, _) | Key::Stop(link, topic) | Key::Final(link, topic, _) => {
+            Key::Acls(link) | Key::Notes(link) | Key::Properties(link) => links.contains(link),
+            Key::Checkpoint(link, topic, _)
+            | Key::Stop(link, topic)
+            | Key::Final(link, topic, _)
+            | Key::Gap(link, topic, _)
+            | Key::Compared(link, topic, _) => {
                 links.contains(link) && topic.parse().is_ok_and(|id| image.topics.by_id(id).is_some())
             }
         };

@@ -30,7 +30,7 @@ pub(super) async fn copy(
     status: &Status,
     notes: &mut Vec<Note>,
 ) -> anyhow::Result<Vec<Topic>> {
-    let Coordinator { running, link, target } = coordinator;
+    let Coordinator { running, link, target, .. } = coordinator;
     let (image, capacity) = (running.image(), Capacity::read(target).await?);
     let has_ended = |id| link.definition.releases(id) || running.store.stop(&running.id, id).is_some();
     let names: BTreeSet<String> = selected.iter().map(|topic| topic.name.clone()).collect();

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ottla_protocol::record_batch::{self, BatchError, BatchHeader};
 
 use super::position::has_lost_records;
-use super::{Chunk, Divergence, Position};
+use super::{Chunk, Divergence, Gap, Position};
 use crate::catalog::Topic;
 
 /// Kafka's default of `delete.retention.ms`, for services that do not report the property.
@@ -19,6 +19,7 @@ const MAX_SUSPICION_STEP_MS: i64 = 2000;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Cleanup {
     is_compacted: bool,
+    /// Negative if tombstones are never removed, which only Redpanda allows.
     delete_retention_ms: i64,
     /// Records do not expire: their consumer deletes them, as Kafka Streams does in repartition topics.
     is_purged: bool,
@@ -94,6 +95,9 @@ pub(super) struct Cursor {
     cleanup: Cleanup,
     stage: Stage,
     was_out_of_range: bool,
+    pub(super) is_redpanda: bool,
+    /// Whether the position was validated with a batch that the source had encoded again.
+    is_reencoded: bool,
     /// A high watermark and its time, which becomes `complete_at_ms` when the position reaches it.
     milestone: Option<(i64, i64)>,
     /// When a divergence was last suspected, and for how many milliseconds it has been observed.
@@ -103,7 +107,16 @@ pub(super) struct Cursor {
 impl Cursor {
     pub(super) fn new(position: Position) -> Self {
         let cleanup = Cleanup::default();
-        Self { position, cleanup, stage: Stage::Probing, was_out_of_range: false, milestone: None, suspicion: None }
+        Self {
+            position,
+            cleanup,
+            stage: Stage::Probing,
+            was_out_of_range: false,
+            is_redpanda: false,
+            is_reencoded: false,
+            milestone: None,
+            suspicion: None,
+        }
     }
 
     /// The offset to fetch; `None` if the log must be probed first.
@@ -182,15 +195,21 @@ impl Cursor {
         };
         let is_new = from == 0 || start > from;
         let run = Run::scan(&fetched.records, start)?;
+        if self.is_reencoded
+            && !is_new
+            && BatchHeader::read(&fetched.records).is_ok_and(|first| first.base_offset < start)
+        {
+            // The source stores this batch, so its log has changed.
+            return Err(Fault::Diverged(Divergence::Rewritten { offset: from - 1 }));
+        }
         // The position must not move to the log start offset yet, because the first batch may begin below it.
         if is_new && run.last.is_none() && fetched.high_watermark > start {
             return Ok(None);
         }
+        let gap = self.judge_gaps(&run, is_new, &fetched)?;
         if is_new {
             self.position = Position { complete_at_ms: fetched.sent_at_ms, ..self.position.resume_at(start, None) };
             self.position.initial_end.get_or_insert(fetched.high_watermark);
-        } else if run.has_gaps {
-            self.check_compaction(fetched.received_at_ms)?;
         }
         if let Some((header, batch)) = &run.last {
             self.position.advance(header, batch);
@@ -202,7 +221,7 @@ impl Cursor {
         Ok(Some(Chunk {
             from,
             batches: fetched.records.slice(..run.bytes),
-            position: self.position.clone(),
+            position: Position { gap, ..self.position.clone() },
             skipped: (start > from).then_some(from..start),
             log_start: fetched.log_start.max(0).min(self.position.offset),
             high_watermark: fetched.high_watermark.max(self.position.offset),
@@ -223,6 +242,10 @@ impl Cursor {
         };
         let (header, batch) = verified(first, position - 1)?;
         if !self.position.agrees_with(&header, batch) {
+            if self.position.is_reencoded_in(&header, batch) {
+                (self.stage, self.is_reencoded) = (Stage::Reading(position), true);
+                return Ok(false);
+            }
             return Err(Fault::Diverged(Divergence::Rewritten { offset: position - 1 }));
         }
         if header.base_offset < position {
@@ -235,12 +258,22 @@ impl Cursor {
 
     /// Compaction keeps a tombstone or marker for `delete.retention.ms` after it has removed the records that it
     /// applies to. The current cleanup policy is irrelevant, because it may have changed since then.
-    fn check_compaction(&self, now_ms: i64) -> Result<(), Fault> {
-        let delete_retention_ms = self.cleanup.delete_retention_ms;
-        if now_ms.saturating_sub(self.position.complete_at_ms) > delete_retention_ms {
-            return Err(Fault::Diverged(Divergence::Compacted { position: self.position.offset, delete_retention_ms }));
+    fn judge_gaps(&self, run: &Run<'_>, is_new: bool, fetched: &Fetched) -> Result<Option<Gap>, Fault> {
+        let Cleanup { is_compacted, delete_retention_ms, .. } = self.cleanup;
+        let is_harmless = is_new || delete_retention_ms < 0;
+        let age_ms = fetched.received_at_ms.saturating_sub(self.position.complete_at_ms);
+        if run.has_gaps && !is_harmless && age_ms > delete_retention_ms {
+            let compacted = Divergence::Compacted { position: self.position.offset, delete_retention_ms };
+            let is_idle = self.position.initial_end == Some(fetched.high_watermark);
+            return if is_idle { Ok(Some(Gap::Overdue)) } else { Err(Fault::Diverged(compacted)) };
         }
-        Ok(())
+        // Redpanda begins each transaction with a batch that takes an offset, but is never fetched.
+        let has_removals = match (self.is_redpanda || delete_retention_ms < 0, is_compacted) {
+            (true, false) => false,
+            (false, true) => run.has_gaps,
+            _ => run.has_other_gaps,
+        };
+        Ok(has_removals.then_some(if is_harmless { Gap::Harmless } else { Gap::Recent }))
     }
 
     fn track_completeness(&mut self, high_watermark: i64, at_ms: i64) {
@@ -281,8 +314,10 @@ type Batch<'a> = (BatchHeader, &'a [u8]);
 struct Run<'a> {
     bytes: usize,
     last: Option<Batch<'a>>,
-    /// Whether compaction has removed any offset.
+    /// Whether any offset has no record.
     has_gaps: bool,
+    /// As `has_gaps`, except for a single offset before a transactional batch.
+    has_other_gaps: bool,
 }
 
 impl<'a> Run<'a> {
@@ -296,6 +331,8 @@ impl<'a> Run<'a> {
                 Err(_) => break,
             };
             run.has_gaps |= header.base_offset > offset || has_lost_records(&header);
+            run.has_other_gaps |= header.base_offset.saturating_sub(offset) > i64::from(header.is_transactional())
+                || has_lost_records(&header);
             run.bytes += batch.len();
             offset = header.next_offset();
             run.last = Some((header, batch));

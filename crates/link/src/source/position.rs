@@ -1,9 +1,14 @@
 //! The stored progress of a copy, with the evidence that the source still contains what was copied.
 
 use ottla_protocol::mirror::PRODUCER_ID_SHIFT;
-use ottla_protocol::record_batch::{self, BatchHeader, HEADER_BYTES};
+use ottla_protocol::record_batch::{self, BatchHeader, HEADER_BYTES, NO_TIMESTAMP};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
+
+use super::Gap;
+
+/// A larger batch is not decompressed, and is compared only by its encoded bytes.
+const MAX_DECODED_BYTES: usize = 64 << 20;
 
 /// Where the copy of a partition ends. Links and backups store it, so its serialized form must remain readable.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +25,9 @@ pub struct Position {
     pub(super) initial_end: Option<i64>,
     pub(super) epoch: Option<EpochEnd>,
     pub(super) last_batch: Option<Fingerprint>,
+    /// See [`super::Chunk::gap`].
+    #[serde(skip)]
+    pub(super) gap: Option<Gap>,
 }
 
 /// A leader epoch of the source, and the offset up to which its records were copied.
@@ -71,9 +79,17 @@ impl Position {
         let epoch = header.partition_leader_epoch;
         let is_older = epoch >= 0 && self.epoch.is_some_and(|known| epoch < known.epoch);
         let was_compacted_away = header.base_offset >= self.offset;
+        let matches =
+            |header: &BatchHeader| self.last_batch.is_none_or(|last| last.matches(Fingerprint::of(header, batch)));
         let is_same = header.next_offset() == self.offset
-            && self.last_batch.is_none_or(|last| last.matches(Fingerprint::of(header, batch)));
+            && (matches(header) || with_max_timestamp(header, batch).is_some_and(|copied| matches(&copied)));
         !is_older && (was_compacted_away || is_same)
+    }
+
+    /// Whether a batch begins with the last copied record, as in a source that encodes new batches for each fetch.
+    pub(super) fn is_reencoded_in(&self, header: &BatchHeader, batch: &[u8]) -> bool {
+        let (offset, copied) = (self.offset - 1, self.last_batch.and_then(|last| last.last_record));
+        header.base_offset == offset && copied.is_some() && copied == hash_record(header, batch, offset)
     }
 }
 
@@ -84,6 +100,9 @@ pub(super) struct Fingerprint {
     header: u32,
     /// Hash of the timestamps and records, unless compaction has rewritten them.
     records: Option<u32>,
+    /// Hash of the decoded record at the last offset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_record: Option<u32>,
 }
 
 impl Fingerprint {
@@ -95,6 +114,7 @@ impl Fingerprint {
         Self {
             header: XxHash3_64::oneshot(fields.map(i64::to_be_bytes).as_flattened()) as u32,
             records: is_original.then(|| (XxHash3_64::oneshot(records) ^ header.max_timestamp.cast_unsigned()) as u32),
+            last_record: hash_record(header, batch, header.last_offset()),
         }
     }
 
@@ -106,4 +126,26 @@ impl Fingerprint {
 /// Whether compaction has removed records from a batch.
 pub(super) fn has_lost_records(header: &BatchHeader) -> bool {
     header.record_count <= header.last_offset_delta
+}
+
+fn hash_record(header: &BatchHeader, batch: &[u8], offset: i64) -> Option<u32> {
+    let mut scratch = Vec::new();
+    let mut records = record_batch::records(batch, &mut scratch, MAX_DECODED_BYTES).ok()?.map_while(Result::ok);
+    let record = records.find(|record| header.offset_of(record) == offset)?;
+    let fields = record.headers.flat_map(|(name, value)| [Some(name), value]).chain([record.key, record.value]);
+    let hash = fields.fold(header.timestamp_of(&record).cast_unsigned(), |hash, field| {
+        XxHash3_64::oneshot([hash, field.map_or(0, XxHash3_64::oneshot)].map(u64::to_le_bytes).as_flattened())
+    });
+    Some(hash as u32)
+}
+
+/// The header that a batch without a maximum timestamp has in a mirror topic.
+fn with_max_timestamp(header: &BatchHeader, batch: &[u8]) -> Option<BatchHeader> {
+    if header.max_timestamp != NO_TIMESTAMP {
+        return None;
+    }
+    let mut scratch = Vec::new();
+    let records = record_batch::records(batch, &mut scratch, MAX_DECODED_BYTES).ok()?.map_while(Result::ok);
+    let max_timestamp = records.map(|record| header.timestamp_of(&record)).max()?;
+    Some(BatchHeader { max_timestamp, ..*header })
 }

@@ -9,7 +9,7 @@ use ottla_protocol::record_batch::{self, BatchBuilder, BatchOptions};
 
 use super::cursor::{Cursor, Fault, Fetched, Probed};
 use super::pace::Pace;
-use super::{Chunk, Divergence, Position};
+use super::{Chunk, Divergence, Gap, Position};
 use crate::catalog::Topic;
 
 const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact"), ("delete.retention.ms", "1000")];
@@ -176,8 +176,8 @@ fn removed_offsets_stop_a_copy_that_is_behind_for_longer_than_tombstones_last() 
     // An end of 100 means that the first copy is still in progress.
     for end in [10, 100] {
         for gap in [[batch(11..12)], [batch_with(10..12, 1, 3, "v")]] {
-            assert!(fetch(&mut copying(COMPACT, end), &gap, 100, 1000).is_ok());
-            assert_eq!(fetch(&mut copying(COMPACT, end), &gap, 100, 1001), compacted);
+            assert_eq!(fetch(&mut copying(COMPACT, end), &gap, 101, 1000).unwrap().unwrap().gap(), Some(Gap::Recent));
+            assert_eq!(fetch(&mut copying(COMPACT, end), &gap, 101, 1001), compacted);
         }
         assert!(fetch(&mut copying(COMPACT, end), &[batch(10..12)], 100, 9000).is_ok(), "nothing was removed");
     }
@@ -230,4 +230,48 @@ fn fetches_shrink_to_what_remote_storage_delivers_in_time() {
     assert!(served > 80, "{served}");
     assert!((0..10).any(|_| pace.starved(now)), "storage that delivers nothing is a failure");
     assert!(!pace.reports(&chunk(&batches[..0]), now, Duration::ZERO));
+}
+
+#[test]
+fn a_slow_first_copy_of_an_idle_log_continues_but_needs_a_comparison() {
+    let chunk = fetch(&mut copying(COMPACT, 100), &[batch(11..12)], 100, 9000).unwrap().unwrap();
+    assert_eq!(chunk.gap(), Some(Gap::Overdue));
+}
+
+#[test]
+fn unlimited_tombstones_and_the_hidden_batches_of_redpanda_stop_nothing() {
+    let mut builder = BatchBuilder::new(BatchOptions { base_offset: 11, transactional: true, ..Default::default() });
+    builder.append(1, None, None, &[]);
+    let transaction = [builder.build()];
+    let gap = |policy, retention, batches: &[Vec<u8>]| {
+        let mut cursor = copying(&[("cleanup.policy", policy), ("delete.retention.ms", retention)], 10);
+        fetch(&mut cursor, batches, 30, 9000).unwrap().unwrap().gap()
+    };
+    for (policy, retention) in [("delete", "-1"), ("compact", "-1"), ("delete", "86400000")] {
+        assert_eq!(gap(policy, retention, &transaction), None);
+    }
+    assert_eq!(gap("compact", "-1", &[batch(20..21)]), Some(Gap::Harmless));
+    assert_eq!(gap("compact", "86400000", &transaction), Some(Gap::Recent));
+    assert_eq!(gap("delete", "86400000", &[batch(11..12)]), Some(Gap::Recent));
+}
+
+#[test]
+fn a_source_that_encodes_batches_for_each_fetch_is_compared_by_its_last_record() {
+    let rewritten = Err(Fault::Diverged(Divergence::Rewritten { offset: 9 }));
+    let validated = |end| {
+        let mut cursor = resumed(&[]);
+        assert_eq!((fetch(&mut cursor, &[batch(9..end)], end, 0), cursor.fetch_offset()), (Ok(None), Some(10)));
+        cursor
+    };
+    assert_eq!(fetch(&mut validated(10), &[], 10, 0).unwrap().unwrap().position.offset, 10);
+    assert_eq!(fetch(&mut validated(14), &[batch(10..14)], 14, 0).unwrap().unwrap().batches, batch(10..14));
+    assert_eq!(fetch(&mut validated(14), &[batch(9..14)], 14, 0), rewritten);
+    assert_eq!(fetch(&mut resumed(&[]), &[batch_with(9..14, 5, 3, "other")], 14, 0), rewritten);
+}
+
+#[test]
+fn a_maximum_timestamp_that_the_target_has_computed_is_no_divergence() {
+    let mut original = batch(5..10);
+    record_batch::set_max_timestamp(&mut original, -1);
+    assert!(fetch(&mut resumed(&[]), &[original], 10, 0).unwrap().is_some());
 }

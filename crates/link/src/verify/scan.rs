@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{Admin, Error, RangeReader, RecordView, TopicPartition};
@@ -64,7 +65,7 @@ impl<'a> Log<'a> {
     /// Reads the part of a range that the log contains.
     pub(super) fn scan(&self, range: Range<i64>) -> Scan<'a> {
         let rest = range.start.max(self.start)..range.end.min(self.end);
-        Scan { reader: self.reader, partition: self.partition, rest, entries: VecDeque::new() }
+        Scan { reader: self.reader, partition: self.partition, rest, entries: VecDeque::new(), bytes_per_second: None }
     }
 }
 
@@ -79,6 +80,7 @@ pub(super) struct Scan<'a> {
     partition: &'a TopicPartition,
     rest: Range<i64>,
     entries: VecDeque<Entry>,
+    pub(super) bytes_per_second: Option<u64>,
 }
 
 impl Scan<'_> {
@@ -95,6 +97,9 @@ impl Scan<'_> {
             });
             let piece = Box::pin(read).await?;
             self.rest.start = first_omitted.unwrap_or(piece.next_offset);
+            if let Some(rate) = self.bytes_per_second {
+                ottla_env::time::sleep(Duration::from_secs_f64(piece.bytes as f64 / rate.max(1) as f64)).await;
+            }
         }
         Ok(self.entries.pop_front())
     }

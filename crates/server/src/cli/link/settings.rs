@@ -68,6 +68,14 @@ pub(super) struct Settings {
     /// Remove the throttle
     #[arg(long, conflicts_with = "throttle")]
     no_throttle: bool,
+    /// Time between two copies of properties, ACLs and group offsets [default: 5s]
+    #[arg(long, value_name = "DURATION", value_parser = interval)]
+    sync_interval: Option<u64>,
+}
+
+fn interval(text: &str) -> Result<u64, String> {
+    let ms = Some(units::period(text)?.unsigned_abs()).filter(|ms| (1000..=3_600_000).contains(ms));
+    ms.ok_or_else(|| "the interval must be between 1s and 1h".to_owned())
 }
 
 impl Settings {
@@ -86,6 +94,7 @@ impl Settings {
         }
         definition.acls = (definition.acls || self.acls) && !self.no_acls;
         definition.replication_factor = self.replication_factor.or(definition.replication_factor);
+        definition.sync_interval_ms = self.sync_interval.or(definition.sync_interval_ms);
         definition.throttle =
             self.throttle.map(i64::unsigned_abs).or(definition.throttle).filter(|_| !self.no_throttle);
     }

@@ -113,6 +113,9 @@ impl Pace {
         let Some(((first_ms, first), (last_ms, lag))) = self.0.front().zip(self.0.back()) else {
             return "the lag is not known yet".to_owned();
         };
+        if *lag == 0 {
+            return "the records are copied; copying group offsets and comparing compacted topics".to_owned();
+        }
         let left = format!("{} records to copy", HumanCount(lag.unsigned_abs()));
         if lag >= first {
             return left;
@@ -142,6 +145,7 @@ pub(super) fn print(status: &Status, output: &OutputArgs) -> anyhow::Result<()> 
     }
     if status.state == State::FailedOver {
         output::note("LAG is from the last contact with the source; records written after COMPLETE AT may be missing");
+        output::note("the last changes of properties, ACLs and group offsets may be missing too");
         if status.topic("_schemas").is_some() {
             output::note(
                 "schemas registered after that time may be missing too, and the registry would reuse their IDs",

@@ -1,0 +1,243 @@
+//! Finds and reads the groups of a cluster.
+//!
+//! ListGroups does not prove that a group is gone. Kafka returns an empty list while it starts, some services list only
+//! groups with members, and no broker lists a group that has only properties.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use ottla_client::admin::ListedGroup;
+use ottla_client::cluster::{Lane, Topics};
+use ottla_client::{Admin, Error, ErrorCode};
+use ottla_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
+
+use super::group_reads::{self as reads, Offsets};
+use super::groups::CONCURRENT_GROUPS;
+use super::{Filter, Group, GroupOffset, Note, Properties};
+
+/// The resource type of groups in ListConfigResources.
+const GROUP_RESOURCE: i8 = 32;
+const PROPERTIES: &str = "group properties";
+
+/// The groups of a cluster.
+#[derive(Debug, Default)]
+pub struct GroupSurvey {
+    /// The selected groups that have properties, or offsets in selected topics, ordered by ID.
+    pub groups: Vec<Group>,
+    /// The properties that they inherit from the brokers.
+    pub defaults: BTreeMap<String, String>,
+}
+
+/// What is known about a group before it is read.
+#[derive(Debug, Default)]
+struct Candidate {
+    /// The broker that has listed it, and the entry.
+    listed: Option<(i32, ListedGroup)>,
+    is_share: bool,
+    may_have_offsets: bool,
+    may_have_configs: bool,
+    /// Whether a missing permission makes the result incomplete.
+    is_required: bool,
+}
+
+type Candidates = BTreeMap<String, Candidate>;
+
+/// The selected groups that have offsets in selected topics, ordered by ID.
+///
+/// # Errors
+/// When a broker is unavailable, because the list would be incomplete.
+pub async fn read_groups(source: &Admin, filter: &Filter, notes: &mut Vec<Note>) -> Result<Vec<Group>, Error> {
+    let mut groups = GroupSurvey::read(source, filter, &[], false, notes).await?.groups;
+    groups.retain(|group| !group.offsets.is_empty());
+    Ok(groups)
+}
+
+impl GroupSurvey {
+    /// Reads the listed groups, those that are selected by name, and the `known` ones. If `are_required` is set, a
+    /// known group that may no longer be described is a failure.
+    ///
+    /// # Errors
+    /// When a broker is unavailable.
+    pub async fn read(
+        source: &Admin,
+        filter: &Filter,
+        known: &[Group],
+        are_required: bool,
+        notes: &mut Vec<Note>,
+    ) -> Result<Self, Error> {
+        let mut candidates = list(source).await?;
+        for group in known {
+            let candidate = candidates
+                .entry(group.id.clone())
+                .or_insert(Candidate { is_share: group.is_share, ..Candidate::default() });
+            candidate.may_have_offsets |= !group.offsets.is_empty();
+            candidate.may_have_configs |= !group.configs.is_empty();
+            candidate.is_required |= are_required;
+        }
+        filter.listed_groups.iter().for_each(|id| candidates.entry(id.clone()).or_default().may_have_offsets = true);
+        let configured = list_configured(source, notes).await?;
+        configured.iter().for_each(|id| candidates.entry(id.clone()).or_default().may_have_configs = true);
+        let mut survey = Self::default();
+        survey.add(source, filter, &candidates, notes).await;
+        // The coordinators have loaded their groups by now, so a list that was incomplete may show new ones.
+        if survey.groups.iter().any(|group| !group.offsets.is_empty() && candidates[&group.id].listed.is_none()) {
+            let mut new = list(source).await?;
+            new.retain(|id, _| candidates.get(id).is_none_or(|read| !read.may_have_offsets));
+            new.iter_mut().for_each(|(id, candidate)| candidate.may_have_configs |= configured.contains(id));
+            survey.groups.retain(|group| !new.contains_key(&group.id));
+            survey.add(source, filter, &new, notes).await;
+            survey.groups.sort_by(|a, b| a.id.cmp(&b.id));
+        }
+        // No broker lists the groups of an offline partition.
+        let offsets_topic = source.describe_topics(&["__consumer_offsets".to_owned()]).await?;
+        if offsets_topic.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0) {
+            notes.push(Note::failed("groups", "a partition of __consumer_offsets has no leader"));
+        }
+        Ok(survey)
+    }
+
+    async fn add(&mut self, source: &Admin, filter: &Filter, candidates: &Candidates, notes: &mut Vec<Note>) {
+        let selected: Vec<_> = candidates.iter().filter(|(id, _)| filter.group(id)).collect();
+        let mut found = BTreeSet::new();
+        for part in selected.chunks(CONCURRENT_GROUPS) {
+            let reads: Vec<_> = part.iter().map(|(id, candidate)| read_group(source, filter, id, candidate)).collect();
+            for ((id, candidate), outcome) in part.iter().zip(join_all(reads).await) {
+                match outcome {
+                    Ok((group, defaults, own_notes)) => {
+                        found.extend(own_notes);
+                        if !group.offsets.is_empty() || !group.configs.is_empty() {
+                            self.defaults.extend(defaults);
+                            self.groups.push(group);
+                        }
+                    }
+                    Err(error) if error.is_unsupported_or_denied() && !candidate.is_required => {}
+                    Err(error) => {
+                        let remedy =
+                            if error.is_unsupported_or_denied() { "; grant Describe, or exclude it" } else { "" };
+                        found.insert(Note::failed(&format!("group {id}"), format!("{error}{remedy}")));
+                    }
+                }
+            }
+        }
+        notes.extend(found);
+    }
+}
+
+async fn list(source: &Admin) -> Result<Candidates, Error> {
+    let brokers: Vec<i32> = source.cluster().refresh(Topics::Used, false).await?.brokers.keys().copied().collect();
+    let mut candidates = Candidates::new();
+    for broker in brokers {
+        for listed in source.list_groups_of(broker).await? {
+            let (id, kind) = (listed.id.clone(), listed.group_type.to_ascii_lowercase());
+            // Group properties apply only to the group types of Kafka 4, and older brokers log an error for the
+            // request.
+            let (is_share, may_have_configs) = (kind == "share", !kind.is_empty() && kind != "classic");
+            let listed = Some((broker, listed));
+            candidates.insert(
+                id,
+                Candidate { listed, is_share, may_have_offsets: true, may_have_configs, is_required: true },
+            );
+        }
+    }
+    Ok(candidates)
+}
+
+/// The groups with properties. Kafka before 4.1 cannot list them.
+async fn list_configured(source: &Admin, notes: &mut Vec<Note>) -> Result<BTreeSet<String>, Error> {
+    let connection = source.cluster().any_broker().await?;
+    if connection.version::<ListConfigResourcesRequest>().unwrap_or(0) == 0 {
+        return Ok(BTreeSet::new());
+    }
+    let request = ListConfigResourcesRequest { resource_types: vec![GROUP_RESOURCE], ..Default::default() };
+    let response = connection.send(&request).await?;
+    let decoded = response.decode()?;
+    if decoded.error_code != ErrorCode::None.code() {
+        let error = Error::broker("ListConfigResources", decoded.error_code, None);
+        let text = format!("not copied for unused groups without DescribeConfigs on the source cluster ({error})");
+        notes.push(Note::skipped(PROPERTIES, text));
+    }
+    Ok(decoded.config_resources.iter().map(|resource| resource.resource_name.to_owned()).collect())
+}
+
+/// Also returns the inherited properties.
+async fn read_group(
+    source: &Admin,
+    filter: &Filter,
+    id: &str,
+    candidate: &Candidate,
+) -> Result<(Group, Properties, Vec<Note>), Error> {
+    let (mut group, mut notes) =
+        (Group { id: id.to_owned(), is_share: candidate.is_share, ..Group::default() }, Vec::new());
+    if candidate.may_have_offsets {
+        notes.extend(read_offsets(source, filter, candidate.listed.as_ref(), &mut group).await?);
+    }
+    let mut defaults = Properties::new();
+    if candidate.may_have_configs {
+        match reads::properties(source, id).await {
+            Ok(properties) => (group.configs, defaults) = properties,
+            Err(error) if error.is_retriable() => return Err(error),
+            Err(error) if error.is_unsupported_or_denied() => {
+                notes.push(Note::skipped(PROPERTIES, "not copied without DescribeConfigs on the groups"))
+            }
+            Err(error) => notes.push(Note::skipped(PROPERTIES, format!("not copied: {error}"))),
+        }
+    }
+    Ok((group, defaults, notes))
+}
+
+async fn read_offsets(
+    source: &Admin,
+    filter: &Filter,
+    listed: Option<&(i32, ListedGroup)>,
+    group: &mut Group,
+) -> Result<Option<Note>, Error> {
+    let coordinator = match listed {
+        Some((broker, _)) => source.cluster().broker(Lane::Group, *broker).await.ok(),
+        None => None,
+    };
+    group.has_members = match listed.map_or("", |(_, listed)| listed.state.as_str()) {
+        // Kafka before 2.6 lists no states.
+        "" => match reads::has_members(source, coordinator.as_ref(), &group.id).await {
+            Err(error) if listed.is_none() && !error.is_retriable() => false,
+            has_members => has_members?,
+        },
+        state => !matches!(state, "Empty" | "Dead"),
+    };
+    let (offsets, repeated): (Offsets, _) = if group.is_share {
+        reads::share_starts(source, filter, &group.id).await?
+    } else {
+        let (offsets, is_pending) = reads::consumer_offsets(source, coordinator.as_ref(), &group.id).await?;
+        group.is_pending = is_pending;
+        (offsets, 0)
+    };
+    let selected = offsets.into_iter().filter(|(at, _)| filter.topic(&at.topic));
+    group.offsets.extend(selected.map(|(at, committed)| GroupOffset {
+        topic: at.topic.to_string(),
+        partition: at.partition,
+        offset: committed.offset,
+        metadata: committed.metadata,
+    }));
+    // The number changes constantly while the group has members.
+    let is_working = group.is_share && group.has_members && !group.offsets.is_empty();
+    let amount = if is_working { "some".to_owned() } else { format!("up to {repeated}") };
+    let text =
+        format!("acknowledgments after its start offsets are not copied, so {amount} records are delivered again");
+    Ok((is_working || repeated > 0).then(|| Note::skipped(&format!("group {}", group.id), text)))
+}
+
+/// Reports the group properties for which the target has other defaults than the source.
+pub async fn note_group_defaults(target: &Admin, defaults: &BTreeMap<String, String>) -> Vec<Note> {
+    const UNUSED_GROUP: &str = "__ottla_defaults";
+    if defaults.is_empty() {
+        return Vec::new();
+    }
+    let own = match reads::properties(target, UNUSED_GROUP).await {
+        Ok((_, own)) => own,
+        Err(error) => return vec![Note::skipped(PROPERTIES, format!("cannot compare their defaults: {error}"))],
+    };
+    let differences = defaults.iter().filter_map(|(name, value)| {
+        let own = own.get(name).filter(|own| *own != value)?;
+        Some(Note::skipped(PROPERTIES, format!("the default of {name} is {own} instead of {value}")))
+    });
+    differences.collect()
+}
