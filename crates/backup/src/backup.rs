@@ -6,18 +6,21 @@
 //! its progress, and a large new topic does not delay the restore points of the others.
 
 mod copy;
+mod loss;
 mod survey;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures_util::FutureExt as _;
 use ottla_client::Admin;
-use ottla_env::time;
-use ottla_link::catalog::{Filter, NoteKind, Selection};
+use ottla_env::time::{self, Instant};
+use ottla_link::catalog::{self, Filter, NoteKind, Selection};
 
+use crate::missing::Missing;
 use crate::pack::PackWriter;
-use crate::point::{Point, Summary};
+use crate::point::{Abandoned, Point, SavedTopic, Summary};
 use crate::repository::{Conflict, Damage, Repository, Series};
 use crate::{Location, Progress};
 use copy::Copier;
@@ -26,6 +29,8 @@ use copy::Copier;
 const ROUND: Duration = Duration::from_secs(50);
 /// Limit of consecutive extra rounds for partitions that change while they are copied.
 const MAX_RETRIES: u32 = 3;
+/// How often a running backup lists all packs to find missing ones.
+const LISTING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// What to back up.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +43,10 @@ pub struct BackupOptions {
     pub schemas_topic: String,
     /// Whether to copy all records again.
     pub is_full: bool,
+    /// Whether to omit the ACLs.
+    pub omits_acls: bool,
+    /// Whether to accept the loss of data that the previous restore point reports.
+    pub accepts_data_loss: bool,
     /// Limit of the read rate.
     pub bytes_per_second: Option<u64>,
 }
@@ -62,6 +71,9 @@ pub struct Backup {
     options: BackupOptions,
     filter: Filter,
     retries: u32,
+    listed_at: Option<Instant>,
+    /// The highest log ID before the current series of rounds without a pause.
+    paused_at_log: Option<u64>,
 }
 
 impl Backup {
@@ -77,7 +89,8 @@ impl Backup {
         let filter = selection.compile()?;
         let cluster_id = admin.describe_cluster().await?.cluster_id;
         let repository = Repository::claim(location, &cluster_id).await?;
-        let backup = Self { admin, cluster_id, repository, options, filter, retries: 0 };
+        let backup =
+            Self { admin, cluster_id, repository, options, filter, retries: 0, listed_at: None, paused_at_log: None };
         backup.previous(&mut Vec::new()).await?;
         Ok(backup)
     }
@@ -95,6 +108,11 @@ impl Backup {
     pub async fn round(&mut self, stop: impl Future<Output = ()>, progress: Progress<'_>) -> Result<Round> {
         let mut events = Vec::new();
         let (newest, mut point) = self.previous(&mut events).await?;
+        let (before, attempts) = (loss::Before::new(&point), Attempts::new(&point));
+        let paused_at_log = self.paused_at_log.take().unwrap_or(point.last_log_id);
+        if self.options.accepts_data_loss {
+            point.lost_after = None;
+        }
         point.cluster_id.clone_from(&self.cluster_id);
         point.selection.clone_from(&self.options.selection);
         point.schemas_topic.clone_from(&self.options.schemas_topic);
@@ -104,7 +122,13 @@ impl Backup {
         if self.options.is_full {
             point.topics.values_mut().for_each(|topic| topic.partitions.clear());
         }
-        let goals = survey::update(&self.admin, &self.filter, &mut point, &mut events).await?;
+        let listed_at = self.listed_at.filter(|at| at.elapsed() < LISTING_INTERVAL);
+        if listed_at.is_none() {
+            Missing::find(&self.repository, &point).await?.repair(&mut point, &mut events);
+        }
+        let goals =
+            survey::update(&self.admin, &self.filter, self.options.omits_acls, &before, &mut point, &mut events)
+                .await?;
         point.number = newest.unwrap_or(0) + 1;
 
         let mut copier = Copier {
@@ -117,18 +141,24 @@ impl Backup {
             added_bytes: 0,
             is_expired: false,
             needs_retry: false,
+            paused_at_log,
         };
         copier.copy(&mut point, &goals).await?;
         point.packs = copier.writer.finish().await?;
+        point.abandoned = attempts.abandoned_by(&point);
 
         // After a long pause of this process, another one may have used the number, and pruned it again.
         ensure!(self.repository.last(Series::Points).await? == newest, Conflict);
         let summary = point.write(&self.repository, copier.added_bytes, copier.events).await?;
-        (self.options.is_full, self.options.changes_selection) = (false, false);
+        (self.options.is_full, self.options.changes_selection, self.options.accepts_data_loss) = (false, false, false);
+        self.listed_at = listed_at.or(Some(Instant::now()));
         let is_retried = copier.needs_retry && self.retries < MAX_RETRIES;
         self.retries = if is_retried { self.retries + 1 } else { 0 };
         let has_more = is_retried || copier.is_expired && copier.added_bytes > 0;
-        Ok(Round { summary, omitted: point.notes(NoteKind::Skipped).collect(), has_more })
+        self.paused_at_log = has_more.then_some(paused_at_log);
+        let warnings = point.topics.values().filter_map(SavedTopic::warning);
+        let rack = catalog::note_of_rack(&self.admin).map(|note| note.to_string());
+        Ok(Round { summary, omitted: point.notes(NoteKind::Skipped).chain(warnings).chain(rack).collect(), has_more })
     }
 
     /// Returns the highest number of a restore point, and the newest restore point that is readable.
@@ -137,7 +167,17 @@ impl Backup {
         let mut candidate = newest;
         while let Some(number) = candidate {
             match Damage::catch(Point::read(&self.repository, number).await)? {
-                Ok(point) => return self.check_scope(&point).map(|()| (newest, point)),
+                Ok(mut point) => {
+                    if candidate != newest {
+                        // The damaged restore point may have abandoned these logs.
+                        point
+                            .topics
+                            .values_mut()
+                            .flat_map(|topic| &mut topic.partitions)
+                            .for_each(|saved| saved.replacement = None);
+                    }
+                    return self.check_scope(&point).map(|()| (newest, point));
+                }
                 Err(damage) => events.push(damage.to_string()),
             }
             candidate = self.repository.numbers(Series::Points).await?.into_iter().rfind(|older| *older < number);
@@ -160,5 +200,36 @@ impl Backup {
             previous.schemas_topic
         );
         Ok(())
+    }
+}
+
+/// The logs from which no published restore point restores: unfinished replacements, and those that a round begins.
+struct Attempts {
+    /// The first pack of each replacement.
+    replacements: BTreeMap<u64, u64>,
+    next_log: u64,
+    next_pack: u64,
+}
+
+impl Attempts {
+    fn new(previous: &Point) -> Self {
+        let replacements =
+            previous.partitions().flat_map(|saved| &saved.replacement).map(|log| (log.id, log.first_pack));
+        Self {
+            replacements: replacements.collect(),
+            next_log: previous.last_log_id + 1,
+            next_pack: previous.packs.last() + 1,
+        }
+    }
+
+    fn abandoned_by(&self, point: &Point) -> Abandoned {
+        let mut logs: BTreeSet<u64> =
+            self.replacements.keys().copied().chain(self.next_log..=point.last_log_id).collect();
+        for log in point.logs() {
+            logs.remove(&log.id);
+        }
+        let first_packs =
+            logs.iter().map(|id| self.replacements.get(id).copied().filter(|pack| *pack > 0).unwrap_or(self.next_pack));
+        Abandoned { first_pack: first_packs.min().unwrap_or(0), logs }
     }
 }

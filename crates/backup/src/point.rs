@@ -1,11 +1,11 @@
 //! [`Point`]: a restore point. These types are the stored format, including those from `ottla_link`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 use ottla_client::TopicPartition;
 use ottla_link::catalog::{Acl, Group, Note, NoteKind, Selection, Topic};
-use ottla_link::source::Position;
+use ottla_link::source::{Gap, Position};
 use serde::{Deserialize, Serialize};
 
 use crate::envelope;
@@ -29,6 +29,35 @@ pub(crate) struct Point {
     pub(crate) deleted: BTreeMap<String, u64>,
     pub(crate) packs: PackSet,
     pub(crate) last_log_id: u64,
+    /// The properties that groups inherit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) group_defaults: BTreeMap<String, String>,
+    /// The SCRAM users, if the cluster discloses them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) users: Option<BTreeSet<String>>,
+    /// IDs of some topics, including unselected ones, by which the cluster is recognized.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) known_topic_ids: BTreeSet<String>,
+    /// The last restore point before the cluster lost its data, until the operator accepts the loss.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) lost_after: Option<u64>,
+    /// Valid packs that are gone, and that no log needs.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) absent_packs: PackSet,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) abandoned: Abandoned,
+}
+
+/// Logs that ended since the previous restore point, and from which no restore point restores.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Abandoned {
+    pub(crate) logs: BTreeSet<u64>,
+    /// No earlier pack has their chunks.
+    pub(crate) first_pack: u64,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -46,6 +75,9 @@ pub(crate) struct Partition {
     /// Why `log` lacks records that the partition had at the time of the restore point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) problem: Option<String>,
+    /// When a gap last caused a new copy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) recopied_at_ms: Option<i64>,
 }
 
 /// One uninterrupted copy of a partition. Its offsets only increase, and its ID is never reused.
@@ -63,6 +95,17 @@ pub(crate) struct Log {
     pub(crate) bytes: u64,
     /// The value of `bytes` when the log first reached the end of the partition.
     pub(crate) base_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) records: u64,
+    /// Set if the log may lack a tombstone or marker.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) gap: Option<Gap>,
+    /// Producers with an open transaction at the end of the log.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) open_producers: BTreeSet<i64>,
+    /// The last offset that a restore would reject, and the reason.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) rejected: Option<(i64, String)>,
 }
 
 impl Log {
@@ -87,6 +130,10 @@ impl PackSet {
             Some((_, last)) if *last + 1 == number => *last = number,
             _ => self.0.push((number, number)),
         }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().flat_map(|(first, last)| *first..=*last)
     }
 
     pub(crate) fn last(&self) -> u64 {
@@ -119,6 +166,12 @@ pub struct Summary {
     pub problems: Vec<String>,
     /// The first of the gaps, truncations and deleted topics since the previous restore point.
     pub events: Vec<String>,
+    /// The last restore point before the cluster lost its data, until the operator accepts the loss.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost_after: Option<u64>,
+    /// Number of copies of partitions that were given up, and that pruning deletes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub abandoned_copies: usize,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -129,6 +182,14 @@ struct Header {
 }
 
 impl SavedTopic {
+    /// Reports a complete log whose new copy is pending.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let text = "it was compacted between two reads, and has not been copied again yet; if delete.retention.ms was \
+            lowered in between, the backup may have keys that were deleted";
+        let has_gap = self.partitions.iter().any(|saved| saved.log.gap == Some(Gap::Recent));
+        has_gap.then(|| format!("topic {}: {text}", self.definition.name))
+    }
+
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
         let partitions = self.partitions.iter().enumerate();
         partitions.filter_map(|(index, saved)| {
@@ -178,6 +239,8 @@ impl Point {
             added_bytes,
             problems: crate::abridge(&problems),
             events: crate::abridge(&events),
+            lost_after: self.lost_after,
+            abandoned_copies: self.abandoned.logs.len(),
         };
         let body = envelope::compress(self)?;
         let header = Header { summary, body_bytes: body.len().try_into()?, body_crc: crc_fast::crc32_iscsi(&body) };

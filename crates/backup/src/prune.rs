@@ -2,9 +2,10 @@
 //!
 //! Log start offsets only increase, and a log that has ended never returns. A chunk that was written before the oldest
 //! restore point and is not needed by it is therefore not needed by any later one, including those that a running
-//! backup has yet to write. Later packs are left alone, so pruning needs no lock.
+//! backup has yet to write. Later packs lose only the chunks of abandoned copies, which no restore point needs either.
+//! Pruning therefore needs no lock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail};
 use futures_util::{StreamExt as _, stream};
@@ -36,7 +37,9 @@ pub struct Pruned {
 /// If the store is unavailable, or the oldest restore point to keep is damaged.
 pub async fn prune(repository: &Repository, keep_ms: i64, dry_run: bool) -> Result<Pruned> {
     let mut pruned = Pruned::default();
-    let Some(wanted) = History::read(repository, usize::MAX).await?.oldest_to_keep(keep_ms) else { return Ok(pruned) };
+    let history = History::read(repository, usize::MAX).await?;
+    let wanted = history.oldest_to_keep(keep_ms).or(history.points.first().map(|first| first.point));
+    let Some(wanted) = wanted else { return Ok(pruned) };
     let points = repository.numbers(Series::Points).await?;
     let held_before = async |point| anyhow::Ok(repository.oldest_held_point().await?.filter(|held| *held < point));
     pruned.held_point = held_before(wanted).await?;
@@ -54,8 +57,10 @@ pub async fn prune(repository: &Repository, keep_ms: i64, dry_run: bool) -> Resu
     }
 
     let starts: BTreeMap<u64, i64> = oldest.logs().map(|log| (log.id, log.start)).collect();
-    let packs = repository.numbers(Series::Packs).await?.into_iter().filter(|pack| *pack <= oldest.packs.last());
-    let shrink = |pack| shrink(repository, &oldest, &starts, pack, dry_run);
+    let packs = BTreeSet::from_iter(repository.numbers(Series::Packs).await?);
+    let abandoned = abandoned_logs(repository, &history, &oldest, &packs).await?;
+    let packs = packs.into_iter().filter(|pack| *pack <= oldest.packs.last() || abandoned.contains_key(pack));
+    let shrink = |pack| shrink(repository, &oldest, &starts, abandoned.get(&pack), pack, dry_run);
     let mut outcomes = stream::iter(packs).map(shrink).buffered(CONCURRENT_PACKS);
     while let Some(outcome) = outcomes.next().await {
         match Damage::catch(outcome)? {
@@ -66,20 +71,45 @@ pub async fn prune(repository: &Repository, keep_ms: i64, dry_run: bool) -> Resu
     Ok(pruned)
 }
 
+/// The logs that restore points after the oldest one have abandoned, by the packs that may have their chunks.
+async fn abandoned_logs(
+    repository: &Repository,
+    history: &History,
+    oldest: &Point,
+    packs: &BTreeSet<u64>,
+) -> Result<BTreeMap<u64, BTreeSet<u64>>> {
+    let mut abandoned = BTreeMap::<u64, BTreeSet<u64>>::new();
+    for summary in history.points.iter().filter(|summary| summary.point > oldest.number && summary.abandoned_copies > 0)
+    {
+        // The successor of a damaged restore point reuses its log IDs.
+        let Ok(point) = Damage::catch(Point::read(repository, summary.point).await)? else { continue };
+        for pack in packs.range(point.abandoned.first_pack..).take_while(|pack| **pack <= point.packs.last()) {
+            abandoned.entry(*pack).or_default().extend(&point.abandoned.logs);
+        }
+    }
+    Ok(abandoned)
+}
+
 /// Deletes an obsolete pack, or rewrites one that is at least half obsolete. Returns the bytes that this frees.
 async fn shrink(
     repository: &Repository,
     oldest: &Point,
     starts: &BTreeMap<u64, i64>,
+    abandoned: Option<&BTreeSet<u64>>,
     pack: u64,
     dry_run: bool,
 ) -> Result<u64> {
-    let is_needed =
-        |entry: &Entry| oldest.packs.contains(pack) && starts.get(&entry.log).is_some_and(|start| entry.to > *start);
+    let is_later = pack > oldest.packs.last();
+    let is_needed = |entry: &Entry| {
+        let is_in_oldest = oldest.packs.contains(pack) && starts.get(&entry.log).is_some_and(|start| entry.to > *start);
+        (is_later || is_in_oldest) && abandoned.is_none_or(|logs| !logs.contains(&entry.log))
+    };
     let name = Series::Packs.name(pack);
     let index = match Damage::catch(Index::read(repository, &oldest.cluster_id, pack).await)? {
         Ok(index) => index,
-        Err(damage) if oldest.logs().any(|log| (log.first_pack..=log.last_pack).contains(&pack)) => bail!(damage),
+        Err(damage) if is_later || oldest.logs().any(|log| (log.first_pack..=log.last_pack).contains(&pack)) => {
+            bail!(damage)
+        }
         Err(_) if dry_run => return Ok(0),
         Err(_) => return repository.delete(&name).await.map(|()| 0),
     };

@@ -23,6 +23,8 @@ const SHARD: u64 = 1000;
 const FIRST_READ_BYTES: u64 = 4096;
 const IDENTITY: &str = "identity";
 const HOLDS: &str = "holds";
+/// The error codes of S3 and Azure for an object in archive storage.
+const ARCHIVED: [&str; 2] = ["InvalidObjectState", "BlobArchived"];
 /// How long an abandoned restore prevents the pruning of its restore point.
 const HOLD_MS: i64 = 2 * 86_400_000;
 
@@ -101,7 +103,8 @@ impl Repository {
         let root = repository.list("").await.with_context(|| format!("cannot read {location}"))?;
         if !root.objects.iter().any(|object| object.location.filename() == Some(IDENTITY)) {
             let mut names = root.objects.iter().map(|object| &object.location).chain(&root.common_prefixes);
-            let is_empty = names.all(|name| name.filename() == Some("lost+found"));
+            // The console of S3 creates a folder as an empty object with the name of the prefix.
+            let is_empty = names.all(|name| *name == repository.prefix || name.filename() == Some("lost+found"));
             let has_points = repository.last(Series::Points).await?.is_some();
             ensure!(is_empty || has_points, "{location} is not empty, and contains no backup");
             repository.try_create(IDENTITY, identity.clone()).await?;
@@ -176,6 +179,9 @@ impl Repository {
             Ok(bytes) => Ok(bytes),
             Err(Error::NotFound { source, .. }) if proves_absence(&*source) => {
                 bail!(Damage(format!("{name} is missing")))
+            }
+            Err(error) if ARCHIVED.iter().any(|code| error.to_string().contains(code)) => {
+                bail!(Damage(format!("{name} is in archive storage, and cannot be read until it is retrieved")))
             }
             // Stores reject a range that starts beyond the end of the object.
             Err(error) => match self.store.head(&path).await {

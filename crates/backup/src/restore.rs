@@ -18,15 +18,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, bail, ensure};
 use ottla_client::admin::NewTopic;
 use ottla_client::{Admin, ErrorCode};
-use ottla_link::catalog::{AclPlan, Capacity, Note, NoteKind, confine_acls};
+use ottla_link::catalog::{self, AclPlan, Capacity, Note, NoteKind, confine_acls};
 use ottla_link::target::Target;
 use serde::Serialize;
 
 use crate::pack::Chunk;
 use crate::point::Point;
-use crate::repository::Repository;
+use crate::repository::{Damage, Repository, Series};
 use crate::scan::scan_intact;
-use crate::verify::check_batches;
+use crate::verify::{AppendRules, check_batches};
 use crate::{Choice, History, Progress, itemize};
 use schemas::Schemas;
 use select::Scope;
@@ -92,7 +92,7 @@ pub struct RestoredTopic {
     pub partitions: usize,
     /// Sum of the lengths of the partitions' offset ranges.
     pub offsets: i64,
-    /// The saved retention properties that are set to -1.
+    /// The saved properties that are replaced to suspend retention and compaction.
     pub suspended_retention: BTreeMap<String, String>,
 }
 
@@ -105,6 +105,8 @@ pub struct Restore {
     options: RestoreOptions,
     scope: Scope,
     missing: Vec<NewTopic>,
+    /// The topics that an earlier run has created.
+    started: Vec<String>,
     /// Whether an earlier run was interrupted in its last step.
     is_finishing: bool,
     schemas: Schemas,
@@ -130,10 +132,14 @@ impl Restore {
             }
             choice => choice,
         };
-        let point = Point::read(&repository, choice.resolve(&repository).await?).await?;
+        let mut point = Point::read(&repository, choice.resolve(&repository).await?).await?;
+        // Messages must not recommend a pruned restore point.
+        let oldest = repository.numbers(Series::Points).await?.first().copied().unwrap_or(0);
+        point.deleted.retain(|_, last| *last >= oldest);
         let mut report = Report { point: point.number, time_ms: point.time_ms, ..Report::default() };
         report.warnings.extend(point.notes(NoteKind::Skipped).map(|note| format!("not in the backup: {note}")));
         let scope = Scope::new(point, &options, &mut report.warnings)?;
+        report.warnings.extend(cluster_differences(&admin, &scope).await.iter().map(Note::to_string));
         let mut restore = Self {
             target: Target::new(admin.cluster().clone(), &scope.owner()),
             repository,
@@ -141,6 +147,7 @@ impl Restore {
             options,
             scope,
             missing: Vec::new(),
+            started: Vec::new(),
             is_finishing: false,
             schemas: Schemas::default(),
             acls: AclPlan::default(),
@@ -149,6 +156,7 @@ impl Restore {
         restore.check_completeness().await?;
         let started = restore.plan_topics().await?;
         if !restore.is_finishing {
+            topics::reconfigure(&restore.admin, &started, &restore.options, true).await?;
             restore.plan_acls().await?;
             restore.report.groups =
                 groups::pending(&restore.admin, &restore.scope, &mut restore.report.warnings).await?.len();
@@ -159,6 +167,7 @@ impl Restore {
             }
             verified?;
         }
+        restore.started = started;
         Ok(restore)
     }
 
@@ -178,6 +187,7 @@ impl Restore {
         if !self.is_finishing {
             self.report.schemas = self.schemas.import(&self.admin, false).await?;
             topics::create(&self.admin, &self.missing, false).await?;
+            topics::reconfigure(&self.admin, &self.started, &self.options, false).await?;
             // ACLs precede the records that they protect.
             self.acls.apply(&self.admin).await.context("cannot create the ACLs; --no-acls omits them")?;
             fill::fill(&self.repository, &self.target, &self.scope, progress).await?;
@@ -227,6 +237,13 @@ impl Restore {
         existing.retain(|name, _| self.scope.topics.contains_key(name));
         self.is_finishing = topics::check_existing(&existing, &owner)?;
         self.report.resumed = !existing.is_empty();
+        for topic in existing.values() {
+            let (name, replicas) = (&topic.name, topic.replication_factor);
+            ensure!(
+                self.options.replication_factor.is_none_or(|wanted| wanted == replicas),
+                "an earlier run has created topic {name} with {replicas} replicas; omit --replication-factor, or delete the topic"
+            );
+        }
 
         let (capacity, mut notes) = (Capacity::read(&self.admin).await?, Vec::new());
         for (name, saved) in &self.scope.topics {
@@ -267,14 +284,33 @@ impl Restore {
             self.schemas = Schemas::read(&self.repository, &self.scope).await?;
         }
         let spans = fill::remaining(&self.scope, &fill::positions(&self.target, &self.scope, started).await?);
+        let mut rules = AppendRules::new(&spans);
         let check = async |chunks: Vec<Chunk>| {
             self.report.bytes += check_batches(&chunks, progress)?;
+            rules.check(&chunks);
             self.schemas.select_used(&chunks)
         };
         scan_intact(&self.repository, &self.scope.point, spans, check).await?;
+        let rejected = Vec::from_iter(rules.rejected.into_values());
+        ensure!(
+            rejected.is_empty(),
+            Damage(format!("the source had invalid batches; omit these topics:{}", itemize(&rejected)))
+        );
         self.report.schemas = self.schemas.import(&self.admin, true).await?;
         Ok(())
     }
+}
+
+/// The users that the cluster lacks, and the group properties for which it has other defaults.
+async fn cluster_differences(admin: &Admin, scope: &Scope) -> Vec<Note> {
+    let mut notes = Vec::new();
+    if scope.is_whole || !scope.acls.is_empty() {
+        notes.extend(catalog::note_missing_users(admin, scope.point.users.as_ref(), &scope.acls).await);
+    }
+    if !scope.groups.is_empty() {
+        notes.extend(catalog::note_group_defaults(admin, &scope.point.group_defaults).await);
+    }
+    notes
 }
 
 async fn check_support(admin: &Admin) -> Result<()> {

@@ -191,10 +191,22 @@ fn check_history(seed: u64) {
             }
             for number in repository.numbers(Series::Points).await.unwrap() {
                 assert_eq!(content(repository, number).await, expected[&number], "seed {seed}, restore point {number}");
+                assert_eq!(crate::missing_objects(repository, number).await.unwrap(), [""; 0], "seed {seed}");
             }
         }
         assert_eq!(verify(repository, None, &drop).await.unwrap().damage, [""; 0], "seed {seed}");
 
+        for name in repository.numbers(Series::Packs).await.unwrap().into_iter().map(|pack| Series::Packs.name(pack)) {
+            let (saved, number) = (repository.read(&name, 0..1 << 20).await.unwrap(), model.point.number);
+            repository.delete(&name).await.unwrap();
+            let damage = crate::verify::verify_points(repository, &[number], &drop).await.unwrap().damage;
+            assert_eq!(
+                crate::missing_objects(repository, number).await.unwrap().len(),
+                damage.len(),
+                "seed {seed}, {name}"
+            );
+            repository.replace(&name, saved).await.unwrap();
+        }
         let (held, mut last) = (model.point.number, model.advance(repository, &mut below).await.point);
         let hold = repository.hold(held, 1).await.unwrap();
         last.topics.clear();
@@ -217,4 +229,18 @@ fn every_listed_restore_point_survives_crashes_and_pruning() {
 #[ignore = "deep: more seeds"]
 fn every_listed_restore_point_survives_many_histories() {
     (4..50).for_each(check_history);
+}
+
+#[test]
+fn a_batch_that_no_cluster_would_accept_fails_the_verification() {
+    with_repository(&[], async |repository, _| {
+        let (mut point, mut invalid) = (Model::new().point, batch(0..1, ""));
+        record_batch::set_producer(&mut invalid, 0, 0, -1);
+        let mut writer = PackWriter::new(repository, &point).await.unwrap();
+        writer.append(&mut point.topics.get_mut("orders").unwrap().partitions[0].log, 1, &invalid).await.unwrap();
+        point.packs = writer.finish().await.unwrap();
+        point.write(repository, 0, Vec::new()).await.unwrap();
+        let damage = verify(repository, None, &drop).await.unwrap().damage;
+        assert_eq!(damage, ["orders-0: the batch at offset 0 cannot be restored: the sequence is negative"]);
+    });
 }

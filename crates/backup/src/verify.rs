@@ -1,8 +1,11 @@
 //! [`verify`]: reads everything that restore points need, without a cluster.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use anyhow::{Result, ensure};
 use futures_util::{StreamExt as _, stream};
 use ottla_protocol::record_batch;
+use ottla_storage::MirrorBatches;
 use serde::Serialize;
 
 use crate::pack::Chunk;
@@ -68,12 +71,15 @@ pub(crate) async fn verify_points(
             Err(damage) => verified.damage.push(damage.to_string()),
         }
     }
+    let mut rules = AppendRules::new(&spans);
     let check = async |chunks: Vec<Chunk>| {
         verified.bytes += check_batches(&chunks, progress)?;
+        rules.check(&chunks);
         Ok(())
     };
     let gaps = scan(repository, &newest, spans, check).await?;
     verified.damage.extend(gaps);
+    verified.damage.extend(rules.rejected.into_values());
     Ok(Verified { problems: newest.problems(), ..verified })
 }
 
@@ -107,4 +113,55 @@ pub(crate) fn check_batches(chunks: &[Chunk], progress: Progress<'_>) -> Result<
     }
     progress(bytes);
     Ok(bytes)
+}
+
+/// Applies the rules of mirror topics to the batches that a restore would append.
+pub(crate) struct AppendRules {
+    spans: Spans,
+    /// By log ID: the offset after the last batch, and the producers with open transactions.
+    states: BTreeMap<u64, (i64, BTreeSet<i64>)>,
+    /// The first rejection of each log.
+    pub(crate) rejected: BTreeMap<u64, String>,
+}
+
+impl AppendRules {
+    pub(crate) fn new(spans: &Spans) -> Self {
+        Self { spans: spans.clone(), states: BTreeMap::new(), rejected: BTreeMap::new() }
+    }
+
+    pub(crate) fn check(&mut self, chunks: &[Chunk]) {
+        for Chunk { entry, batches } in chunks {
+            let Some(span) = self.spans.get(&entry.log) else { continue };
+            let (next, open) = self.states.entry(entry.log).or_default();
+            if let Some((_, why)) = last_rejected(batches, span.from, next, open) {
+                self.rejected.entry(entry.log).or_insert_with(|| format!("{}: {why}", span.partition));
+            }
+        }
+    }
+}
+
+/// The last offset from `start` on that a mirror topic would reject, with the reason. `next` is the end of the
+/// preceding batch, and `open` has the producers with open transactions.
+pub(crate) fn last_rejected(
+    batches: &[u8],
+    start: i64,
+    next: &mut i64,
+    open: &mut BTreeSet<i64>,
+) -> Option<(i64, String)> {
+    let mut rejected = None;
+    for (header, batch) in record_batch::batches(batches).flatten().filter(|(header, _)| header.next_offset() > start) {
+        let overlaps = header.base_offset < std::mem::replace(next, header.next_offset());
+        let checked = if overlaps {
+            Err("it overlaps the preceding one".to_owned())
+        } else {
+            MirrorBatches::check(&header, batch, open)
+        };
+        if let Err(why) = checked {
+            rejected = Some((
+                header.last_offset(),
+                format!("the batch at offset {} cannot be restored: {why}", header.base_offset),
+            ));
+        }
+    }
+    rejected
 }

@@ -34,7 +34,7 @@ const ARROWS: [(&str, &[&str]); 38] = [
     ("connect", &["audit", "connect-api", "connectors", "registry-client", "client", "http", "schemas"]),
     ("streams", &["client"]),
     ("sql", &["audit", "streams", "connect-api", "registry-client", "schemas", "client", "http", "journal"]),
-    ("backup", &["client", "link", "object-store", "schema-registry"]),
+    ("backup", &["client", "link", "object-store", "schema-registry", "storage"]),
     ("balance", &["client"]),
     ("tools", &["balance", "metadata", "client", "security"]),
     ("coordinator", &["metadata"]),
@@ -154,6 +154,8 @@ fn may(name: &str, allowed: &[&str], section: &str, dependency: &str) -> bool {
         ("dev-dependencies", "testkit" | "env" | "protocol") => true,
         // A worker runs the connectors that are tested.
         ("dev-dependencies", "connect") if name == "connectors" => true,
+        // The simulation backs up and restores whole nodes.
+        ("dev-dependencies", "backup") if name == "node" => true,
         _ => allowed.contains(&dependency),
     }
 }

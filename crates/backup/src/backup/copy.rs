@@ -8,16 +8,20 @@ use anyhow::Result;
 use futures_util::future::LocalBoxFuture;
 use ottla_client::{Cluster, TopicPartition};
 use ottla_env::time::{self, Instant};
-use ottla_link::source::{Chunk, Divergence, Event, Options, Position, Reader};
+use ottla_link::source::{Chunk, Divergence, Event, Gap, Options, Position, Reader};
 use ottla_protocol::record_batch;
 
 use super::survey::Goals;
 use crate::Progress;
 use crate::pack::PackWriter;
-use crate::point::{Log, Point};
+use crate::point::{Log, Partition, Point};
+use crate::verify::last_rejected;
 
 /// A compacted partition is copied again when its log has doubled, and has grown by at least this size.
 const MIN_GROWTH_BYTES: u64 = 1 << 20;
+/// A recent gap causes at most one new copy of a larger partition in this time.
+const RECOPY_INTERVAL_MS: u64 = 3_600_000;
+const OUTLASTED: &str = "its copy took longer than delete.retention.ms, and a second copy has not confirmed it yet";
 /// A round never waits for new records.
 const FETCH_WAIT: Duration = Duration::from_millis(20);
 
@@ -33,6 +37,8 @@ pub(super) struct Copier<'a> {
     pub(super) is_expired: bool,
     /// Whether a partition needs new metadata or a later end offset.
     pub(super) needs_retry: bool,
+    /// Logs with a higher ID were copied without a pause, so the reader has seen their topic's properties throughout.
+    pub(super) paused_at_log: u64,
 }
 
 /// The work on one log in one round.
@@ -49,6 +55,8 @@ struct Job {
     /// Whether the reader has confirmed that the partition still contains the log.
     is_validated: bool,
     was_restarted: bool,
+    /// Whether the log cannot continue, because compaction may have removed tombstones.
+    is_outdated: bool,
     failure: Option<String>,
     events: Vec<String>,
 }
@@ -80,6 +88,10 @@ impl Job {
             Some("records that a group had not consumed were deleted during the copy".to_owned())
         } else if self.log.end() < self.log.required_end {
             Some("it was compacted during the copy, so keys may be missing".to_owned())
+        } else if let Some((_, why)) = self.log.rejected.clone().filter(|(offset, _)| *offset >= self.log.start) {
+            Some(why)
+        } else if self.log.gap == Some(Gap::Overdue) {
+            Some(OUTLASTED.to_owned())
         } else {
             self.log.base_bytes.get_or_insert(self.log.bytes);
             None
@@ -109,12 +121,17 @@ impl Copier<'_> {
                 self.events.extend(job.events.iter().map(|event| format!("{partition}: {event}")));
             }
             let is_compacted = point.topics.get(&*partition.topic).is_some_and(|topic| topic.definition.is_compacted());
+            let now_ms = point.time_ms;
             let Some(saved) = point.partition_mut(&partition) else { continue };
-            let (goal, start, unconsumed) = (job.log.end(), job.start, job.unconsumed);
+            let (goal, start, unconsumed) = (job.log.end().max(job.goal), job.start, job.unconsumed);
+            let (is_outdated, is_done) = (job.is_outdated, job.is_done());
             (saved.log, saved.problem) = job.finish();
-            if !is_compacted || !has_doubled(&saved.log) {
+            if !is_outdated && !is_done {
+                continue;
+            }
+            if !(is_outdated || is_compacted && has_doubled(&saved.log) || replaces_gap(saved, now_ms)) {
                 saved.replacement = None;
-            } else if saved.problem.is_none() {
+            } else {
                 let topic_id = saved.log.position.topic_id.clone();
                 let log = saved.replacement.take().unwrap_or_else(|| Log::new(&mut point.last_log_id, topic_id));
                 replacements.insert(partition, Job { log, goal, start, unconsumed, ..Job::default() });
@@ -122,13 +139,34 @@ impl Copier<'_> {
         }
         // The old log stays in use until its replacement has caught up, which can take many rounds.
         for (partition, job) in self.run(replacements, point, goals).await? {
-            let Some(saved) = point.partition_mut(&partition) else { continue };
-            match job.finish() {
-                (log, None) => saved.log = log,
-                (log, Some(_)) => saved.replacement = Some(log),
+            if let Some(saved) = point.partition_mut(&partition) {
+                self.replace(&partition, saved, job);
             }
         }
         Ok(())
+    }
+
+    /// Uses a replacement that has caught up, keeps an unfinished one, and abandons one that cannot continue.
+    fn replace(&mut self, partition: &TopicPartition, saved: &mut Partition, mut job: Job) {
+        let content = |log: &Log| (log.start, log.end(), log.records, log.bytes);
+        // Compaction only removes records. If two consecutive copies are equal, the first one lost none of its own.
+        if job.is_done() && content(&job.log) == content(&saved.log) {
+            job.log.gap = None;
+        }
+        let (is_outdated, is_done) = (job.is_outdated, job.is_done());
+        match job.finish() {
+            _ if is_outdated => {}
+            (log, None) => {
+                if let Some(cause) = saved.problem.take().filter(|_| saved.log.end() < log.end()) {
+                    self.events.push(format!("{partition}: {cause}; the partition was copied again"));
+                }
+                saved.log = log;
+            }
+            (log, problem) if is_done && log.gap == Some(Gap::Overdue) => {
+                (saved.log, saved.problem, self.needs_retry) = (log, problem, true);
+            }
+            (log, Some(_)) => saved.replacement = Some(log),
+        }
     }
 
     /// Reads until the jobs are done, the deadline passes, or all remaining jobs have failed for the client's timeout.
@@ -162,13 +200,17 @@ impl Copier<'_> {
                 match event {
                     Event::Chunk(chunk) => self.append(job, &chunk, point, goals).await?,
                     Event::Failing(cause) => job.failure = Some(cause),
+                    Event::Stopped(cause @ Divergence::Compacted { .. }) => {
+                        (job.failure, job.is_outdated, is_stopped) = (Some(cause.to_string()), true, true);
+                    }
                     Event::Stopped(cause) if self.restart(job, &cause, point) => {
                         reader.assign(partition.clone(), job.log.position.clone());
                     }
                     Event::Stopped(cause) => (job.failure, is_stopped) = (Some(cause.to_string()), true),
                 }
                 if is_stopped || job.is_done() {
-                    self.needs_retry |= job.has_lost_unconsumed || job.log.end() < job.log.required_end;
+                    self.needs_retry |=
+                        !job.is_outdated && (job.has_lost_unconsumed || job.log.end() < job.log.required_end);
                     reader.remove(&partition);
                     ended.extend(jobs.remove_entry(&partition));
                 }
@@ -202,7 +244,13 @@ impl Copier<'_> {
         let log = &mut job.log;
         let Cut { bytes, mut position, has_gaps } = Cut::new(chunk, &log.position, job.goal);
         if position.offset > log.end() {
-            self.writer.append(log, position.offset, &chunk.batches[..bytes]).await?;
+            let batches = &chunk.batches[..bytes];
+            // The first batch of a log can begin below its start offset.
+            let mut next = if log.bytes == 0 { 0 } else { log.end() };
+            log.rejected = last_rejected(batches, 0, &mut next, &mut log.open_producers).or(log.rejected.take());
+            let counts = record_batch::batches(batches).flatten().map(|(header, _)| header.record_count.unsigned_abs());
+            log.records += counts.map(u64::from).sum::<u64>();
+            self.writer.append(log, position.offset, batches).await?;
             self.added_bytes += bytes as u64;
             (self.progress)(bytes as u64);
         }
@@ -210,7 +258,11 @@ impl Copier<'_> {
             position.complete_at_ms = chunk.position.complete_at_ms.min(goals.requested_at_ms);
         }
         log.position = position;
-        if has_gaps {
+        if let Some(gap) = chunk.gap().filter(|_| has_gaps) {
+            let is_observed = log.id > self.paused_at_log && log.base_bytes.is_none();
+            if gap == Gap::Overdue || gap == Gap::Recent && !is_observed {
+                log.gap = log.gap.max(Some(gap));
+            }
             log.required_end = log.required_end.max(chunk.high_watermark);
         }
         log.start = log.start.max(job.start.min(chunk.log_start).min(log.end()));
@@ -218,6 +270,18 @@ impl Copier<'_> {
         job.failure = (chunk.high_watermark < job.goal).then(|| "its end offset has decreased".to_owned());
         Ok(())
     }
+}
+
+/// Decides whether a partition is copied again because it may lack a tombstone.
+fn replaces_gap(saved: &mut Partition, now_ms: i64) -> bool {
+    let Some(gap) = saved.log.gap else { return false };
+    let is_due = gap == Gap::Overdue
+        || saved.log.bytes < MIN_GROWTH_BYTES
+        || saved.recopied_at_ms.is_none_or(|at_ms| now_ms.abs_diff(at_ms) >= RECOPY_INTERVAL_MS);
+    if is_due {
+        saved.recopied_at_ms = Some(now_ms);
+    }
+    is_due || saved.replacement.is_some()
 }
 
 fn has_doubled(log: &Log) -> bool {
@@ -298,6 +362,13 @@ mod tests {
         };
         assert!(problem(5).unwrap().contains("compacted"));
         assert_eq!(problem(9), None);
+    }
+
+    #[test]
+    fn gaps_cause_one_copy_of_a_large_partition_per_hour() {
+        let log = Log { gap: Some(Gap::Recent), bytes: MIN_GROWTH_BYTES, ..Log::default() };
+        let mut saved = Partition { log, ..Partition::default() };
+        assert_eq!([0, 3_599_999, 3_600_000].map(|now_ms| replaces_gap(&mut saved, now_ms)), [true, false, true]);
     }
 
     #[test]

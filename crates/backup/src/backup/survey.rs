@@ -7,8 +7,9 @@ use anyhow::{Result, ensure};
 use ottla_client::admin::{ClusterDescription, OffsetSpec};
 use ottla_client::{Admin, ErrorCode, TopicPartition};
 use ottla_env::time;
-use ottla_link::catalog::{self, Filter, Group, Note, NoteKind, Topic};
+use ottla_link::catalog::{self, Filter, Group, GroupSurvey, Note, NoteKind, Topic};
 
+use super::loss::Before;
 use crate::point::{Log, Partition, Point, SavedTopic};
 use crate::restore::restore_point;
 
@@ -31,6 +32,8 @@ pub(super) struct Goals {
 pub(super) async fn update(
     admin: &Admin,
     filter: &Filter,
+    omits_acls: bool,
+    before: &Before,
     point: &mut Point,
     events: &mut Vec<String>,
 ) -> Result<Goals> {
@@ -41,7 +44,7 @@ pub(super) async fn update(
     // With ZooKeeper, a broker that has just started knows neither brokers nor topics.
     ensure!(!brokers.is_empty(), "the broker has no metadata yet");
     let (starts, mut notes) = (read_starts(admin, filter).await?, Vec::new());
-    let groups = read_groups(admin, filter, &point.groups, &mut notes).await;
+    let groups = read_groups(admin, filter, point, &mut notes).await;
     if notes.iter().all(|note| note.kind != NoteKind::Failed) {
         point.groups.clear();
     }
@@ -51,16 +54,28 @@ pub(super) async fn update(
     let ends = read_ends(admin, &topics, point).await?;
     point.time_ms = time::wall_clock_ms();
 
-    match catalog::read_acls(admin, filter, &topics, &mut notes).await {
+    let acls = if omits_acls {
+        notes.push(Note { kind: NoteKind::Skipped, ..failed("ACLs", "omitted with --no-acls") });
+        point.acls = None;
+        Ok(None)
+    } else {
+        catalog::read_acls(admin, filter, &topics, &mut notes).await
+    };
+    match acls {
         Ok(None) if point.acls.as_ref().is_some_and(|acls| !acls.is_empty()) => {
             notes.push(failed("ACLs", "they can no longer be read; --change-selection continues without them"));
         }
         Ok(acls) => point.acls = acls,
-        Err(error) => notes.push(failed("ACLs", error)),
+        Err(error) => notes.push(failed("ACLs", format!("{error}; --no-acls continues without them"))),
     }
     let by_id = mem::take(&mut point.groups).into_iter().chain(groups).map(|group| (group.id.clone(), group));
     point.groups = by_id.collect::<BTreeMap<_, _>>().into_values().collect();
+    point.users = catalog::read_users(admin).await;
     point.notes = notes;
+    let listed = admin.list_topics().await?;
+    let listed =
+        listed.iter().map(|topic| (topic.name.to_string(), (!topic.id.is_zero()).then(|| topic.id.to_string())));
+    before.compare(point, &listed.collect(), &ends);
     Ok(Goals { starts, ends, requested_at_ms })
 }
 
@@ -99,23 +114,17 @@ fn failed(subject: &str, text: impl ToString) -> Note {
     Note { kind: NoteKind::Failed, subject: subject.to_owned(), text: text.to_string() }
 }
 
-async fn read_groups(admin: &Admin, filter: &Filter, previous: &[Group], notes: &mut Vec<Note>) -> Vec<Group> {
-    let groups = match catalog::read_groups(admin, filter, notes).await {
-        Ok(groups) => groups,
+async fn read_groups(admin: &Admin, filter: &Filter, point: &mut Point, notes: &mut Vec<Note>) -> Vec<Group> {
+    match GroupSurvey::read(admin, filter, &point.groups, true, notes).await {
+        Ok(survey) => {
+            point.group_defaults = survey.defaults;
+            survey.groups
+        }
         Err(error) => {
             notes.push(failed("groups", error));
-            return Vec::new();
-        }
-    };
-    // A listing also omits the groups that the user may no longer describe, and those without a coordinator.
-    let listed: BTreeSet<&String> = groups.iter().map(|group| &group.id).collect();
-    for id in previous.iter().map(|group| &group.id).filter(|id| !listed.contains(id)) {
-        if let Err(error) = admin.group_coordinator(id).await {
-            notes.push(failed(&format!("group {id}"), error));
-            break;
+            Vec::new()
         }
     }
-    groups
 }
 
 fn update_topic(point: &mut Point, mut definition: Topic, events: &mut Vec<String>) {

@@ -10,7 +10,8 @@ use ottla_link::catalog::{self, Group, GroupOffset, Note, NoteKind};
 use super::select::Scope;
 use crate::itemize;
 
-/// The groups with offsets to commit. Fails if one has members, which would start at `auto.offset.reset` instead.
+/// The groups with offsets or properties to set. Fails if one has members, which would start at `auto.offset.reset`
+/// instead.
 pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<String>) -> Result<Vec<Group>> {
     if scope.groups.is_empty() {
         return Ok(Vec::new());
@@ -20,16 +21,18 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
     let is_renamed = |offset: &GroupOffset| {
         scope.topics.get(&offset.topic).is_some_and(|saved| saved.definition.name != offset.topic)
     };
+    let ends = scope.logs().map(|(partition, log)| (partition, log.end())).collect();
     let (mut pending, mut active) = (Vec::new(), Vec::new());
     for mut group in scope.groups.iter().cloned() {
         let state = states.get(group.id.as_str());
-        let kept = remove_existing(admin, &mut group, state.is_some()).await;
+        let kept = remove_existing(admin, &mut group, state.is_some(), warnings).await;
         if kept.with_context(|| format!("cannot read group {}; --no-groups omits all groups", group.id))? {
             warnings
                 .push(format!("group {}: keeps the offsets that it already has, instead of the saved ones", group.id));
         }
+        warnings.extend(group.note_of_lowered_offset(&ends).map(|note| note.to_string()));
         match state {
-            _ if group.offsets.is_empty() => {}
+            _ if group.offsets.is_empty() => pending.extend((!group.configs.is_empty()).then_some(group)),
             None | Some(&("Empty" | "Dead")) => pending.push(group),
             // Its members are reading the original topic.
             Some(_) if group.offsets.iter().all(is_renamed) => {
@@ -47,8 +50,8 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
 }
 
 /// Removes the offsets and properties that the group has in the cluster. Returns whether such an offset differs.
-async fn remove_existing(admin: &Admin, group: &mut Group, exists: bool) -> Result<bool> {
-    let committed: BTreeMap<TopicPartition, i64> = if !exists {
+async fn remove_existing(admin: &Admin, group: &mut Group, exists: bool, warnings: &mut Vec<String>) -> Result<bool> {
+    let committed: BTreeMap<TopicPartition, i64> = if !exists || group.offsets.is_empty() {
         BTreeMap::new()
     } else if group.is_share {
         let offsets = admin.share_group_offsets(&group.id).await?.into_iter();
@@ -61,7 +64,17 @@ async fn remove_existing(admin: &Admin, group: &mut Group, exists: bool) -> Resu
     group.offsets.retain(|saved| current(saved).is_none());
     if !group.configs.is_empty() {
         let entries = admin.describe_configs(&ConfigResource::Group(group.id.clone())).await?;
-        if entries.iter().any(|entry| entry.source == ConfigSource::Group) {
+        let own = entries.into_iter().filter(|entry| entry.source == ConfigSource::Group);
+        let own: BTreeMap<_, _> = own.filter_map(|entry| Some((entry.name, entry.value?))).collect();
+        // An interrupted restore leaves a part of the saved properties.
+        let has_others = own.iter().any(|(name, value)| group.configs.get(name) != Some(value));
+        if has_others {
+            warnings.push(format!(
+                "group {}: keeps the properties that it already has, instead of the saved ones",
+                group.id
+            ));
+        }
+        if has_others || own == group.configs {
             group.configs.clear();
         }
     }

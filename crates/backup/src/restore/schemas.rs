@@ -74,7 +74,8 @@ impl Schemas {
     }
 }
 
-type KeyValue = (Vec<u8>, Option<Vec<u8>>);
+/// Offset, key and value.
+type KeyValue = (i64, Vec<u8>, Option<Vec<u8>>);
 
 /// Replays the committed records of the schemas topic.
 #[derive(Default)]
@@ -94,15 +95,18 @@ impl Replay {
                 if header.is_control() {
                     let records = self.uncommitted.remove(&header.producer_id).unwrap_or_default();
                     if ControlRecordType::from_key(key) == Some(ControlRecordType::Commit) {
-                        records.iter().for_each(|(key, value)| self.import.replay(key, value.as_deref()));
+                        records
+                            .iter()
+                            .for_each(|(offset, key, value)| self.import.replay_at(*offset, key, value.as_deref()));
                     }
                 } else if header.is_transactional() {
-                    self.uncommitted
-                        .entry(header.producer_id)
-                        .or_default()
-                        .push((key.to_vec(), record.value.map(Vec::from)));
+                    self.uncommitted.entry(header.producer_id).or_default().push((
+                        header.offset_of(&record),
+                        key.to_vec(),
+                        record.value.map(Vec::from),
+                    ));
                 } else {
-                    self.import.replay(key, record.value);
+                    self.import.replay_at(header.offset_of(&record), key, record.value);
                 }
             }
         }

@@ -28,7 +28,14 @@ impl Scope {
     pub(super) fn new(point: Point, options: &RestoreOptions, warnings: &mut Vec<String>) -> Result<Self> {
         let is_whole = options.topics.is_empty();
         let pairs = if is_whole { whole_cluster(&point, options, warnings)? } else { options.topics.clone() };
-        ensure!(!pairs.is_empty(), "restore point {} contains no topic to restore", point.number);
+        let advice =
+            point.lost_after.map(|last| format!("; the cluster lost its data after restore point {last}, see --point"));
+        ensure!(
+            !pairs.is_empty(),
+            "restore point {} contains no topic to restore{}",
+            point.number,
+            advice.unwrap_or_default()
+        );
         let (mut names, mut topics) = (BTreeMap::new(), BTreeMap::new());
         for (source, name) in pairs {
             let saved = point.topics.get(&source).ok_or_else(|| absent(&point, &source))?;
@@ -36,12 +43,21 @@ impl Scope {
                 warnings
                     .push(format!("topic {source} was recreated; --point {last} selects the topic that it replaced"));
             }
+            warnings.extend(saved.warning());
             ensure!(topics.insert(name.clone(), saved.clone()).is_none(), "topic {name} is specified twice");
             ensure!(names.insert(source.clone(), name).is_none(), "topic {source} is specified twice");
         }
-        let groups: Vec<Group> =
-            point.groups.iter().filter(|_| options.groups).filter_map(|group| group_for(group, &names)).collect();
-        for topic in groups.iter().filter_map(|group| group.id.strip_prefix(DELAY_GROUP_PREFIX)) {
+        let groups: Vec<Group> = point
+            .groups
+            .iter()
+            .filter(|_| options.groups)
+            .filter_map(|group| group_for(group, &names, is_whole))
+            .collect();
+        for topic in groups
+            .iter()
+            .filter(|group| !group.offsets.is_empty())
+            .filter_map(|group| group.id.strip_prefix(DELAY_GROUP_PREFIX))
+        {
             warnings.push(format!(
                 "topic {topic} has delayed records: unless delivery is paused, those that are due are delivered \
                  immediately; in a new cluster, it is paused until `ottla delay resume {topic}`"
@@ -90,6 +106,11 @@ fn whole_cluster(point: &Point, options: &RestoreOptions, warnings: &mut Vec<Str
     if let Some(unknown) = options.excluded.iter().find(|name| !point.topics.contains_key(*name)) {
         return Err(absent(point, unknown));
     }
+    let gone = point.deleted.iter().map(|(name, last)| {
+        let what = if point.topics.contains_key(name) { "recreated" } else { "deleted" };
+        format!("topic {name} had been {what}; --point {last} --topic {name} selects its earlier records")
+    });
+    warnings.extend(crate::abridge(&Vec::from_iter(gone)));
     let mut pairs = Vec::new();
     for name in point.topics.keys().filter(|name| !options.excluded.contains(name)) {
         match started_by(name) {
@@ -122,11 +143,12 @@ fn absent(point: &Point, topic: &str) -> anyhow::Error {
     anyhow!("restore point {} does not contain {subject}{reason}", point.number)
 }
 
-/// A group with only the offsets of the restored topics, if it has any.
-fn group_for(group: &Group, names: &BTreeMap<String, String>) -> Option<Group> {
+/// A group with only the offsets of the restored topics, if it has any. A whole cluster also gets the groups that
+/// have only properties.
+fn group_for(group: &Group, names: &BTreeMap<String, String>, is_whole: bool) -> Option<Group> {
     let mut group = group.clone();
     group.offsets.retain_mut(|offset| names.get(&offset.topic).map(|name| offset.topic.clone_from(name)).is_some());
-    (!group.offsets.is_empty()).then_some(group)
+    (!group.offsets.is_empty() || is_whole && !group.configs.is_empty()).then_some(group)
 }
 
 #[cfg(test)]
@@ -171,7 +193,7 @@ mod tests {
         let mut warnings = Vec::new();
         let whole = Scope::new(point.clone(), &options(&[]), &mut warnings).unwrap();
         assert_eq!(Vec::from_iter(whole.topics.keys()), ["connect-offsets", "connection-configs", "orders"]);
-        assert_eq!(warnings.len(), 2);
+        assert_eq!(warnings.iter().filter(|warning| warning.contains("is omitted")).count(), 2);
         assert!(Scope::new(point, &options(&[("connect-configs", "connect-configs")]), &mut warnings).is_ok());
     }
 }

@@ -15,6 +15,10 @@ use crate::{Repository, itemize};
 
 const RETENTION: [&str; 2] = ["retention.bytes", "retention.ms"];
 const UNLIMITED: &str = "-1";
+/// The properties that suspend compaction, with their defaults. Saved tombstones may have expired, so the cleaner would
+/// remove them before a restored group has read them.
+const COMPACTION_LAGS: [(&str, &str); 2] = [("max.compaction.lag.ms", FOREVER), ("min.compaction.lag.ms", "0")];
+const FOREVER: &str = "9223372036854775807";
 /// A controller rejects a request that writes more than 10,000 metadata records.
 const RECORDS_PER_REQUEST: usize = 2000;
 
@@ -77,9 +81,23 @@ pub(super) fn check_existing(existing: &BTreeMap<String, Topic>, own: &str) -> R
 }
 
 /// The saved retention limits that would delete restored records.
-fn retention_limits(saved: &Topic) -> Properties {
-    let limits = RETENTION.iter().filter_map(|name| Some(((*name).to_owned(), saved.config(name)?.to_owned())));
-    limits.filter(|(_, value)| value != UNLIMITED && has_retention(saved)).collect()
+fn retention_limits(saved: &Topic, options: &RestoreOptions) -> Properties {
+    let retention = RETENTION.into_iter().filter(|_| has_retention(saved)).map(|name| (name, UNLIMITED));
+    let lags = COMPACTION_LAGS.into_iter().filter(|_| suspends_compaction(saved, options));
+    let limits = retention
+        .chain(lags)
+        .map(|(name, default)| (name.to_owned(), saved.config(name).unwrap_or(default).to_owned()));
+    limits.filter(|(name, value)| value != suspended_value(name) && !options.configs.contains_key(name)).collect()
+}
+
+fn suspended_value(property: &str) -> &'static str {
+    if RETENTION.contains(&property) { UNLIMITED } else { FOREVER }
+}
+
+fn suspends_compaction(topic: &Topic, options: &RestoreOptions) -> bool {
+    let is_compacted =
+        options.configs.get("cleanup.policy").map_or(topic.is_compacted(), |policy| policy.contains("compact"));
+    is_compacted && COMPACTION_LAGS.iter().all(|(name, _)| !options.configs.contains_key(*name))
 }
 
 fn has_retention(topic: &Topic) -> bool {
@@ -103,11 +121,28 @@ pub(super) fn define(
     if has_retention(&topic) {
         new.configs.extend(RETENTION.map(|name| (name.to_owned(), UNLIMITED.to_owned())));
     }
+    if suspends_compaction(&topic, options) {
+        new.configs.extend(COMPACTION_LAGS.map(|(name, _)| (name.to_owned(), FOREVER.to_owned())));
+    }
     new.configs.extend(options.configs.clone());
     new.configs.insert(OWNER.to_owned(), owner.to_owned());
-    let mut suspended = retention_limits(&topic);
-    suspended.retain(|name, _| !options.configs.contains_key(name));
-    (new, suspended)
+    (new, retention_limits(&topic, options))
+}
+
+/// Applies the overridden properties to the topics of an earlier run.
+pub(super) async fn reconfigure(
+    admin: &Admin,
+    topics: &[String],
+    options: &RestoreOptions,
+    validate_only: bool,
+) -> Result<()> {
+    let changes: Vec<_> =
+        options.configs.iter().map(|(key, value)| (key.clone(), ConfigChange::Set(value.clone()))).collect();
+    for name in topics.iter().filter(|_| !changes.is_empty()) {
+        let altered = admin.alter_configs(&ConfigResource::Topic(name.clone()), &changes, validate_only).await;
+        altered.with_context(|| format!("cannot apply --config to topic {name}"))?;
+    }
+    Ok(())
 }
 
 pub(super) async fn create(admin: &Admin, mut topics: &[NewTopic], validate_only: bool) -> Result<()> {
@@ -146,9 +181,9 @@ pub async fn apply_retention(
         // A topic with the saved ID is the original, whose retention was changed deliberately.
         let Some(topic) = existing.get(name).filter(|topic| topic.id != saved.definition.id) else { continue };
         ensure!(owner(topic).is_none(), "topic {name} is still a mirror topic; finish its restore first");
-        let mut limits = retention_limits(&saved.definition);
-        limits.retain(|property, _| topic.configs.get(property).is_some_and(|value| value == UNLIMITED));
-        limits.retain(|property, _| !options.configs.contains_key(property));
+        let mut limits = retention_limits(&saved.definition, options);
+        limits
+            .retain(|property, _| topic.configs.get(property).is_some_and(|value| value == suspended_value(property)));
         changes.extend((!limits.is_empty()).then(|| (name.clone(), limits)));
     }
     for (name, limits) in changes.iter().filter(|_| !dry_run) {

@@ -29,7 +29,7 @@ pub(crate) enum BackupCommand {
         #[arg(long, value_name = "N", default_value_t = 20)]
         last: usize,
     },
-    /// Show the age of the newest complete restore point
+    /// Show the age of the newest complete restore point, and check that its objects exist
     Status {
         #[command(flatten)]
         backup: BackupArgs,
@@ -174,19 +174,26 @@ async fn status(args: &BackupArgs, max_age_ms: Option<i64>, as_metric: bool) -> 
     let repository = args.open().await?;
     let complete = History::last_complete(&repository, u64::MAX).await?;
     let age_ms = complete.as_ref().map(|summary| time::wall_clock_ms() - summary.time_ms);
-    let newest = History::read(&repository, 1).await?;
+    let mut newest = History::read(&repository, 1).await?;
+    let missing = match &complete {
+        Some(summary) => ottla_backup::missing_objects(&repository, summary.point).await?,
+        None => Vec::new(),
+    };
+    let (is_intact, is_lost) = (missing.is_empty(), newest.points.iter().any(|summary| summary.lost_after.is_some()));
+    newest.damage.extend(missing);
     if as_metric {
-        let seconds = complete.map_or(0, |summary| summary.time_ms / 1000);
+        let seconds = complete.filter(|_| is_intact).map_or(0, |summary| summary.time_ms / 1000);
         writeln!(std::io::stdout(), "# TYPE {METRIC} gauge\n{METRIC} {seconds}")?;
     } else {
         let sentence = complete.as_ref().zip(age_ms).map(|(Summary { point, time_ms, .. }, age_ms)| {
             format!(
-                "the newest complete restore point is {point}, from {} ({} ago)",
+                "the newest complete restore point is {point}, from {} ({} ago){}",
                 Utc(*time_ms),
-                units::duration(age_ms)
+                units::duration(age_ms),
+                if is_intact { "" } else { ", but it is damaged" }
             )
         });
-        let result = json!({"age_ms": age_ms, "last_complete": complete, "newest": newest.points.last()});
+        let result = json!({"age_ms": age_ms, "last_complete": complete, "newest": newest.points.last(), "damage": newest.damage});
         args.output.done(&result, sentence.as_deref().unwrap_or("no restore point is complete"))?;
     }
     for summary in &newest.points {
@@ -194,7 +201,11 @@ async fn status(args: &BackupArgs, max_age_ms: Option<i64>, as_metric: bool) -> 
     }
     // A time in the future would otherwise hide a stopped backup.
     let is_recent = age_ms.is_some_and(|age_ms| max_age_ms.is_none_or(|max| age_ms.abs() <= max));
-    Ok(report("damage", &newest.damage, exit::DAMAGE).max(if is_recent { exit::DONE } else { exit::FAILURE }))
+    Ok(report("damage", &newest.damage, exit::DAMAGE).max(if is_recent && !is_lost {
+        exit::DONE
+    } else {
+        exit::FAILURE
+    }))
 }
 
 async fn verify(args: &BackupArgs, choice: Option<Choice>) -> anyhow::Result<u8> {

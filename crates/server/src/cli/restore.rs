@@ -56,7 +56,7 @@ pub(crate) struct RestoreArgs {
     /// Override a property of all restored topics; repeatable
     #[arg(long = "config", short = 'c', value_name = "KEY=VALUE", value_parser = units::property)]
     configs: Vec<(String, String)>,
-    /// Instead of restoring, set the saved retention on the topics of a finished restore. This deletes expired records
+    /// Instead of restoring, resume retention and compaction after a finished restore. This deletes expired records
     #[arg(long)]
     apply_retention: bool,
     /// Apply retention without asking for confirmation; required if there is no terminal
@@ -151,8 +151,8 @@ fn show(args: &RestoreArgs, result: &Report) -> anyhow::Result<ExitCode> {
     report("warning", &result.warnings, exit::DONE);
     if !args.dry_run && result.topics.iter().any(|topic| !topic.suspended_retention.is_empty()) {
         output::note(&format!(
-            "retention is suspended, so the topics grow without limit; to set the saved values, repeat the command with \
-             --point {} --apply-retention",
+            "retention and compaction are suspended, so the topics grow without limit; to set the saved values, repeat \
+             the command with --point {} --apply-retention",
             result.point
         ));
     }

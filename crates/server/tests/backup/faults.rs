@@ -2,7 +2,6 @@
 
 use std::process::{Child, Command, Stdio};
 
-use ottla_client::admin::ConfigChange;
 use ottla_env::fs;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -32,6 +31,7 @@ fn every_restore_point_is_right_when_the_source_loses_records() {
             backup.exits(0, Some(node), "backup run", event);
             saved.push(read(node, "orders").await);
         };
+        node.create("other", &[]).await;
         node.create("orders", &[]).await;
         node.fill("orders", 4, 1).await;
         back_up(&node, "").await;
@@ -90,6 +90,9 @@ fn a_missing_permission_makes_a_restore_point_incomplete() {
         }
         let ran = backup.exits(1, Some(&node), "backup run --topics open", "incomplete: group billing");
         assert!(ran.stderr.contains("incomplete: ACLs"), "{}", ran.stderr);
+        assert!(
+            !backup.exits(1, Some(&node), "backup run --topics open --no-acls", "").stderr.contains("incomplete: ACLs")
+        );
         assert_eq!(backup.run(&node, "backup run --topics open --change-selection")["groups"], 0);
     });
 }
@@ -128,13 +131,19 @@ fn an_interrupted_restore_resumes_its_own_restore_point_and_keeps_group_offsets(
         node.create("orders", &[("max.message.bytes", "2000000")]).await;
         node.fill("orders", 3, 1).await;
         backup.run(&node, "backup run --topics orders");
-        // The restore fails at this record, which does not fit into a segment.
+        // This record does not fit into a segment of the restored topic.
         let producer = node.producer(&[("max.request.size", "2000000")]).await;
         producer.send(ProducerRecord::new("orders", &vec![b'x'; 1_100_000])).await.unwrap().await.unwrap();
         admin.alter_group_offsets("billing", &offsets("orders", 4)).await.unwrap();
         backup.run(&node, "backup run --topics orders");
         let saved = read(&node, "orders").await;
 
+        // The restore fails when it commits the offsets.
+        let acls = |flags: &str| {
+            let line = format!("kafka-acls --bootstrap-server {} --group billing {flags}", node.server.address());
+            assert_eq!(ottla(line.split(' ')).code, Some(0));
+        };
+        acls("--add --allow-principal User:* --operation Describe");
         let crashing = Running::new(&backup, &node, RESTORE);
         eventually("the topic exists", async || {
             admin.list_topics().await.unwrap().iter().any(|topic| &*topic.name == "copy")
@@ -142,17 +151,21 @@ fn an_interrupted_restore_resumes_its_own_restore_point_and_keeps_group_offsets(
         .await;
         drop(crashing);
         backup.exits(1, Some(&node), RESTORE, "the restore is unfinished");
-        assert_eq!(node.offset("copy", OffsetSpec::Latest).await, 3);
+        assert_eq!(node.offset("copy", OffsetSpec::Latest).await, 4);
         assert!(property(&node, "copy", "ottla.mirror.owner").await.starts_with("restore:2:"));
 
         node.fill("orders", 1, 1).await;
         backup.run(&node, "backup run --topics orders");
         assert_eq!(backup.offline("backup prune --keep 0s")["held_point"], 2);
         backup.exits(1, Some(&node), &format!("{RESTORE} --point 3"), "unfinished restore of restore point 2");
-        admin.alter_group_offsets("billing", &offsets("copy", 1)).await.unwrap();
-        let change = [("segment.bytes".to_owned(), ConfigChange::Delete)];
-        admin.alter_configs(&ConfigResource::Topic("copy".to_owned()), &change, false).await.unwrap();
-        backup.exits(0, Some(&node), RESTORE, "group billing: keeps the offsets");
+        acls("--remove --force");
+        eventually("the group is writable", async || {
+            admin.alter_group_offsets("billing", &offsets("copy", 1)).await.is_ok()
+        })
+        .await;
+        backup.exits(1, Some(&node), &format!("{RESTORE} --replication-factor 2"), "with 1 replicas");
+        backup.exits(0, Some(&node), &format!("{RESTORE} -c segment.ms=5555"), "group billing: keeps the offsets");
+        assert_eq!(property(&node, "copy", "segment.ms").await, "5555");
         assert!(read(&node, "copy").await == saved);
         assert_eq!(admin.group_offsets("billing").await.unwrap()[&first("copy")].offset, 1);
         assert_eq!(backup.offline("backup prune --keep 0s")["points"], 1);
@@ -184,5 +197,35 @@ fn a_continuous_backup_survives_crashes_and_saves_the_last_records_at_shutdown()
         backup.offline("backup verify");
         backup.run(&node, "restore --topic orders=copy");
         assert_eq!(read(&node, "copy").await, read(&node, "orders").await);
+    });
+}
+
+#[test]
+fn status_reports_a_missing_object_and_the_loss_of_all_topics() {
+    with_node(PROPERTIES, |node| async move {
+        let backup = Directory::new();
+        node.create("orders", &[]).await;
+        for _ in 0..3 {
+            node.fill("orders", 2, 10).await;
+            backup.run(&node, "backup run");
+        }
+        fs::remove_file(backup.pack(2)).unwrap();
+        backup.exits(6, None, "backup status", "orders-0: data/000000000/000000000002 is missing");
+        backup.exits(0, Some(&node), "backup run", "the partition is copied again");
+        backup.offline("backup status");
+
+        delete_topic(&node, "orders").await;
+        node.create("new", &[]).await;
+        for _ in 0..2 {
+            backup.exits(1, Some(&node), "backup run --keep 0s", "after restore point 4");
+        }
+        backup.exits(1, None, "backup status", "--accept-data-loss");
+        backup.exits(1, Some(&node), "restore", "--point 4 selects");
+        backup.offline("backup verify --point 4");
+        backup.run(&node, "backup run --accept-data-loss");
+        delete_topic(&node, "new").await;
+        backup.exits(0, Some(&node), "restore", "topic orders had been deleted; --point 4");
+        backup.offline("backup prune --keep 0s");
+        assert!(!backup.exits(1, Some(&node), "restore --topic orders", "does not contain").stderr.contains("--point"));
     });
 }

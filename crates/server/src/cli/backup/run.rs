@@ -54,6 +54,12 @@ pub(crate) struct RunArgs {
     /// Allow other topics and groups than the previous run selected
     #[arg(long)]
     change_selection: bool,
+    /// Do not save ACLs
+    #[arg(long)]
+    no_acls: bool,
+    /// Confirm the loss of all topics that the last run has reported, so that earlier restore points can expire
+    #[arg(long, conflicts_with = "continuous")]
+    accept_data_loss: bool,
     /// Copy all records again, so that the new restore point depends on no existing object
     #[arg(long)]
     full: bool,
@@ -80,6 +86,8 @@ pub(super) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         changes_selection: args.change_selection,
         schemas_topic: args.schemas_topic.clone(),
         is_full: args.full,
+        omits_acls: args.no_acls,
+        accepts_data_loss: args.accept_data_loss,
         bytes_per_second: args.throttle.map(i64::unsigned_abs),
     };
     let location = args.backup.location()?;
