@@ -126,9 +126,7 @@ impl Backup {
         if listed_at.is_none() {
             Missing::find(&self.repository, &point).await?.repair(&mut point, &mut events);
         }
-        let goals =
-            survey::update(&self.admin, &self.filter, self.options.omits_acls, &before, &mut point, &mut events)
-                .await?;
+        let goals = survey::update(&self.admin, &self.filter, self.options.omits_acls, &mut point, &mut events).await?;
         point.number = newest.unwrap_or(0) + 1;
 
         let mut copier = Copier {
@@ -141,9 +139,11 @@ impl Backup {
             added_bytes: 0,
             is_expired: false,
             needs_retry: false,
+            ends: goals.ends.clone(),
             paused_at_log,
         };
         copier.copy(&mut point, &goals).await?;
+        before.compare(&mut point, &goals.listed, &copier.ends);
         point.packs = copier.writer.finish().await?;
         point.abandoned = attempts.abandoned_by(&point);
 

@@ -35,7 +35,7 @@ pub(crate) struct Point {
     /// The SCRAM users, if the cluster discloses them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) users: Option<BTreeSet<String>>,
-    /// IDs of some topics, including unselected ones, by which the cluster is recognized.
+    /// IDs of some saved topics. They are kept during a loss, which ends if one of them returns.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) known_topic_ids: BTreeSet<String>,
     /// The last restore point before the cluster lost its data, until the operator accepts the loss.

@@ -38,9 +38,13 @@ pub struct Pruned {
 pub async fn prune(repository: &Repository, keep_ms: i64, dry_run: bool) -> Result<Pruned> {
     let mut pruned = Pruned::default();
     let history = History::read(repository, usize::MAX).await?;
-    let wanted = history.oldest_to_keep(keep_ms).or(history.points.first().map(|first| first.point));
-    let Some(wanted) = wanted else { return Ok(pruned) };
+    let Some(first) = history.points.first() else { return Ok(pruned) };
+    let wanted = history.oldest_to_keep(keep_ms).unwrap_or(first.point);
     let points = repository.numbers(Series::Points).await?;
+    // Older restore points are unreadable, perhaps only while they are archived, and may not have expired.
+    if wanted == first.point && points.first() < Some(&wanted) && (keep_ms > 0 || !first.complete) {
+        return Ok(Pruned { damage: history.damage, ..pruned });
+    }
     let held_before = async |point| anyhow::Ok(repository.oldest_held_point().await?.filter(|held| *held < point));
     pruned.held_point = held_before(wanted).await?;
     let expired = points.partition_point(|point| *point < pruned.held_point.unwrap_or(wanted));

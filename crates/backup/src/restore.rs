@@ -106,7 +106,7 @@ pub struct Restore {
     scope: Scope,
     missing: Vec<NewTopic>,
     /// The topics that an earlier run has created.
-    started: Vec<String>,
+    started: Vec<NewTopic>,
     /// Whether an earlier run was interrupted in its last step.
     is_finishing: bool,
     schemas: Schemas,
@@ -156,7 +156,7 @@ impl Restore {
         restore.check_completeness().await?;
         let started = restore.plan_topics().await?;
         if !restore.is_finishing {
-            topics::reconfigure(&restore.admin, &started, &restore.options, true).await?;
+            topics::reconfigure(&restore.admin, &restore.started, &restore.options, true).await?;
             restore.plan_acls().await?;
             restore.report.groups =
                 groups::pending(&restore.admin, &restore.scope, &mut restore.report.warnings).await?.len();
@@ -167,7 +167,7 @@ impl Restore {
             }
             verified?;
         }
-        restore.started = started;
+
         Ok(restore)
     }
 
@@ -249,7 +249,11 @@ impl Restore {
         for (name, saved) in &self.scope.topics {
             let (new, suspended_retention) =
                 topics::define(name, &saved.definition, &owner, &capacity, &self.options, &mut notes);
-            self.missing.extend((!existing.contains_key(name)).then_some(new));
+            if existing.contains_key(name) {
+                self.started.push(new)
+            } else {
+                self.missing.push(new)
+            }
             self.report.topics.push(RestoredTopic {
                 name: name.clone(),
                 source: saved.definition.name.clone(),

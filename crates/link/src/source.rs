@@ -99,7 +99,7 @@ impl Chunk {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Gap {
-    /// No: the copy was empty, or the source keeps all tombstones.
+    /// No: the copy was empty.
     Harmless,
     /// Only if `delete.retention.ms` was temporarily lower than it is now.
     Recent,

@@ -91,6 +91,7 @@ impl Replayed for State {
     fn replay(&mut self, record: &ConsumerRecord) {
         let Some(key) = record.key.as_deref() else { return };
         if self.collisions.is_void(record.offset, key, record.value.is_some()) {
+            tracing::warn!(offset = record.offset, "ignored a record that a concurrent writer of Redpanda displaced");
             return;
         }
         match Record::decode(key, record.value.as_deref()) {

@@ -19,8 +19,8 @@ use crate::verify::last_rejected;
 
 /// A compacted partition is copied again when its log has doubled, and has grown by at least this size.
 const MIN_GROWTH_BYTES: u64 = 1 << 20;
-/// A recent gap causes at most one new copy of a larger partition in this time.
-const RECOPY_INTERVAL_MS: u64 = 3_600_000;
+/// A recent gap causes at most one new copy of a larger partition in this time, unless it has grown by a quarter.
+const RECOPY_INTERVAL_MS: u64 = 86_400_000;
 const OUTLASTED: &str = "its copy took longer than delete.retention.ms, and a second copy has not confirmed it yet";
 /// A round never waits for new records.
 const FETCH_WAIT: Duration = Duration::from_millis(20);
@@ -39,6 +39,8 @@ pub(super) struct Copier<'a> {
     pub(super) needs_retry: bool,
     /// Logs with a higher ID were copied without a pause, so the reader has seen their topic's properties throughout.
     pub(super) paused_at_log: u64,
+    /// The end offsets of the partitions, lowered by truncations during the copy.
+    pub(super) ends: BTreeMap<TopicPartition, i64>,
 }
 
 /// The work on one log in one round.
@@ -196,6 +198,12 @@ impl Copier<'_> {
             };
             for (partition, event) in events {
                 let Some(job) = jobs.get_mut(&partition) else { continue };
+                let end = match &event {
+                    Event::Chunk(chunk) if job.was_restarted => chunk.high_watermark,
+
+                    _ => i64::MAX,
+                };
+                self.ends.entry(partition.clone()).and_modify(|known| *known = end.min(*known));
                 let mut is_stopped = false;
                 match event {
                     Event::Chunk(chunk) => self.append(job, &chunk, point, goals).await?,
@@ -277,6 +285,7 @@ fn replaces_gap(saved: &mut Partition, now_ms: i64) -> bool {
     let Some(gap) = saved.log.gap else { return false };
     let is_due = gap == Gap::Overdue
         || saved.log.bytes < MIN_GROWTH_BYTES
+        || saved.log.base_bytes.is_some_and(|base| saved.log.bytes >= base + base / 4)
         || saved.recopied_at_ms.is_none_or(|at_ms| now_ms.abs_diff(at_ms) >= RECOPY_INTERVAL_MS);
     if is_due {
         saved.recopied_at_ms = Some(now_ms);
@@ -365,10 +374,10 @@ mod tests {
     }
 
     #[test]
-    fn gaps_cause_one_copy_of_a_large_partition_per_hour() {
+    fn gaps_cause_one_copy_of_a_large_partition_per_day() {
         let log = Log { gap: Some(Gap::Recent), bytes: MIN_GROWTH_BYTES, ..Log::default() };
         let mut saved = Partition { log, ..Partition::default() };
-        assert_eq!([0, 3_599_999, 3_600_000].map(|now_ms| replaces_gap(&mut saved, now_ms)), [true, false, true]);
+        assert_eq!([0, 86_399_999, 86_400_000].map(|now_ms| replaces_gap(&mut saved, now_ms)), [true, false, true]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use ottla_client::{Admin, ErrorCode, TopicPartition};
 use ottla_env::time;
 use ottla_link::catalog::{self, Filter, Group, GroupSurvey, Note, NoteKind, Topic};
 
-use super::loss::Before;
+use super::loss::Listing;
 use crate::point::{Log, Partition, Point, SavedTopic};
 use crate::restore::restore_point;
 
@@ -25,6 +25,8 @@ pub(super) struct Goals {
     pub(super) ends: Offsets,
     /// All records from before this time are below the end offsets.
     pub(super) requested_at_ms: i64,
+    /// All topics after everything else was read.
+    pub(super) listed: Listing,
 }
 
 /// Updates the previous restore point with the current metadata. What cannot be read keeps its previous value, and
@@ -33,7 +35,7 @@ pub(super) async fn update(
     admin: &Admin,
     filter: &Filter,
     omits_acls: bool,
-    before: &Before,
+
     point: &mut Point,
     events: &mut Vec<String>,
 ) -> Result<Goals> {
@@ -75,8 +77,8 @@ pub(super) async fn update(
     let listed = admin.list_topics().await?;
     let listed =
         listed.iter().map(|topic| (topic.name.to_string(), (!topic.id.is_zero()).then(|| topic.id.to_string())));
-    before.compare(point, &listed.collect(), &ends);
-    Ok(Goals { starts, ends, requested_at_ms })
+
+    Ok(Goals { starts, ends, requested_at_ms, listed: listed.collect() })
 }
 
 async fn update_topics(

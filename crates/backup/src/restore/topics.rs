@@ -129,18 +129,19 @@ pub(super) fn define(
     (new, retention_limits(&topic, options))
 }
 
-/// Applies the overridden properties to the topics of an earlier run.
+/// Applies the overridden properties to the topics of an earlier run, and suspends their retention accordingly.
 pub(super) async fn reconfigure(
     admin: &Admin,
-    topics: &[String],
+    topics: &[NewTopic],
     options: &RestoreOptions,
     validate_only: bool,
 ) -> Result<()> {
-    let changes: Vec<_> =
-        options.configs.iter().map(|(key, value)| (key.clone(), ConfigChange::Set(value.clone()))).collect();
-    for name in topics.iter().filter(|_| !changes.is_empty()) {
+    let is_limit = |key: &str| RETENTION.contains(&key) || COMPACTION_LAGS.iter().any(|(lag, _)| *lag == key);
+    for NewTopic { name, configs, .. } in topics {
+        let wanted = configs.iter().filter(|(key, _)| options.configs.contains_key(*key) || is_limit(key));
+        let changes: Vec<_> = wanted.map(|(key, value)| (key.clone(), ConfigChange::Set(value.clone()))).collect();
         let altered = admin.alter_configs(&ConfigResource::Topic(name.clone()), &changes, validate_only).await;
-        altered.with_context(|| format!("cannot apply --config to topic {name}"))?;
+        altered.with_context(|| format!("cannot configure topic {name}"))?;
     }
     Ok(())
 }

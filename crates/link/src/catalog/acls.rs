@@ -189,12 +189,12 @@ impl AclPlan {
     }
 
     /// Cancels the changes that would expose, or lock everyone out of, copies whose originals are gone. A revoked
-    /// grant with a prefix or wildcard remains for these topics only.
+    /// ACL with a prefix or wildcard remains for these topics only.
     pub(crate) fn freeze(&mut self, topics: &BTreeSet<String>) {
         let applies = |acl: &AclBinding| topics.iter().any(|topic| Acl(acl.clone()).covers(topic));
         let is_own =
             |acl: &AclBinding| acl.pattern_type == PatternType::Literal.code() && acl.resource_name != WILDCARD;
-        self.delete.retain(|acl| !(applies(acl) && (is_denial(acl) || is_own(acl))));
+        self.delete.retain(|acl| !(applies(acl) && is_own(acl)));
         self.create.retain(|acl| !(applies(acl) && !is_denial(acl) && is_own(acl)));
         // With `allow.everyone.if.no.acl.found`, a topic that loses its last grant would be open to everyone.
         for revoked in self.delete.iter().cloned().map(Acl) {

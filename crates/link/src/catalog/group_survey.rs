@@ -17,6 +17,7 @@ use super::{Filter, Group, GroupOffset, Note, Properties};
 
 /// The resource type of groups in ListConfigResources.
 const GROUP_RESOURCE: i8 = 32;
+const UNUSED_GROUP: &str = "__ottla_unused";
 const PROPERTIES: &str = "group properties";
 
 /// The groups of a cluster.
@@ -26,6 +27,8 @@ pub struct GroupSurvey {
     pub groups: Vec<Group>,
     /// The properties that they inherit from the brokers.
     pub defaults: BTreeMap<String, String>,
+    /// By share group: at most how many finished records follow its start offsets.
+    pub(crate) repeated: BTreeMap<String, i64>,
 }
 
 /// What is known about a group before it is read.
@@ -66,6 +69,14 @@ impl GroupSurvey {
         notes: &mut Vec<Note>,
     ) -> Result<Self, Error> {
         let mut candidates = list(source).await?;
+        let offsets_topic = source.describe_topics(&["__consumer_offsets".to_owned()]).await?;
+        if candidates.is_empty() && offsets_topic.iter().any(|topic| !topic.partitions.is_empty()) {
+            // Unlike ListGroups, this request waits until a coordinator has started.
+            match source.group_offsets(UNUSED_GROUP).await {
+                Err(error) if error.is_retriable() => return Err(error),
+                _ => candidates = list(source).await?,
+            }
+        }
         for group in known {
             let candidate = candidates
                 .entry(group.id.clone())
@@ -89,7 +100,6 @@ impl GroupSurvey {
             survey.groups.sort_by(|a, b| a.id.cmp(&b.id));
         }
         // No broker lists the groups of an offline partition.
-        let offsets_topic = source.describe_topics(&["__consumer_offsets".to_owned()]).await?;
         if offsets_topic.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0) {
             notes.push(Note::failed("groups", "a partition of __consumer_offsets has no leader"));
         }
@@ -103,14 +113,21 @@ impl GroupSurvey {
             let reads: Vec<_> = part.iter().map(|(id, candidate)| read_group(source, filter, id, candidate)).collect();
             for ((id, candidate), outcome) in part.iter().zip(join_all(reads).await) {
                 match outcome {
-                    Ok((group, defaults, own_notes)) => {
+                    Ok((group, defaults, repeated, own_notes)) => {
+                        self.repeated.extend((repeated > 0).then(|| (group.id.clone(), repeated)));
+                        found.extend(note_of_repeats(&group, repeated));
                         found.extend(own_notes);
                         if !group.offsets.is_empty() || !group.configs.is_empty() {
                             self.defaults.extend(defaults);
                             self.groups.push(group);
                         }
                     }
-                    Err(error) if error.is_unsupported_or_denied() && !candidate.is_required => {}
+                    Err(error) if error.is_unsupported_or_denied() && !candidate.is_required => {
+                        found.insert(Note::skipped(
+                            &format!("group {id}"),
+                            format!("its offsets in the source cannot be read: {error}"),
+                        ));
+                    }
                     Err(error) => {
                         let remedy =
                             if error.is_unsupported_or_denied() { "; grant Describe, or exclude it" } else { "" };
@@ -159,18 +176,20 @@ async fn list_configured(source: &Admin, notes: &mut Vec<Note>) -> Result<BTreeS
     Ok(decoded.config_resources.iter().map(|resource| resource.resource_name.to_owned()).collect())
 }
 
-/// Also returns the inherited properties.
+/// Also returns the inherited properties, and the number of repeated records.
 async fn read_group(
     source: &Admin,
     filter: &Filter,
     id: &str,
     candidate: &Candidate,
-) -> Result<(Group, Properties, Vec<Note>), Error> {
+) -> Result<(Group, Properties, i64, Vec<Note>), Error> {
     let (mut group, mut notes) =
         (Group { id: id.to_owned(), is_share: candidate.is_share, ..Group::default() }, Vec::new());
-    if candidate.may_have_offsets {
-        notes.extend(read_offsets(source, filter, candidate.listed.as_ref(), &mut group).await?);
-    }
+    let repeated = if candidate.may_have_offsets {
+        read_offsets(source, filter, candidate.listed.as_ref(), &mut group).await?
+    } else {
+        0
+    };
     let mut defaults = Properties::new();
     if candidate.may_have_configs {
         match reads::properties(source, id).await {
@@ -182,7 +201,7 @@ async fn read_group(
             Err(error) => notes.push(Note::skipped(PROPERTIES, format!("not copied: {error}"))),
         }
     }
-    Ok((group, defaults, notes))
+    Ok((group, defaults, repeated, notes))
 }
 
 async fn read_offsets(
@@ -190,7 +209,7 @@ async fn read_offsets(
     filter: &Filter,
     listed: Option<&(i32, ListedGroup)>,
     group: &mut Group,
-) -> Result<Option<Note>, Error> {
+) -> Result<i64, Error> {
     let coordinator = match listed {
         Some((broker, _)) => source.cluster().broker(Lane::Group, *broker).await.ok(),
         None => None,
@@ -217,17 +236,20 @@ async fn read_offsets(
         offset: committed.offset,
         metadata: committed.metadata,
     }));
+    Ok(repeated)
+}
+
+fn note_of_repeats(group: &Group, repeated: i64) -> Option<Note> {
     // The number changes constantly while the group has members.
     let is_working = group.is_share && group.has_members && !group.offsets.is_empty();
     let amount = if is_working { "some".to_owned() } else { format!("up to {repeated}") };
     let text =
         format!("acknowledgments after its start offsets are not copied, so {amount} records are delivered again");
-    Ok((is_working || repeated > 0).then(|| Note::skipped(&format!("group {}", group.id), text)))
+    (is_working || repeated > 0).then(|| Note::skipped(&format!("group {}", group.id), text))
 }
 
 /// Reports the group properties for which the target has other defaults than the source.
 pub async fn note_group_defaults(target: &Admin, defaults: &BTreeMap<String, String>) -> Vec<Note> {
-    const UNUSED_GROUP: &str = "__ottla_defaults";
     if defaults.is_empty() {
         return Vec::new();
     }

@@ -188,7 +188,17 @@ pub async fn note_extra_offsets(
     ends: &BTreeMap<TopicPartition, i64>,
     notes: &mut Vec<Note>,
 ) -> Result<(), Error> {
-    for own in read_groups(target, filter, &mut Vec::new()).await? {
+    note_extra_offsets_of(&read_groups(target, filter, &mut Vec::new()).await?, groups, ends, notes);
+    Ok(())
+}
+
+pub(crate) fn note_extra_offsets_of(
+    copies: &[Group],
+    groups: &[Group],
+    ends: &BTreeMap<TopicPartition, i64>,
+    notes: &mut Vec<Note>,
+) {
+    for own in copies {
         let of_source = offsets_of(find(groups, &own.id));
         let mut partitions = own.offsets.iter().map(GroupOffset::topic_partition);
         if let Some(at) = partitions.find(|at| ends.contains_key(at) && !of_source.contains_key(at)) {
@@ -196,7 +206,6 @@ pub async fn note_extra_offsets(
             notes.push(Note::skipped(&format!("group {}", own.id), text));
         }
     }
-    Ok(())
 }
 
 /// Looks up a group in a result of [`read_groups`].
@@ -209,6 +218,12 @@ fn offsets_of(group: Option<&Group>) -> BTreeMap<TopicPartition, i64> {
 }
 
 impl Group {
+    /// By how many offsets the same group in `copies` is ahead.
+    pub(crate) fn lead_of_copy(&self, copies: &[Self]) -> i64 {
+        let own = offsets_of(find(copies, &self.id));
+        self.offsets.iter().filter_map(|at| Some((own.get(&at.topic_partition())? - at.offset).max(0))).sum()
+    }
+
     /// Reports an offset beyond the source's end offsets. A copy lowers it, whereas a consumer of the source would
     /// apply `auto.offset.reset`.
     #[doc(hidden)]

@@ -71,6 +71,10 @@ impl Topic {
                 topic.inherited.extend(property);
             }
         }
+        // In Redpanda, this default applies only to topics with write caching.
+        if entries.iter().any(|entry| entry.name == "write.caching") {
+            topic.inherited.remove("flush.ms");
+        }
         topic
     }
 

@@ -14,7 +14,8 @@ use crate::definition::Phase;
 use crate::status::{self, Status};
 use crate::target::OWNER;
 
-const KEPT: &str = "the source has deleted or recreated it, so it keeps its ACLs";
+const KEPT: &str = "the source has deleted or recreated it, so it keeps revoked ACLs, and gets new grants only \
+    by prefix or wildcard";
 const OPEN: &str =
     "this cluster has allow.everyone.if.no.acl.found=true, so everyone can access topics and groups without ACLs";
 

@@ -70,8 +70,7 @@ async fn coordinate(running: &Running, link: Option<&Link>) {
             Ok(obstacles) => pass.obstacles = obstacles,
             Err(error) => pass.problems.push(format!("{error:#}")),
         }
-        let mut seen = BTreeSet::new();
-        for note in notes.iter().filter(|note| seen.insert(*note)) {
+        for note in merged(&notes) {
             let messages = if note.kind == NoteKind::Failed { &mut pass.problems } else { &mut pass.notes };
             messages.push(note.to_string());
         }
@@ -94,6 +93,25 @@ async fn coordinate(running: &Running, link: Option<&Link>) {
         early = if is_pending { SYNC_INTERVAL.min(early * 2) } else { DRAINING_INTERVAL };
         time::sleep(pause).await;
     }
+}
+
+/// Orders notes by severity. If there are too many, those with the same text become one with all their subjects.
+fn merged(notes: &[Note]) -> Vec<Note> {
+    const SUBJECTS_PER_NOTE: usize = 200;
+    let distinct = BTreeSet::from_iter(notes);
+    if distinct.len() < MAX_MESSAGES {
+        return distinct.into_iter().cloned().collect();
+    }
+    let mut by_text = BTreeMap::<_, Vec<&str>>::new();
+    distinct.into_iter().for_each(|note| by_text.entry((note.kind, &note.text)).or_default().push(&note.subject));
+    let notes = by_text.iter().flat_map(|((kind, text), subjects)| {
+        subjects.chunks(SUBJECTS_PER_NOTE).map(|part| Note {
+            kind: *kind,
+            subject: part.join(", "),
+            text: (*text).clone(),
+        })
+    });
+    notes.collect()
 }
 
 fn shorten(messages: &mut Vec<String>) {
@@ -189,10 +207,7 @@ impl Coordinator<'_> {
 
     /// Keeps the differences from the source for the report of a promotion or failover, where nothing is retried.
     async fn store_notes(&self, notes: &[Note]) -> anyhow::Result<()> {
-        // Problems come first, and the notes that repeat for each topic last.
-        let mut sorted = Vec::from_iter(notes);
-        sorted.sort_by_key(|note| (note.kind, note.subject.starts_with("topic "), *note));
-        sorted.dedup();
+        let mut sorted = merged(notes);
         let omitted = sorted.split_off(sorted.len().min(MAX_MESSAGES - 1)).len();
         let mut kept: Vec<_> = sorted.into_iter().map(|note| Note::skipped(&note.subject, &note.text)).collect();
         kept.extend((omitted > 0).then(|| Note::skipped("notes", format!("{omitted} more are not shown"))));
@@ -270,4 +285,17 @@ async fn end_offsets(source: &Admin, topics: &[Topic]) -> anyhow::Result<BTreeMa
 /// A note about a topic.
 pub(super) fn note(kind: NoteKind, topic: &str, text: impl ToString) -> Note {
     Note { kind, subject: format!("topic {topic}"), text: text.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_for_many_topics_does_not_displace_the_others() {
+        let mut notes: Vec<_> =
+            (0..300).map(|index| note(NoteKind::Skipped, &index.to_string(), "fewer replicas")).collect();
+        notes.push(Note::skipped("users", "missing"));
+        assert_eq!(Vec::from_iter(merged(&notes).iter().map(|note| note.subject.split(", ").count())), [200, 100, 1]);
+    }
 }

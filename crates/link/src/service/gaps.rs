@@ -13,7 +13,7 @@ use super::{Running, TICK};
 use crate::target::MirrorPartition;
 use crate::verify::erased::{self, Verdict};
 
-/// Delays the next attempt after a failure by this many ticks.
+/// Delays the next attempt after a failure by at least this many ticks.
 const RETRY_TICKS: u32 = 5;
 
 pub(super) async fn compare_all(running: Arc<Running>) {
@@ -23,10 +23,14 @@ pub(super) async fn compare_all(running: Arc<Running>) {
         let led: Vec<_> = running.progress.lock().keys().cloned().collect();
         for at in led {
             let Some(end) = running.store.uncompared_gap(&running.id, &at) else { continue };
-            if let Err(error) = Box::pin(compare(&running, &target, &at, end)).await {
-                let (link, partition, error) = (&running.name, &at.partition, format!("{error:#}"));
-                tracing::warn!(event = "link_comparison_failed", link, %partition, error, "cannot compare a compacted partition with the source");
-                time::sleep(TICK * RETRY_TICKS).await;
+            let began = time::Instant::now();
+            let error = Box::pin(compare(&running, &target, &at, end)).await.err();
+            let error = error.map(|error| format!("cannot compare it after a compaction in the source: {error:#}"));
+            running.progress.lock().entry(at.clone()).and_modify(|known| known.comparison_error.clone_from(&error));
+            if let Some(error) = error {
+                let (link, partition) = (&running.name, &at.partition);
+                tracing::warn!(event = "link_comparison_failed", link, %partition, error, "cannot verify a partition");
+                time::sleep(began.elapsed().max(TICK * RETRY_TICKS)).await;
             }
         }
     }

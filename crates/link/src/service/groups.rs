@@ -39,14 +39,13 @@ pub(super) async fn copy(
     let previous: Vec<Group> = running.groups.lock().values().map(|(group, _)| group.clone()).collect();
     let mut expected = previous.clone();
     let is_due = coordinator.renewed_at.lock().is_none_or(|at| at.elapsed() >= RENEWAL_INTERVAL);
-    if is_due || is_draining {
-        // The target has the groups that earlier coordinators have seen.
-        expected.extend(catalog::read_groups(target, filter, &mut Vec::new()).await?);
-    }
+    let own = catalog::read_groups(target, filter, &mut Vec::new()).await.context("cannot read the target's groups")?;
+    // The target has the groups that earlier coordinators have seen.
+    expected.extend(own.iter().cloned());
     let survey = GroupSurvey::read(source, filter, &expected, false, notes).await;
-    let GroupSurvey { mut groups, defaults } = survey.context("cannot read the source's groups")?;
+    let GroupSurvey { mut groups, defaults, repeated } = survey.context("cannot read the source's groups")?;
     let now_ms = time::monotonic_ms();
-    let configs = properties::of_groups(coordinator, source, filter, &groups).await?;
+    let configs = properties::of_groups(coordinator, source, filter, &groups, notes).await?;
     let vanished = loss::vanished_topics(running, source, status).await?;
     groups.retain(|group| !group.offsets.is_empty());
     notes.extend(groups.is_empty().then(|| Note::skipped("groups", NO_GROUPS)));
@@ -54,7 +53,13 @@ pub(super) async fn copy(
 
     let ends = Ends::new(topics.iter().filter(|topic| !vanished.contains(&topic.name)), status);
     coordinator.has_pending_offsets.store(groups.iter().any(|group| ends.delays(group)), Ordering::Relaxed);
-    catalog::follow_groups(target, &groups, &previous, &ends.copied, notes).await;
+    let mut followed = groups.clone();
+    for group in &mut followed {
+        // The copy of a drained share group was ahead of its stored start offsets, and returns to them with new
+        // records.
+        group.has_members |= repeated.get(&group.id).is_some_and(|finished| group.lead_of_copy(&own) <= *finished);
+    }
+    catalog::follow_groups(target, &followed, &previous, &ends.copied, notes).await;
     properties::copy(coordinator, topics, configs, notes).await.context("cannot copy properties")?;
     if is_due {
         let mut copies = groups.clone();
@@ -62,9 +67,8 @@ pub(super) async fn copy(
         catalog::renew_offsets(target, &copies).await.context("cannot renew the group offsets")?;
         *coordinator.renewed_at.lock() = Some(Instant::now());
     }
-    if is_draining {
-        catalog::note_extra_offsets(target, filter, &groups, &ends.copied, notes).await?;
-    }
+    // A failover reports the notes of the last pass, so every pass needs these.
+    catalog::note_extra_offsets_of(&own, &groups, &ends.copied, notes);
     let mut known = running.groups.lock();
     let seen = groups.into_iter().map(|group| {
         let unchanged = known.get(&group.id).filter(|(before, _)| before.offsets == group.offsets);

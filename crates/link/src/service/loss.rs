@@ -6,7 +6,7 @@ use anyhow::ensure;
 use ottla_client::Admin;
 
 use super::{Running, topic_property};
-use crate::status::{State, Status, TopicStatus};
+use crate::status::{Status, TopicStatus};
 use crate::target::SOURCE;
 
 /// The source has none of the topics that were copied from it.
@@ -14,11 +14,12 @@ use crate::target::SOURCE;
 #[error(
     "the source has none of the copied topics any more, and may have lost its data; this cluster keeps its topics, \
          ACLs and groups unchanged. To use the copy, run `ottla link failover`; to follow the source again, delete the \
-         mirror topics here"
+         copied topics here"
 )]
 pub(super) struct SourceLost;
 
-/// The mirror topics whose originals are gone. Fails with [`SourceLost`] if these are all of them.
+/// The mirror topics whose originals are gone. Fails with [`SourceLost`] if no copied topic remains,
+/// including those that have failed over.
 ///
 /// A client retries its requests across a restart of the source, so the result covers only what was read before.
 pub(super) async fn vanished_topics(
@@ -28,16 +29,38 @@ pub(super) async fn vanished_topics(
 ) -> anyhow::Result<BTreeSet<String>> {
     let (listed, image) = (source.list_topics().await?, running.image());
     let ids: BTreeMap<_, _> = listed.iter().map(|topic| (&*topic.name, topic.id)).collect();
+    // `None` if the topic is no evidence.
     let exists = |topic: &TopicStatus| {
+        let Some(id) = ids.get(topic.name.as_str()) else { return Some(false) };
         let stored = topic.partitions.iter().find_map(|partition| partition.source_topic_id.as_deref());
-        ids.get(topic.name.as_str()).is_some_and(|id| match topic_property(&image, &topic.name, SOURCE).or(stored) {
-            Some(copied) if !id.is_zero() => copied == id.to_string(),
-            // Without IDs, only the reader can tell a new topic from the copied one.
-            _ => topic.state == State::Mirror,
-        })
+        match topic_property(&image, &topic.name, SOURCE).or(stored) {
+            Some(copied) if !id.is_zero() => Some(copied == id.to_string()),
+            // Without IDs, only the reader can tell a new topic from the copied one, and only by its records.
+            _ if topic.partitions.iter().all(|partition| partition.source_end.unwrap_or(0) == 0) => None,
+            _ => Some(topic.reason.as_deref().is_none_or(is_cleanup)),
+        }
     };
-    let vanished: BTreeSet<_> =
-        status.mirrors().filter(|topic| !exists(topic)).map(|topic| topic.name.clone()).collect();
-    ensure!(vanished.is_empty() || vanished.len() < status.mirrors().count(), SourceLost);
-    Ok(vanished)
+    ensure!(status.topics.iter().filter_map(exists).max() != Some(false), SourceLost);
+    Ok(status.mirrors().filter(|topic| exists(topic) == Some(false)).map(|topic| topic.name.clone()).collect())
+}
+
+/// Whether a stored stop reason is retention or compaction, which leave the original in place.
+fn is_cleanup(reason: &str) -> bool {
+    reason.contains("the source deleted offsets") || reason.contains("compaction in the source")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_cleanup;
+    use crate::source::Divergence::{Compacted, Overtaken, Truncated};
+
+    #[test]
+    fn only_retention_and_compaction_leave_the_original_in_place() {
+        let stops = [
+            Overtaken { position: 1, log_start: 2 },
+            Compacted { position: 1, delete_retention_ms: 0 },
+            Truncated { end: 0, position: 1 },
+        ];
+        assert_eq!(stops.map(|stop| is_cleanup(&stop.to_string())), [true, true, false]);
+    }
 }

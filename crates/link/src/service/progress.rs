@@ -30,6 +30,8 @@ pub(super) struct Progress {
     pub(super) changed_at: Option<Instant>,
     open_transaction: Option<i64>,
     error: Option<String>,
+    /// Why the last comparison with the source failed.
+    pub(super) comparison_error: Option<String>,
 }
 
 impl Progress {
@@ -45,6 +47,7 @@ impl Progress {
             checkpoint: Some(Checkpoint { position: chunk.position, source_end, skipped }),
             backlog: None,
             error: None,
+            comparison_error: self.comparison_error.take(),
         };
     }
 }
@@ -66,7 +69,7 @@ impl Running {
             source_topic_id: checkpoint.and_then(|checkpoint| checkpoint.position.topic_id),
             quiet_ms: progress.changed_at.map(|at| Instant::now().as_millis() - at.as_millis()),
             open_transaction: progress.open_transaction,
-            error: progress.error,
+            error: progress.error.or(progress.comparison_error),
             stopped: stop.map(|(_, reason)| reason),
             aborted: Vec::new(),
             needs_comparison: self.store.uncompared_gap(&self.id, at).is_some(),

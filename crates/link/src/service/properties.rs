@@ -21,9 +21,23 @@ pub(super) async fn of_groups(
     source: &Admin,
     filter: &Filter,
     groups: &[Group],
+    notes: &mut Vec<Note>,
 ) -> anyhow::Result<ByName> {
     let mut wanted: ByName = groups.iter().map(|group| (group.id.clone(), group.configs.clone())).collect();
-    for id in coordinator.running.store.properties(&coordinator.running.id).groups.into_keys() {
+    let copied = coordinator.running.store.properties(&coordinator.running.id).groups;
+    let unrelated: Vec<_> =
+        groups.iter().filter(|group| group.offsets.is_empty() && !copied.contains_key(&group.id)).collect();
+    if !unrelated.is_empty() {
+        for own in coordinator.target.list_groups().await? {
+            if unrelated.binary_search_by(|group| group.id.cmp(&own.id)).is_ok() {
+                let text =
+                    "its properties are not copied, because it exists here and consumes no copied topic in the source";
+                notes.push(Note::skipped(&format!("group {}", own.id), text));
+                wanted.remove(&own.id);
+            }
+        }
+    }
+    for id in copied.into_keys() {
         if filter.group(&id) && wanted.get(&id).is_none_or(Properties::is_empty) {
             match catalog::group_properties(source, &id).await {
                 Ok((own, _)) => wanted.insert(id, own),

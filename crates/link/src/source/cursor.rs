@@ -260,20 +260,21 @@ impl Cursor {
     /// applies to. The current cleanup policy is irrelevant, because it may have changed since then.
     fn judge_gaps(&self, run: &Run<'_>, is_new: bool, fetched: &Fetched) -> Result<Option<Gap>, Fault> {
         let Cleanup { is_compacted, delete_retention_ms, .. } = self.cleanup;
-        let is_harmless = is_new || delete_retention_ms < 0;
-        let age_ms = fetched.received_at_ms.saturating_sub(self.position.complete_at_ms);
-        if run.has_gaps && !is_harmless && age_ms > delete_retention_ms {
-            let compacted = Divergence::Compacted { position: self.position.offset, delete_retention_ms };
-            let is_idle = self.position.initial_end == Some(fetched.high_watermark);
-            return if is_idle { Ok(Some(Gap::Overdue)) } else { Err(Fault::Diverged(compacted)) };
-        }
         // Redpanda begins each transaction with a batch that takes an offset, but is never fetched.
-        let has_removals = match (self.is_redpanda || delete_retention_ms < 0, is_compacted) {
+        let is_redpanda = self.is_redpanda || delete_retention_ms < 0;
+        let has_removals = match (is_redpanda, is_compacted) {
             (true, false) => false,
             (false, true) => run.has_gaps,
             _ => run.has_other_gaps,
         };
-        Ok(has_removals.then_some(if is_harmless { Gap::Harmless } else { Gap::Recent }))
+        let age_ms = fetched.received_at_ms.saturating_sub(self.position.complete_at_ms);
+        let is_overdue = !is_new && (0..age_ms).contains(&delete_retention_ms);
+        if is_overdue && (has_removals || run.has_gaps && !is_redpanda) {
+            let compacted = Divergence::Compacted { position: self.position.offset, delete_retention_ms };
+            let is_idle = self.position.initial_end == Some(fetched.high_watermark);
+            return if is_idle { Ok(Some(Gap::Overdue)) } else { Err(Fault::Diverged(compacted)) };
+        }
+        Ok(has_removals.then_some(if is_new { Gap::Harmless } else { Gap::Recent }))
     }
 
     fn track_completeness(&mut self, high_watermark: i64, at_ms: i64) {

@@ -1,11 +1,16 @@
 //! Histories that a random one reaches too rarely, or whose outcome must be exact.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use ottla_backup::{BackupOptions, Choice};
 use ottla_client::admin::ConfigResource;
 use ottla_client::admin::acl::PermissionType::{Allow, Deny};
-use ottla_env::{fs, time};
+use ottla_env::net::{self, TcpListener, TcpStream};
+use ottla_env::{fs, sim, task, time};
 use ottla_link::control::Control;
 use ottla_link::status::State;
+use ottla_protocol::api::ApiKey;
 
 use crate::history::{COMPACT, EVENTS, JOBS, STATE, acl};
 use crate::operator::{self, DIRECTORY, back_up, link, promote, repository, restore};
@@ -144,7 +149,14 @@ fn the_copy_of_a_deleted_topic_keeps_its_acls() {
         link.alter(|_| (), None).await.unwrap();
         let mut kept = standby.acls().await;
         kept.sort_by(|a, b| a.principal.cmp(&b.principal));
-        assert_eq!(kept, [acls[0].clone(), acl("bob", Allow, EVENTS), acls[2].clone()]);
+        assert_eq!(kept, [acls[0].clone(), acl("bob", Allow, EVENTS), acl("eve", Deny, EVENTS)]);
+
+        source.toggle(acl("eve", Deny, "*")).await;
+        link.alter(|_| (), None).await.unwrap();
+        source.lose_everything().await;
+        link.failover_topics(&[EVENTS.into(), JOBS.into()]).await.unwrap();
+        assert!(link.alter(|_| (), None).await.unwrap().pass.problems.concat().contains("may have lost its data"));
+        assert!(standby.acls().await.contains(&acl("eve", Deny, "*")));
     });
 }
 
@@ -162,5 +174,85 @@ fn a_reversed_link_revokes_what_was_revoked_after_the_promotion() {
         until("only the ACL that was never copied remains", async || old.acls().await == [acl("bob", Allow, EVENTS)])
             .await;
         assert!(status.pass.notes.concat().contains("User:bob"), "{status:?}");
+    });
+}
+
+#[test]
+fn a_failover_lists_the_offsets_that_the_source_has_deleted() {
+    simulate(1, async {
+        let (source, standby) = sites(EVENTS, "", "").await;
+        source.commit("g", EVENTS, 1).await;
+        let link = link(&source, &standby, None).await;
+        source.admin().await.delete_group("g").await.unwrap();
+        link.alter(|_| (), None).await.unwrap();
+        assert!(link.failover().await.unwrap().pass.notes.concat().contains("group g: has an offset for events-0"));
+    });
+}
+
+#[test]
+fn a_job_for_a_drained_queue_during_an_outage_does_not_prevent_the_promotion() {
+    simulate(1, async {
+        let (source, standby) = sites(JOBS, "", "").await;
+        source.alter(ConfigResource::Group("q".into()), "share.auto.offset.reset=earliest").await;
+        source.work("q", JOBS, false).await;
+        let link = link(&source, &standby, None).await;
+        standby.host.kill();
+        source.write(JOBS, "b", Some("")).await;
+        standby.run().await;
+        let is_listed =
+            promote(&link).await.unwrap().pass.notes.concat().contains("up to 1 records are delivered again");
+        assert!(standby.work("q", JOBS, false).await.into_iter().eq(i64::from(!is_listed)..2));
+    });
+}
+
+/// Forwards frames. While `hides` is set, it limits ListGroups requests to groups with members.
+async fn forward(from: &TcpStream, to: &TcpStream, hides: &AtomicBool) -> std::io::Result<()> {
+    loop {
+        let mut size = [0; 4];
+        from.read_exact(&mut size).await?;
+        let mut frame = vec![0; u32::from_be_bytes(size) as usize];
+        from.read_exact(&mut frame).await?;
+        if hides.load(Ordering::Relaxed) && frame.starts_with(&ApiKey::ListGroups.code().to_be_bytes()) {
+            frame = [frame.strip_suffix(&[1, 1, 0]).unwrap(), b"\x02\x07Stable\x01\x00"].concat();
+        }
+        to.write_all(&[&(frame.len() as u32).to_be_bytes(), &frame[..]].concat()).await?;
+    }
+}
+
+async fn proxy(hides: Arc<AtomicBool>) {
+    let listener = TcpListener::bind((sim::host("proxy").address(), 9092).into()).await.unwrap();
+    while let Ok((client, _)) = listener.accept().await {
+        let (hides, never) = (Arc::clone(&hides), AtomicBool::new(false));
+        drop(task::spawn("proxy", async move {
+            let broker = net::connect("source", 9092).await?;
+            futures_util::future::try_join(forward(&client, &broker, &hides), forward(&broker, &client, &never)).await
+        }));
+    }
+}
+
+#[test]
+fn a_group_that_is_no_longer_listed_keeps_its_current_offsets() {
+    simulate(1, async {
+        let hides = Arc::new(AtomicBool::new(false));
+        let _proxy = sim::host("proxy").spawn("proxy", proxy(Arc::clone(&hides)));
+        let source = Site::start("source", "advertised.listeners=PLAINTEXT://proxy:9092\n").await;
+        let standby = Site::start("standby", "").await;
+        source.create(EVENTS, "").await;
+        source.write(EVENTS, "a", Some("")).await;
+        source.commit("seen", EVENTS, 0).await;
+        let link = link(&source, &standby, None).await;
+        back_up(&source, BackupOptions::default()).await;
+        standby.host.kill();
+        hides.store(true, Ordering::Relaxed);
+        for group in ["seen", "named"] {
+            source.commit(group, EVENTS, 1).await;
+        }
+        assert_eq!(source.admin().await.list_groups().await.unwrap(), []);
+        standby.run().await;
+        link.alter(|link| link.selection.groups = vec![".*".into(), "named".into()], None).await.unwrap();
+        promote(&link).await.unwrap();
+        for (copy, group) in [(&standby, "seen"), (&standby, "named"), (&restored(&source).await, "seen")] {
+            assert_eq!(copy.admin().await.group_offsets(group).await.unwrap()[&first(EVENTS)].offset, 1, "{group}");
+        }
     });
 }

@@ -41,6 +41,8 @@ async fn create(source: &Site, topic: &str) {
 }
 
 pub(crate) async fn begin(source: &Site) {
+    // Recreating all topics would count as the loss of the cluster.
+    create(source, "permanent").await;
     for topic in TOPICS {
         create(source, topic).await;
         for key in KEYS {

@@ -22,8 +22,6 @@ const OFFSET_MAX: i64 = 1 << 62;
 const RELATIVE_OFFSET_MAX: i64 = i32::MAX as i64;
 /// Maximum number of offsets in one append. A gap needs a segment for every [`RELATIVE_OFFSET_MAX`] offsets.
 const APPEND_OFFSETS_MAX: i64 = 1 << 40;
-/// Maximum size of a decompressed batch. The topic's own limit may have been lowered after the batch was written.
-const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
 /// Validated batches of another cluster, with the producer IDs that they have in a mirror topic.
 #[derive(Debug)]
@@ -49,8 +47,8 @@ impl<'a> MirrorBatches<'a> {
             if offset < next {
                 return Err(invalid(format!("the batch at offset {offset} overlaps the offsets below {next}")));
             }
-            let latest =
-                validate(header, batch).map_err(|why| invalid(format!("the batch at offset {offset}: {why}")))?;
+            let latest = validate(header, batch, config)
+                .map_err(|why| invalid(format!("the batch at offset {offset}: {why}")))?;
             // Some sources store a batch without its maximum timestamp, which lookups by time and retention need.
             if header.max_timestamp == NO_TIMESTAMP
                 && latest >= 0
@@ -85,7 +83,7 @@ impl<'a> MirrorBatches<'a> {
         if header.next_offset() > OFFSET_MAX {
             return Err("offsets are limited to 2^62".to_owned());
         }
-        validate(header, batch)?;
+        validate(header, batch, &LogConfig::default())?;
         track_transaction(open, header).map_err(|error| error.to_string())
     }
 }
@@ -146,7 +144,7 @@ fn for_each_batch(
 
 /// Checks that a Kafka log can contain a batch. Compaction may have removed some or all of its records.
 /// Returns the latest timestamp of its records.
-fn validate(header: &BatchHeader, batch: &[u8]) -> Result<i64, String> {
+fn validate(header: &BatchHeader, batch: &[u8], config: &LogConfig) -> Result<i64, String> {
     if !record_batch::check_crc(batch) {
         return Err("checksum mismatch".to_owned());
     }
@@ -167,7 +165,8 @@ fn validate(header: &BatchHeader, batch: &[u8]) -> Result<i64, String> {
         previous = offset_delta;
         if is_valid { ControlFlow::Continue(()) } else { ControlFlow::Break(offset_delta) }
     };
-    let limit = DECOMPRESSED_BYTES_MAX;
+    // The limit of a single record may have been lowered after it was written.
+    let limit = config.max_decompressed_batch_bytes();
     match WINDOW.with_borrow_mut(|w| record_batch::walk_limited(batch, w, limit, limit, |_, _| (), ascends)) {
         Ok(ControlFlow::Continue(())) => Ok(latest),
         Ok(ControlFlow::Break(delta)) => Err(format!("the offset delta {delta} is out of order")),
