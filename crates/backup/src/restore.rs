@@ -155,9 +155,11 @@ impl Restore {
         };
         restore.check_completeness().await?;
         let started = restore.plan_topics().await?;
+        // A run that only finishes the topics must still report the omitted ACLs.
+        restore.plan_acls().await?;
         if !restore.is_finishing {
             topics::reconfigure(&restore.admin, &restore.started, &restore.options, true).await?;
-            restore.plan_acls().await?;
+
             restore.report.groups =
                 groups::pending(&restore.admin, &restore.scope, &mut restore.report.warnings).await?.len();
             let hold = restore.hold().await?;
@@ -305,13 +307,14 @@ impl Restore {
     }
 }
 
-/// The users that the cluster lacks, and the group properties for which it has other defaults.
+/// The users that the cluster lacks, its other defaults of group properties, and the offsets that are lowered.
 async fn cluster_differences(admin: &Admin, scope: &Scope) -> Vec<Note> {
-    let mut notes = Vec::new();
+    let ends = scope.logs().map(|(partition, log)| (partition, log.end())).collect();
+    let mut notes: Vec<_> = scope.groups.iter().filter_map(|group| group.note_of_lowered_offset(&ends)).collect();
     if scope.is_whole || !scope.acls.is_empty() {
         notes.extend(catalog::note_missing_users(admin, scope.point.users.as_ref(), &scope.acls).await);
     }
-    if !scope.groups.is_empty() {
+    if scope.is_whole || !scope.groups.is_empty() {
         notes.extend(catalog::note_group_defaults(admin, &scope.point.group_defaults).await);
     }
     notes

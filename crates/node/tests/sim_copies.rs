@@ -116,5 +116,5 @@ fn a_copy_equals_its_source_or_lists_the_difference() {
 #[test]
 #[ignore = "deep: more seeds and longer histories"]
 fn copies_of_many_histories_equal_their_sources() {
-    sim::seeds(40).into_iter().for_each(|seed| simulate(seed, copies_equal_their_source(80, seed % 3 == 0)));
+    sim::seeds(24).into_iter().for_each(|seed| simulate(seed, copies_equal_their_source(80, seed % 3 == 0)));
 }

@@ -21,7 +21,7 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
     let is_renamed = |offset: &GroupOffset| {
         scope.topics.get(&offset.topic).is_some_and(|saved| saved.definition.name != offset.topic)
     };
-    let ends = scope.logs().map(|(partition, log)| (partition, log.end())).collect();
+
     let (mut pending, mut active) = (Vec::new(), Vec::new());
     for mut group in scope.groups.iter().cloned() {
         let state = states.get(group.id.as_str());
@@ -30,7 +30,7 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
             warnings
                 .push(format!("group {}: keeps the offsets that it already has, instead of the saved ones", group.id));
         }
-        warnings.extend(group.note_of_lowered_offset(&ends).map(|note| note.to_string()));
+
         match state {
             _ if group.offsets.is_empty() => pending.extend((!group.configs.is_empty()).then_some(group)),
             None | Some(&("Empty" | "Dead")) => pending.push(group),

@@ -1,11 +1,12 @@
 //! A repository in a mock of S3, with a folder marker and archive storage.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task;
 use ottla_object_store::ObjectStoreConfig;
+use parking_lot::Mutex;
 
 use super::*;
 
@@ -70,7 +71,7 @@ async fn serve(client: TcpStream, bucket: Arc<Mutex<Bucket>>) -> std::io::Result
         }
         let mut body = vec![0; header(&head, "content-length: ").map_or(0, |length| length.parse().unwrap())];
         client.read_exact(&mut body).await?;
-        let (status, more, body) = bucket.lock().unwrap().answer(&head, body);
+        let (status, more, body) = bucket.lock().answer(&head, body);
         let head = format!("HTTP/1.1 {status} X\r\nETag: 1\r\n{more}Content-Length: {}\r\n\r\n", body.len());
         client.write_all(&[head.into_bytes(), body].concat()).await?;
     }
@@ -97,7 +98,7 @@ fn a_folder_is_empty_and_archived_objects_are_reported_and_pruned_once_they_expi
         let bucket =
             Arc::new(Mutex::new(Bucket { objects: [("prod/".to_owned(), Vec::new())].into(), ..Bucket::default() }));
         let repository = Repository::claim(&start(Arc::clone(&bucket)).await, CLUSTER).await.unwrap();
-        let archive = |name: &str| bucket.lock().unwrap().archived.insert(format!("prod/{name}"));
+        let archive = |name: &str| bucket.lock().archived.insert(format!("prod/{name}"));
         for (name, content) in &OBJECTS[1..] {
             repository.create(name, content.to_vec().into()).await.unwrap();
         }

@@ -87,6 +87,7 @@ impl GroupSurvey {
         }
         filter.listed_groups.iter().for_each(|id| candidates.entry(id.clone()).or_default().may_have_offsets = true);
         let configured = list_configured(source, notes).await?;
+        let (has_properties, configured) = (configured.is_some(), configured.unwrap_or_default());
         configured.iter().for_each(|id| candidates.entry(id.clone()).or_default().may_have_configs = true);
         let mut survey = Self::default();
         survey.add(source, filter, &candidates, notes).await;
@@ -98,6 +99,9 @@ impl GroupSurvey {
             survey.groups.retain(|group| !new.contains_key(&group.id));
             survey.add(source, filter, &new, notes).await;
             survey.groups.sort_by(|a, b| a.id.cmp(&b.id));
+        }
+        if has_properties && survey.defaults.is_empty() {
+            survey.defaults = reads::properties(source, UNUSED_GROUP).await.unwrap_or_default().1;
         }
         // No broker lists the groups of an offline partition.
         if offsets_topic.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0) {
@@ -160,10 +164,10 @@ async fn list(source: &Admin) -> Result<Candidates, Error> {
 }
 
 /// The groups with properties. Kafka before 4.1 cannot list them.
-async fn list_configured(source: &Admin, notes: &mut Vec<Note>) -> Result<BTreeSet<String>, Error> {
+async fn list_configured(source: &Admin, notes: &mut Vec<Note>) -> Result<Option<BTreeSet<String>>, Error> {
     let connection = source.cluster().any_broker().await?;
     if connection.version::<ListConfigResourcesRequest>().unwrap_or(0) == 0 {
-        return Ok(BTreeSet::new());
+        return Ok(None);
     }
     let request = ListConfigResourcesRequest { resource_types: vec![GROUP_RESOURCE], ..Default::default() };
     let response = connection.send(&request).await?;
@@ -172,8 +176,9 @@ async fn list_configured(source: &Admin, notes: &mut Vec<Note>) -> Result<BTreeS
         let error = Error::broker("ListConfigResources", decoded.error_code, None);
         let text = format!("not copied for unused groups without DescribeConfigs on the source cluster ({error})");
         notes.push(Note::skipped(PROPERTIES, text));
+        return Ok(None);
     }
-    Ok(decoded.config_resources.iter().map(|resource| resource.resource_name.to_owned()).collect())
+    Ok(Some(decoded.config_resources.iter().map(|resource| resource.resource_name.to_owned()).collect()))
 }
 
 /// Also returns the inherited properties, and the number of repeated records.

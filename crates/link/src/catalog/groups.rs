@@ -224,17 +224,18 @@ impl Group {
         self.offsets.iter().filter_map(|at| Some((own.get(&at.topic_partition())? - at.offset).max(0))).sum()
     }
 
-    /// Reports an offset beyond the source's end offsets. A copy lowers it, whereas a consumer of the source would
+    /// Reports offsets beyond the source's end offsets. A copy lowers them, whereas a consumer of the source would
     /// apply `auto.offset.reset`.
     #[doc(hidden)]
     #[must_use]
     pub fn note_of_lowered_offset(&self, ends: &BTreeMap<TopicPartition, i64>) -> Option<Note> {
-        self.offsets.iter().find_map(|source| {
+        let lowered = self.offsets.iter().filter_map(|source| {
             let (at, offset) = (source.topic_partition(), source.offset);
             let end = ends.get(&at).filter(|end| **end < offset)?;
-            let text = format!("its offset {offset} is beyond the end of {at}, and is lowered to {end}");
-            Some(Note::skipped(&format!("group {}", self.id), text))
-        })
+            Some(format!("its offset {offset} is beyond the end of {at}, and is lowered to {end}"))
+        });
+        let text = Vec::from_iter(lowered).join("; ");
+        (!text.is_empty()).then(|| Note::skipped(&format!("group {}", self.id), text))
     }
 }
 

@@ -107,8 +107,9 @@ impl View {
                     (Fact::Property(ConfigResource::Topic(_), name), _, Some(value)) => {
                         lists("default", &format!("{name}={value}"))
                     }
-                    (Fact::Property(ConfigResource::Group(id), name), _, Some(value)) => {
-                        lists("default", &format!("{name} is {value}")) || lists(id, "properties are not copied")
+                    (Fact::Property(ConfigResource::Group(id), name), ..) => {
+                        found.is_some_and(|value| lists("default", &format!("{name} is {value}")))
+                            || lists(id, "properties are not copied")
                     }
                     (Fact::Offset(group, at), Some(_), Some(_)) => lists(group, &format!("beyond the end of {at}")),
                     (Fact::Offset(group, _), None, _) => lists(group, "but not in the source"),
