@@ -196,6 +196,11 @@ impl RangeReader {
             }
             Some(PartitionOutcome::Failed(error)) => Err(error),
             Some(PartitionOutcome::Again { code, .. }) => Err(Error::broker(partition.to_string(), code.code(), None)),
+            // The response to a client that exceeds its quota has no partitions.
+            None if decoded.throttle_time_ms > 0 => {
+                let (code, cause) = (ErrorCode::ThrottlingQuotaExceeded.code(), "a client quota throttles the fetch");
+                Err(Error::broker(partition.to_string(), code, Some(cause)))
+            }
             Some(PartitionOutcome::ReadFrom(_) | PartitionOutcome::Truncated { .. }) | None => {
                 self.cluster.mark_stale();
                 Err(Error::broker(partition.to_string(), ErrorCode::NotLeaderOrFollower.code(), None))

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use ottla_client::{ProducerRecord, TopicPartition};
+use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, TopicPartition};
 use ottla_testkit::process::{Program, Server};
 
 use crate::kafka;
-use crate::support::{Node, binary, eventually};
+use crate::support::{Node, binary, eventually, with_node};
 
 #[allow(dead_code, unreachable_pub, reason = "`main` and its arguments are for `cargo run --example`")]
 #[path = "../../../examples/consume_group.rs"]
@@ -98,4 +98,27 @@ fn the_examples_run_against_apache_kafka() {
     if let Some(home) = kafka::server("the examples of the client crate") {
         on_tokio(examples(Program::Kafka(home)));
     }
+}
+
+#[test]
+fn clients_of_one_handle_create_only_their_own_topics() {
+    with_node(&[("auto.create.topics.enable", "true")], |node| async move {
+        let admin = node.admin().await;
+        let exists = async |name: &str| admin.list_topics().await.unwrap().iter().any(|topic| *topic.name == *name);
+        let producer = Producer::with_cluster(ProducerConfig::default(), admin.cluster().clone()).unwrap();
+        let write = async |topic| producer.send(ProducerRecord::new(topic, b"v")).await.unwrap().wait().await.unwrap();
+        write("deleted").await;
+        admin.delete_topics(&["deleted".to_owned()]).await.unwrap();
+        eventually("the deletion", async || !exists("deleted").await).await;
+        write("written").await;
+        let config = ConsumerConfig { allow_auto_create_topics: true, ..ConsumerConfig::default() };
+        let mut consumer = Consumer::with_cluster(config, admin.cluster().clone());
+        consumer.assign([TopicPartition::new("read", 0)]);
+        eventually("the consumer's topic", async || {
+            consumer.poll(Duration::from_millis(50)).await.unwrap();
+            exists("read").await
+        })
+        .await;
+        assert!(!exists("deleted").await);
+    });
 }

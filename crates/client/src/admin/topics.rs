@@ -85,15 +85,28 @@ impl Admin {
     /// # Errors
     /// When no broker can be reached, or the topic cannot be created.
     pub async fn create_topic_if_missing(&self, mut topic: NewTopic, fewer_replicas: bool) -> Result<(), Error> {
+        let configured = topic.replication_factor;
         if fewer_replicas {
             let cluster = self.describe_cluster().await?;
             let brokers = i16::try_from(cluster.brokers.len()).unwrap_or(i16::MAX).max(1);
             topic.replication_factor = topic.replication_factor.map(|replicas| replicas.min(brokers));
         }
         // The controller knows whether the topic exists. The metadata of a broker may still have a deleted topic.
-        let name = [topic.name.clone()];
+        let (name, replicas) = ([topic.name.clone()], topic.replication_factor);
         let created = self.create_topics(&[topic], false).await;
-        let Err(error) = created.and_then(|outcomes| outcomes.into_values().next().transpose()) else { return Ok(()) };
+        let Err(error) = created.and_then(|outcomes| outcomes.into_values().next().transpose()) else {
+            if replicas != configured {
+                let [topic] = &name;
+                tracing::warn!(
+                    event = "replication_factor_reduced",
+                    topic,
+                    replicas,
+                    configured,
+                    "the cluster has too few brokers for the topic; run `ottla cluster replicate` after adding brokers"
+                );
+            }
+            return Ok(());
+        };
         match error.code() {
             Some(ErrorCode::TopicAlreadyExists) => Ok(()),
             // A client that cannot create topics can use one that exists.

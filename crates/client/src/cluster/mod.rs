@@ -28,6 +28,7 @@ use tokio::sync::Semaphore;
 pub(crate) use attempts::Attempts;
 pub(crate) use controllers::{CONTROLLERS, is_controller};
 pub use links::Lane;
+pub(crate) use refresh::AutoCreate;
 pub use view::{Broker, ClusterView, PartitionView, TopicView};
 
 use crate::backoff::Backoff;
@@ -51,6 +52,7 @@ const NO_IDLE_LIMIT: Duration = Duration::from_secs(365 * 86_400);
 pub struct Cluster {
     inner: Arc<Inner>,
     links: Arc<Links>,
+    shares_connections: bool,
 }
 
 #[derive(Debug)]
@@ -159,7 +161,7 @@ impl Cluster {
             known.stale = true;
         });
         let links = Arc::new(Links::new(options, backoff(config), on_lost));
-        Ok(Self { inner, links })
+        Ok(Self { inner, links, shares_connections: false })
     }
 
     /// A handle of the same cluster that shares metadata and has connections of its own.
@@ -168,7 +170,17 @@ impl Cluster {
     /// up the other clients of a shared connection.
     #[must_use]
     pub fn with_own_connections(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), links: Arc::new(self.links.separate()) }
+        match self.shares_connections {
+            true => self.clone(),
+            false => Self { links: Arc::new(self.links.separate()), ..self.clone() },
+        }
+    }
+
+    /// Makes all clients of this handle use the same connections, which saves file descriptors and adds latency.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sharing_connections(self) -> Self {
+        Self { shares_connections: true, ..self }
     }
 
     /// The configuration.
@@ -360,7 +372,7 @@ impl Cluster {
             if refreshed && !outdated {
                 attempts.wait_after(failure).await?;
             }
-            match self.refresh_within(Topics::Used, auto_create, attempts.left()).await {
+            match self.refresh_creating(Topics::Used, AutoCreate::only(auto_create, [name]), attempts.left()).await {
                 Ok(fresh) => (view, refreshed) = (fresh, true),
                 Err(e) => attempts.wait_after(e).await?,
             }

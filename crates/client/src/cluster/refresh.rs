@@ -6,6 +6,7 @@
 //! ```
 //! A handle that cannot connect delays no handle that can.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +19,28 @@ use super::attempts::timed_out;
 use super::{Attempts, Cluster, ClusterView, RELIABLE_EPOCHS, TOPIC_MAX_IDLE, Topics, is_controller};
 use crate::connection::Connection;
 use crate::error::{Error, check};
+
+/// The missing topics that a metadata request lets the broker create.
+#[derive(Debug)]
+pub(crate) enum AutoCreate {
+    /// All topics in use, including those of the other clients of this cluster handle.
+    Used,
+    Only(BTreeSet<String>),
+}
+
+impl AutoCreate {
+    /// Only these topics, and none unless `is_allowed`.
+    pub(crate) fn only<T: ToString>(is_allowed: bool, topics: impl IntoIterator<Item = T>) -> Self {
+        Self::Only(topics.into_iter().filter(|_| is_allowed).map(|topic| topic.to_string()).collect())
+    }
+
+    fn includes(&self, topic: &str) -> bool {
+        match self {
+            Self::Used => true,
+            Self::Only(topics) => topics.contains(topic),
+        }
+    }
+}
 
 impl Cluster {
     /// Refreshes metadata, trying brokers until one answers or `default.api.timeout.ms` is over. A refresh that another
@@ -36,6 +59,17 @@ impl Cluster {
         auto_create: bool,
         timeout: Duration,
     ) -> Result<Arc<ClusterView>, Error> {
+        let auto_create = if auto_create { AutoCreate::Used } else { AutoCreate::Only(BTreeSet::new()) };
+        self.refresh_creating(topics, auto_create, timeout).await
+    }
+
+    /// As [`Self::refresh_within`], with a choice of the topics to create.
+    pub(crate) async fn refresh_creating(
+        &self,
+        topics: Topics,
+        auto_create: AutoCreate,
+        timeout: Duration,
+    ) -> Result<Arc<ClusterView>, Error> {
         // The time can end during an attempt, and the failure before it says why.
         let last_failure = Arc::new(Mutex::new(None));
         let refreshing = self.start_refresh(topics, auto_create, timeout, Arc::clone(&last_failure));
@@ -50,21 +84,21 @@ impl Cluster {
     fn start_refresh(
         &self,
         topics: Topics,
-        auto_create: bool,
+        auto_create: AutoCreate,
         timeout: Duration,
         last_failure: Arc<Mutex<Option<Error>>>,
     ) -> task::JoinHandle<Result<Arc<ClusterView>, Error>> {
         let seen = self.inner.known.lock().generation;
         let cluster = self.clone();
         task::spawn("client-metadata", async move {
-            cluster.refresh_in_turn(topics, auto_create, timeout, seen, &last_failure).await
+            cluster.refresh_in_turn(topics, &auto_create, timeout, seen, &last_failure).await
         })
     }
 
     async fn refresh_in_turn(
         &self,
         topics: Topics,
-        auto_create: bool,
+        auto_create: &AutoCreate,
         timeout: Duration,
         seen: u64,
         last_failure: &Mutex<Option<Error>>,
@@ -87,7 +121,12 @@ impl Cluster {
     }
 
     /// One attempt. It sends no request if another caller has refreshed the view since generation `seen`.
-    async fn refresh_once(&self, topics: Topics, auto_create: bool, seen: u64) -> Result<Arc<ClusterView>, Error> {
+    async fn refresh_once(
+        &self,
+        topics: Topics,
+        auto_create: &AutoCreate,
+        seen: u64,
+    ) -> Result<Arc<ClusterView>, Error> {
         let refreshed = || {
             let known = self.inner.known.lock();
             (topics == Topics::Used && known.generation != seen && !known.stale).then(|| Arc::clone(&known.view))
@@ -115,7 +154,7 @@ impl Cluster {
         &self,
         connection: &Connection,
         topics: Topics,
-        auto_create: bool,
+        auto_create: &AutoCreate,
     ) -> Result<Arc<ClusterView>, Error> {
         if is_controller(connection) {
             let view = Arc::new(self.fetch_controllers(connection).await?);
@@ -132,14 +171,26 @@ impl Cluster {
             (known.topics_in_use(max_idle), known.losses)
         };
         let named = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
-        let request = MetadataRequest {
+        let creates_all = !used.is_empty() && used.iter().all(|topic| auto_create.includes(topic));
+        let mut request = MetadataRequest {
             topics: (topics == Topics::Used).then(|| used.iter().map(|t| named(&**t)).collect()),
-            allow_auto_topic_creation: auto_create || version < 4,
+            allow_auto_topic_creation: creates_all || version < 4,
             ..Default::default()
         };
         let response = connection.send_at(version, &request, self.inner.config.request_timeout).await?;
+        let second_response;
         let mut decoded = response.decode()?;
         check(decoded.error_code, || "metadata".to_owned(), None)?;
+        // The flag applies to all topics of a request, so it would also recreate a deleted topic that is still in use.
+        let unknown = decoded.topics.iter().filter(|t| t.error_code == ErrorCode::UnknownTopicOrPartition.code());
+        let missing: BTreeSet<&str> = unknown.filter_map(|t| t.name).filter(|t| auto_create.includes(t)).collect();
+        if !request.allow_auto_topic_creation && !missing.is_empty() {
+            request.topics = Some(used.iter().filter(|t| missing.contains(&***t)).map(|t| named(&**t)).collect());
+            request.allow_auto_topic_creation = true;
+            second_response = connection.send_at(version, &request, self.inner.config.request_timeout).await?;
+            // The later entry of a topic replaces the earlier one.
+            decoded.topics.extend(second_response.decode()?.topics);
+        }
         if version < RELIABLE_EPOCHS {
             let partitions = decoded.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
             partitions.for_each(|partition| partition.leader_epoch = -1);

@@ -8,7 +8,7 @@ use ottla_protocol::Uuid;
 use super::Consumer;
 use super::requests::Event;
 use super::subscription::Group;
-use crate::cluster::Topics;
+use crate::cluster::{AutoCreate, Topics};
 use crate::error::Error;
 
 impl Consumer {
@@ -29,24 +29,25 @@ impl Consumer {
 
     fn refresh(&mut self) {
         self.refreshing = true;
-        // A refresh drops topics that no client has used for a while.
-        self.assignment.iter().for_each(|(tp, _)| self.cluster.use_topic(&tp.topic));
-        self.group.iter().flat_map(|g| g.topics()).for_each(|t| self.cluster.use_topic(t));
+        let mut used: Vec<&str> = self.assignment.iter().map(|(tp, _)| &*tp.topic).collect();
+        used.extend(self.group.iter().flat_map(|g| g.topics()));
         // The leader of a group watches the topics of all members.
         let led = self.group.iter().filter_map(|g| g.last_join.led());
-        led.flat_map(BTreeMap::keys).for_each(|topic| self.cluster.use_topic(topic));
+        used.extend(led.flat_map(BTreeMap::keys).map(|topic| &topic[..]));
+        // A refresh drops topics that no client has used for a while.
+        used.iter().for_each(|topic| self.cluster.use_topic(topic));
         let topics = match self.group.as_ref().is_some_and(|g| g.has_pattern()) {
             true => Topics::All,
             false => Topics::Used,
         };
         let cluster = self.cluster.clone();
-        let auto_create = self.config.allow_auto_create_topics;
+        let auto_create = AutoCreate::only(self.config.allow_auto_create_topics, used);
         let unnamed = self.group.as_ref().map(|g| g.reconciliation.unnamed().to_vec()).unwrap_or_default();
         let wait = self.refresh_backoff.next(random::next_u64());
         self.requests.start(async move {
             time::sleep(wait).await;
             let refreshed = async {
-                let view = cluster.refresh(topics, auto_create).await?;
+                let view = cluster.refresh_creating(topics, auto_create, cluster.config().default_api_timeout).await?;
                 let unnamed: Vec<Uuid> = unnamed.into_iter().filter(|id| view.topic_by_id(*id).is_none()).collect();
                 if unnamed.is_empty() { Ok(()) } else { cluster.find_topics(&unnamed).await }
             };

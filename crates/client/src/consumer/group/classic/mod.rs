@@ -27,7 +27,7 @@ use tokio::sync::Notify;
 
 use super::{finish, millis, warn_uncommitted};
 use crate::TopicPartition;
-use crate::cluster::Topics;
+use crate::cluster::{AutoCreate, Topics};
 use crate::config::ConsumerConfig;
 use crate::consumer::assignor::{Assignments, Assignor, GroupMember};
 use crate::consumer::rebalance::{Flush, Offsets};
@@ -332,7 +332,10 @@ impl Membership {
         topics.iter().for_each(|t| cluster.use_topic(t));
         let view = match topics.iter().all(|t| cluster.view().topic(t).is_some()) {
             true => cluster.view(),
-            false => cluster.refresh(Topics::Used, self.config.allow_auto_create_topics).await?,
+            false => {
+                let auto_create = AutoCreate::only(self.config.allow_auto_create_topics, topics.iter());
+                cluster.refresh_creating(Topics::Used, auto_create, cluster.config().default_api_timeout).await?
+            }
         };
         Ok(topics.into_iter().filter_map(|t| Some((t.clone(), view.topic(t)?.partitions.len() as i32))).collect())
     }
