@@ -1,4 +1,4 @@
-//! Retries and expiration in the share partitions that this broker leads.
+//! Dead letters, retries and expiration in the share partitions that this broker leads.
 
 use ottla_metrics::{Exposition, Kind, Labels};
 use ottla_protocol::share_status::ShareStatus;
@@ -7,6 +7,11 @@ use super::{MAX_PARTITIONS, Omitted};
 use crate::broker::Broker;
 
 pub(super) fn write(broker: &Broker, omitted: &mut Omitted, out: &mut Exposition) {
+    let letters = &broker.share_leaders.dead_letter_topics;
+    let help = "Records that share groups have written to dead-letter topics.";
+    out.metric("ottla_share_dead_letters_total", Kind::Counter, help).plain(letters.written.get());
+    let help = "Dead letters of share groups that could not be written.";
+    out.metric("ottla_share_dropped_dead_letters_total", Kind::Counter, help).plain(letters.dropped.get());
     let keys = broker.share_leaders.with_status();
     omitted.group_partitions += keys.len().saturating_sub(MAX_PARTITIONS);
     let partitions = keys.iter().take(MAX_PARTITIONS).filter_map(|key| {

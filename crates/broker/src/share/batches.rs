@@ -92,9 +92,11 @@ fn batches(
                     t.producer_id == header.producer_id
                         && (t.first_offset..=t.last_offset).contains(&header.base_offset)
                 };
-                let is_aborted = header.is_transactional() && !header.is_control() && aborted.iter().any(is_part);
+                // librdkafka does not acknowledge a response without records, so the broker finishes such batches.
+                let has_no_records = header.is_control() || header.record_count == 0;
+                let is_skipped = has_no_records || header.is_transactional() && aborted.iter().any(is_part);
                 let (base_offset, last_offset) = (header.base_offset, header.last_offset());
-                (FetchedBatch { base_offset, last_offset, is_aborted }, header.size_bytes())
+                (FetchedBatch { base_offset, last_offset, is_skipped }, header.size_bytes())
             }
             Err(BatchError::Magic(_)) => legacy_message(head, next_offset)?,
             Err(BatchError::Truncated { .. }) => break,
@@ -126,7 +128,7 @@ fn legacy_message(head: &[u8], next_offset: i64) -> io::Result<(FetchedBatch, us
     let last_offset = i64::from_be_bytes(*offset);
     let is_compressed = head.get(ATTRIBUTES_AT).is_some_and(|attributes| attributes & COMPRESSION != 0);
     let base_offset = if is_compressed { next_offset.min(last_offset) } else { last_offset };
-    Ok((FetchedBatch { base_offset, last_offset, is_aborted: false }, LOG_OVERHEAD + length))
+    Ok((FetchedBatch { base_offset, last_offset, is_skipped: false }, LOG_OVERHEAD + length))
 }
 
 #[cfg(test)]
@@ -179,5 +181,19 @@ mod tests {
         let second_at = wrappers[0].len() as u32;
         let records = [wrappers.concat(), batch.build()].concat();
         assert_eq!(found(records, 4), [(4, 6, 0), (7, 9, second_at), (10, 10, 2 * second_at)]);
+    }
+
+    #[test]
+    fn a_transaction_marker_is_skipped() {
+        /// The low byte of a batch's attributes, and its value for a transactional record and for a marker.
+        const ATTRIBUTES: (usize, [u8; 2]) = (22, [0x10, 0x30]);
+        let skipped = ATTRIBUTES.1.map(|attributes| {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            batch.append(1000, Some(&[0, 0, 0, 1]), Some(&[0; 6]), &[]);
+            let mut bytes = batch.build();
+            bytes[ATTRIBUTES.0] = attributes;
+            Fetched::new(RecordSlice::Memory(bytes.into()), 0..=0, &[]).unwrap().batches[0].is_skipped
+        });
+        assert_eq!(skipped, [false, true]);
     }
 }

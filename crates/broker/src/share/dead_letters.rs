@@ -12,6 +12,7 @@ use bytes::Bytes;
 use ottla_client::backoff::Backoff;
 use ottla_env::{random, task, time};
 use ottla_metadata::config::TopicConfig;
+use ottla_metrics::Counter;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::message::Records;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -65,6 +66,8 @@ enum Undeliverable {
 struct Composer {
     group: String,
     source: Arc<Partition>,
+    /// Headers from which `ottla redrive` determines whether an offset still has the same record.
+    identity: Vec<(&'static str, String)>,
     copies_record: bool,
     copies_headers: bool,
     /// `ottla.record.max.age.ms`. It tells `ottla redrive` that the record needs a new timestamp.
@@ -79,12 +82,15 @@ struct Composer {
 
 /// Writes to the dead-letter topics of share groups. Kafka class: `ShareGroupDLQManager`.
 #[derive(Debug)]
-pub(super) struct DeadLetterTopics {
+pub(crate) struct DeadLetterTopics {
     context: Arc<BrokerContext>,
     replicas: Arc<ReplicaManager>,
     topics: Arc<AutoTopicCreationManager>,
     /// Set by the first fetch, because remote storage starts after the broker.
     pub(super) remote_log: OnceLock<RemoteLogReader>,
+    /// Letters that were written, and letters that could not be written.
+    pub(crate) written: Counter,
+    pub(crate) dropped: Counter,
 }
 
 impl DeadLetterTopics {
@@ -93,14 +99,27 @@ impl DeadLetterTopics {
         replicas: Arc<ReplicaManager>,
         topics: Arc<AutoTopicCreationManager>,
     ) -> Self {
-        Self { context, replicas, topics, remote_log: OnceLock::new() }
+        Self {
+            context,
+            replicas,
+            topics,
+            remote_log: OnceLock::new(),
+            written: Counter::default(),
+            dropped: Counter::default(),
+        }
     }
 }
 
 /// Writes dead letters. Logs a failure: the records are lost to the topic then, but not in the source.
-pub(super) async fn write(topics: &DeadLetterTopics, group: &str, source: &Arc<Partition>, letters: &[DeadLetters]) {
+pub(super) async fn write(
+    topics: &DeadLetterTopics,
+    group: &str,
+    source: &Arc<Partition>,
+    leader_epoch: i32,
+    letters: &[DeadLetters],
+) {
     let (Some(first), Some(last)) = (letters.first(), letters.last()) else { return };
-    if let Err(cause) = try_write(topics, group, source, letters).await {
+    if let Err(cause) = try_write(topics, group, source, leader_epoch, letters).await {
         let (first_offset, last_offset) = (first.first_offset, last.last_offset);
         tracing::warn!(group, topic = %source.topic, partition = source.index, first_offset, last_offset, %cause,
             "failed to write records to the dead-letter topic");
@@ -111,13 +130,21 @@ async fn try_write(
     topics: &DeadLetterTopics,
     group: &str,
     source: &Arc<Partition>,
+    leader_epoch: i32,
     letters: &[DeadLetters],
 ) -> Result<(), Undeliverable> {
-    let topic = find_topic(topics, group).await?;
+    let count = letters.iter().map(|range| range.last_offset.abs_diff(range.first_offset) + 1).sum();
+    let topic = find_topic(topics, group).await.inspect_err(|_| topics.dropped.add(count))?;
     let (config, image) = (&topics.context.config, topics.context.image());
+    let mut identity = vec![
+        ("__dlq.errors.topic.id", source.topic_id.to_string()),
+        ("__dlq.errors.leader.epoch", leader_epoch.to_string()),
+    ];
+    identity.extend(image.topics.by_name(&topic).map(|own| ("__dlq.errors.dlq.topic.id", own.id.to_string())));
     let mut composer = Composer {
         group: group.to_owned(),
         source: Arc::clone(source),
+        identity,
         copies_record: settings::copies_dead_letters(&image, group),
         copies_headers: settings::copies_dead_letter_headers(&image, group),
         max_age_ms: settings::expiry(&image, group).max_age_ms.map(|ms| ms.to_string()),
@@ -131,7 +158,10 @@ async fn try_write(
         let records = if copies { read(topics, source, next.first_offset).await } else { None };
         composer = task::blocking("dead letters", move || composer.compose(&next, &records.unwrap_or_default())).await;
         for batch in std::mem::take(&mut composer.batches) {
+            let count = batch.record_count() as u64;
             let sent = send(topics, &topic, source.index, batch).await;
+            let counter = if sent.is_ok() { &topics.written } else { &topics.dropped };
+            counter.add(count);
             outcome = outcome.and(sent);
         }
     }
@@ -204,10 +234,10 @@ async fn read(topics: &DeadLetterTopics, source: &Arc<Partition>, offset: i64) -
 }
 
 impl Composer {
-    /// Builds at least one letter of the next range. Records that are missing, or that cannot be read, have no content.
+    /// Finishes at least one offset of the next range. Records that are missing or unreadable have no content.
     fn compose(mut self, next: &DeadLetters, records: &[u8]) -> Self {
         self.copy_from(records);
-        if self.batches.is_empty() {
+        if self.left.front() == Some(next) {
             self.append_missing(next.last_offset + 1);
         }
         self
@@ -225,7 +255,8 @@ impl Composer {
                 let record = record.ok()?;
                 self.append_missing(header.offset_of(&record));
                 if self.left.front()?.first_offset == header.offset_of(&record) {
-                    self.append(Some(&record));
+                    // The stored state of Apache Kafka or an earlier release can include transaction markers.
+                    if header.is_control() { self.advance() } else { self.append(Some(&record)) }
                 }
             }
             self.append_missing(header.next_offset());
@@ -259,8 +290,12 @@ impl Composer {
             }
             None => self.batches.push(alone),
         }
-        self.left.pop_front();
-        if next.first_offset < next.last_offset {
+        self.advance();
+    }
+
+    /// Removes the next offset from those that need a letter.
+    fn advance(&mut self) {
+        if let Some(next) = self.left.pop_front().filter(|next| next.first_offset < next.last_offset) {
             self.left.push_front(DeadLetters { first_offset: next.first_offset + 1, ..next });
         }
     }
@@ -286,6 +321,8 @@ impl Composer {
         let own = record.filter(|_| self.copies_headers).map(|record| record.headers).unwrap_or_default();
         // Tools trust the added headers, so a producer must not be able to supply them.
         let headers = own.filter(|(name, _)| !name.starts_with(HEADER_PREFIX)).chain(added).chain(max_age);
+        let headers =
+            headers.chain(self.identity.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))));
         let (key, value) = record.filter(|_| self.copies_record).map_or((None, None), |r| (r.key, r.value));
         batch.append_at(batch.record_count() as i64, time::wall_clock_ms(), key, value, headers);
     }

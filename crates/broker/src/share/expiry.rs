@@ -3,6 +3,9 @@
 use ottla_protocol::header_value;
 use ottla_protocol::share_status::EXPIRES_AT_HEADER;
 
+/// A number that is further before its record is probably a duration, or a date such as `202612311225`.
+const MAX_PAST_MS: i64 = 365 * 86_400_000;
+
 /// `ottla.record.max.age.ms` and `ottla.record.expiry.header.enable`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Expiry {
@@ -30,17 +33,18 @@ impl Expiry {
         if is_too_old || !self.reads_header {
             return Ok(is_too_old);
         }
+        let written_ms = if timestamp_ms < 0 { now_ms } else { timestamp_ms.min(now_ms) };
         match headers.filter(|(name, _)| name.eq_ignore_ascii_case(EXPIRES_AT_HEADER.as_bytes())).last() {
-            Some((_, Some(value))) => Ok(parse_time(value).ok_or(InvalidHeader)? <= now_ms),
+            Some((_, Some(value))) => Ok(parse_time(value, written_ms).ok_or(InvalidHeader)? <= now_ms),
             _ => Ok(false),
         }
     }
 }
 
 /// Parses Unix time, or an RFC 3339 time.
-fn parse_time(value: &[u8]) -> Option<i64> {
+fn parse_time(value: &[u8], written_ms: i64) -> Option<i64> {
     let rfc_3339 = || header_value::text(value)?.parse().ok().map(jiff::Timestamp::as_millisecond);
-    header_value::unix_time_ms(value).or_else(rfc_3339)
+    header_value::unix_time_ms(value).filter(|ms| *ms >= written_ms - MAX_PAST_MS).or_else(rfc_3339)
 }
 
 #[cfg(test)]
@@ -72,7 +76,7 @@ mod tests {
 
     #[test]
     fn durations_and_local_times_are_invalid() {
-        for value in ["30000", "-1", "", "30m", "2020-01-01T00:00:00"] {
+        for value in ["30000", "1209600000", "202612311225", "-1", "", "30m", "2020-01-01T00:00:00"] {
             let expiry = Expiry { max_age_ms: None, reads_header: true };
             assert_eq!(check(expiry, NOW_MS, &[value]), Err(InvalidHeader), "{value}");
         }

@@ -286,7 +286,7 @@ async fn acquire(
                 tracing::warn!(event = "share_skipped_damage", group = %group, topic = %leader.partition.topic,
                     partition = leader.partition.index, fetch_offset, end_offset, "the share group is skipping corrupt records");
                 let damaged =
-                    [FetchedBatch { base_offset: fetch_offset, last_offset: end_offset - 1, is_aborted: true }];
+                    [FetchedBatch { base_offset: fetch_offset, last_offset: end_offset - 1, is_skipped: true }];
                 leader.acquire(leaders, &request(fetch, limits, fetch_offset, left, &damaged));
                 was_overtaken = true;
                 continue;

@@ -44,7 +44,7 @@ pub struct ShareLeaders {
     pub(super) context: Arc<BrokerContext>,
     replicas: Arc<ReplicaManager>,
     persister: Arc<Persister>,
-    pub(super) dead_letter_topics: DeadLetterTopics,
+    pub(crate) dead_letter_topics: DeadLetterTopics,
     /// Share sessions.
     pub(crate) sessions: ShareSessions,
     by_key: Mutex<BTreeMap<Key, Arc<ShareLeader>>>,
@@ -68,6 +68,8 @@ pub(crate) struct ShareLeader {
     /// Records that have expired in this leader epoch.
     expired: AtomicI64,
     has_warned_of_header: AtomicBool,
+    /// Acquisitions that have only skipped offsets, and whose progress has not been stored yet.
+    unstored_skips: AtomicI64,
 }
 
 /// `Loading`, then `Serving`, at last `Ended`.
@@ -130,6 +132,7 @@ impl ShareLeaders {
             changed: Arc::default(),
             expired: AtomicI64::new(0),
             has_warned_of_header: AtomicBool::new(false),
+            unstored_skips: AtomicI64::new(0),
         });
         if let Some(before) = by_key.insert(key, Arc::clone(&leader)) {
             before.end(ErrorCode::NotLeaderOrFollower);
@@ -247,7 +250,11 @@ impl ShareLeader {
     }
 
     /// Acquires fetched records. `None` if another member was faster: the records must be fetched again.
-    pub(crate) fn acquire(&self, leaders: &ShareLeaders, request: &Acquire<'_>) -> Option<Vec<Acquired>> {
+    pub(crate) fn acquire(
+        self: &Arc<Self>,
+        leaders: &Arc<ShareLeaders>,
+        request: &Acquire<'_>,
+    ) -> Option<Vec<Acquired>> {
         let mut state = self.state.lock();
         let State::Serving { partition, .. } = &mut *state else { return Some(Vec::new()) };
         if partition.next_fetch_offset() != request.fetch_offset {
@@ -255,7 +262,24 @@ impl ShareLeader {
         }
         let acquired = partition.acquire(request);
         self.watch(leaders, partition);
+        let has_only_skipped = acquired.is_empty() && partition.next_fetch_offset() != request.fetch_offset;
+        drop(state);
+        if has_only_skipped && self.unstored_skips.fetch_add(1, Ordering::SeqCst) == 0 {
+            task::spawn("share progress", Arc::clone(self).store_progress(Arc::clone(leaders)));
+        }
         Some(acquired)
+    }
+
+    /// Skipped offsets are normally stored with the next acknowledgment. Without one, they would remain as lag.
+    async fn store_progress(self: Arc<Self>, leaders: Arc<ShareLeaders>) {
+        loop {
+            let skips = self.unstored_skips.load(Ordering::SeqCst);
+            // Ignore the error: the next leader skips the offsets again.
+            let _ = self.change(&leaders, |partition| Ok(Some(partition.progress()))).await;
+            if self.unstored_skips.fetch_sub(skips, Ordering::SeqCst) == skips {
+                return;
+            }
+        }
     }
 
     /// Archives acquired records that have expired, after writing their dead letters.
@@ -440,7 +464,14 @@ fn send_dead_letters(leaders: &Arc<ShareLeaders>, leader: &Arc<ShareLeader>) {
         for letters in taken.chunk_by(dead_letters::share_batches) {
             // Expired records are archived here even if the group has no dead-letter topic.
             if has_topic || letters.iter().any(|range| range.cause != Cause::Expired) {
-                dead_letters::write(&leaders.dead_letter_topics, &leader.key.group, &leader.partition, letters).await;
+                dead_letters::write(
+                    &leaders.dead_letter_topics,
+                    &leader.key.group,
+                    &leader.partition,
+                    leader.leader_epoch,
+                    letters,
+                )
+                .await;
             }
             // Ignore the error: the next leader writes them again.
             let _ = leader.change(&leaders, |partition| Ok(partition.buried(letters))).await;

@@ -487,13 +487,18 @@ impl SharePartition {
             return None;
         }
         self.merge_finished(&mut batches);
+        Some(StateUpdate { change, batches, ..self.progress() })
+    }
+
+    /// The update that stores only the start offset and the number of finished records, which determine the lag.
+    pub(crate) fn progress(&self) -> StateUpdate {
         let is_final = |run: &Run| run.pending.map_or(run.state, |pending| pending.state).is_final();
         let mut finished = offsets(self.runs.iter().filter(|(_, run)| is_final(run)));
         if let Some(retries) = &self.retries {
             finished += self.next - self.start - self.in_flight() - retries.records;
         }
         let delivery_complete_count = i32::try_from(finished).unwrap_or(i32::MAX);
-        Some(StateUpdate { change, start_offset: self.start, delivery_complete_count, batches })
+        StateUpdate { change: None, start_offset: self.start, delivery_complete_count, batches: Vec::new() }
     }
 
     /// Moves the start offset behind finished records.

@@ -17,8 +17,8 @@ const MIN_THROTTLED_DELIVERIES: i16 = 2;
 pub(crate) struct FetchedBatch {
     pub(crate) base_offset: i64,
     pub(crate) last_offset: i64,
-    /// It belongs to an aborted transaction, and the group reads committed records only.
-    pub(crate) is_aborted: bool,
+    /// No member gets it: a transaction marker, an empty batch, or an aborted one in a `read_committed` group.
+    pub(crate) is_skipped: bool,
 }
 
 /// A member asks for records.
@@ -110,8 +110,8 @@ impl SharePartition {
         if may_go_on && progress.left() > 0 && first_new <= last_new {
             self.acquire_new(request, (first_new, last_new), &mut progress);
         }
-        let aborted = request.batches.iter().filter(|batch| batch.is_aborted);
-        for range in Acquired::take_out(&mut progress.acquired, aborted.map(|b| (b.base_offset, b.last_offset))) {
+        let skipped = request.batches.iter().filter(|batch| batch.is_skipped);
+        for range in Acquired::take_out(&mut progress.acquired, skipped.map(|b| (b.base_offset, b.last_offset))) {
             self.within(range.first_offset, range.last_offset).for_each(|run| run.settle(RecordState::Archived));
         }
         self.advance();

@@ -16,7 +16,7 @@ fn limits() -> Limits {
 /// Batches of `size` offsets from `first` on.
 fn log(first: i64, count: i64, size: i64) -> Vec<FetchedBatch> {
     let batch =
-        |n| FetchedBatch { base_offset: first + n * size, last_offset: first + (n + 1) * size - 1, is_aborted: false };
+        |n| FetchedBatch { base_offset: first + n * size, last_offset: first + (n + 1) * size - 1, is_skipped: false };
     (0..count).map(batch).collect()
 }
 
@@ -124,7 +124,7 @@ fn a_change_counts_once_it_is_stored() {
 fn gaps_and_aborted_transactions_are_passed() {
     let mut partition = SharePartition::new(3, &[]);
     let mut batches = log(5, 3, 5);
-    batches[1].is_aborted = true;
+    batches[1].is_skipped = true;
     assert_eq!(acquire(&mut partition, "a", &batches, 500, false, 0), [(5, 9, 1), (15, 19, 1)]);
     assert_eq!(partition.start_offset(), 5);
     acknowledge(&mut partition, "a", &[batch(5, 9, AcknowledgeType::Release)]).unwrap();
