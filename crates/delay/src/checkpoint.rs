@@ -9,13 +9,16 @@ use serde::{Deserialize, Serialize};
 use crate::error::Error;
 use crate::topics::Names;
 
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 const DAY_MS: i64 = 86_400_000;
 
 /// The owner of a partition commits a checkpoint at least this often.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(5);
 /// A partition whose checkpoint has not changed for this long has no owner.
 pub(crate) const OWNER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A delivery counts as late if it is more than this after its due time.
+pub const LATE_DELIVERY_MS: i64 = 10_000;
 
 /// The name of a broker in checkpoints is this prefix and its ID.
 pub const BROKER_OWNER: &str = "broker ";
@@ -85,6 +88,12 @@ pub struct Counts {
     pub dead_letters: u64,
     /// Upper bound of the records that were deleted while waiting, or that no topic accepted.
     pub lost: u64,
+    /// Records that were delivered more than [`LATE_DELIVERY_MS`] after their due time.
+    #[serde(default)]
+    pub late_deliveries: u64,
+    /// Cancellations that found no waiting record while all waiting records were in memory.
+    #[serde(default)]
+    pub unmatched_cancellations: u64,
 }
 
 impl Counts {
@@ -94,6 +103,42 @@ impl Counts {
             canceled: self.canceled.saturating_add(other.canceled),
             dead_letters: self.dead_letters.saturating_add(other.dead_letters),
             lost: self.lost.saturating_add(other.lost),
+            late_deliveries: self.late_deliveries.saturating_add(other.late_deliveries),
+            unmatched_cancellations: self.unmatched_cancellations.saturating_add(other.unmatched_cancellations),
+        }
+    }
+}
+
+/// When each of the [`Counts`] that indicate a problem last increased.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Latest {
+    /// See [`Counts::dead_letters`].
+    pub dead_letter_ms: Option<i64>,
+    /// See [`Counts::lost`].
+    pub loss_ms: Option<i64>,
+    /// See [`Counts::late_deliveries`].
+    pub late_delivery_ms: Option<i64>,
+    /// See [`Counts::unmatched_cancellations`].
+    pub unmatched_cancellation_ms: Option<i64>,
+}
+
+impl Latest {
+    pub(crate) fn of_change(old: Counts, new: Counts, now_ms: i64) -> Self {
+        Self {
+            dead_letter_ms: (new.dead_letters > old.dead_letters).then_some(now_ms),
+            loss_ms: (new.lost > old.lost).then_some(now_ms),
+            late_delivery_ms: (new.late_deliveries > old.late_deliveries).then_some(now_ms),
+            unmatched_cancellation_ms: (new.unmatched_cancellations > old.unmatched_cancellations).then_some(now_ms),
+        }
+    }
+
+    pub(crate) fn merge(self, other: Self) -> Self {
+        Self {
+            dead_letter_ms: self.dead_letter_ms.max(other.dead_letter_ms),
+            loss_ms: self.loss_ms.max(other.loss_ms),
+            late_delivery_ms: self.late_delivery_ms.max(other.late_delivery_ms),
+            unmatched_cancellation_ms: self.unmatched_cancellation_ms.max(other.unmatched_cancellation_ms),
         }
     }
 }
@@ -125,11 +170,23 @@ pub(crate) struct Checkpoint {
     /// Whether the owner has failed repeatedly, so that a process that stands by should try.
     #[serde(default)]
     pub(crate) is_failing: bool,
+    /// The records before this offset were first read with version 1.
+    #[serde(default)]
+    pub(crate) version_1_end: i64,
+    #[serde(default)]
+    pub(crate) latest: Latest,
 }
 
 impl Checkpoint {
+    /// A first checkpoint. It has version 1, because the process that will deliver may run an earlier release.
     pub(crate) fn new(rules: Rules, now_ms: i64) -> Self {
-        Self { version: VERSION, rules, updated_ms: now_ms, complete_ms: now_ms, ..Self::default() }
+        Self { version: 1, rules, updated_ms: now_ms, complete_ms: now_ms, ..Self::default() }
+    }
+
+    /// Applies the current version to the records that have not been read yet.
+    pub(crate) fn upgrade(&mut self) {
+        self.version_1_end = if self.version == 1 { self.read } else { self.version_1_end.min(self.read) };
+        self.version = VERSION;
     }
 
     pub(crate) fn decode(committed: Option<&OffsetAndMetadata>, names: &Names) -> Result<Self, Error> {
@@ -182,7 +239,11 @@ mod tests {
     #[test]
     fn version_1_is_stable() {
         let checkpoint = decode(9, VERSION_1).unwrap();
-        assert_eq!(checkpoint.encode().metadata, VERSION_1);
+        let mut upgraded = checkpoint.clone();
+        upgraded.upgrade();
+        let mut later = decode(20, &upgraded.encode().metadata).unwrap();
+        later.upgrade();
+        assert_eq!(later, Checkpoint { version: 2, version_1_end: 9, read: 20, ..checkpoint.clone() });
         let is_finished = |(due_ms, offset)| checkpoint.finished.contains(Slot { due_ms, offset });
         assert_eq!([(100, 4), (99, 8), (100, 5), (99, 9)].map(is_finished), [true, true, false, false]);
         assert_eq!(decode(2, VERSION_1).unwrap().start, 2);
@@ -191,7 +252,7 @@ mod tests {
     #[test]
     fn a_reset_offset_and_a_newer_version_are_errors() {
         assert!(matches!(decode(0, ""), Err(Error::NoCheckpoint(_))));
-        assert!(decode(0, r#"{"version":2}"#).unwrap_err().to_string().contains("newer release"));
+        assert!(decode(0, r#"{"version":3}"#).unwrap_err().to_string().contains("newer release"));
     }
 
     #[test]

@@ -3,17 +3,25 @@
 //! A checkpoint identifies delivered records by their due times. The result for a given record must therefore never
 //! change, unless the version of the checkpoint changes too.
 
+use ottla_protocol::header_value::number;
 use sha2::{Digest as _, Sha256};
 
 use crate::checkpoint::Rules;
+use crate::forwarding::{self, Applied, Header};
 use crate::times;
 
-const PREFIX: &[u8] = b"ottla-deliver-";
+/// A number that is further before its record is probably a duration, or a date such as `202612311225`.
+const MAX_PAST_MS: i64 = 365 * 86_400_000;
 /// Maximum number of bytes of a header that an error quotes.
 const MAX_QUOTED: usize = 64;
 
-/// A header's name and value.
-pub(crate) type Header<'a> = (&'a [u8], Option<&'a [u8]>);
+/// How the records of a partition are interpreted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Interpretation {
+    pub(crate) rules: Rules,
+    /// Records before this offset keep the meaning that they had with version 1 of the checkpoint.
+    pub(crate) version_1_end: i64,
+}
 
 /// A digest of a record's key and ID.
 pub(crate) type Id = [u8; 12];
@@ -33,32 +41,39 @@ impl Request {
     /// Interprets a record that was appended at `appended_ms`.
     pub(crate) fn of<'a>(
         key: Option<&[u8]>,
-        headers: impl Iterator<Item = Header<'a>>,
+        headers: impl Iterator<Item = Header<'a>> + Clone,
         appended_ms: i64,
-        rules: &Rules,
+        offset: i64,
+        how: &Interpretation,
     ) -> Self {
-        interpret(key, headers, appended_ms, rules).unwrap_or_else(Self::Invalid)
+        interpret(key, headers, appended_ms, &how.rules, offset < how.version_1_end).unwrap_or_else(Self::Invalid)
     }
 }
 
 fn interpret<'a>(
     key: Option<&[u8]>,
-    headers: impl Iterator<Item = Header<'a>>,
+    headers: impl Iterator<Item = Header<'a>> + Clone,
     appended_ms: i64,
     rules: &Rules,
+    is_version_1: bool,
 ) -> Result<Request, String> {
-    // The last header takes precedence: a worker that retries a record appends to the headers of the previous attempt.
-    let (mut delay_ms, mut id, mut cancel) = (rules.default_delay_ms.map(Ok), None, None);
+    let mut applied = if is_version_1 { Applied::default() } else { Applied::of(headers.clone()) };
+    let (mut delay_ms, mut previous_delay_ms, mut id, mut cancel) = (None, None, None, None);
     for (name, value) in headers {
-        let Some((_, suffix)) = name.split_at_checked(PREFIX.len()).filter(|(a, _)| a.eq_ignore_ascii_case(PREFIX))
-        else {
-            continue;
-        };
+        let Some(suffix) = forwarding::suffix(name) else { continue };
         let value = value.unwrap_or_default();
         let invalid = |expected| format!("Invalid {} `{}`: expected {expected}.", quote(name), quote(value));
-        if suffix.eq_ignore_ascii_case(b"at") {
+        if applied.take(suffix, value) {
+            // A worker that keeps headers in a map may have set the same delay again.
+            if suffix.eq_ignore_ascii_case(b"after") {
+                previous_delay_ms = times::duration_ms(value);
+            } else if suffix.eq_ignore_ascii_case(b"at") {
+                previous_delay_ms.get_or_insert(0);
+            }
+        } else if suffix.eq_ignore_ascii_case(b"at") {
             let delay = times::time_ms(value).map(|at| at.saturating_sub(appended_ms));
-            delay_ms = Some(delay.ok_or_else(|| invalid("Unix time after 2001, or a time with a UTC offset")));
+            let delay = delay.filter(|ms| is_version_1 || *ms >= -MAX_PAST_MS || number(value).is_none());
+            delay_ms = Some(delay.ok_or_else(|| invalid("Unix time at most a year ago, or a time with a UTC offset")));
         } else if suffix.eq_ignore_ascii_case(b"after") {
             delay_ms =
                 Some(times::duration_ms(value).ok_or_else(|| invalid("milliseconds, or a duration such as 30m")));
@@ -78,6 +93,7 @@ fn interpret<'a>(
             _ => digest(key, cancel).map(Request::Cancel),
         };
     }
+    let delay_ms = delay_ms.or(previous_delay_ms.max(rules.default_delay_ms).map(Ok));
     let delay_ms = delay_ms.ok_or("No ottla-deliver-at or ottla-deliver-after header, and no default delay.")??;
     if delay_ms > rules.max_delay_ms {
         return Err(format!("The delay exceeds the maximum of {} ms.", rules.max_delay_ms));
@@ -105,10 +121,51 @@ mod tests {
 
     const NOW: i64 = 1_767_225_600_000;
 
-    fn request(key: Option<&str>, headers: &str, default_delay_ms: Option<i64>) -> Request {
+    fn pairs(headers: &str) -> impl Iterator<Item = Header<'_>> + Clone {
         let pairs = headers.split(' ').filter_map(|header| header.split_once('='));
-        let pairs = pairs.map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
-        Request::of(key.map(str::as_bytes), pairs, NOW, &Rules { default_delay_ms, ..Rules::default() })
+        pairs.map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())))
+    }
+
+    fn request(key: Option<&str>, headers: &str, default_delay_ms: Option<i64>) -> Request {
+        let how = Interpretation { rules: Rules { default_delay_ms, ..Rules::default() }, version_1_end: 5 };
+        Request::of(key.map(str::as_bytes), pairs(headers), NOW, 5, &how)
+    }
+
+    /// The headers of a record after its delivery.
+    fn delivered(headers: &str) -> String {
+        format!("{headers} ottla-delivered={}", forwarding::header_value(pairs(headers)).unwrap())
+    }
+
+    #[test]
+    fn a_forwarded_record_has_its_new_delay_and_no_id_in_any_order_of_headers() {
+        for (old, new, default, delay) in [
+            ("ottla-deliver-at=1767225500000", "ottla-deliver-after=10m", None, 600_000),
+            ("ottla-deliver-at=1767225500000", "", Some(7), 7),
+            ("ottla-deliver-at=1767225500000", "", None, 0),
+            ("ottla-deliver-after=1h", "ottla-deliver-at=1767225600500", None, 500),
+            ("ottla-deliver-after=1s", "ottla-deliver-after=1s", Some(9000), 1000),
+            ("ottla-deliver-after=1s", "", Some(9000), 9000),
+            ("ottla-deliver-after=1s ottla-deliver-at=1767225500000", "", Some(7), 1000),
+        ] {
+            let headers = format!("{} {new}", delivered(&format!("ottla-deliver-id=x {old}")));
+            let mut headers: Vec<_> = headers.split(' ').collect();
+            for _ in 0..headers.len() {
+                headers.rotate_left(1);
+                let found = request(Some("k"), &headers.join(" "), default);
+                assert_eq!(found, Request::Deliver { due_ms: NOW + delay, id: None }, "{headers:?}");
+            }
+        }
+        let id = "ottla-deliver-id=x";
+        assert_eq!(request(Some("k"), &format!("{} {id}", delivered(id)), Some(1)), request(Some("k"), id, Some(1)));
+    }
+
+    #[test]
+    fn stored_records_keep_their_meaning() {
+        assert_eq!(delivered("ottla-deliver-id=x"), "ottla-deliver-id=x ottla-delivered=a25b1ac3");
+        let how = Interpretation { rules: Rules::default(), version_1_end: 5 };
+        let headers = format!("{} ottla-deliver-at=1209600000", delivered("ottla-deliver-id=x"));
+        let found = Request::of(Some(b"k"), pairs(&headers), NOW, 4, &how);
+        assert!(matches!(found, Request::Deliver { due_ms: NOW, id: Some(_) }), "{found:?}");
     }
 
     #[test]
@@ -142,6 +199,8 @@ mod tests {
         for (key, headers, expected) in [
             (None, "", "no default delay"),
             (None, "ottla-deliver-after=soon", "Invalid ottla-deliver-after `soon`"),
+            (None, "ottla-deliver-at=1209600000", "at most a year ago"),
+            (None, "ottla-deliver-at=202612311225", "at most a year ago"),
             (None, "ottla-deliver-in=1s", "Unknown header ottla-deliver-in"),
             (None, "ottla-deliver-at=1767225600000000", "exceeds the maximum"),
             (None, "ottla-deliver-after=1e300", "exceeds the maximum"),

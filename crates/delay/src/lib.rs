@@ -14,6 +14,7 @@
 
 mod checkpoint;
 mod error;
+pub mod forwarding;
 mod headers;
 pub mod manage;
 mod memory;
@@ -24,12 +25,13 @@ pub mod server;
 mod service;
 mod session;
 pub mod status;
+mod target;
 pub mod times;
 mod topics;
 mod waiting_log;
 mod worker;
 
-pub use checkpoint::{BROKER_OWNER, Counts, Rules};
+pub use checkpoint::{BROKER_OWNER, Counts, LATE_DELIVERY_MS, Latest, Rules};
 pub use error::Error;
 pub use service::Service;
 pub use topics::{Names, TOPICS_PROPERTY};

@@ -33,4 +33,10 @@ pub(crate) fn write(assignments: &[Arc<Assignment>], out: &mut Exposition) {
     write("ottla_delay_canceled_total", Counter, "Records canceled or replaced.", |c| c.counts.canceled as f64);
     write("ottla_delay_dead_letters_total", Counter, "Invalid or rejected records.", |c| c.counts.dead_letters as f64);
     write("ottla_delay_lost_total", Counter, "Upper bound of the records lost.", |c| c.counts.lost as f64);
+    write("ottla_delay_late_deliveries_total", Counter, "Records delivered more than 10 s late.", |c| {
+        c.counts.late_deliveries as f64
+    });
+    write("ottla_delay_unmatched_cancellations_total", Counter, "Cancellations without a waiting record.", |c| {
+        c.counts.unmatched_cancellations as f64
+    });
 }

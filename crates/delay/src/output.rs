@@ -7,17 +7,21 @@ use ottla_client::{
     Cluster, Compression, ConsumerGroupMetadata, Error, ErrorCode, Producer, ProducerConfig, ProducerRecord,
     TopicPartition,
 };
+use ottla_env::time;
 
 use crate::checkpoint::Checkpoint;
+use crate::forwarding;
 use crate::topics::Names;
 use crate::waiting_log::{Due, Record, Route};
 
 /// The producer splits a batch that exceeds the target's limit.
-const BATCH_BYTES: usize = 512 << 10;
+pub(crate) const BATCH_BYTES: usize = 512 << 10;
 /// Brokers close the connection of a request above 100 MiB by default, which would look like a temporary error.
 const MAX_RECORD_BYTES: usize = 64 << 20;
 /// How long a transaction of a crashed owner blocks `read_committed` consumers if no other process takes over.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
+/// Keeps the records of a transaction in as few batches as possible. A flush ends the wait.
+const LINGER: Duration = Duration::from_secs(1);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The transactional producer of one waiting partition.
@@ -40,7 +44,8 @@ impl Output {
         let config = ProducerConfig {
             transactional_id: Some(format!("{}-{}", names.group, partition.partition)),
             transaction_timeout: TRANSACTION_TIMEOUT,
-            delivery_timeout: client.request_timeout + Duration::from_secs(1),
+            delivery_timeout: client.request_timeout.max(client.default_api_timeout) + LINGER,
+            linger: LINGER,
             max_block: client.default_api_timeout,
             // Every client can read gzip.
             compression: if compresses { Compression::Gzip } else { Compression::None },
@@ -80,8 +85,12 @@ impl Output {
             }
         }
         self.producer.flush().await;
-        for due in records.iter().filter(|due| matches!(due.route, Route::Target)) {
-            self.send(&self.names.target, &due.record, due.released_ms, &[]).await?;
+        let now_ms = time::wall_clock_ms();
+        for Due { record, released_ms, .. } in records.iter().filter(|due| matches!(due.route, Route::Target)) {
+            let headers = record.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()));
+            let applied = forwarding::header_value(headers);
+            let added = applied.as_deref().map(|value| (forwarding::HEADER, value));
+            self.send(&self.names.target, record, now_ms.max(*released_ms), added.as_slice()).await?;
         }
         self.producer.commit_transaction().await
     }
@@ -101,6 +110,7 @@ impl Output {
     async fn send(&self, topic: &str, record: &Record, time_ms: i64, added: &[(&str, &str)]) -> Result<(), Error> {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         let own = record.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref()));
+        let own = own.filter(|(name, _)| topic != self.names.target || !name.eq_ignore_ascii_case(forwarding::HEADER));
         let headers: Vec<_> = own.chain(added.iter().map(|(name, value)| (*name, Some(value.as_bytes())))).collect();
         let (partition, count) = (self.partition.partition, self.partition_count(topic).await?);
         let partition = match key {

@@ -23,6 +23,9 @@ use crate::{metrics, worker};
 const MAX_THREADS: usize = 4;
 /// The connections of all workers may use this fraction of the file descriptors.
 const PART_OF_DESCRIPTORS: u64 = 8;
+/// Connections that are set aside for a partition with its own. It uses about five, and more while it starts; the
+/// remainder is for the partitions that share connections.
+const CONNECTIONS_PER_PARTITION: usize = 16;
 
 /// Delivers delayed records. It has no thread or connection before its first partition.
 #[derive(Debug)]
@@ -37,6 +40,8 @@ struct State {
     /// Separate threads, so that reading a long log does not delay a broker's requests.
     runtime: Option<Runtime>,
     workers: BTreeMap<(Names, i32), Worker>,
+    /// The client of the partitions for which the connection limit leaves none of their own.
+    shared: Option<Admin>,
     is_stopped: bool,
 }
 
@@ -44,6 +49,7 @@ struct State {
 struct Worker {
     assignment: Arc<Assignment>,
     task: JoinHandle<()>,
+    has_own_connections: bool,
 }
 
 impl Service {
@@ -58,7 +64,7 @@ impl Service {
     /// # Errors
     /// When the client properties are invalid, or threads cannot be started.
     pub fn assign(&self, client: &ClientConfig, partitions: &BTreeSet<(Names, i32)>) -> Result<(), Error> {
-        let State { runtime, workers, is_stopped } = &mut *self.state.lock();
+        let State { runtime, workers, shared, is_stopped } = &mut *self.state.lock();
         workers.retain(|key, Worker { assignment, .. }| {
             assignment.stopping.send_replace(!partitions.contains(key));
             partitions.contains(key)
@@ -71,9 +77,27 @@ impl Service {
                 Some(runtime) => runtime.workers(),
                 None => runtime.insert(start_threads()?).workers(),
             };
-            let sibling = workers.values().find(|worker| worker.assignment.names == *names);
+            let mut separate = workers.values().filter(|worker| worker.has_own_connections);
+            let limit = max_connections() / CONNECTIONS_PER_PARTITION;
+            let has_own_connections = separate.clone().count() < limit;
+            let admin = if has_own_connections {
+                match separate.find(|worker| worker.assignment.names == *names) {
+                    Some(sibling) => sibling.assignment.admin.clone(),
+                    None => Admin::with_cluster(connect(client)?),
+                }
+            } else if let Some(admin) = shared {
+                admin.clone()
+            } else {
+                tracing::warn!(
+                    event = "delay_connections_shared",
+                    partitions = partitions.len(),
+                    limit,
+                    "further waiting partitions share connections and are slower; raise the file descriptor limit"
+                );
+                shared.insert(Admin::with_cluster(connect(client)?.sharing_connections())).clone()
+            };
             let assignment = Arc::new(Assignment {
-                admin: sibling.map_or_else(|| connect(client), |worker| Ok(worker.assignment.admin.clone()))?,
+                admin,
                 names: names.clone(),
                 partition: TopicPartition::new(names.waiting.as_str(), *partition),
                 owner: self.owner.clone(),
@@ -82,7 +106,7 @@ impl Service {
                 report: Mutex::default(),
             });
             let task = threads.enter(|| task::spawn("delayed delivery", worker::run(Arc::clone(&assignment))));
-            workers.insert(key.clone(), Worker { assignment, task });
+            workers.insert(key.clone(), Worker { assignment, task, has_own_connections });
         }
         Ok(())
     }
@@ -118,23 +142,31 @@ impl Drop for Service {
     }
 }
 
+fn max_connections() -> usize {
+    usize::try_from(process::descriptor_limit() / PART_OF_DESCRIPTORS).unwrap_or(usize::MAX)
+}
+
 fn start_threads() -> Result<Runtime, Error> {
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get).min(MAX_THREADS);
-    let connections = usize::try_from(process::descriptor_limit() / PART_OF_DESCRIPTORS).unwrap_or(usize::MAX);
+    let connections = max_connections();
     let room = Room::new(BATCH_LIMIT.0, threads, BATCH_LIMIT.1);
     let share = Share::with_room("delay service", Limits { blocking: MAX_THREADS, connections, threads }, room);
     Runtime::with_share(threads, share).map_err(|error| Error::Invalid(format!("cannot start threads: {error}")))
 }
 
-/// Uses shorter timeouts than a client's defaults, because each wait makes records late.
-fn connect(client: &ClientConfig) -> Result<Admin, Error> {
+/// Uses shorter timeouts than a client's defaults, because each wait makes records late. A request to an
+/// unresponsive broker ends early enough for its operation to retry with the new leader or coordinator.
+fn connect(client: &ClientConfig) -> Result<Cluster, Error> {
     let mut client = client.clone();
-    for (name, value) in
-        [("retry.backoff.ms", "10"), ("request.timeout.ms", "10000"), ("default.api.timeout.ms", "10000")]
-    {
+    for (name, value) in [
+        ("retry.backoff.ms", "10"),
+        ("request.timeout.ms", "4000"),
+        ("socket.connection.setup.timeout.ms", "4000"),
+        ("default.api.timeout.ms", "10000"),
+    ] {
         if !client.explicit.contains(name) {
             client.set(name, value).map_err(ottla_client::Error::from)?;
         }
     }
-    Ok(Admin::with_cluster(Cluster::lazy(&client)?))
+    Ok(Cluster::lazy(&client)?)
 }

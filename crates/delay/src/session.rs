@@ -16,11 +16,13 @@ use ottla_env::time::{self, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::checkpoint::{Checkpoint, Counts, HEARTBEAT, Rules};
+use crate::checkpoint::{Checkpoint, Counts, HEARTBEAT, LATE_DELIVERY_MS, Latest, Rules};
 use crate::error::Error;
+use crate::headers::{Interpretation, Request};
 use crate::memory::Part;
 use crate::output::Output;
 use crate::schedule::{Arrival, Schedule};
+use crate::target::Limits;
 use crate::topics::{self, Names};
 use crate::waiting_log::{Due, Identity, Route, WaitingLog};
 
@@ -35,6 +37,7 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(300);
 const TRANSACTION_BYTES: (usize, usize) = (64 << 10, 4 << 20);
 /// Limit of an error message in a checkpoint or a dead letter. Offset metadata has 4096 bytes by default.
 const MAX_MESSAGE_CHARS: usize = 500;
+const MISSING_KEY: &str = "The target is compacted, and rejects a record without a key (INVALID_RECORD).";
 
 static LOSSES: LogLimit = LogLimit::new();
 
@@ -66,6 +69,13 @@ pub(crate) struct Retained {
     pub(crate) is_failing: bool,
 }
 
+/// A round that could not read to the end of the log because of an open transaction.
+#[derive(Debug, Clone, Copy)]
+struct Blocked {
+    end: i64,
+    began_ms: i64,
+}
+
 pub(crate) struct Session<'a> {
     assignment: &'a Assignment,
     retained: &'a mut Retained,
@@ -73,6 +83,14 @@ pub(crate) struct Session<'a> {
     output: Output,
     /// The last committed checkpoint, with what has been read since.
     checkpoint: Checkpoint,
+    /// The counts of the last committed checkpoint.
+    committed: Counts,
+    interpretation: Interpretation,
+    /// The oldest round whose end has not been reached. Records that were due since then may be unread.
+    blocked: Option<Blocked>,
+    limits: Limits,
+    /// When to read the target's properties again; `None` without the permission.
+    next_limits: Option<Instant>,
     warning: Option<String>,
     next_report: Option<Instant>,
     next_heartbeat: Instant,
@@ -87,6 +105,7 @@ impl<'a> Session<'a> {
         let log = WaitingLog::new(admin, partition.clone())?;
         let output = Output::take_over(admin.cluster(), names, partition.clone(), retained.compresses).await?;
         let mut checkpoint = load_checkpoint(assignment).await?;
+        let committed = checkpoint.counts;
         let (log_start, end) = (log.offset(OffsetSpec::Earliest).await?, log.offset(OffsetSpec::Latest).await?);
         if log_start > checkpoint.start {
             let lost = log_start.abs_diff(checkpoint.start);
@@ -104,10 +123,26 @@ impl<'a> Session<'a> {
                 "reading the waiting records");
         }
         (checkpoint.start, checkpoint.read) = (retained.schedule.start(), checkpoint.read.min(end));
+        checkpoint.upgrade();
+        let interpretation = Interpretation { rules: checkpoint.rules, version_1_end: checkpoint.version_1_end };
         checkpoint.owner.clone_from(&assignment.owner);
         let (next_heartbeat, next_trim, next_report) = (Instant::now() + HEARTBEAT, Instant::now(), None);
-        let mut session =
-            Self { assignment, retained, log, output, checkpoint, warning, next_report, next_heartbeat, next_trim };
+        let mut session = Self {
+            assignment,
+            retained,
+            log,
+            output,
+            checkpoint,
+            committed,
+            interpretation,
+            blocked: None,
+            limits: Limits::default(),
+            next_limits: Some(Instant::now()),
+            warning,
+            next_report,
+            next_heartbeat,
+            next_trim,
+        };
         session.commit(&[]).await?;
         Ok(session)
     }
@@ -116,12 +151,14 @@ impl<'a> Session<'a> {
     pub(crate) async fn run(mut self) -> Result<(), Error> {
         while !self.is_stopping() {
             let (began, now_ms) = (Instant::now(), time::wall_clock_ms());
-            let has_read = self.catch_up().await?;
+            let end = self.log.offset(OffsetSpec::Latest).await?;
+            let has_read = self.catch_up(end).await?;
+            let complete_ms = self.read_through_ms(Blocked { end, began_ms: now_ms });
             self.deliver_due(now_ms).await?;
             if self.is_stopping() || self.retained.schedule.rewind_if_exhausted(now_ms, &mut self.checkpoint.finished) {
                 continue;
             }
-            (self.checkpoint.complete_ms, self.retained.is_failing) = (now_ms, false);
+            (self.checkpoint.complete_ms, self.retained.is_failing) = (complete_ms, false);
             if self.retained.failure.take().is_some() || has_read {
                 self.next_report.get_or_insert(began + REPORT_INTERVAL);
             }
@@ -134,14 +171,30 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
+    /// Returns a time before which all appended records have been read.
+    fn read_through_ms(&mut self, round: Blocked) -> i64 {
+        let position = self.retained.schedule.position;
+        let reached = self.blocked.take_if(|blocked| position >= blocked.end);
+        if position >= round.end {
+            return round.began_ms;
+        }
+        self.blocked.get_or_insert(round);
+        reached.map_or(self.checkpoint.complete_ms, |reached| reached.began_ms)
+    }
+
+    fn open_transaction(&self) -> String {
+        let (partition, offset) = (&self.assignment.partition, self.retained.schedule.position);
+        format!("waiting for an open transaction in {partition} at offset {offset}")
+    }
+
     fn is_stopping(&self) -> bool {
         *self.assignment.stopping.borrow()
     }
 
     /// Reads up to the high watermark, or up to an open transaction if no cancellation can be hidden behind it.
     /// Returns whether there was anything to read.
-    async fn catch_up(&mut self) -> Result<bool, Error> {
-        let (first, end) = (self.retained.schedule.position, self.log.offset(OffsetSpec::Latest).await?);
+    async fn catch_up(&mut self, end: i64) -> Result<bool, Error> {
+        let first = self.retained.schedule.position;
         if end < first {
             return Err(Error::LogChanged);
         }
@@ -159,9 +212,7 @@ impl<'a> Session<'a> {
             } else if !self.retained.schedule.is_cancelable() {
                 return Ok(position > first);
             } else if advanced.elapsed() > HEARTBEAT {
-                let partition = &self.assignment.partition;
-                self.retained.failure =
-                    Some(format!("waiting for an open transaction in {partition} at offset {position}"));
+                self.retained.failure = Some(self.open_transaction());
             }
             self.maintain().await?;
         }
@@ -169,14 +220,20 @@ impl<'a> Session<'a> {
 
     /// Adds the records of one fetch to the schedule.
     async fn read(&mut self, end: i64, max_bytes: usize) -> Result<(), Error> {
-        let Checkpoint { read, rules, finished, counts, .. } = &mut self.checkpoint;
+        let Checkpoint { read, finished, counts, .. } = &mut self.checkpoint;
         let (position, schedule) = (self.retained.schedule.position, &mut self.retained.schedule);
         let apply = |arrival: Arrival| {
-            if arrival.offset >= schedule.position && schedule.apply(&arrival, finished, max_bytes) {
-                counts.canceled = counts.canceled.saturating_add(u64::from(arrival.offset >= *read));
+            if arrival.offset < schedule.position {
+                return;
+            }
+            let is_new = u64::from(arrival.offset >= *read);
+            if schedule.apply(&arrival, finished, max_bytes) {
+                counts.canceled = counts.canceled.saturating_add(is_new);
+            } else if matches!(arrival.request, Request::Cancel(_)) && schedule.overflow() == 0 {
+                counts.unmatched_cancellations = counts.unmatched_cancellations.saturating_add(is_new);
             }
         };
-        let next = match self.log.scan(position..end, rules, apply).await {
+        let next = match self.log.scan(position..end, &self.interpretation, apply).await {
             Err(Error::OversizedBatch) => {
                 let next = self.log.batch_end(position).await?.ok_or(Error::OversizedBatch)?;
                 if position >= *read {
@@ -203,8 +260,28 @@ impl<'a> Session<'a> {
             if slots.is_empty() {
                 break;
             }
-            let mut records = self.log.load(&slots, &self.checkpoint.rules, clock_ms).await?;
+            let mut records = self.log.load(&slots, &self.interpretation, clock_ms).await?;
+            self.check_limits(&mut records).await?;
             self.deliver(&mut records).await?;
+        }
+        Ok(())
+    }
+
+    /// Updates the target's limits, and diverts the records that it is certain to reject.
+    async fn check_limits(&mut self, records: &mut [Due]) -> Result<(), Error> {
+        let lacks_key = |due: &Due| matches!(due.route, Route::Target) && due.record.key.is_none();
+        // An outdated cleanup policy must not cause a dead letter.
+        let would_divert = self.limits.requires_key && records.iter().any(lacks_key);
+        if self.next_limits.is_some_and(|at| would_divert || Instant::now() >= at) {
+            let Assignment { admin, names, .. } = self.assignment;
+            (self.limits, self.next_limits) = match topics::properties(admin, &names.target).await {
+                Ok(properties) => (Limits::of(&properties), Some(Instant::now() + HEARTBEAT)),
+                Err(Error::Client(error)) if error.is_unsupported_or_denied() => (Limits::default(), None),
+                Err(error) => return Err(error),
+            };
+        }
+        for due in records.iter_mut().filter(|due| self.limits.requires_key && lacks_key(due)) {
+            due.route = Route::DeadLetter(MISSING_KEY.to_owned());
         }
         Ok(())
     }
@@ -213,17 +290,18 @@ impl<'a> Session<'a> {
     async fn deliver(&mut self, mut records: &mut [Due]) -> Result<(), Error> {
         let mut count = records.len();
         while !records.is_empty() && !self.is_stopping() {
-            count = count.min(records.len());
-            let attempt = records.split_at_mut(count).0;
+            let size = |due: &Due| if matches!(due.route, Route::Target) { due.size } else { 0 };
+            let len = self.limits.transaction_len(records.iter().take(count).map(size));
+            let attempt = records.split_at_mut(len).0;
             match (self.commit(attempt).await?, attempt) {
-                (None, _) => (records, count) = (records.split_at_mut(count).1, count * 2),
+                (None, _) => (records, count) = (records.split_at_mut(len).1, count.saturating_mul(2)),
                 (Some(rejection), _)
                     if rejection.code() == Some(ErrorCode::MessageTooLarge) && !self.retained.compresses =>
                 {
                     return Err(Error::CompressionRequired);
                 }
                 (Some(rejection), [only]) => only.route = after_rejection(&only.route, &rejection),
-                (Some(_), _) => count /= 2,
+                (Some(_), _) => count = len / 2,
             }
             self.maintain().await?;
         }
@@ -247,6 +325,7 @@ impl<'a> Session<'a> {
             }
         }
         *self.assignment.report.lock() = Some(checkpoint.clone());
+        self.committed = checkpoint.counts;
         (self.checkpoint, self.next_report) = (checkpoint, None);
         Ok(None)
     }
@@ -254,26 +333,35 @@ impl<'a> Session<'a> {
     /// The state after the first records of the schedule have been written.
     fn checkpoint_after(&self, records: &[Due]) -> Checkpoint {
         let (mut next, schedule) = (self.checkpoint.clone(), &self.retained.schedule);
-        let mut added = Counts::default();
+        let (mut added, now_ms) = (Counts::default(), time::wall_clock_ms());
         for due in records {
             match due.route {
-                Route::Target => added.delivered += 1,
+                Route::Target => {
+                    added.delivered += 1;
+                    added.late_deliveries += u64::from(now_ms.saturating_sub(due.slot.due_ms) > LATE_DELIVERY_MS);
+                }
                 Route::DeadLetter(_) | Route::Reference(_) => added.dead_letters += 1,
                 Route::Lost(_) => added.lost += 1,
             }
         }
         if let Some(last) = records.last() {
             next.finished.add(schedule.position, last.slot);
-            next.complete_ms = next.complete_ms.max(last.slot.due_ms);
+            if self.blocked.is_none() {
+                next.complete_ms = next.complete_ms.max(last.slot.due_ms);
+            }
         }
         // While the schedule is being rebuilt, the previous numbers are more accurate.
         if schedule.position >= next.read {
             (next.waiting, next.overflow) = (schedule.waiting() - records.len() as u64, schedule.overflow());
             (next.read, next.next_due_ms) = (schedule.position, schedule.next_due_ms(records.len()));
         }
-        next.problem = self.retained.failure.as_deref().or(self.warning.as_deref()).map(shorten);
+        let blocked = self.blocked.filter(|blocked| now_ms - blocked.began_ms > HEARTBEAT.as_millis() as i64);
+        let transaction = blocked.map(|_| self.open_transaction());
+        next.problem =
+            self.retained.failure.as_deref().or(transaction.as_deref()).or(self.warning.as_deref()).map(shorten);
         next.is_failing = self.retained.is_failing && records.is_empty();
-        (next.counts, next.updated_ms) = (next.counts.plus(added), time::wall_clock_ms());
+        (next.counts, next.updated_ms) = (next.counts.plus(added), now_ms);
+        next.latest = next.latest.merge(Latest::of_change(self.committed, next.counts, now_ms));
         next
     }
 

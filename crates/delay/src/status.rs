@@ -8,7 +8,7 @@ use ottla_client::{Admin, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
 
-use crate::checkpoint::{BROKER_OWNER, Checkpoint, Counts, OWNER_TIMEOUT, Rules};
+use crate::checkpoint::{BROKER_OWNER, Checkpoint, Counts, Latest, OWNER_TIMEOUT, Rules};
 use crate::error::Error;
 use crate::topics::{self, Names};
 
@@ -18,7 +18,7 @@ const NO_OWNER: &str =
     "no process is delivering: run `ottla delay resume` or `ottla delay server`, or check the server's log";
 
 /// The state of delayed delivery to one target.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Status {
     /// The target.
@@ -42,7 +42,7 @@ pub struct Status {
 }
 
 /// The state of one waiting partition.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[non_exhaustive]
 pub struct Partition {
     /// Partition number.
@@ -71,6 +71,8 @@ pub struct Progress {
     /// Records that no longer wait.
     #[serde(flatten)]
     pub counts: Counts,
+    /// When problems last occurred.
+    pub latest: Latest,
 }
 
 impl Progress {
@@ -82,6 +84,7 @@ impl Progress {
             next_due_ms: self.next_due_ms.into_iter().chain(other.next_due_ms).min(),
             late_ms: self.late_ms.max(other.late_ms),
             counts: self.counts.plus(other.counts),
+            latest: self.latest.merge(other.latest),
         }
     }
 }
@@ -137,6 +140,11 @@ async fn read(admin: &Admin, names: &Names, waiting: &TopicView) -> Result<Statu
         problems.retain(|problem| problem != NO_OWNER);
         problems.insert(0, format!("delivery is paused: run `ottla delay resume {}`", names.target));
         partitions.iter_mut().for_each(|partition| partition.owner = None);
+    } else if paused == Some(false)
+        && let Some(problem) = problems.iter_mut().find(|problem| *problem == NO_OWNER)
+    {
+        "delivery is enabled, but has stopped: see delay_failed in the log of the partition's leader"
+            .clone_into(problem);
     }
     problems.extend(target_problem(admin, names, partitions.len()).await);
     Ok(Status {
@@ -158,8 +166,19 @@ fn assess(
     now_ms: i64,
 ) -> (Partition, Option<String>) {
     let unreadable = checkpoint.as_ref().err().map(Error::to_string);
-    let Checkpoint { read, owner, updated_ms, complete_ms, waiting, overflow, next_due_ms, counts, problem, .. } =
-        checkpoint.unwrap_or_default();
+    let Checkpoint {
+        read,
+        owner,
+        updated_ms,
+        complete_ms,
+        waiting,
+        overflow,
+        next_due_ms,
+        counts,
+        latest,
+        problem,
+        ..
+    } = checkpoint.unwrap_or_default();
     let is_current = now_ms.saturating_sub(updated_ms) < OWNER_TIMEOUT.as_millis() as i64;
     let late_ms = match is_current {
         true => updated_ms.saturating_sub(complete_ms),
@@ -172,7 +191,7 @@ fn assess(
     };
     let unread = end.map_or(0, |end| end.saturating_sub(read).max(0).unsigned_abs());
     let late_ms = if late_ms < LATE_MS || (waiting, unread) == (0, 0) { 0 } else { late_ms };
-    let progress = Progress { waiting, overflow, unread, next_due_ms, late_ms, counts };
+    let progress = Progress { waiting, overflow, unread, next_due_ms, late_ms, counts, latest };
     let owner = Some(owner).filter(|owner| is_current && !owner.is_empty());
     (Partition { partition, owner, progress }, unreadable.or(problem))
 }

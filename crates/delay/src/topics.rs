@@ -15,7 +15,7 @@ pub const TOPICS_PROPERTY: &str = "ottla.delay.topics";
 const WAITING_SUFFIX: &str = ".later";
 const GROUP_PREFIX: &str = "ottla-delay-";
 const MAX_NAME_LENGTH: usize = 249;
-const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+pub(crate) const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const DURABILITY: [&str; 4] = ["min.insync.replicas", "flush.messages", "flush.ms", "unclean.leader.election.enable"];
 /// Space in a dead letter for the headers with its origin and reason.
 const DEAD_LETTER_OVERHEAD: i32 = 4096;

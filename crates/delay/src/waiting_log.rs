@@ -9,9 +9,9 @@ use ottla_client::{Admin, RangeReader, RecordView, TopicPartition, Uuid};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use ottla_protocol::record_batch::BatchHeader;
 
-use crate::checkpoint::{Rules, Slot};
+use crate::checkpoint::Slot;
 use crate::error::Error;
-use crate::headers::Request;
+use crate::headers::{Interpretation, Request};
 use crate::schedule::Arrival;
 
 /// The size limit of a decompressed batch, and its name in the client's error. All owners must skip the same batches.
@@ -48,8 +48,9 @@ pub(crate) struct Due {
     pub(crate) slot: Slot,
     pub(crate) record: Record,
     pub(crate) route: Route,
-    /// When the record was found to be due, which becomes its timestamp. Retention could delete a record with the
-    /// original timestamp at once, and a later reading of a clock that was set back could precede the due time.
+    /// Upper bound of the record's size in a batch.
+    pub(crate) size: usize,
+    /// When the record was found to be due. Its timestamp is never earlier, even if the clock is set back.
     pub(crate) released_ms: i64,
 }
 
@@ -95,14 +96,19 @@ impl WaitingLog {
     pub(crate) async fn scan(
         &self,
         range: Range<i64>,
-        rules: &Rules,
+        how: &Interpretation,
         mut visit: impl FnMut(Arrival) + Send,
     ) -> Result<i64, Error> {
-        self.fetch(range, FETCH_BYTES, |record| visit(arrival(record, rules))).await
+        self.fetch(range, FETCH_BYTES, |record| visit(arrival(record, how))).await
     }
 
     /// Reads the records in these slots, whose sizes are given, and returns them in the same order.
-    pub(crate) async fn load(&self, slots: &[(Slot, u32)], rules: &Rules, now_ms: i64) -> Result<Vec<Due>, Error> {
+    pub(crate) async fn load(
+        &self,
+        slots: &[(Slot, u32)],
+        how: &Interpretation,
+        now_ms: i64,
+    ) -> Result<Vec<Due>, Error> {
         let mut offsets: Vec<i64> = slots.iter().map(|(slot, _)| slot.offset).collect();
         offsets.sort_unstable();
         let mean_size = slots.iter().map(|(_, size)| i64::from(*size)).sum::<i64>() / slots.len().max(1) as i64;
@@ -113,7 +119,7 @@ impl WaitingLog {
             let keep = |record: &RecordView<'_>| {
                 while wanted.next_if(|offset| **offset < record.offset).is_some() {}
                 if wanted.peek() == Some(&&record.offset) {
-                    found.insert(record.offset, (arrival(record, rules), copy(record)));
+                    found.insert(record.offset, (arrival(record, how), copy(record)));
                 }
             };
             let next = self.fetch(range, bytes, keep).await?;
@@ -195,12 +201,12 @@ fn next_range(offsets: &[i64], record_bytes: i64) -> Option<Range<i64>> {
     Some(first..last + 1)
 }
 
-fn arrival(record: &RecordView<'_>, rules: &Rules) -> Arrival {
+fn arrival(record: &RecordView<'_>, how: &Interpretation) -> Arrival {
     let RecordView { offset, timestamp_ms: appended_ms, key, value, headers } = *record;
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
     let of_headers: usize = headers.map(|(name, value)| OVERHEAD + name.len() + length(value)).sum();
     let size = u32::try_from(OVERHEAD + length(key) + length(value) + of_headers).unwrap_or(u32::MAX);
-    Arrival { offset, appended_ms, size, request: Request::of(key, headers, appended_ms, rules) }
+    Arrival { offset, appended_ms, size, request: Request::of(key, headers, appended_ms, offset, how) }
 }
 
 fn copy(record: &RecordView<'_>) -> Record {
@@ -212,11 +218,14 @@ fn copy(record: &RecordView<'_>) -> Record {
 fn due(slot: Slot, found: Option<(Arrival, Record)>, released_ms: i64) -> Result<Due, Error> {
     let Some((arrival, record)) = found else {
         let route = Route::Lost("The waiting topic no longer contains the record.".to_owned());
-        return Ok(Due { slot, released_ms, record: Record::default(), route });
+        return Ok(Due { slot, size: 0, released_ms, record: Record::default(), route });
     };
+    let size = arrival.size as usize;
     match (arrival.slot() == slot, arrival.request) {
-        (true, Request::Deliver { .. }) => Ok(Due { slot, released_ms, record, route: Route::Target }),
-        (true, Request::Invalid(reason)) => Ok(Due { slot, released_ms, record, route: Route::DeadLetter(reason) }),
+        (true, Request::Deliver { .. }) => Ok(Due { slot, size, released_ms, record, route: Route::Target }),
+        (true, Request::Invalid(reason)) => {
+            Ok(Due { slot, size, released_ms, record, route: Route::DeadLetter(reason) })
+        }
         _ => Err(Error::LogChanged),
     }
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::backoff::Backoff;
-use ottla_env::random;
 use ottla_env::time::{self, Instant};
+use ottla_env::{random, task};
 
 use crate::checkpoint::{Checkpoint, HEARTBEAT, OWNER_TIMEOUT, Rules};
 use crate::error::Error;
@@ -24,7 +24,29 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until the assignment ends.
 pub(crate) async fn run(assignment: Arc<Assignment>) {
-    let mut work = pin!(work(&assignment));
+    supervise(&assignment, |failure| work_until_stopped(Arc::clone(&assignment), failure)).await;
+}
+
+/// Restarts the work after a panic, and passes it the message. It recovers from the checkpoint, as after a crash.
+async fn supervise<F>(assignment: &Assignment, mut start: impl FnMut(Option<String>) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let (mut failure, mut backoff) = (None, Backoff::new(MIN_BACKOFF, OWNER_TIMEOUT));
+    while let Err(error @ task::JoinError::Panicked(..)) = task::spawn("delay worker", start(failure)).await {
+        tracing::error!(event = "delay_failed", partition = %assignment.partition, %error,
+            "restarting delayed delivery after a panic");
+        failure = Some(error.to_string());
+        let unknown = || Checkpoint::new(Rules::default(), time::wall_clock_ms());
+        assignment.report.lock().get_or_insert_with(unknown).problem.clone_from(&failure);
+        if time::timeout(backoff.next(random::next_u64()), stopping(assignment)).await.is_ok() {
+            return;
+        }
+    }
+}
+
+async fn work_until_stopped(assignment: Arc<Assignment>, failure: Option<String>) {
+    let mut work = pin!(work(&assignment, failure));
     tokio::select! {
         biased;
         () = &mut work => {}
@@ -37,8 +59,9 @@ async fn stopping(assignment: &Assignment) {
     let _ = assignment.stopping.subscribe().wait_for(|is_stopping| *is_stopping).await;
 }
 
-async fn work(assignment: &Assignment) {
+async fn work(assignment: &Assignment, failure: Option<String>) {
     let (mut retained, mut backoff) = (Retained::default(), Backoff::new(MIN_BACKOFF, HEARTBEAT));
+    retained.failure = failure;
     let (partition, mut has_owned) = (&assignment.partition, false);
     loop {
         // The lag grows from here if no session opens.
@@ -120,4 +143,33 @@ async fn foreign_checkpoint(assignment: &Assignment) -> Option<Checkpoint> {
     let offsets = assignment.admin.group_offsets(&assignment.names.group).await.ok()?;
     let checkpoint = Checkpoint::decode(offsets.get(&assignment.partition), &assignment.names).ok()?;
     (!checkpoint.owner.is_empty() && checkpoint.owner != assignment.owner).then_some(checkpoint)
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_client::{Admin, ClientConfig, Cluster, TopicPartition};
+
+    use super::*;
+    use crate::memory::Memory;
+    use crate::topics::Names;
+
+    #[test]
+    fn a_panic_is_reported_and_the_work_restarts() {
+        let assignment = Assignment {
+            admin: Admin::with_cluster(Cluster::lazy(&ClientConfig::default()).unwrap()),
+            names: Names::of("orders").unwrap(),
+            partition: TopicPartition::new("orders.later", 0),
+            owner: String::new(),
+            memory: Memory::new(1024).part(),
+            stopping: tokio::sync::watch::Sender::new(false),
+            report: parking_lot::Mutex::default(),
+        };
+        let mut starts = 0;
+        task::Runtime::new(1).unwrap().block_on(supervise(&assignment, |failure| {
+            starts += 1;
+            async move { assert!(failure.is_some(), "a bug") }
+        }));
+        assert_eq!(starts, 2);
+        assert!(assignment.report.into_inner().unwrap().problem.unwrap().contains("a bug"));
+    }
 }

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use ottla_delay::Names;
 use ottla_delay::server::{Config, Server};
 use ottla_delay::status::{self, Progress, Status};
+use ottla_delay::{LATE_DELIVERY_MS, Names};
 use ottla_tools::date_time::Utc;
 
 use super::connect::ConnectArgs;
@@ -138,6 +138,14 @@ pub(super) fn sentences(status: &Status) -> Vec<String> {
         (
             total.counts.dead_letters > 0,
             format!("Dead letters: {}; `ottla redrive {dead_letter_topic}` shows why.", total.counts.dead_letters),
+        ),
+        (
+            total.counts.late_deliveries > 0,
+            format!("Delivered more than {} late: {}.", duration(LATE_DELIVERY_MS), total.counts.late_deliveries),
+        ),
+        (
+            total.counts.unmatched_cancellations > 0,
+            format!("Cancellations that found no waiting record: {}.", total.counts.unmatched_cancellations),
         ),
         (total.counts.lost > 0, format!("Lost: up to {}; see delayed_records_lost in the log.", total.counts.lost)),
     ];

@@ -52,6 +52,12 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<ExitCode> {
         for outcome in admin.create_partitions(&BTreeMap::from([(args.topic.clone(), total)])).await?.into_values() {
             outcome?;
         }
+        if ottla_delay::Names::of_waiting(&args.topic).is_some() {
+            crate::output::note(
+                "warning: keys now map to other partitions, so a cancellation or replacement of a record that is \
+                 already waiting has no effect unless it specifies that record's partition",
+            );
+        }
     }
     let altered = Altered {
         name: &args.topic,
