@@ -10,18 +10,19 @@ mod originals;
 mod origins;
 mod tally;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyper::StatusCode;
-use letter::{Letter, own_headers};
+use letter::{Letter, has_content, own_headers, resembles_marker};
 use originals::Originals;
 use origins::Origins;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{
-    Admin, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, OffsetAndMetadata, Producer,
-    ProducerConfig, ProducerRecord, TopicPartition,
+    Admin, Compression, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, OffsetAndMetadata,
+    Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
 };
+use ottla_delay::forwarding;
 use ottla_env::time::Instant;
 use ottla_protocol::share_status::{EXPIRED_MESSAGE, EXPIRES_AT_HEADER};
 
@@ -34,6 +35,8 @@ use crate::report;
 const POLL: Duration = Duration::from_millis(200);
 /// Time without a record after which the redrive fails: a partition has no leader, or a transaction is open.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Limit of an uncompressed record. Brokers apply the limit of a topic to the compressed size.
+const MAX_RECORD_BYTES: usize = 64 << 20;
 
 /// Which dead letters are written back, and where.
 #[derive(Debug, Clone, Default)]
@@ -67,10 +70,18 @@ pub struct Clients {
 }
 
 impl Clients {
+    /// The producer's defaults. A record may fit its topic only when compressed, and every client can read gzip.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn default_producer() -> ProducerConfig {
+        let (max_request_size, buffer_memory) = (MAX_RECORD_BYTES, MAX_RECORD_BYTES);
+        ProducerConfig { compression: Compression::Gzip, max_request_size, buffer_memory, ..ProducerConfig::default() }
+    }
+
     /// Clients with the connection of an [`Admin`].
     #[must_use]
     pub fn of(admin: &Admin) -> Self {
-        let (mut producer, mut consumer) = (ProducerConfig::default(), ConsumerConfig::default());
+        let (mut producer, mut consumer) = (Self::default_producer(), ConsumerConfig::default());
         producer.client.clone_from(admin.cluster().config());
         consumer.client.clone_from(admin.cluster().config());
         Self { admin: admin.clone(), producer, consumer }
@@ -134,7 +145,7 @@ impl Redrive {
         Ok(outcome)
     }
 
-    /// Writes the records. `note` gets a sentence for each letter whose original record was deleted.
+    /// Writes the records. `note` gets a sentence for each letter whose original record is unavailable.
     ///
     /// # Errors
     /// When records cannot be read or written. The group has committed the offsets of the letters that were written
@@ -153,16 +164,17 @@ impl Redrive {
             note(&format!("group {} has no offsets: starting at the earliest record", self.group()));
         }
         let origins = Origins::of(&clients.admin, &self.topic, self.origin.is_some()).await;
-        let mut originals = Originals::new(&clients.consumer, clients.admin.cluster())?;
+        let mut originals = Originals::new(&clients.admin, letters.topic_id);
         let (mut outcome, began) = (Redriven::default(), Instant::now());
         while let Some(records) = letters.next().await? {
             let failed =
                 |fault: Fault| fault.after(&format!("{} records written before this error", outcome.tally.total()));
-            let found = self.find(&records, &origins, &mut originals, note).await.map_err(failed)?;
-            outcome.left_out += records.len() - found.len();
+            let (found, unavailable) = self.find(&records, &origins, &mut originals, note).await.map_err(failed)?;
+            outcome.left_out += records.len() - found.len() - unavailable;
             let (passed, group) = (letters.passed(&records), letters.consumer.group_metadata()?);
-            let written = self.write(&found, &passed, &producer, &group).await;
+            let written = self.write(&clients.admin, &found, &passed, &producer, &group).await;
             written.map_err(failed)?;
+            outcome.tally.unavailable += unavailable;
             found.iter().for_each(|(letter, _)| outcome.tally.add(letter));
             if self.is_over(began) {
                 outcome.is_cut_short = true;
@@ -172,15 +184,15 @@ impl Redrive {
         Ok(outcome)
     }
 
-    /// The wanted letters, each with the record to write.
+    /// The wanted letters, each with the record to write, and the number of those that have none.
     async fn find(
         &self,
         records: &[ConsumerRecord],
         origins: &Origins<'_>,
         originals: &mut Originals,
         note: &mut (dyn FnMut(&str) + Send),
-    ) -> Result<Vec<(Letter, ConsumerRecord)>, Fault> {
-        let mut found = Vec::new();
+    ) -> Result<(Vec<(Letter, ConsumerRecord)>, usize), Fault> {
+        let (mut wanted, mut offsets) = (Vec::new(), BTreeMap::<_, BTreeSet<_>>::new());
         for record in records {
             let letter = Letter::read(record);
             if !self.is_wanted(&letter) {
@@ -190,43 +202,60 @@ impl Redrive {
                 note(&format!("{}: a cancellation of a delayed record is not sent again", place(record)));
                 continue;
             }
-            let is_copy = record.key.is_some() || record.value.is_some();
-            if let Some((partition, _)) = &letter.origin {
-                let is_waiting = ottla_delay::Names::of_waiting(&partition.topic).is_some();
-                let reads_origin = if is_waiting { !is_copy } else { letter.is_from_share_group };
-                if reads_origin || self.to.is_none() {
-                    origins.check(&partition.topic)?;
-                }
+            if let Some((partition, offset)) = letter.reference(record) {
+                origins.check(&partition.topic)?;
+                offsets.entry(partition.clone()).or_default().insert(*offset);
+            } else if let (Some((partition, _)), None) = (&letter.origin, &self.to) {
+                origins.check(&partition.topic)?;
             }
-            let original = match &letter.origin {
-                // The dead letters of a waiting topic outlive it, so the offset may be that of a recreated topic.
-                Some((partition, offset)) if ottla_delay::Names::of_waiting(&partition.topic).is_some() => {
-                    let original = if is_copy { None } else { originals.read(partition, *offset).await? };
-                    original.filter(|original| original.timestamp_ms <= record.timestamp_ms)
+            wanted.push((letter, record));
+        }
+        originals.load(offsets).await?;
+        let (mut found, mut unavailable) = (Vec::new(), 0);
+        for (letter, record) in wanted {
+            match letter.reference(record).map_or(Ok(record), |_| originals.get(&letter, record)) {
+                Ok(original) => found.push((letter, original.clone())),
+                Err(_) if letter.source_log.is_none() && resembles_marker(record) => {
+                    note(&format!("{}: not sent, because it is a transaction marker", place(record)));
                 }
-                Some((partition, offset)) if letter.is_from_share_group => originals.read(partition, *offset).await?,
-                _ => Some(record.clone()),
-            };
-            match original.or_else(|| is_copy.then(|| record.clone())) {
-                Some(original) => found.push((letter, original)),
-                None => note(&format!("{}: the record has been deleted from the source topic", place(record))),
+                Err(reason) if has_content(record) => {
+                    note(&format!("{}: sending the copy in the dead letter, because {reason}", place(record)));
+                    found.push((letter, record.clone()));
+                }
+                Err(reason) => {
+                    note(&format!("{}: not sent, because {reason}", place(record)));
+                    unavailable += 1;
+                }
             }
         }
-        Ok(found)
+        Ok((found, unavailable))
     }
 
     /// Writes records and the offsets of the group in one transaction.
     async fn write(
         &self,
+        admin: &Admin,
         found: &[(Letter, ConsumerRecord)],
         passed: &BTreeMap<TopicPartition, OffsetAndMetadata>,
         producer: &Producer,
         group: &ConsumerGroupMetadata,
     ) -> Result<(), Fault> {
+        let mut topics = BTreeMap::new();
+        for (letter, _) in found {
+            if let (Some((TopicPartition { topic, .. }, _)), None) = (&letter.origin, &self.to)
+                && !topics.contains_key(topic)
+            {
+                topics.insert(topic.clone(), originals::describe(admin, topic).await?);
+            }
+        }
         producer.begin_transaction()?;
         let sent = async {
             for (letter, record) in found {
-                self.send(letter, record, producer).await?;
+                // A recreated topic may have fewer partitions.
+                let partition = letter.origin.as_ref().and_then(|(origin, _)| {
+                    Some(topics.get(&origin.topic)?.as_ref()?.partition(origin.partition)?.partition)
+                });
+                self.send(letter, record, partition, producer).await?;
             }
             Ok::<_, Fault>(producer.send_offsets_to_transaction(passed, group).await?)
         };
@@ -246,7 +275,13 @@ impl Redrive {
         }
     }
 
-    async fn send(&self, letter: &Letter, record: &ConsumerRecord, producer: &Producer) -> Result<(), Fault> {
+    async fn send(
+        &self,
+        letter: &Letter,
+        record: &ConsumerRecord,
+        partition: Option<i32>,
+        producer: &Producer,
+    ) -> Result<(), Fault> {
         let origin = letter.origin.as_ref().map(|(tp, _)| tp).filter(|_| self.to.is_none());
         let unknown = || format!("{} has no source topic in its headers: specify a topic with --to", place(record));
         let topic = self.to.as_deref().or(origin.map(|tp| &*tp.topic)).ok_or_else(|| Fault::invalid(unknown()))?;
@@ -262,10 +297,16 @@ impl Redrive {
         // With its ID, an old record would replace a newer one that is waiting.
         let waits = ottla_delay::Names::of_waiting(topic).is_some();
         headers.retain(|(name, _)| !waits || !name.eq_ignore_ascii_case("ottla-deliver-id"));
+        if letter.is_from_waiting_topic() && !waits {
+            let applied =
+                forwarding::header_value(headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref())));
+            headers.retain(|(name, _)| !name.eq_ignore_ascii_case(forwarding::HEADER));
+            headers.extend(applied.map(|value| (forwarding::HEADER.to_owned(), Some(value.into()))));
+        }
         let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         let record = ProducerRecord {
             topic,
-            partition: origin.map(|tp| tp.partition),
+            partition,
             key: record.key.as_deref(),
             value: record.value.as_deref(),
             headers: &headers,
@@ -285,6 +326,7 @@ fn place(record: &ConsumerRecord) -> String {
 /// later letters.
 struct Letters {
     consumer: Consumer,
+    topic_id: Uuid,
     ends: BTreeMap<TopicPartition, i64>,
     committed: BTreeMap<TopicPartition, OffsetAndMetadata>,
 }
@@ -313,7 +355,7 @@ impl Letters {
             consumer.seek(&tp, passed.map_or(start, |passed| passed.offset.max(start)))?;
         }
         let ends = ends.into_iter().map(|(tp, end)| Ok::<_, Error>((tp, end?.offset))).collect::<Result<_, _>>()?;
-        Ok(Self { consumer, ends, committed })
+        Ok(Self { consumer, topic_id: topic.id, ends, committed })
     }
 
     /// The next letters; `None` at the end.

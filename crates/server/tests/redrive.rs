@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use ottla_client::{ProducerRecord, TopicPartition};
+use ottla_client::{Producer, ProducerRecord, TopicPartition};
+use ottla_env::time::Instant;
 
 use crate::support::{Node, eventually, ottla, with_node};
 
@@ -114,4 +115,70 @@ async fn create_with_letter(node: &Node, topic: &str, source: &str) {
     let values = ["orders", "0", "0"].map(|value| Some(value.as_bytes()));
     let headers: Vec<_> = names.iter().map(String::as_str).zip(values).collect();
     node.produce(ProducerRecord::new(topic, topic.as_bytes()).with_headers(&headers)).await.unwrap();
+}
+
+/// Sends a letter for an offset of `orders`, with the headers of Apache Kafka's share groups (`dlq`) or of `connect`.
+async fn send_letter(producer: &Producer, letter: ProducerRecord<'_>, source: &str, offset: i64) {
+    let (names, offset) =
+        (["topic", "partition", "offset"].map(|name| format!("__{source}.errors.{name}")), offset.to_string());
+    let values = ["orders", "0", &offset].map(|value| Some(value.as_bytes()));
+    let headers: Vec<_> = names.iter().map(String::as_str).zip(values).collect();
+    drop(producer.send(letter.with_headers(&headers)).await.unwrap());
+}
+
+#[test]
+fn letters_without_a_topic_id_send_neither_markers_nor_other_records() {
+    with_node(&[], |node| async move {
+        node.create("orders", &[]).await;
+        node.create("dlq.orders", &[("retention.ms", "-1")]).await;
+        let large = "x".repeat(1_600_000);
+        let properties = [("transactional.id", "p"), ("compression.type", "gzip"), ("max.request.size", "2000000")];
+        let producer = node.producer(&properties).await;
+        producer.init_transactions().await.and_then(|()| producer.begin_transaction()).unwrap();
+        drop(producer.send(ProducerRecord::new("orders", large.as_bytes())).await.unwrap());
+        let reference = || ProducerRecord { value: None, ..ProducerRecord::new("dlq.orders", b"") };
+        for (letter, offset) in [
+            (reference(), 0),
+            (ProducerRecord::new("dlq.orders", &[0; 6]).with_key(&[0, 0, 0, 1]), 1),
+            (reference().with_timestamp_ms(1), 0),
+            (ProducerRecord::new("dlq.orders", b"refund"), 0),
+        ] {
+            send_letter(&producer, letter, "dlq", offset).await;
+        }
+        producer.commit_transaction().await.unwrap();
+        let words = "redrive dlq.orders --execute -X linger.ms=1 -X max.poll.records=9";
+        let ran = ottla(format!("{words} -b {}", node.server.address()).split(' '));
+        for expected in ["it is a transaction marker", "newer than the dead letter", "2 records written"] {
+            assert!(ran.code == Some(1) && ran.stderr.contains(expected), "{}", ran.stderr);
+        }
+        assert!(orders(&node, 3).await.iter().map(|(value, _)| value).eq([&large, &large, "refund"]));
+    });
+}
+
+#[test]
+#[ignore = "deep: a benchmark"]
+fn rates_of_share_group_and_connect_letters() {
+    const LETTERS: i64 = 10_000;
+    with_node(&[], |node| async move {
+        node.create("orders", &[]).await;
+        let (producer, value) = (node.producer(&[]).await, [b'v'; 100]);
+        for _ in 0..LETTERS * 10 {
+            drop(producer.send(ProducerRecord::new("orders", &value)).await.unwrap());
+        }
+        let mut rates = Vec::new();
+        for source in ["connect", "dlq"] {
+            node.create(source, &[]).await;
+            // The first run creates the internal topics.
+            redrive(&node, &format!("{source} --execute"));
+            for n in 0..LETTERS {
+                send_letter(&producer, ProducerRecord::new(source, &value), source, n * 10).await;
+            }
+            producer.flush().await;
+            let began = Instant::now();
+            let told = redrive(&node, &format!("{source} --execute"));
+            rates.push(LETTERS as f64 / began.elapsed().as_secs_f64());
+            assert!(told.contains(&LETTERS.to_string()) && !told.contains("because"), "{told}");
+        }
+        println!("letters/s: Connect {:.0}, share group {:.0}, ratio {:.2}", rates[0], rates[1], rates[1] / rates[0]);
+    });
 }

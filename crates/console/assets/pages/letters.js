@@ -15,7 +15,7 @@ const summary = (found) => [
 
 function redriven(found) {
   document.dispatchEvent(new Event("reload"));
-  document.getElementById("status").append(h("div", {}, `${many(found.letters, "record")} written back.${found.has_more ? " More remain: run this again." : ""}${found.notes.length ? ` ${found.notes[0]}` : ""}`));
+  document.getElementById("status").append(h("div", {}, `${many(found.letters, "record")} written back.${found.unavailable ? ` ${many(found.unavailable, "record")} could not be sent.` : ""}${found.has_more ? " More remain: run this again." : ""}${found.notes.length ? ` ${found.notes[0]}` : ""}`));
 }
 
 async function letters(topic) {

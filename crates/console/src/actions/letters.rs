@@ -137,6 +137,7 @@ async fn write_back(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fa
     };
     let outcome = redrive.execute(&Clients::of(&scope.admin()?), &mut note).await?;
     let mut shown = shown(&redrive.topic, &outcome);
+    shown["unavailable"] = outcome.tally.unavailable.into();
     shown["notes"] = notes.into();
     Ok(shown)
 }

@@ -1,7 +1,7 @@
 //! [`Letter`]: what the headers of a dead letter say of the record that it was.
 
 use bytes::Bytes;
-use ottla_client::{ConsumerRecord, TopicPartition};
+use ottla_client::{ConsumerRecord, TopicPartition, Uuid};
 
 /// Beginning of the headers that share groups add.
 const SHARE_GROUP: &str = "__dlq.errors.";
@@ -11,7 +11,7 @@ const SOURCES: [(&str, &str); 3] =
     [(SHARE_GROUP, "message"), ("__connect.errors.", "exception.message"), ("__streams.errors.", "message")];
 
 /// What the headers of a dead letter say of the record that it was.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Letter {
     /// Partition and offset where the record was read. Applications may leave them out.
     pub(super) origin: Option<(TopicPartition, i64)>,
@@ -22,6 +22,10 @@ pub(super) struct Letter {
     pub(super) is_from_share_group: bool,
     /// Whether that group has `ottla.record.max.age.ms`.
     pub(super) has_max_age: bool,
+    /// The ID of the source topic and the partition's leader epoch. Only Ottla's share groups write them.
+    pub(super) source_log: Option<(Uuid, i32)>,
+    /// The ID of the topic to which the share group wrote the letter.
+    pub(super) written_to: Option<Uuid>,
 }
 
 impl Letter {
@@ -30,7 +34,7 @@ impl Letter {
         let added: Vec<_> = named.filter_map(|(name, value)| Some((source(&name)?, name, value))).collect();
         // A record that failed several times has headers of each time, and the last ones tell of the last failure.
         let Some(((prefix, cause), ..)) = added.last() else {
-            return Self { origin: None, cause: String::new(), is_from_share_group: false, has_max_age: false };
+            return Self::default();
         };
         let text = |wanted: &str| {
             let is_wanted = |name: &str| name.strip_prefix(prefix) == Some(wanted);
@@ -41,13 +45,36 @@ impl Letter {
             let partition = TopicPartition::new(text("topic")?.as_str(), text("partition")?.parse().ok()?);
             Some((partition, text("offset")?.parse().ok()?))
         };
+        let source_log = || Some((text("topic.id")?.parse().ok()?, text("leader.epoch")?.parse().ok()?));
         Self {
             origin: origin(),
             cause: text(cause).unwrap_or_default(),
             is_from_share_group: *prefix == SHARE_GROUP,
             has_max_age: text("max.age.ms").is_some(),
+            source_log: source_log(),
+            written_to: text("dlq.topic.id").and_then(|id| id.parse().ok()),
         }
     }
+
+    pub(super) fn is_from_waiting_topic(&self) -> bool {
+        self.origin.as_ref().is_some_and(|(partition, _)| ottla_delay::Names::of_waiting(&partition.topic).is_some())
+    }
+
+    /// Where the record must be read, unless the letter is a complete copy.
+    pub(super) fn reference(&self, record: &ConsumerRecord) -> Option<&(TopicPartition, i64)> {
+        let is_complete = !self.is_from_share_group || self.is_from_waiting_topic() && has_content(record);
+        self.origin.as_ref().filter(|_| !is_complete)
+    }
+}
+
+/// Whether a letter has the key and the value of its record.
+pub(super) fn has_content(record: &ConsumerRecord) -> bool {
+    record.key.is_some() || record.value.is_some()
+}
+
+/// Whether the key and the value are those of a commit or abort marker, for which Apache Kafka can write a letter.
+pub(super) fn resembles_marker(record: &ConsumerRecord) -> bool {
+    matches!((record.key.as_deref(), record.value.as_deref()), (Some([0, 0, 0, 0 | 1]), Some([0, 0, _, _, _, _])))
 }
 
 /// The headers that a record had before it became a dead letter.

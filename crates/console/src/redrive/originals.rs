@@ -1,59 +1,166 @@
 //! [`Originals`]: reads the records that dead letters refer to.
+//!
+//! An offset alone does not identify a record: its topic may have been recreated or truncated since.
 
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
 
 use hyper::StatusCode;
-use ottla_client::{Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
+use ottla_client::admin::OffsetSpec;
+use ottla_client::cluster::TopicView;
+use ottla_client::{Admin, ConsumerRecord, Error, ErrorCode, RangeReader, RecordView, TopicPartition, Uuid};
 use ottla_env::time::Instant;
+use ottla_protocol::record_batch::TimestampType;
 
-use super::with;
+use super::PATIENCE;
+use super::letter::{Letter, has_content};
 use crate::reply::Fault;
 
-/// One wait for records.
-const POLL: Duration = Duration::from_millis(200);
-/// Time for one record. Its partition may have no leader for a moment.
-const PATIENCE: Duration = Duration::from_secs(30);
+const MAX_FETCH_BYTES: i64 = 1 << 20;
+/// The assumed size of a record, which keeps the fetch of a few records small.
+const RECORD_BYTES: i64 = 4 << 10;
+/// Offsets that are further apart are fetched separately.
+const MAX_GAP: i64 = 500;
+
+const NO_TOPIC: &str = "the source topic or partition no longer exists";
+const NO_RECORD: &str = "the source offset was deleted, or is a transaction marker";
+const RECREATED: &str = "the source topic was recreated";
+const REPLACED: &str = "the source offset now has another record";
+const NEWER: &str = "the record at the source offset is newer than the dead letter";
+
+/// The records that were found in one partition.
+#[derive(Debug)]
+struct Source {
+    topic_id: Uuid,
+    /// The timestamp of the record at the log start offset, or `i64::MAX`.
+    first_ms: i64,
+    records: BTreeMap<i64, ConsumerRecord>,
+}
 
 /// Reads the records that dead letters refer to.
 #[derive(Debug)]
-pub(super) struct Originals(Consumer);
+pub(super) struct Originals {
+    admin: Admin,
+    reader: RangeReader,
+    dead_letter_topic: Uuid,
+    sources: BTreeMap<TopicPartition, Source>,
+}
 
 impl Originals {
-    pub(super) fn new(config: &ConsumerConfig, cluster: &Cluster) -> Result<Self, Fault> {
-        let properties = [
-            // The properties file of an application may name its group, whose offsets stay.
-            ("enable.auto.commit", "false"),
-            ("auto.offset.reset", "none"),
-            ("allow.auto.create.topics", "false"),
-            ("fetch.max.wait.ms", "50"),
-        ];
-        Ok(Self(Consumer::with_cluster(with(config, &properties)?, cluster.clone())))
+    pub(super) fn new(admin: &Admin, dead_letter_topic: Uuid) -> Self {
+        let reader = RangeReader::new(admin.cluster());
+        Self { admin: admin.clone(), reader, dead_letter_topic, sources: BTreeMap::new() }
     }
 
-    /// The record at an offset; `None` if its partition does not have it any more.
-    pub(super) async fn read(
-        &mut self,
-        partition: &TopicPartition,
-        offset: i64,
-    ) -> Result<Option<ConsumerRecord>, Fault> {
-        self.0.assign([partition.clone()]);
-        self.0.seek(partition, offset)?;
-        let began = Instant::now();
-        while began.elapsed() < PATIENCE {
-            match self.0.poll(POLL).await {
-                Ok(records) => {
-                    if let Some(record) = records.into_iter().next() {
-                        // Compaction may have removed the record: the next one is read then.
-                        return Ok(Some(record).filter(|record| record.offset == offset));
-                    }
-                }
-                Err(Error::NoOffset { .. }) => return Ok(None),
-                Err(error) => return Err(error.into()),
+    /// Reads the records at these offsets, and discards those of the previous call.
+    pub(super) async fn load(&mut self, wanted: BTreeMap<TopicPartition, BTreeSet<i64>>) -> Result<(), Fault> {
+        self.sources.clear();
+        for (partition, mut offsets) in wanted {
+            let Some(topic_id) = self.topic_id(&partition).await? else { continue };
+            let start = self.offset(&partition, OffsetSpec::Earliest).await?;
+            let log = start..self.offset(&partition, OffsetSpec::Latest).await?;
+            offsets.insert(start);
+            offsets.retain(|offset| log.contains(offset));
+            let records = self.read(&partition, offsets).await?;
+            let first_ms = records.get(&start).map_or(i64::MAX, |first| first.timestamp_ms);
+            // The reader follows the name to a topic that is recreated meanwhile.
+            if self.topic_id(&partition).await? == Some(topic_id) {
+                self.sources.insert(partition, Source { topic_id, first_ms, records });
             }
         }
-        Err(Fault::new(
-            StatusCode::GATEWAY_TIMEOUT,
-            format!("{partition} offset {offset} was not read within {PATIENCE:?}"),
-        ))
+        Ok(())
+    }
+
+    /// The loaded record that a letter refers to, or the reason why there is none.
+    pub(super) fn get(&self, letter: &Letter, record: &ConsumerRecord) -> Result<&ConsumerRecord, &'static str> {
+        let (partition, offset) = letter.origin.as_ref().ok_or(NO_TOPIC)?;
+        let source = self.sources.get(partition).ok_or(NO_TOPIC)?;
+        // A link or a restore preserves the offsets, but gives both topics new IDs.
+        let is_moved = letter.written_to.is_some_and(|id| id != self.dead_letter_topic);
+        let leader_epoch = match letter.source_log.filter(|_| !letter.is_from_waiting_topic()) {
+            Some((id, epoch)) if id == source.topic_id => Some(epoch),
+            Some(_) if !is_moved => return Err(RECREATED),
+            _ => None,
+        };
+        let found = source.records.get(offset).ok_or(NO_RECORD)?;
+        // A producer's clock may be ahead. An older first record still shows that the topic was not recreated.
+        let oldest_ms = match found.timestamp_type {
+            TimestampType::CreateTime => found.timestamp_ms.min(source.first_ms),
+            _ => found.timestamp_ms,
+        };
+        match leader_epoch {
+            _ if has_content(record) && (&found.key, &found.value) != (&record.key, &record.value) => Err(REPLACED),
+            Some(epoch) if found.leader_epoch > epoch => Err(REPLACED),
+            None if oldest_ms > record.timestamp_ms => Err(NEWER),
+            _ => Ok(found),
+        }
+    }
+
+    async fn topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>, Error> {
+        let topic = describe(&self.admin, &partition.topic).await?;
+        Ok(topic.filter(|topic| topic.partition(partition.partition).is_some()).map(|topic| topic.id))
+    }
+
+    async fn offset(&self, partition: &TopicPartition, spec: OffsetSpec) -> Result<i64, Fault> {
+        let found = self.admin.list_offsets(&[(partition.clone(), spec)].into()).await?.pop_first();
+        let missing = || Fault::new(StatusCode::BAD_GATEWAY, format!("the cluster returned no offset of {partition}"));
+        Ok(found.ok_or_else(missing)?.1?.offset)
+    }
+
+    async fn read(
+        &self,
+        partition: &TopicPartition,
+        mut offsets: BTreeSet<i64>,
+    ) -> Result<BTreeMap<i64, ConsumerRecord>, Fault> {
+        let (mut records, mut advanced) = (BTreeMap::new(), Instant::now());
+        while let Some(range) = next_range(&offsets) {
+            let (first, bytes) = (range.start, ((range.end - range.start) * RECORD_BYTES).min(MAX_FETCH_BYTES));
+            let wants = |record: &RecordView<'_>| offsets.contains(&record.offset);
+            let next = match self.reader.read(partition, range, bytes as i32, wants).await {
+                Ok(piece) if piece.bytes > 0 => {
+                    records.extend(piece.records.into_iter().map(|record| (record.offset, record)));
+                    piece.next_offset
+                }
+                // A new leader or slow remote storage can return nothing although the record exists.
+                Ok(_) if advanced.elapsed() < PATIENCE => continue,
+                Ok(_) => {
+                    let reason = format!("{partition} offset {first} was not read within {PATIENCE:?}");
+                    return Err(Fault::new(StatusCode::GATEWAY_TIMEOUT, reason));
+                }
+                Err(Error::NoOffset { .. }) => first + 1,
+                Err(error) => return Err(error.into()),
+            };
+            (offsets, advanced) = (offsets.split_off(&next), Instant::now());
+        }
+        Ok(records)
+    }
+}
+
+/// The current metadata of a topic; `None` if it does not exist.
+pub(super) async fn describe(admin: &Admin, name: &str) -> Result<Option<Arc<TopicView>>, Error> {
+    let topic = admin.describe_topics(&[name.to_owned()]).await?.pop();
+    match topic.as_ref().map_or(ErrorCode::UnknownServerError, |topic| topic.error) {
+        ErrorCode::None => Ok(topic),
+        ErrorCode::UnknownTopicOrPartition => Ok(None),
+        code => Err(Error::broker(format!("topic {name}"), code.code(), None)),
+    }
+}
+
+/// The range of the first offsets that are close enough for one fetch.
+fn next_range(offsets: &BTreeSet<i64>) -> Option<Range<i64>> {
+    let first = *offsets.first()?;
+    let near = offsets.iter().zip(offsets.iter().skip(1)).take_while(|(previous, next)| **next - **previous <= MAX_GAP);
+    Some(first..near.last().map_or(first, |(_, last)| *last) + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nearby_offsets_share_a_fetch() {
+        assert_eq!(next_range(&[3, 4, 400, 2000, 2001].into()), Some(3..401));
+        assert_eq!(next_range(&[3, 2000].into()), Some(3..4));
     }
 }

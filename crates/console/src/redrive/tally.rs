@@ -22,22 +22,27 @@ pub struct Counted {
 
 /// Counts dead letters by origin and cause.
 #[derive(Debug, Default)]
-pub struct Tally(BTreeMap<(String, String), u64>);
+pub struct Tally {
+    causes: BTreeMap<(String, String), u64>,
+    /// Letters whose records no longer exist. They are not part of the total.
+    #[doc(hidden)]
+    pub unavailable: usize,
+}
 
 impl Tally {
     pub(super) fn add(&mut self, letter: &Letter) {
         let origin = letter.origin.as_ref().map_or_else(|| "unknown".to_owned(), |(tp, _)| tp.topic.to_string());
         let mut key = (origin, letter.cause.lines().next().unwrap_or_default().to_owned());
-        if self.0.len() >= MAX_CAUSES && !self.0.contains_key(&key) {
+        if self.causes.len() >= MAX_CAUSES && !self.causes.contains_key(&key) {
             key = ("others".to_owned(), String::new());
         }
-        *self.0.entry(key).or_default() += 1;
+        *self.causes.entry(key).or_default() += 1;
     }
 
     /// The number of all letters.
     #[must_use]
     pub fn total(&self) -> usize {
-        usize::try_from(self.0.values().sum::<u64>()).unwrap_or(usize::MAX)
+        usize::try_from(self.causes.values().sum::<u64>()).unwrap_or(usize::MAX)
     }
 
     /// The most frequent first.
@@ -48,7 +53,7 @@ impl Tally {
             cause: cause.clone(),
             letters: *letters,
         };
-        let mut rows: Vec<Counted> = self.0.iter().map(counted).collect();
+        let mut rows: Vec<Counted> = self.causes.iter().map(counted).collect();
         rows.sort_by_key(|row| std::cmp::Reverse(row.letters));
         rows
     }

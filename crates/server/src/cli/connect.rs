@@ -103,6 +103,20 @@ impl ConnectArgs {
         Ok(config)
     }
 
+    /// The properties of a command that both produces and consumes. Each applies to the clients that have it.
+    pub(super) fn producer_and_consumer(
+        &self,
+        mut producer: ProducerConfig,
+    ) -> Result<(ProducerConfig, ConsumerConfig), ConfigError> {
+        let mut consumer = ConsumerConfig::default();
+        producer.set("max.block.ms", PATIENCE_MS)?;
+        self.apply(&[], |key, value| match (producer.set(key, value), consumer.set(key, value)) {
+            (outcome, Err(ConfigError::Unknown { .. })) | (Err(ConfigError::Unknown { .. }), outcome) => outcome,
+            (first, second) => first.and(second),
+        })?;
+        Ok((producer, consumer))
+    }
+
     /// The properties of a client.
     pub(super) fn client(&self) -> Result<ClientConfig, ConfigError> {
         let mut config = ClientConfig::default();
@@ -118,7 +132,11 @@ impl ConnectArgs {
     pub(super) async fn admin_with(&self, defaults: &[(&str, &str)]) -> anyhow::Result<Session> {
         let mut config = ClientConfig::default();
         self.apply(defaults, |key, value| config.set(key, value))?;
-        let admin = self.announced(Admin::connect(&config)).await?;
+        self.session(&config).await
+    }
+
+    pub(super) async fn session(&self, config: &ClientConfig) -> anyhow::Result<Session> {
+        let admin = self.announced(Admin::connect(config)).await?;
         let _waiting = waiting(format!("a response from the cluster at {}", self.bootstrap_server()));
         Ok(Session { admin, _waiting })
     }

@@ -51,8 +51,8 @@ pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<ExitCode> {
         from_beginning: args.from_beginning,
         budget: None,
     };
-    let admin = args.connect.admin().await?;
-    let (producer, consumer) = (args.connect.producer(&[])?, args.connect.consumer(&[])?);
+    let (producer, consumer) = args.connect.producer_and_consumer(Clients::default_producer())?;
+    let admin = args.connect.session(&consumer.client).await?;
     let clients = Clients { admin: admin.clone(), producer, consumer };
     let outcome = match args.execute {
         true => redrive.execute(&clients, &mut output::note).await?,
@@ -69,6 +69,8 @@ pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<ExitCode> {
         let left_out = count(outcome.left_out, "record");
         output::note(&format!("{left_out} skipped; use --from-beginning to read them again"));
     }
+    let unavailable = outcome.tally.unavailable;
+    anyhow::ensure!(unavailable == 0, "{} could not be sent; see the reasons above", count(unavailable, "record"));
     Ok(ExitCode::SUCCESS)
 }
 
