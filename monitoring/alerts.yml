@@ -126,6 +126,36 @@ groups:
         annotations:
           summary: "delayed records for {{ $labels.topic }} are late, lost or at risk"
           runbook: docs/operate/alerts.md#delayeddelivery
+      - alert: DelayedDeadLetters
+        expr: sum by (topic) (increase(ottla_delay_dead_letters_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "delayed records for {{ $labels.topic }} were invalid or rejected"
+          runbook: docs/operate/alerts.md#delayeddeadletters
+      - alert: DelayedLateDeliveries
+        expr: sum by (topic) (increase(ottla_delay_late_deliveries_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "delayed records for {{ $labels.topic }} were delivered more than 10 s late"
+          runbook: docs/operate/alerts.md#delayedlatedeliveries
+      - alert: DelayedUnmatchedCancellations
+        expr: sum by (topic) (increase(ottla_delay_unmatched_cancellations_total[15m])) > 0.1 * sum by (topic) (increase(ottla_delay_canceled_total[15m]))
+        labels: {severity: warning}
+        annotations:
+          summary: "cancellations for {{ $labels.topic }} found no waiting record"
+          runbook: docs/operate/alerts.md#delayedunmatchedcancellations
+      - alert: ShareDeadLetters
+        expr: increase(ottla_share_dead_letters_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "share groups wrote dead letters on {{ $labels.instance }}"
+          runbook: docs/operate/alerts.md#sharedeadletters
+      - alert: ShareDeadLettersDropped
+        expr: increase(ottla_share_dropped_dead_letters_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not write the dead letters of a share group"
+          runbook: docs/operate/alerts.md#sharedeadlettersdropped
       - alert: KafkaClock
         expr: abs(ottla_time_seconds - timestamp(ottla_time_seconds)) > 5
         for: 5m

@@ -90,6 +90,56 @@ tests:
             exp_annotations:
               summary: "delayed records for late are late, lost or at risk"
               runbook: "docs/operate/alerts.md#delayeddelivery"
+  - name: dead letters, late deliveries and unmatched cancellations are reported for 15 minutes
+    interval: 1m
+    input_series:
+      - {series: 'ottla_delay_dead_letters_total{topic="a"}', values: '0x5 3x40'}
+      - {series: 'ottla_delay_late_deliveries_total{topic="a"}', values: '0x5 3x40'}
+      - {series: 'ottla_delay_unmatched_cancellations_total{topic="a"}', values: '0x5 3x40'}
+      - {series: 'ottla_share_dead_letters_total{instance="a"}', values: '0x5 3x40'}
+      - {series: 'ottla_share_dropped_dead_letters_total{instance="a"}', values: '0x5 3x40'}
+      - {series: 'ottla_delay_canceled_total{topic="a"}', values: '0+1x45'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DelayedDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: a}
+            exp_annotations:
+              summary: "delayed records for a were invalid or rejected"
+              runbook: "docs/operate/alerts.md#delayeddeadletters"
+      - {eval_time: 30m, alertname: DelayedDeadLetters, exp_alerts: []}
+      - eval_time: 10m
+        alertname: DelayedLateDeliveries
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: a}
+            exp_annotations:
+              summary: "delayed records for a were delivered more than 10 s late"
+              runbook: "docs/operate/alerts.md#delayedlatedeliveries"
+      - {eval_time: 30m, alertname: DelayedLateDeliveries, exp_alerts: []}
+      - eval_time: 10m
+        alertname: DelayedUnmatchedCancellations
+        exp_alerts:
+          - exp_labels: {severity: warning, topic: a}
+            exp_annotations:
+              summary: "cancellations for a found no waiting record"
+              runbook: "docs/operate/alerts.md#delayedunmatchedcancellations"
+      - {eval_time: 30m, alertname: DelayedUnmatchedCancellations, exp_alerts: []}
+      - eval_time: 10m
+        alertname: ShareDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "share groups wrote dead letters on a"
+              runbook: "docs/operate/alerts.md#sharedeadletters"
+      - {eval_time: 30m, alertname: ShareDeadLetters, exp_alerts: []}
+      - eval_time: 10m
+        alertname: ShareDeadLettersDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a}
+            exp_annotations:
+              summary: "a could not write the dead letters of a share group"
+              runbook: "docs/operate/alerts.md#sharedeadlettersdropped"
+      - {eval_time: 30m, alertname: ShareDeadLettersDropped, exp_alerts: []}
   - name: a clock that is wrong by ten seconds for five minutes
     interval: 1m
     input_series:

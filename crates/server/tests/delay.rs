@@ -3,6 +3,8 @@
 
 #[path = "delay/clients.rs"]
 mod clients;
+#[path = "delay/problems.rs"]
+mod problems;
 
 use std::process::{Child, Command};
 

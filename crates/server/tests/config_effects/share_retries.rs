@@ -235,3 +235,53 @@ fn expired_records_are_copied_from_remote_storage() {
         assert_eq!([CAUSE, "value", "trace"].map(|name| &*found[0][name]), ["Record expired.", "1", "7"]);
     });
 }
+
+#[test]
+fn transaction_markers_are_neither_lag_nor_dead_letters() {
+    with_talkative_node(BROKER, |node| async move {
+        prepare(&node, &[("share.delivery.count.limit", "2")]).await;
+        let producer = node.producer(&[("transactional.id", "p")]).await;
+        producer.init_transactions().await.and_then(|()| producer.begin_transaction()).unwrap();
+        producer.send(ProducerRecord::new("t", b"v")).await.unwrap().wait().await.unwrap();
+        work(&node, 2, |_| AcknowledgeType::Release).await;
+        producer.commit_transaction().await.unwrap();
+        has_lag(&node, 1).await;
+        let config =
+            ConsumerConfig { client: node.client(), group_id: Some("g".to_owned()), ..ConsumerConfig::default() };
+        let (mut consumer, admin) = (ShareConsumer::connect(config, ["t"]).await.unwrap(), node.admin().await);
+        eventually("the broker finishes the marker", async || {
+            assert!(consumer.poll(POLL).await.unwrap().is_empty());
+            admin.share_group_offsets("g").await.unwrap().values().all(|offsets| offsets.lag == Some(0))
+        })
+        .await;
+        assert_eq!(letters(&node, 1).await.len(), 1);
+        assert!(get(address(&node).unwrap(), "/metrics").await.body.contains("ottla_share_dead_letters_total 1\n"));
+    });
+}
+
+#[test]
+fn a_redrive_never_sends_the_records_of_a_recreated_topic() {
+    with_talkative_node(BROKER, |node| async move {
+        prepare(&node, &[]).await;
+        for (count, copies) in [(1, "true"), (2, "false")] {
+            configure(&node, &[("errors.deadletterqueue.copy.record.enable", copies)]).await.unwrap();
+            node.produce(ProducerRecord::new("t", b"refund").with_timestamp_ms(1)).await.unwrap();
+            work(&node, 1, |_| AcknowledgeType::Reject).await;
+            letters(&node, count).await;
+        }
+        command(&node, "topic delete t --yes");
+        node.create("t", &[("retention.ms", "-1")]).await;
+        for _ in 0..2 {
+            node.produce(ProducerRecord::new("t", b"charge").with_timestamp_ms(1)).await.unwrap();
+        }
+        let server = node.server.address().to_string();
+        let ran = ottla(["redrive", "dlq.t", "--execute", "-b", &server]);
+        assert!(ran.stderr.contains("offset 1: not sent, because the source topic was recreated"), "{}", ran.stderr);
+        assert!(ran.code == Some(1) && ran.stderr.contains("1 record written"), "{}", ran.stderr);
+        assert_eq!(command(&node, "consume t --from-beginning -n 3"), "charge\ncharge\nrefund\n");
+
+        configure(&node, &[("errors.deadletterqueue.topic.name", "t.dlq")]).await.unwrap();
+        let report = ottla(["doctor", "-b", &server]).stdout;
+        assert!(report.contains("serious: group g: topic t.dlq does not start with"), "{report}");
+    });
+}

@@ -7,6 +7,7 @@ mod configuration;
 mod disks;
 mod machine;
 mod mismatches;
+mod queues;
 mod quorum;
 mod replication;
 mod security;
@@ -36,6 +37,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     security::check,
     certificates::check,
     topics::check,
+    queues::check,
     configuration::check,
 ];
 

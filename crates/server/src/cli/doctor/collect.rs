@@ -4,6 +4,7 @@ mod broker;
 mod certificates;
 pub(super) mod file;
 mod machine;
+mod queues;
 
 use std::collections::BTreeMap;
 
@@ -55,6 +56,7 @@ pub(super) async fn cluster(admin: &Admin) -> Result<Collected, Error> {
             seen.add_to(&mut collected);
         }
     }
+    queues::read(admin, &mut collected).await;
     for name in AUTHORIZER_OPTIONS {
         if collected.facts.nodes.iter().filter(|node| node.config.is(name, HIDDEN)).count() > 1 {
             collected.not_checked.push(format!("whether {name} is the same on all brokers: they hide its value"));

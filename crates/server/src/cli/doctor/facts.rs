@@ -16,6 +16,10 @@ pub(in crate::cli) struct Facts {
     /// Configurations of brokers, or of a properties file.
     pub(super) nodes: Vec<Node>,
     pub(super) topics: Vec<Topic>,
+    /// The waiting topics of delayed delivery, each with the time at which it was described.
+    pub(super) delays: Vec<(ottla_delay::status::Status, i64)>,
+    /// Why dead letters are dropped, by share group.
+    pub(super) dead_letter_problems: BTreeMap<String, String>,
     pub(super) quorum: Option<QuorumDescription>,
     /// Set while no controller is active.
     pub(super) lost_majority: Option<LostMajority>,

@@ -93,27 +93,40 @@ pub(in crate::cli) async fn of(admin: &Admin, group: &str) -> anyhow::Result<Exp
     if found.is_share() {
         explained.retries = report::retries(admin, &read).await?;
         explained.explanation.extend(explained.retries.iter().flat_map(retry_sentences));
-        explained.explanation.extend(dead_letter_problem(admin, group).await);
+        explained.explanation.extend(dead_letter_problem(admin, group).await.ok().flatten());
     } else if let Some(purpose) = group_purpose(group) {
         explained.explanation = vec![purpose];
     }
     Ok(explained)
 }
 
-/// Why the brokers drop the dead letters of a share group, as far as the client may see.
-async fn dead_letter_problem(admin: &Admin, group: &str) -> Option<String> {
+/// Why the brokers drop the dead letters of a share group. The brokers' properties are optional.
+pub(in crate::cli) async fn dead_letter_problem(
+    admin: &Admin,
+    group: &str,
+) -> Result<Option<String>, ottla_client::Error> {
     const ENABLE: &str = "errors.deadletterqueue.group.enable";
-    let value = |entries: Vec<ConfigEntry>, name| entries.into_iter().find(|entry| entry.name == name)?.value;
-    let entries = admin.describe_configs(&ConfigResource::Group(group.to_owned())).await.ok()?;
-    let topic = value(entries, "errors.deadletterqueue.topic.name").filter(|topic| !topic.is_empty())?;
-    let view = admin.describe_topics(std::slice::from_ref(&topic)).await.ok()?.pop()?;
-    if view.error == ErrorCode::UnknownTopicOrPartition {
-        let unless = "unless the brokers have errors.deadletterqueue.auto.create.topics.enable=true";
-        return Some(format!("topic {topic} does not exist, so dead letters are dropped, {unless}"));
+    const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+    const CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
+    let value = |entries: &[ConfigEntry], name: &str| entries.iter().find(|entry| entry.name == name)?.value.clone();
+    let flag = |entries: &[ConfigEntry], name: &str| value(entries, name).map(|on| on.eq_ignore_ascii_case("true"));
+    let entries = admin.describe_configs(&ConfigResource::Group(group.to_owned())).await?;
+    let Some(topic) = value(&entries, "errors.deadletterqueue.topic.name").filter(|topic| !topic.is_empty()) else {
+        return Ok(None);
+    };
+    let broker = ConfigResource::Broker(admin.cluster().view().brokers.keys().next().copied());
+    let broker = admin.describe_configs(&broker).await.unwrap_or_default();
+    let dropped = |cause: &str| format!("topic {topic} {cause}, so dead letters are dropped");
+    if let Some(prefix) = value(&broker, PREFIX).filter(|prefix| !topic.starts_with(prefix)) {
+        return Ok(Some(dropped(&format!("does not start with {PREFIX}={prefix}"))));
     }
-    let enabled = value(admin.describe_configs(&ConfigResource::Topic(topic.clone())).await.ok()?, ENABLE)?;
-    (!enabled.eq_ignore_ascii_case("true"))
-        .then(|| format!("topic {topic} lacks {ENABLE}=true, so dead letters are dropped"))
+    let views = admin.describe_topics(std::slice::from_ref(&topic)).await?;
+    if views.iter().any(|view| view.error == ErrorCode::UnknownTopicOrPartition) {
+        let problem = format!("{}, unless the brokers have {CREATE}=true", dropped("does not exist"));
+        return Ok((flag(&broker, CREATE) != Some(true)).then_some(problem));
+    }
+    let entries = admin.describe_configs(&ConfigResource::Topic(topic.clone())).await?;
+    Ok((flag(&entries, ENABLE) == Some(false)).then(|| dropped(&format!("lacks {ENABLE}=true"))))
 }
 
 fn retry_sentences(retries: &Retries) -> Vec<String> {

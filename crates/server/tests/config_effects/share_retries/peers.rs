@@ -40,6 +40,26 @@ fn retries_and_skips_expired_records(worker: &[&str]) {
             letters(&node, 200).await.iter().all(|letter| letter[CAUSE] == "Record expired." && letter["trace"] == "7")
         );
     });
+    receives_delayed_records(worker);
+}
+
+/// Each delivery ends with a transaction marker. One that stayed in the window would stall the group for 150 s.
+fn receives_delayed_records(worker: &[&str]) {
+    with_talkative_node(BROKER, |node| async move {
+        prepare(&node, &[]).await;
+        command(&node, "delay create t");
+        let producer = node.producer(&[]).await;
+        for n in 0..4_000 {
+            let delay_ms = (5_000 + n * 4).to_string();
+            let headers = [("ottla-deliver-after", Some(delay_ms.as_bytes()))];
+            drop(producer.send(ProducerRecord::new("t.later", b"0").with_headers(&headers)).await.unwrap());
+        }
+        producer.flush().await;
+        let arguments = [&node.server.address().to_string(), "4000"];
+        let ran = Command::new("timeout").arg("100").args(worker).args(arguments).current_dir(ROOT).output().unwrap();
+        assert!(ran.status.success(), "{}: {}", ran.status, String::from_utf8_lossy(&ran.stderr));
+        assert_eq!(node.offset("dlq.t", OffsetSpec::Latest).await, 0);
+    });
 }
 
 #[test]
