@@ -221,6 +221,16 @@ pub trait Accumulator: Debug + Send + Sync {
     fn merge(&self, left: Value, right: Value) -> Result<Value, FunctionError>;
     /// The result of a state.
     fn result(&self, state: &Value) -> Result<Value, FunctionError>;
+    /// A warning if [`Self::add`] would omit a value because the state is at its size limit.
+    #[doc(hidden)]
+    fn add_warning(&self, _state: &Value, _arguments: &[Value]) -> Option<String> {
+        None
+    }
+    /// The same for [`Self::merge`].
+    #[doc(hidden)]
+    fn merge_warning(&self, _left: &Value, _right: &Value) -> Option<String> {
+        None
+    }
 }
 
 /// See [`Accumulator::undo`].

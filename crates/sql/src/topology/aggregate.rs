@@ -87,7 +87,12 @@ impl Aggregator {
     }
 
     fn add(&self, row: &Row, state: Row) -> Row {
-        self.change(row, state, |accumulator, state, arguments| accumulator.add(state, arguments))
+        self.change(row, state, |accumulator, state, arguments| {
+            if let Some(warning) = accumulator.add_warning(&state, arguments) {
+                self.logger.record(row, warning, None);
+            }
+            accumulator.add(state, arguments)
+        })
     }
 
     fn undo(&self, row: &Row, state: Row) -> Row {
@@ -107,6 +112,9 @@ impl Aggregator {
             copied.map(|(left, right)| if left.is_null() { right.clone() } else { left.clone() }).collect();
         let states = left.iter().zip(right).skip(self.copied.len());
         for (function, (left, right)) in self.functions.iter().zip(states) {
+            if let Some(warning) = function.accumulator.merge_warning(left, right) {
+                self.logger.record(&merged, warning, None);
+            }
             match function.accumulator.merge(left.clone(), right.clone()) {
                 Ok(state) => merged.push(state),
                 Err(error) => return self.fail(&[left.clone(), right.clone()], &error),

@@ -2,6 +2,7 @@
 
 pub(super) mod avro;
 mod budget;
+mod cache;
 pub(super) mod json_schema;
 mod names;
 mod properties;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 pub use avro::AvroCodec;
 use budget::Budget;
 pub use budget::memory_bytes;
-use ottla_env::cache::Cache;
+use cache::Cache;
 use ottla_env::share::work_memory;
 use ottla_schemas::{Import, Schema, SchemaType};
 pub use properties::{BEARER_TOKEN, CREDENTIALS_SOURCE, REGISTRY_URL, USER_INFO};

@@ -64,6 +64,11 @@ fn collect(call: &AggregateCall<'_>, is_set: bool) -> Result<Box<dyn Accumulator
     Ok(if is_set { Box::new(CollectSet(collect)) } else { Box::new(collect) })
 }
 
+/// The warning for a collection that would have `len` values without its limit.
+fn limit_warning(function: &str, len: usize, limit: usize) -> Option<String> {
+    (len > limit).then(|| format!("{function} omitted a value, because it has reached its limit of {limit}."))
+}
+
 /// All values in their order.
 #[derive(Debug)]
 struct Collect {
@@ -72,6 +77,16 @@ struct Collect {
 }
 
 impl Accumulator for Collect {
+    fn add_warning(&self, state: &Value, arguments: &[Value]) -> Option<String> {
+        let Value::Array(values) = state else { return None };
+        limit_warning("COLLECT_LIST", values.len() + arguments.len(), self.limit)
+    }
+
+    fn merge_warning(&self, left: &Value, right: &Value) -> Option<String> {
+        let Value::Array(more) = right else { return None };
+        self.add_warning(left, more)
+    }
+
     fn state_type(&self) -> SqlType {
         SqlType::array(self.element.clone())
     }
@@ -122,6 +137,18 @@ impl Undo for Collect {
 struct CollectSet(Collect);
 
 impl Accumulator for CollectSet {
+    fn add_warning(&self, state: &Value, arguments: &[Value]) -> Option<String> {
+        let Value::Array(values) = state else { return None };
+        let is_omitted = values.len() >= self.0.limit && arguments.iter().any(|value| !values.contains(value));
+        limit_warning("COLLECT_SET", is_omitted.then_some(values.len() + 1)?, self.0.limit)
+    }
+
+    fn merge_warning(&self, left: &Value, right: &Value) -> Option<String> {
+        let (Value::Array(left), Value::Array(right)) = (left, right) else { return None };
+        let all = (left.len() + right.len() > self.0.limit).then(|| left.iter().chain(right.iter()))?;
+        limit_warning("COLLECT_SET", all.collect::<BTreeSet<_>>().len(), self.0.limit)
+    }
+
     fn state_type(&self) -> SqlType {
         self.0.state_type()
     }
@@ -161,6 +188,12 @@ impl Accumulator for CollectSet {
 struct Histogram;
 
 impl Histogram {
+    fn warning<'a>(state: &Value, keys: impl Iterator<Item = &'a Value>) -> Option<String> {
+        let Value::Map(entries) = state else { return None };
+        let new = keys.filter(|key| !key.is_null() && entries.binary_search_by(|(other, _)| other.cmp(key)).is_err());
+        limit_warning("HISTOGRAM", entries.len() + new.count(), MAX_KEYS)
+    }
+
     /// Adds numbers to the counts of strings. A string that counts nothing goes.
     fn count(state: &Value, changes: impl IntoIterator<Item = (Value, i64)>) -> Result<Value, FunctionError> {
         let Value::Map(entries) = state else { return Err(unfit(state)) };
@@ -188,6 +221,15 @@ fn number(count: &Value) -> i64 {
 }
 
 impl Accumulator for Histogram {
+    fn add_warning(&self, state: &Value, arguments: &[Value]) -> Option<String> {
+        Self::warning(state, arguments.iter())
+    }
+
+    fn merge_warning(&self, left: &Value, right: &Value) -> Option<String> {
+        let Value::Map(more) = right else { return None };
+        Self::warning(left, more.iter().map(|(key, _)| key))
+    }
+
     fn state_type(&self) -> SqlType {
         SqlType::map(SqlType::String, SqlType::Bigint)
     }
@@ -338,6 +380,11 @@ mod tests {
             [("COLLECT_LIST", "ksql.functions.collect_list.limit"), ("COLLECT_SET", "ksql.functions.collect_set.limit")]
         {
             let bounded = make(name, &[(property, "2")]);
+            let (one, full) = (state(&*bounded, &values[2..]), state(&*bounded, &values[..2]));
+            assert!(bounded.add_warning(&full, &values[2..]).unwrap().starts_with(name));
+            assert_eq!(bounded.add_warning(&full, &values[..1]).is_some(), name == "COLLECT_LIST");
+            assert_eq!(bounded.add_warning(&one, &values[..1]), None);
+            assert_eq!([&one, &full].map(|left| bounded.merge_warning(left, &one).is_some()), [false, true]);
             assert_eq!(results(&*bounded, &values)[2], array(integers([1, 2])));
             assert_eq!(merged(&*bounded, &values[..1], &values[1..]), array(integers([1, 2])));
             assert_eq!(results(&*make(name, &[(property, "-1")]), &values)[2], array(values.clone()));
@@ -365,6 +412,9 @@ mod tests {
         let many: Vec<Value> = (0..MAX_KEYS + 5).map(|number| Value::string(number.to_string())).collect();
         let Value::Map(counts) = merged(&*histogram, &many[..10], &many) else { panic!("no map") };
         assert_eq!(counts.len(), MAX_KEYS);
+        let (full, new) = (Value::Map(counts), [Value::string("new")]);
+        assert_eq!([&many[..1], &new].map(|row| histogram.add_warning(&full, row).is_some()), [false, true]);
+        assert!(histogram.merge_warning(&full, &state(&*histogram, &new)).is_some());
     }
 
     fn make_histogram() -> Box<dyn Accumulator> {

@@ -1,5 +1,7 @@
 //! `AVG`, `STDDEV_SAMP`, `STDDEV_SAMPLE` and `CORRELATION`: their states are some sums and a count.
 
+mod correlation;
+
 use super::unfit;
 use crate::functions::{Accumulator, Aggregate, AggregateCall, AggregateOverload, FunctionError, Undo};
 use crate::types::SqlType;
@@ -19,9 +21,9 @@ pub(super) const AGGREGATES: &[Aggregate] = &[
         name: "CORRELATION",
         description: "Pearson's correlation coefficient of two columns.",
         overloads: &[
-            overload("INTEGER, INTEGER -> DOUBLE", |_| Ok(Box::new(CORRELATION))),
-            overload("BIGINT, BIGINT -> DOUBLE", |_| Ok(Box::new(CORRELATION))),
-            overload("DOUBLE, DOUBLE -> DOUBLE", |_| Ok(Box::new(CORRELATION))),
+            overload("INTEGER, INTEGER -> DOUBLE", |_| Ok(Box::new(correlation::Correlation))),
+            overload("BIGINT, BIGINT -> DOUBLE", |_| Ok(Box::new(correlation::Correlation))),
+            overload("DOUBLE, DOUBLE -> DOUBLE", |_| Ok(Box::new(correlation::Correlation))),
         ],
     },
     Aggregate {
@@ -92,6 +94,7 @@ const VARIANCE: Sums<2> = Sums {
 
 const DEVIATION: Sums<2> = Sums { result: |sums, count| (VARIANCE.result)(sums, count).sqrt(), ..VARIANCE };
 
+/// The state of [`correlation::Correlation`] while sums of squares are accurate.
 const CORRELATION: Sums<5> = Sums {
     names: ["X_SUM", "Y_SUM", "X_SQUARED_SUM", "Y_SQUARED_SUM", "XY_SUM"],
     share: |_, _, row| {
