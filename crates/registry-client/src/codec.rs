@@ -75,11 +75,24 @@ impl Codec {
         schema.message_name(&protobuf::read_message_indexes(&mut data)?)
     }
 
+    /// The full names of the messages of a Protobuf schema, each followed by its nested messages.
+    #[doc(hidden)]
+    pub fn message_names(&self) -> impl Iterator<Item = String> {
+        let schema = if let Language::Protobuf { schema, .. } = &self.0 { Some(schema) } else { None };
+        schema.into_iter().flat_map(protobuf::Schema::message_names)
+    }
+
     /// The data after the id of the schema. That of Protobuf is of the schema's first message.
     ///
     /// # Errors
     /// When the JSON does not fit the schema, with the reason.
     pub fn encode(&self, text: &RawValue) -> Result<Vec<u8>, String> {
+        self.encode_as(None, text)
+    }
+
+    /// As [`Self::encode`], with a choice of the Protobuf message.
+    #[doc(hidden)]
+    pub fn encode_as(&self, message: Option<&str>, text: &RawValue) -> Result<Vec<u8>, String> {
         let value = &Json::parse(text.get()).map_err(|error| error.to_string())?;
         match &self.0 {
             Language::Avro(schema) => avro::encode(schema, value).map_err(|error| error.to_string()),
@@ -89,10 +102,11 @@ impl Codec {
                 Ok(compact(text))
             }
             Language::Protobuf { schema, codec } => {
-                let message = schema.message_name(&[]).ok_or("the schema has no message")?;
+                let message = message.map(str::to_owned).or_else(|| schema.message_name(&[]));
+                let message = message.ok_or("the schema has no message")?;
                 let indexes = schema.message_indexes(&message).unwrap_or_default();
                 let mut data = protobuf::write_message_indexes(&indexes);
-                data.extend(codec.encode(&message, value).map_err(|error| error.to_string())?);
+                data.extend(codec.encode(&message, value).map_err(|error| format!("{error} in message {message}"))?);
                 Ok(data)
             }
         }

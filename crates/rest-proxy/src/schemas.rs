@@ -90,16 +90,33 @@ pub(crate) struct Registered {
     pub(crate) id: i32,
     pub(crate) version: i32,
     codec: Codec,
+    /// The Protobuf message that the subject is named after. Without one, records have the first message.
+    message: Option<String>,
 }
 
 impl Registered {
+    fn new(subject: String, id: i32, version: i32, codec: Codec) -> Self {
+        // The subject is `RECORD` or `TOPIC-RECORD`, unless it is `TOPIC-key` or `TOPIC-value`.
+        let record = subject.rsplit('-').next().filter(|last| !["key", "value"].contains(last));
+        let message = codec.message_names().find(|name| Some(name.as_str()) == record);
+        Self { subject, id, version, codec, message }
+    }
+
+    /// The first Protobuf message, if the schema has other top-level messages and the subject selects none.
+    fn assumed_message(&self) -> Option<String> {
+        let mut names = self.codec.message_names();
+        let first = names.next().filter(|_| self.message.is_none())?;
+        let nested = format!("{first}.");
+        names.any(|name| !name.starts_with(&nested)).then_some(first)
+    }
+
     pub(crate) fn format(&self) -> Format {
         Format::of(self.codec.schema_type())
     }
 
     /// The bytes of a key or value.
     pub(crate) fn write(&self, data: &RawValue) -> Result<Vec<u8>, Fault> {
-        let data = self.codec.encode(data).map_err(Fault::bad_request)?;
+        let data = self.codec.encode_as(self.message.as_deref(), data).map_err(Fault::bad_request)?;
         let mut bytes = Vec::with_capacity(data.len() + 5);
         bytes.push(MAGIC);
         bytes.extend(self.id.to_be_bytes());
@@ -148,6 +165,17 @@ impl Schemas {
             return Ok(found);
         }
         let found = Arc::new(self.ask(&key.0, &key.1).await?);
+        if self.written.get(&key).is_none_or(|(_, previous)| previous.id != found.id)
+            && let Some(first) = found.assumed_message()
+        {
+            tracing::warn!(
+                event = "protobuf_message_assumed",
+                subject = found.subject,
+                schema_id = found.id,
+                first,
+                "writing the first of the schema's messages; for another, use a subject that is named after it"
+            );
+        }
         let text = if let Wanted::Text(_, text) = &key.1 { text.len() } else { 0 };
         self.written.put(key, (Instant::now(), Arc::clone(&found)), ENTRY + found.codec.memory_bytes() + text);
         Ok(found)
@@ -167,7 +195,7 @@ impl Schemas {
                 let version =
                     registry.version_with(&subject, *id).await.and_then(|version| version.ok_or_else(missing));
                 let version = version.map_err(|error| Fault::registry(what(), &error))?;
-                Ok(Registered { subject, id: *id, version, codec })
+                Ok(Registered::new(subject, *id, version, codec))
             }
             Wanted::Text(schema_type, text) => {
                 let given = (*schema_type, text.clone(), Vec::new());
@@ -181,7 +209,7 @@ impl Schemas {
                 let id = found.map_err(|error| Fault::registry(what(), &error))?;
                 let version = registry.version_with(&subject, id).await.and_then(|version| version.ok_or_else(missing));
                 let version = version.map_err(|error| Fault::registry(what(), &error))?;
-                Ok(Registered { subject, id, version, codec })
+                Ok(Registered::new(subject, id, version, codec))
             }
             Wanted::Version(_) | Wanted::Latest => {
                 let number = if let Wanted::Version(number) = wanted { Some(*number) } else { None };
@@ -193,7 +221,7 @@ impl Schemas {
                 let found = registry.version(&subject, number).await.and_then(|found| found.ok_or_else(missing));
                 let found = found.map_err(|error| Fault::registry(what(), &error))?;
                 let codec = Codec::new(&found.schema).map_err(Fault::invalid_schema)?;
-                Ok(Registered { subject, id: found.id, version: found.number, codec })
+                Ok(Registered::new(subject, found.id, found.number, codec))
             }
         }
     }
@@ -270,5 +298,34 @@ mod tests {
         assert_eq!(subject(SubjectName::TopicRecord, false).resolve(record).unwrap(), "orders-shop.Order");
         assert_eq!(subject(SubjectName::Record, false).resolve(|| None).unwrap_err().code, 400);
         assert_eq!(Subject::Named("s".to_owned()).resolve(|| None).unwrap(), "s");
+    }
+
+    fn registered(subject: &str, schema_type: SchemaType, schema: &str) -> Registered {
+        Registered::new(subject.to_owned(), 1, 1, Codec::new(&(schema_type, schema.to_owned(), Vec::new())).unwrap())
+    }
+
+    #[test]
+    fn a_subject_selects_its_protobuf_message() {
+        let schema = r#"syntax = "proto3"; package a; message Charge { int32 n = 1; } message Refund { int32 n = 2; }"#;
+        for (subject, expected, assumed) in [
+            ("a.Refund", &[2, 2, 16, 7][..], None),
+            ("my-orders-a.Refund", &[2, 2, 16, 7], None),
+            ("orders-value", &[0, 8, 7], Some("a.Charge")),
+        ] {
+            let found = registered(subject, SchemaType::Protobuf, schema);
+            assert_eq!(&found.write(serde_json::from_str(r#"{"n":7}"#).unwrap()).unwrap()[5..], expected);
+            assert_eq!(found.assumed_message().as_deref(), assumed);
+        }
+    }
+
+    #[test]
+    fn a_long_is_never_rounded() {
+        let long = registered("orders-value", SchemaType::Avro, r#""long""#);
+        let write = |text| long.write(serde_json::from_str(text).unwrap());
+        assert_eq!(write("9007199254740991.0").unwrap(), write("9007199254740991").unwrap());
+        assert!(write("9007199254740993").is_ok());
+        for text in ["9007199254740993.0", "-9.007199254740993e15", "-9223372036854775809"] {
+            assert!(write(text).is_err(), "{text}");
+        }
     }
 }

@@ -178,7 +178,13 @@ fn integer(number: &Number) -> Result<i64, Fault> {
     let whole = |number: &f64| number.fract() == 0.0 && (-(2_f64.powi(63))..2_f64.powi(63)).contains(number);
     #[expect(clippy::cast_possible_truncation, reason = "the number is whole and in range")]
     let from_decimal = || number.as_f64().filter(|_| number.is_f64()).filter(whole).map(|number| number as i64);
-    number.as_i64().or_else(from_decimal).ok_or(Fault::IntegerOutOfRange)
+    match from_decimal() {
+        // The parser may already have rounded it.
+        Some(large) if large.unsigned_abs() >= 1 << f64::MANTISSA_DIGITS => {
+            Err(Fault::Expected("an integer in range, without a fraction or an exponent from 2^53 on"))
+        }
+        exact => number.as_i64().or(exact).ok_or(Fault::IntegerOutOfRange),
+    }
 }
 
 fn decimal(value: &Json) -> Result<f64, Fault> {
