@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::Admin;
-use ottla_client::admin::{ConfigChange, ConfigResource, PartitionReassignment};
+use ottla_client::admin::{ConfigChange, ConfigResource, ConfigSource, PartitionReassignment};
 
 use crate::placement::Move;
 
@@ -67,6 +67,24 @@ pub async fn set(admin: &Admin, moves: &[Move], rate: i64) -> anyhow::Result<BTr
     }
     alter_brokers(admin, &RATES.map(|name| (name.to_owned(), ConfigChange::Set(rate.to_string())))).await?;
     Ok(topics)
+}
+
+/// Whether a topic has throttled replicas, and every active broker has a rate.
+///
+/// # Errors
+/// When a configuration cannot be described.
+#[doc(hidden)]
+pub async fn is_set(admin: &Admin, topic: &str) -> anyhow::Result<bool> {
+    let mut required = vec![(ConfigResource::Topic(topic.to_owned()), LEADERS, ConfigSource::Topic)];
+    for broker in admin.describe_cluster().await?.brokers.iter().filter(|broker| !broker.is_fenced) {
+        required.push((ConfigResource::Broker(Some(broker.id)), RATES[0], ConfigSource::DynamicBroker));
+    }
+    for (resource, name, source) in required {
+        if !admin.describe_configs(&resource).await?.iter().any(|entry| entry.name == name && entry.source == source) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Limits the copying between log directories of these brokers to `rate` bytes a second.

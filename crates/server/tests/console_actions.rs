@@ -353,6 +353,14 @@ fn a_reassignment_is_previewed_checked_throttled_and_cancelled() {
         let mut slow = json!({ "replication_factor": 3, "throttle": 1 });
         slow["plan"] = done(http, PATH, slow.clone()).await["plan"].clone();
         done(http, PATH, slow).await;
+        // Another process removes the rate, because it saw no reassignment a moment ago.
+        let removal = ottla_balance::throttle::RATES.map(|name| (name.to_owned(), ConfigChange::Delete));
+        admin.alter_configs(&ConfigResource::Broker(Some(2)), &removal, false).await.unwrap();
+        eventually("the throttle is restored", async || {
+            console.told().contains("restoring the replication throttle")
+                && ottla_balance::throttle::is_set(&admin, "orders").await.unwrap()
+        })
+        .await;
         assert_eq!(seen(http, PATH).await[0]["adding"], json!([3]));
         refuses(json!({}), "in progress").await;
         assert_eq!(post(http, &format!("/api{PATH}/remove-throttle"), &json!({})).await.status, 400);

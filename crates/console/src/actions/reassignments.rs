@@ -22,6 +22,8 @@ use crate::scope::Scope;
 
 /// Interval at which a throttled reassignment is checked for completion.
 const POLL: Duration = Duration::from_secs(1);
+/// How many times a new throttle is checked, because an earlier reassignment may be removing its own.
+const THROTTLE_CHECKS: usize = 5;
 /// Maximum number of throttles that this process waits to remove. Each has a task.
 const MAX_THROTTLES: usize = 64;
 static THROTTLES: Semaphore = Semaphore::const_new(MAX_THROTTLES);
@@ -183,12 +185,16 @@ async fn start_throttled(admin: Admin, topic: String, moves: Vec<Move>, rate: i6
     let permit = THROTTLES.try_acquire().map_err(full)?;
     let (reply, started) = oneshot::channel();
     task::spawn("reassignment", async move {
-        let (topics, outcome) = match throttle::set(&admin, &moves, rate).await {
+        let (mut topics, outcome) = match throttle::set(&admin, &moves, rate).await {
             Ok(topics) => (topics, reassign::start(&admin, &moves).await.map_err(Fault::from)),
             // A part of the throttle may have been set before the failure.
-            Err(error) => (BTreeSet::from_iter(is_retriable(&error).then_some(topic)), Err(fault(error))),
+            Err(error) => (BTreeSet::from_iter(is_retriable(&error).then(|| topic.clone())), Err(fault(error))),
         };
+        let has_started = outcome.is_ok();
         let _ = reply.send(outcome);
+        if has_started && let Err(error) = keep_throttle(&admin, &topic, rate, &mut topics).await {
+            tracing::warn!(%error, topic, "the console cannot verify the replication throttle");
+        }
         for topic in topics {
             let one = BTreeSet::from([topic.clone()]);
             if let Err(error) = until_removed(POLL, || reassign::remove_throttle(&admin, &one)).await {
@@ -198,6 +204,29 @@ async fn start_throttled(admin: Admin, topic: String, moves: Vec<Move>, rate: i6
         drop(permit);
     });
     started.await.map_err(|_| Fault::from(Error::Closed))?
+}
+
+/// Restores a throttle that is removed just after it was set, and adds the topics that this throttles to `topics`.
+///
+/// Any process removes its throttle when it sees no reassignment, and Kafka cannot make these two steps atomic.
+async fn keep_throttle(admin: &Admin, topic: &str, rate: i64, topics: &mut BTreeSet<String>) -> anyhow::Result<()> {
+    for _ in 0..THROTTLE_CHECKS {
+        // Brokers also need this time to apply the properties.
+        time::sleep(POLL).await;
+        let is_set = throttle::is_set(admin, topic).await;
+        if in_progress(admin, topic).await?.is_empty() {
+            break;
+        }
+        if !is_set? {
+            tracing::warn!(
+                topic,
+                rate,
+                "restoring the replication throttle, which was removed during the reassignment"
+            );
+            topics.extend(throttle::set(admin, &[], rate).await?);
+        }
+    }
+    Ok(())
 }
 
 fn is_retriable(error: &anyhow::Error) -> bool {
