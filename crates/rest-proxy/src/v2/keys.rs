@@ -44,7 +44,10 @@ pub(super) async fn find(call: &Call<'_>, topic: &str, key: &str) -> Result<Answ
         return Err(hint);
     }
     if limit.is_none() {
-        let Some(newest) = found.first() else { return Err(Fault::no_key("Key not found.")) };
+        let Some(newest) = found.first() else {
+            let scope = schemas.map(|_| format!(" Only the schemas of the subject {topic}-key were searched."));
+            return Err(Fault::no_key(format!("Key not found.{}", scope.unwrap_or_default())));
+        };
         if newest.value.is_none() {
             let cause = format!("The key was deleted at offset {} of partition {}.", newest.offset, newest.partition);
             return Err(Fault::no_key(cause));
@@ -69,7 +72,7 @@ pub(super) async fn find_many(call: &Call<'_>, topic: &str) -> Result<Answer, Fa
         }
         None if (1..=MAX_RECORDS).contains(&keys.len()) => {
             let mut bytes = Vec::with_capacity(keys.len());
-            for key in keys {
+            for key in &keys {
                 bytes.push(encodings(call, topic, key, &mut schemas).await?);
             }
             let mut found = Vec::new();
@@ -85,7 +88,7 @@ pub(super) async fn find_many(call: &Call<'_>, topic: &str) -> Result<Answer, Fa
             )));
         }
     };
-    if found.is_empty()
+    if found.len() < keys.len().max(1)
         && let Some(hint) = hint(call, topic, schemas.as_deref(), true).await
     {
         return Err(hint);

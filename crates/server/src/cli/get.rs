@@ -171,6 +171,12 @@ pub(super) async fn run(args: GetArgs) -> anyhow::Result<ExitCode> {
             false => "use --schema-registry without --key-form",
         };
         output::note(&format!("{cause}: {advice}"));
+    } else if !is_text
+        && args.key_form == KeyForm::Shown
+        && look.decoder().schemas().is_some()
+        && result.records.iter().any(Vec::is_empty)
+    {
+        output::note(&format!("keys with a schema are found only if it is registered under {}-key", args.topic));
     }
     if result.is_truncated && (args.all || args.prefix) {
         output::note("the result has reached --max-messages or 64 MB; there may be more records");

@@ -96,7 +96,7 @@ impl Engine {
             Some(serde) => Some((serde, Box::pin(self.key_schemas(&topic)).await?)),
             None => None,
         };
-        let (mut rows, mut counted, mut is_found) = (Vec::new(), Counted::default(), false);
+        let (mut rows, mut counted, mut is_missing) = (Vec::new(), Counted::default(), false);
         for together in wanted.chunks(KEYS_TOGETHER) {
             if rows.len() >= limit {
                 break;
@@ -106,8 +106,10 @@ impl Engine {
                 if rows.len() >= limit {
                     break;
                 }
-                let Some(record) = newest.into_iter().next() else { continue };
-                is_found = true;
+                let Some(record) = newest.into_iter().next() else {
+                    is_missing = true;
+                    continue;
+                };
                 let permit = self.registry_permit(table.topic.value.format.name().infers_schema()).await?;
                 let Some(found) = row_of(&topic, wanted.clone(), record, &value, permit).await? else { continue };
                 let Some(row) = selection.apply(&found) else { continue };
@@ -119,7 +121,7 @@ impl Engine {
                 rows.push(row);
             }
         }
-        if !is_found && limit > 0 {
+        if is_missing && rows.len() < limit {
             self.check_searched(&topic, key.as_ref().map(|(_, versions)| &**versions)).await?;
         }
         let (sender, items) = mpsc::channel(MAX_WAITING);
@@ -143,7 +145,7 @@ impl Engine {
         };
         let Some(cause) = self.keys.unsearched_schema(topic, &is_searched).await else { return Ok(()) };
         Err(Fault::statement(format!(
-            "No record was found, but {cause}. SQL uses only the subject {topic}-key, and in Protobuf its first message"
+            "A key was not found, but {cause}. SQL uses only the subject {topic}-key, and in Protobuf its first message"
         )))
     }
 

@@ -175,7 +175,8 @@ async fn get(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answ
         return Ok(match warning {
             Some(warning) => Answer::new("No record was found, but the key may exist.").with("incomplete", warning),
             None if query.at_ms.is_some() => Answer::new("No record has this key at that time."),
-            None => Answer::new("No record has this key."),
+            None => Answer::new("No record has this key.")
+                .with("key_schema_subject", format!("only {topic}-key is searched")),
         });
     };
     let said = match newest.value {
