@@ -37,6 +37,8 @@ use crate::replica::partition_errors;
 /// Interval at which the task looks for sessions of closed connections by itself. The end of a connection wakes it; a
 /// request that goes on for a while keeps the session.
 const CLOSED_SESSIONS_MS: i64 = 30_000;
+/// Minimum time between two writes that store only skipped offsets.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The share partitions of this broker. Kafka class: `SharePartitionManager`.
 #[derive(Debug)]
@@ -276,6 +278,7 @@ impl ShareLeader {
             let skips = self.unstored_skips.load(Ordering::SeqCst);
             // Ignore the error: the next leader skips the offsets again.
             let _ = self.change(&leaders, |partition| Ok(Some(partition.progress()))).await;
+            time::sleep(PROGRESS_INTERVAL).await;
             if self.unstored_skips.fetch_sub(skips, Ordering::SeqCst) == skips {
                 return;
             }

@@ -110,8 +110,7 @@ impl SharePartition {
         if may_go_on && progress.left() > 0 && first_new <= last_new {
             self.acquire_new(request, (first_new, last_new), &mut progress);
         }
-        let skipped = request.batches.iter().filter(|batch| batch.is_skipped);
-        for range in Acquired::take_out(&mut progress.acquired, skipped.map(|b| (b.base_offset, b.last_offset))) {
+        for range in Acquired::take_out(&mut progress.acquired, skipped(request.batches)) {
             self.within(range.first_offset, range.last_offset).for_each(|run| run.settle(RecordState::Archived));
         }
         self.advance();
@@ -237,6 +236,15 @@ impl SharePartition {
         }
         self.next = last + 1;
     }
+}
+
+/// The ranges without records to deliver: skipped batches, and the gaps that compaction has left between batches.
+fn skipped(batches: &[FetchedBatch]) -> impl Iterator<Item = (i64, i64)> {
+    batches.iter().enumerate().filter_map(|(index, batch)| {
+        let first = if batch.is_skipped { batch.base_offset } else { batch.last_offset + 1 };
+        let last = batches.get(index + 1).map_or(batch.last_offset, |next| next.base_offset - 1);
+        (first <= last).then_some((first, last))
+    })
 }
 
 /// Splits new records into ranges of about `batch_size`, at the boundaries of log batches.

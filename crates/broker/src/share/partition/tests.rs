@@ -121,6 +121,14 @@ fn a_change_counts_once_it_is_stored() {
 }
 
 #[test]
+fn compacted_offsets_between_markers_are_not_acquired() {
+    let mut partition = SharePartition::new(0, &[]);
+    let batches = [5, 10, 15, 20].map(|at| FetchedBatch { base_offset: at, last_offset: at, is_skipped: at != 15 });
+    assert_eq!(acquire(&mut partition, "a", &batches, 500, false, 0), [(15, 15, 1)]);
+    assert_eq!((partition.start_offset(), partition.progress().delivery_complete_count), (15, 5));
+}
+
+#[test]
 fn gaps_and_aborted_transactions_are_passed() {
     let mut partition = SharePartition::new(3, &[]);
     let mut batches = log(5, 3, 5);
