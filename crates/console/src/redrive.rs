@@ -213,17 +213,20 @@ impl Redrive {
         originals.load(offsets).await?;
         let (mut found, mut unavailable) = (Vec::new(), 0);
         for (letter, record) in wanted {
+            let source =
+                || letter.origin.as_ref().map(|(tp, offset)| format!("{tp} offset {offset}")).unwrap_or_default();
             match letter.reference(record).map_or(Ok(record), |_| originals.get(&letter, record)) {
                 Ok(original) => found.push((letter, original.clone())),
                 Err(_) if letter.source_log.is_none() && resembles_marker(record) => {
                     note(&format!("{}: not sent, because it is a transaction marker", place(record)));
                 }
                 Err(reason) if has_content(record) => {
-                    note(&format!("{}: sending the copy in the dead letter, because {reason}", place(record)));
+                    let copy = "the letter's own key, value, headers and timestamp";
+                    note(&format!("{}: sending {copy}, because {reason} ({})", place(record), source()));
                     found.push((letter, record.clone()));
                 }
                 Err(reason) => {
-                    note(&format!("{}: not sent, because {reason}", place(record)));
+                    note(&format!("{}: not sent, because {reason} ({})", place(record), source()));
                     unavailable += 1;
                 }
             }

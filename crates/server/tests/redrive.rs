@@ -95,7 +95,7 @@ fn headers_do_not_choose_topics_in_a_cluster_with_acls() {
             assert!(redrive(&node, &format!("{words} --execute")).contains("1 record written"), "{words}");
         }
         let values: Vec<_> = orders(&node, 4).await.into_iter().map(|(value, _)| value).collect();
-        assert_eq!(values, ["first", "dlq.sink", "first", "dlq.orders"]);
+        assert_eq!(values, ["first", "dlq.sink", "dlq.shared", "dlq.orders"]);
     });
 }
 

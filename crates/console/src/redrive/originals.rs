@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures_util::future::try_join_all;
 use hyper::StatusCode;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, ConsumerRecord, Error, ErrorCode, RangeReader, RecordView, TopicPartition, Uuid};
 use ottla_env::time::Instant;
-use ottla_protocol::record_batch::TimestampType;
 
 use super::PATIENCE;
 use super::letter::{Letter, has_content};
@@ -22,6 +23,7 @@ const MAX_FETCH_BYTES: i64 = 1 << 20;
 const RECORD_BYTES: i64 = 4 << 10;
 /// Offsets that are further apart are fetched separately.
 const MAX_GAP: i64 = 500;
+const CONCURRENT_PARTITIONS: usize = 16;
 
 const NO_TOPIC: &str = "the source topic or partition no longer exists";
 const NO_RECORD: &str = "the source offset was deleted, or is a transaction marker";
@@ -33,8 +35,6 @@ const NEWER: &str = "the record at the source offset is newer than the dead lett
 #[derive(Debug)]
 struct Source {
     topic_id: Uuid,
-    /// The timestamp of the record at the log start offset, or `i64::MAX`.
-    first_ms: i64,
     records: BTreeMap<i64, ConsumerRecord>,
 }
 
@@ -56,20 +56,31 @@ impl Originals {
     /// Reads the records at these offsets, and discards those of the previous call.
     pub(super) async fn load(&mut self, wanted: BTreeMap<TopicPartition, BTreeSet<i64>>) -> Result<(), Fault> {
         self.sources.clear();
-        for (partition, mut offsets) in wanted {
-            let Some(topic_id) = self.topic_id(&partition).await? else { continue };
-            let start = self.offset(&partition, OffsetSpec::Earliest).await?;
-            let log = start..self.offset(&partition, OffsetSpec::Latest).await?;
-            offsets.insert(start);
-            offsets.retain(|offset| log.contains(offset));
-            let records = self.read(&partition, offsets).await?;
-            let first_ms = records.get(&start).map_or(i64::MAX, |first| first.timestamp_ms);
-            // The reader follows the name to a topic that is recreated meanwhile.
-            if self.topic_id(&partition).await? == Some(topic_id) {
-                self.sources.insert(partition, Source { topic_id, first_ms, records });
+        let wanted: Vec<_> = wanted.into_iter().collect();
+        for partitions in wanted.chunks(CONCURRENT_PARTITIONS) {
+            let mut reads = Vec::new();
+            for (partition, offsets) in partitions {
+                reads.push(self.source(partition, offsets.clone()));
             }
+            let found = try_join_all(reads).await?;
+            self.sources.extend(found.into_iter().flatten());
         }
         Ok(())
+    }
+
+    async fn source(
+        &self,
+        partition: &TopicPartition,
+        mut offsets: BTreeSet<i64>,
+    ) -> Result<Option<(TopicPartition, Source)>, Fault> {
+        let Some(topic_id) = self.topic_id(partition).await? else { return Ok(None) };
+        let start = self.offset(partition, OffsetSpec::Earliest).await?;
+        let log = start..self.offset(partition, OffsetSpec::Latest).await?;
+        offsets.retain(|offset| log.contains(offset));
+        let records = self.read(partition, offsets).await?;
+        // The reader follows the name to a topic that is recreated meanwhile.
+        let is_same = self.topic_id(partition).await? == Some(topic_id);
+        Ok(is_same.then(|| (partition.clone(), Source { topic_id, records })))
     }
 
     /// The loaded record that a letter refers to, or the reason why there is none.
@@ -84,15 +95,10 @@ impl Originals {
             _ => None,
         };
         let found = source.records.get(offset).ok_or(NO_RECORD)?;
-        // A producer's clock may be ahead. An older first record still shows that the topic was not recreated.
-        let oldest_ms = match found.timestamp_type {
-            TimestampType::CreateTime => found.timestamp_ms.min(source.first_ms),
-            _ => found.timestamp_ms,
-        };
         match leader_epoch {
             _ if has_content(record) && (&found.key, &found.value) != (&record.key, &record.value) => Err(REPLACED),
             Some(epoch) if found.leader_epoch > epoch => Err(REPLACED),
-            None if oldest_ms > record.timestamp_ms => Err(NEWER),
+            None if found.timestamp_ms > record.timestamp_ms => Err(NEWER),
             _ => Ok(found),
         }
     }
@@ -119,7 +125,7 @@ impl Originals {
             let wants = |record: &RecordView<'_>| offsets.contains(&record.offset);
             let next = match self.reader.read(partition, range, bytes as i32, wants).await {
                 Ok(piece) if piece.bytes > 0 => {
-                    records.extend(piece.records.into_iter().map(|record| (record.offset, record)));
+                    records.extend(piece.records.into_iter().map(|record| (record.offset, detach(record))));
                     piece.next_offset
                 }
                 // A new leader or slow remote storage can return nothing although the record exists.
@@ -135,6 +141,15 @@ impl Originals {
         }
         Ok(records)
     }
+}
+
+/// Copies the contents of a record, which would otherwise keep its whole fetch response in memory.
+fn detach(mut record: ConsumerRecord) -> ConsumerRecord {
+    let headers = record.headers.iter_mut().flat_map(|(name, value)| std::iter::once(name).chain(value));
+    for bytes in headers.chain(&mut record.key).chain(&mut record.value) {
+        *bytes = Bytes::copy_from_slice(bytes);
+    }
+    record
 }
 
 /// The current metadata of a topic; `None` if it does not exist.

@@ -70,7 +70,11 @@ pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<ExitCode> {
         output::note(&format!("{left_out} skipped; use --from-beginning to read them again"));
     }
     let unavailable = outcome.tally.unavailable;
-    anyhow::ensure!(unavailable == 0, "{} could not be sent; see the reasons above", count(unavailable, "record"));
+    anyhow::ensure!(
+        unavailable == 0,
+        "{} could not be sent, and will be skipped from now on",
+        count(unavailable, "record")
+    );
     Ok(ExitCode::SUCCESS)
 }
 
