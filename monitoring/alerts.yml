@@ -127,13 +127,13 @@ groups:
           summary: "delayed records for {{ $labels.topic }} are late, lost or at risk"
           runbook: docs/operate/alerts.md#delayeddelivery
       - alert: DelayedDeadLetters
-        expr: sum by (topic) (increase(ottla_delay_dead_letters_total[15m])) > 0
+        expr: time() - max by (topic) (ottla_delay_last_dead_letter_timestamp_seconds) < 900
         labels: {severity: warning}
         annotations:
           summary: "delayed records for {{ $labels.topic }} were invalid or rejected"
           runbook: docs/operate/alerts.md#delayeddeadletters
       - alert: DelayedLateDeliveries
-        expr: sum by (topic) (increase(ottla_delay_late_deliveries_total[15m])) > 0
+        expr: time() - max by (topic) (ottla_delay_last_late_delivery_timestamp_seconds) < 900
         labels: {severity: warning}
         annotations:
           summary: "delayed records for {{ $labels.topic }} were delivered more than 10 s late"

@@ -93,8 +93,8 @@ tests:
   - name: dead letters, late deliveries and unmatched cancellations are reported for 15 minutes
     interval: 1m
     input_series:
-      - {series: 'ottla_delay_dead_letters_total{topic="a"}', values: '0x5 3x40'}
-      - {series: 'ottla_delay_late_deliveries_total{topic="a"}', values: '0x5 3x40'}
+      - {series: 'ottla_delay_last_dead_letter_timestamp_seconds{topic="a"}', values: '_x6 330x40'}
+      - {series: 'ottla_delay_last_late_delivery_timestamp_seconds{topic="a"}', values: '_x6 330x40'}
       - {series: 'ottla_delay_unmatched_cancellations_total{topic="a"}', values: '0x5 3x40'}
       - {series: 'ottla_share_dead_letters_total{instance="a"}', values: '0x5 3x40'}
       - {series: 'ottla_share_dropped_dead_letters_total{instance="a"}', values: '0x5 3x40'}

@@ -183,9 +183,13 @@ impl Checkpoint {
         Self { version: 1, rules, updated_ms: now_ms, complete_ms: now_ms, ..Self::default() }
     }
 
-    /// Applies the current version to the records that have not been read yet.
+    /// Applies the current interpretation to the records that have not been read yet.
     pub(crate) fn upgrade(&mut self) {
         self.version_1_end = if self.version == 1 { self.read } else { self.version_1_end.min(self.read) };
+    }
+
+    /// Keeps earlier releases from taking over, after a record that they would interpret differently.
+    pub(crate) fn require_current_version(&mut self) {
         self.version = VERSION;
     }
 
@@ -241,6 +245,8 @@ mod tests {
         let checkpoint = decode(9, VERSION_1).unwrap();
         let mut upgraded = checkpoint.clone();
         upgraded.upgrade();
+        assert_eq!(upgraded.version, 1);
+        upgraded.require_current_version();
         let mut later = decode(20, &upgraded.encode().metadata).unwrap();
         later.upgrade();
         assert_eq!(later, Checkpoint { version: 2, version_1_end: 9, read: 20, ..checkpoint.clone() });

@@ -3,6 +3,7 @@
 //! A checkpoint identifies delivered records by their due times. The result for a given record must therefore never
 //! change, unless the version of the checkpoint changes too.
 
+use ottla_client::RecordView;
 use ottla_protocol::header_value::number;
 use sha2::{Digest as _, Sha256};
 
@@ -21,6 +22,15 @@ pub(crate) struct Interpretation {
     pub(crate) rules: Rules,
     /// Records before this offset keep the meaning that they had with version 1 of the checkpoint.
     pub(crate) version_1_end: i64,
+}
+
+impl Interpretation {
+    /// Whether version 1 would give a record another meaning than `request`.
+    pub(crate) fn differs_from_version_1(&self, record: &RecordView<'_>, request: &Request) -> bool {
+        let is_forwarded = { record.headers }.any(|(name, _)| name.eq_ignore_ascii_case(forwarding::HEADER.as_bytes()));
+        let old = || interpret(record.key, record.headers, record.timestamp_ms, &self.rules, true);
+        (is_forwarded || matches!(request, Request::Invalid(_))) && old().unwrap_or_else(Request::Invalid) != *request
+    }
 }
 
 /// A digest of a record's key and ID.

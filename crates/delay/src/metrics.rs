@@ -16,8 +16,10 @@ pub(crate) fn write(assignments: &[Arc<Assignment>], out: &mut Exposition) {
     };
     let reports: Vec<_> = assignments.iter().filter_map(labeled).collect();
     let mut write = |name, kind, help, value: fn(&Checkpoint) -> f64| {
+        let is_gauge = matches!(kind, Gauge);
         let mut metric = out.metric(name, kind, help);
-        for (labels, report) in &reports {
+        // The stored totals are unknown until a session has opened, and 0 would look like a counter reset.
+        for (labels, report) in reports.iter().filter(|(_, report)| is_gauge || !report.owner.is_empty()) {
             metric.with(labels, value(report));
         }
     };
@@ -38,5 +40,11 @@ pub(crate) fn write(assignments: &[Arc<Assignment>], out: &mut Exposition) {
     });
     write("ottla_delay_unmatched_cancellations_total", Counter, "Cancellations without a waiting record.", |c| {
         c.counts.unmatched_cancellations as f64
+    });
+    write("ottla_delay_last_dead_letter_timestamp_seconds", Gauge, "Time of the last dead letter, or 0.", |c| {
+        c.latest.dead_letter_ms.unwrap_or(0) as f64 / 1000.0
+    });
+    write("ottla_delay_last_late_delivery_timestamp_seconds", Gauge, "Time of the last late delivery, or 0.", |c| {
+        c.latest.late_delivery_ms.unwrap_or(0) as f64 / 1000.0
     });
 }

@@ -61,6 +61,8 @@ pub(crate) struct Retained {
     pub(crate) schedule: Schedule,
     /// The log that the schedule was read from.
     identity: Option<Identity>,
+    /// Whether the schedule has read a record that version 1 interprets differently.
+    differs_from_version_1: bool,
     /// Whether a record has been too large without compression.
     pub(crate) compresses: bool,
     /// The last error, until a round has succeeded.
@@ -222,7 +224,8 @@ impl<'a> Session<'a> {
     async fn read(&mut self, end: i64, max_bytes: usize) -> Result<(), Error> {
         let Checkpoint { read, finished, counts, .. } = &mut self.checkpoint;
         let (position, schedule) = (self.retained.schedule.position, &mut self.retained.schedule);
-        let apply = |arrival: Arrival| {
+        let apply = |arrival: Arrival, differs: bool| {
+            self.retained.differs_from_version_1 |= differs;
             if arrival.offset < schedule.position {
                 return;
             }
@@ -333,6 +336,9 @@ impl<'a> Session<'a> {
     /// The state after the first records of the schedule have been written.
     fn checkpoint_after(&self, records: &[Due]) -> Checkpoint {
         let (mut next, schedule) = (self.checkpoint.clone(), &self.retained.schedule);
+        if self.retained.differs_from_version_1 {
+            next.require_current_version();
+        }
         let (mut added, now_ms) = (Counts::default(), time::wall_clock_ms());
         for due in records {
             match due.route {

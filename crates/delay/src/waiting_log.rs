@@ -93,13 +93,19 @@ impl WaitingLog {
     }
 
     /// Passes the first records of a range to `visit`, and returns the offset at which to continue.
+    /// Its second argument is [`Interpretation::differs_from_version_1`].
     pub(crate) async fn scan(
         &self,
         range: Range<i64>,
         how: &Interpretation,
-        mut visit: impl FnMut(Arrival) + Send,
+        mut visit: impl FnMut(Arrival, bool) + Send,
     ) -> Result<i64, Error> {
-        self.fetch(range, FETCH_BYTES, |record| visit(arrival(record, how))).await
+        let interpret = |record: &RecordView<'_>| {
+            let arrival = arrival(record, how);
+            let differs = how.differs_from_version_1(record, &arrival.request);
+            visit(arrival, differs);
+        };
+        self.fetch(range, FETCH_BYTES, interpret).await
     }
 
     /// Reads the records in these slots, whose sizes are given, and returns them in the same order.

@@ -28,6 +28,9 @@ fn a_forwarded_record_waits_and_replaces_nothing() {
         send(&producer, Some("u"), "second", "after=1h id=x").await;
         send(&producer, Some("other"), "", "cancel=x").await;
         producer.flush().await;
+        let admin = node.admin().await;
+        let checkpoint = async || admin.group_offsets("ottla-delay-orders").await.unwrap().pop_first().unwrap().1;
+        assert!(checkpoint().await.metadata.contains(r#""version":1"#));
         let first = uncommitted(&node).await.remove(0);
         let own = first.headers.iter().map(|(name, value)| (str::from_utf8(name).unwrap(), value.as_deref()));
         let mut headers: Vec<_> = own.chain([("ottla-deliver-after", Some(&b"10m"[..]))]).collect();
@@ -38,6 +41,7 @@ fn a_forwarded_record_waits_and_replaces_nothing() {
         let status = until(&node, "all records are read", |status| status["unread"] == 0).await;
         let counts = ["waiting", "delivered", "canceled", "unmatched_cancellations"].map(|name| status[name].as_u64());
         assert_eq!(counts, [2, 1, 0, 1].map(Some));
+        assert!(checkpoint().await.metadata.contains(r#""version":2"#));
         doctor_reports(&node, "delay-unmatched-cancellations");
         assert!(run(&node, "topic alter orders.later -p 2").contains("keys now map to other partitions"));
     });
