@@ -88,7 +88,7 @@ pub(super) async fn find_many(call: &Call<'_>, topic: &str) -> Result<Answer, Fa
             )));
         }
     };
-    if found.len() < keys.len().max(1)
+    if (found.is_empty() || schemas.is_some() && found.len() < keys.len())
         && let Some(hint) = hint(call, topic, schemas.as_deref(), true).await
     {
         return Err(hint);

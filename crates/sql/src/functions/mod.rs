@@ -231,6 +231,11 @@ pub trait Accumulator: Debug + Send + Sync {
     fn merge_warning(&self, _left: &Value, _right: &Value) -> Option<String> {
         None
     }
+    /// A warning if [`Undo::undo`] would leave an inaccurate state.
+    #[doc(hidden)]
+    fn undo_warning(&self, _state: &Value, _arguments: &[Value]) -> Option<String> {
+        None
+    }
 }
 
 /// See [`Accumulator::undo`].

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_env::log_limit::LogLimit;
 use ottla_streams::{
     BoxError, Context, EmitStrategy, Grouped, Header, KGroupedStream, KGroupedTable, KStream, KTable, Materialized,
     Serde, SessionWindows, TimeWindows, ValueTransformer, Windowed,
@@ -41,6 +42,7 @@ pub(super) struct Aggregator {
     pub(super) copied: Vec<usize>,
     pub(super) functions: Vec<Function>,
     pub(super) logger: Logger,
+    pub(super) warnings: LogLimit,
 }
 
 impl Aggregator {
@@ -53,6 +55,15 @@ impl Aggregator {
     fn fail(&self, row: &[Value], error: &FunctionError) -> Row {
         self.logger.record(row, "Cannot compute an aggregate", Some(error.to_string()));
         self.initial().into_iter().chain([Value::string(error.to_string())]).collect()
+    }
+
+    /// Logs that a result is incomplete or inaccurate. This can apply to every row, so the rate is limited.
+    fn warn(&self, warning: Option<String>) {
+        if let Some(warning) = warning
+            && self.warnings.allow("aggregate").is_some()
+        {
+            self.logger.record(&[], warning, None);
+        }
     }
 
     /// The cause in a failed state.
@@ -88,16 +99,17 @@ impl Aggregator {
 
     fn add(&self, row: &Row, state: Row) -> Row {
         self.change(row, state, |accumulator, state, arguments| {
-            if let Some(warning) = accumulator.add_warning(&state, arguments) {
-                self.logger.record(row, warning, None);
-            }
+            self.warn(accumulator.add_warning(&state, arguments));
             accumulator.add(state, arguments)
         })
     }
 
     fn undo(&self, row: &Row, state: Row) -> Row {
         self.change(row, state, |accumulator, state, arguments| match accumulator.undo() {
-            Some(undo) => undo.undo(state, arguments),
+            Some(undo) => {
+                self.warn(accumulator.undo_warning(&state, arguments));
+                undo.undo(state, arguments)
+            }
             None => Ok(state),
         })
     }
@@ -112,9 +124,7 @@ impl Aggregator {
             copied.map(|(left, right)| if left.is_null() { right.clone() } else { left.clone() }).collect();
         let states = left.iter().zip(right).skip(self.copied.len());
         for (function, (left, right)) in self.functions.iter().zip(states) {
-            if let Some(warning) = function.accumulator.merge_warning(left, right) {
-                self.logger.record(&merged, warning, None);
-            }
+            self.warn(function.accumulator.merge_warning(left, right));
             match function.accumulator.merge(left.clone(), right.clone()) {
                 Ok(state) => merged.push(state),
                 Err(error) => return self.fail(&[left.clone(), right.clone()], &error),

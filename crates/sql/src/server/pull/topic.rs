@@ -96,7 +96,7 @@ impl Engine {
             Some(serde) => Some((serde, Box::pin(self.key_schemas(&topic)).await?)),
             None => None,
         };
-        let (mut rows, mut counted, mut is_missing) = (Vec::new(), Counted::default(), false);
+        let (mut rows, mut counted, mut missing) = (Vec::new(), Counted::default(), 0);
         for together in wanted.chunks(KEYS_TOGETHER) {
             if rows.len() >= limit {
                 break;
@@ -107,7 +107,7 @@ impl Engine {
                     break;
                 }
                 let Some(record) = newest.into_iter().next() else {
-                    is_missing = true;
+                    missing += 1;
                     continue;
                 };
                 let permit = self.registry_permit(table.topic.value.format.name().infers_schema()).await?;
@@ -121,7 +121,7 @@ impl Engine {
                 rows.push(row);
             }
         }
-        if is_missing && rows.len() < limit {
+        if (missing == wanted.len() || key.is_some() && missing > 0) && rows.len() < limit {
             self.check_searched(&topic, key.as_ref().map(|(_, versions)| &**versions)).await?;
         }
         let (sender, items) = mpsc::channel(MAX_WAITING);

@@ -48,11 +48,14 @@ impl Moments {
     }
 }
 
+fn is_exact(sum: f64, squares: f64, count: i64) -> bool {
+    count >= 0 && count as f64 * squares < MAX_EXACT && sum.fract() == 0.0 && squares.fract() == 0.0
+}
+
 fn is_accurate(([x, y, xx, yy, _], count): ([f64; 5], i64)) -> bool {
     let keeps_variance = |sum: f64, squares: f64| {
         let scaled = count as f64 * squares;
-        let is_exact = scaled < MAX_EXACT && sum.fract() == 0.0 && squares.fract() == 0.0;
-        is_exact || scaled - sum * sum >= scaled * MIN_RELATIVE_VARIANCE
+        is_exact(sum, squares, count) || scaled - sum * sum >= scaled * MIN_RELATIVE_VARIANCE
     };
     count < 2 || keeps_variance(x, xx) && keeps_variance(y, yy)
 }
@@ -79,6 +82,19 @@ impl Accumulator for Correlation {
 
     fn undo(&self) -> Option<&dyn Undo> {
         Some(self)
+    }
+
+    fn undo_warning(&self, state: &Value, arguments: &[Value]) -> Option<String> {
+        let before = SUMS.read(state).ok()?;
+        let Moments([_, _, xx, yy, _], _) = Moments::of(before);
+        let Moments([_, _, xx_left, yy_left, _], count) =
+            Moments::of(SUMS.read(&Undo::undo(self, state.clone(), arguments).ok()?).ok()?);
+        let ([x, y, x_squares, y_squares, _], stored_count) = before;
+        let is_lost = |sum, squares, old: f64, new: f64| {
+            new < old * MIN_RELATIVE_VARIANCE && !is_exact(sum, squares, stored_count)
+        };
+        (count > 1 && (is_lost(x, x_squares, xx, xx_left) || is_lost(y, y_squares, yy, yy_left)))
+            .then(|| "CORRELATION may be inaccurate, because a removed row had almost all of the variance.".to_owned())
     }
 
     fn merge(&self, left: Value, right: Value) -> Result<Value, FunctionError> {
@@ -136,5 +152,12 @@ mod tests {
                 assert!(matches!(found, Value::Double(r) if (r - expected).abs() < 1e-9), "{offset}: {found:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_removal_of_an_outlier_is_reported() {
+        let rows = [0.0, 1e9 + 1.0, 1e9 + 2.0, 1e9 + 3.0].map(|x| [Value::Double(x), Value::Double(x)]);
+        let state = rows.iter().fold(Correlation.initial(), |state, row| Correlation.add(state, row).unwrap());
+        assert_eq!(rows.map(|row| Correlation.undo_warning(&state, &row).is_some()), [true, false, false, false]);
     }
 }
