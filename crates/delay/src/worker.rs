@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::ErrorCode;
 use ottla_client::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 use ottla_env::{random, task};
@@ -81,7 +82,7 @@ async fn work(assignment: &Assignment, failure: Option<String>) {
             }
             Err(error) => error,
         };
-        let failure = error.to_string();
+        let failure = describe(&error, &assignment.owner);
         if retained.failure.is_none() {
             backoff.reset();
         }
@@ -109,6 +110,17 @@ async fn work(assignment: &Assignment, failure: Option<String>) {
             report.problem = Some(failure.clone());
         }
         (retained.failure, retained.is_failing) = (Some(failure), backoff.attempts() > TAKEOVER_ATTEMPTS);
+    }
+}
+
+/// The problem that checkpoints report for an error.
+fn describe(error: &Error, owner: &str) -> String {
+    match error {
+        Error::Client(error) if error.code() == Some(ErrorCode::InvalidTimestamp) => format!(
+            "the time of delivery was rejected (INVALID_TIMESTAMP), so records wait: compare the clock of {owner} with \
+             those of the brokers, and check the target's message.timestamp.* properties"
+        ),
+        error => error.to_string(),
     }
 }
 

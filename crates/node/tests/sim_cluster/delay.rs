@@ -220,6 +220,8 @@ pub(crate) async fn interruptions() {
     time::sleep(Duration::from_secs(1)).await;
     manage::delete(&admin, &names(), true).await.expect("deleted");
     create(&admin).await;
+    // All brokers learn in this time that delivery is enabled.
+    time::sleep(Duration::from_millis(500)).await;
     // This reports the standalone server if it already owns a partition.
     let paused = manage::pause(&admin, &names()).await;
     assert!(paused.err().is_none_or(|error| error.to_string().contains("the brokers are paused")));
