@@ -158,11 +158,16 @@ fn letters_without_a_topic_id_send_neither_markers_nor_other_records() {
 #[test]
 #[ignore = "deep: a benchmark"]
 fn rates_of_share_group_and_connect_letters() {
+    [1, 10].into_iter().for_each(measure_rates);
+}
+
+/// Prints the rates if one in `step` source records has a letter.
+fn measure_rates(step: i64) {
     const LETTERS: i64 = 10_000;
     with_node(&[], |node| async move {
         node.create("orders", &[]).await;
         let (producer, value) = (node.producer(&[]).await, [b'v'; 100]);
-        for _ in 0..LETTERS * 10 {
+        for _ in 0..LETTERS * step {
             drop(producer.send(ProducerRecord::new("orders", &value)).await.unwrap());
         }
         let mut rates = Vec::new();
@@ -171,7 +176,7 @@ fn rates_of_share_group_and_connect_letters() {
             // The first run creates the internal topics.
             redrive(&node, &format!("{source} --execute"));
             for n in 0..LETTERS {
-                send_letter(&producer, ProducerRecord::new(source, &value), source, n * 10).await;
+                send_letter(&producer, ProducerRecord::new(source, &value), source, n * step).await;
             }
             producer.flush().await;
             let began = Instant::now();
@@ -179,6 +184,11 @@ fn rates_of_share_group_and_connect_letters() {
             rates.push(LETTERS as f64 / began.elapsed().as_secs_f64());
             assert!(told.contains(&LETTERS.to_string()) && !told.contains("because"), "{told}");
         }
-        println!("letters/s: Connect {:.0}, share group {:.0}, ratio {:.2}", rates[0], rates[1], rates[1] / rates[0]);
+        println!(
+            "1 in {step}, letters/s: Connect {:.0}, share group {:.0}, ratio {:.2}",
+            rates[0],
+            rates[1],
+            rates[1] / rates[0]
+        );
     });
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::future::{try_join, try_join_all};
 use hyper::StatusCode;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::TopicView;
@@ -74,9 +74,9 @@ impl Originals {
         mut offsets: BTreeSet<i64>,
     ) -> Result<Option<(TopicPartition, Source)>, Fault> {
         let Some(topic_id) = self.topic_id(partition).await? else { return Ok(None) };
-        let start = self.offset(partition, OffsetSpec::Earliest).await?;
-        let log = start..self.offset(partition, OffsetSpec::Latest).await?;
-        offsets.retain(|offset| log.contains(offset));
+        let bounds = try_join(self.offset(partition, OffsetSpec::Earliest), self.offset(partition, OffsetSpec::Latest));
+        let (start, end) = bounds.await?;
+        offsets.retain(|offset| (start..end).contains(offset));
         let records = self.read(partition, offsets).await?;
         // The reader follows the name to a topic that is recreated meanwhile.
         let is_same = self.topic_id(partition).await? == Some(topic_id);
@@ -122,7 +122,13 @@ impl Originals {
         let (mut records, mut advanced) = (BTreeMap::new(), Instant::now());
         while let Some(range) = next_range(&offsets) {
             let (first, bytes) = (range.start, ((range.end - range.start) * RECORD_BYTES).min(MAX_FETCH_BYTES));
-            let wants = |record: &RecordView<'_>| offsets.contains(&record.offset);
+            let mut wanted = first;
+            let wants = |record: &RecordView<'_>| {
+                if wanted < record.offset {
+                    wanted = offsets.range(record.offset..).next().map_or(i64::MAX, |next| *next);
+                }
+                wanted == record.offset
+            };
             let next = match self.reader.read(partition, range, bytes as i32, wants).await {
                 Ok(piece) if piece.bytes > 0 => {
                     records.extend(piece.records.into_iter().map(|record| (record.offset, detach(record))));
