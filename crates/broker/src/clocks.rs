@@ -78,7 +78,7 @@ async fn compare(context: &BrokerContext, logs: &LogManager, groups: &Groups) {
 }
 
 /// The Ottla brokers with the next higher ids, wrapping around. Fenced ones come last.
-fn brokers_to_ask(context: &BrokerContext) -> Vec<i32> {
+pub(crate) fn brokers_to_ask(context: &BrokerContext) -> Vec<i32> {
     let (image, own) = (context.image(), context.config.node_id);
     let mut others: Vec<_> =
         image.cluster.brokers.values().filter(|b| b.id != own && b.incarnation_id.is_custom()).collect();

@@ -44,6 +44,8 @@ pub mod fetch_session;
 pub mod forward;
 pub mod groups;
 mod handlers;
+#[doc(hidden)]
+pub mod hung_disks;
 mod internal_topics;
 pub mod lifecycle;
 pub mod log_dirs;

@@ -222,7 +222,7 @@ async fn heartbeat(broker: &Broker, want_shut_down: bool) -> Result<Beat, Lifecy
         broker_id: broker.config.node_id,
         broker_epoch: broker.epoch(),
         current_metadata_offset: broker.image().offset,
-        want_fence: false,
+        want_fence: broker.server.hung_disks.is_out_of_service(),
         want_shut_down,
         offline_log_dirs: offline_log_dirs.clone(),
         cordoned_log_dirs: log_dirs::cordoned(broker.replicas.logs(), &broker.image()),

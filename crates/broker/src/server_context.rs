@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 
 use crate::counters::Counters;
 use crate::forward::{self, ForwardError};
+use crate::hung_disks::HungDisks;
 use crate::network::connection_counts::{ConnectionCounts, Limits};
 use crate::network::connection_rate::ConnectionRate;
 use crate::network::large_requests::LargeRequests;
@@ -84,6 +85,11 @@ pub struct ServerContext {
     pub quota: Arc<dyn Quota>,
     /// Memory budget for requests and responses.
     pub memory: Pool,
+    /// Lets one request at a time exceed a reduced budget, without taking the memory of all others while it arrives.
+    pub(crate) oversized: Pool,
+    /// The state of the disks.
+    #[doc(hidden)]
+    pub hung_disks: HungDisks,
     pub(crate) audit: AuditLog,
     pub(crate) large_requests: LargeRequests,
     /// Open connections.
@@ -125,6 +131,8 @@ impl ServerContext {
         Arc::new(Self {
             large_requests: LargeRequests::new(&memory),
             memory,
+            oversized: Pool::new(0),
+            hung_disks: HungDisks::default(),
             audit,
             config,
             cluster_id,

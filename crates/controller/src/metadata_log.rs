@@ -72,19 +72,24 @@ impl MetadataLog {
         self.0.path()
     }
 
+    /// Runs a write so that the node notices if it hangs.
+    fn write<T, E: Into<ControllerError>>(&self, call: impl FnMut() -> Result<T, E>) -> Result<T, ControllerError> {
+        self.0.dir().writes.measure(|| patiently(call))
+    }
+
     /// Appends a batch of this leader in `epoch`.
     pub(crate) fn append(&self, bytes: &mut [u8], epoch: i32) -> Result<(), ControllerError> {
-        patiently(|| self.0.append_as_leader(bytes, epoch, AppendOrigin::RaftLeader, time::wall_clock_ms())).map(drop)
+        self.write(|| self.0.append_as_leader(bytes, epoch, AppendOrigin::RaftLeader, time::wall_clock_ms())).map(drop)
     }
 
     /// Appends a batch that was fetched from the leader.
     pub(crate) fn append_fetched(&self, bytes: &[u8]) -> Result<(), ControllerError> {
-        patiently(|| self.0.append_as_follower(bytes)).map(drop)
+        self.write(|| self.0.append_as_follower(bytes)).map(drop)
     }
 
     /// Replaces a small file atomically, even on a full disk.
     pub(crate) fn write_file(&self, path: &Path, content: &[u8]) -> Result<(), ControllerError> {
-        Ok(self.0.write_with_reserve(|| Ok(fs::write_atomically(path, content)?))?)
+        Ok(self.0.dir().writes.measure(|| self.0.write_with_reserve(|| Ok(fs::write_atomically(path, content)?)))?)
     }
 
     /// Truncates the log.
@@ -99,7 +104,7 @@ impl MetadataLog {
 
     /// Syncs the log.
     pub(crate) fn sync(&self) -> Result<(), ControllerError> {
-        patiently(|| self.0.flush())
+        self.write(|| self.0.flush())
     }
 
     /// Checkpoints the recovery point. The next start refuses to truncate records below it.

@@ -139,7 +139,7 @@ impl Links {
         local.request_timeout = local.default_api_timeout * 2 / 3;
         let mut images = self.images.subscribe();
         let store = Arc::new(Store::new(&local, images.clone())?);
-        let _follower = Task(task::spawn("link store", Arc::clone(&store).follow(self.node_id)));
+        let _follower = Task(ottla_env::supervisor::spawn("link store", Arc::clone(&store).follow(self.node_id)));
         let mut tasks: BTreeMap<String, (Arc<Running>, [Task; 2])> = BTreeMap::new();
         loop {
             let image = Arc::clone(&images.borrow_and_update());

@@ -38,6 +38,7 @@ pub(crate) struct RunningBroker {
     balance: Option<JoinHandle<()>>,
     /// Compares the configurations of the brokers.
     comparison: JoinHandle<()>,
+    hung_disks: JoinHandle<()>,
     pub(crate) links: BrokerLinks,
 }
 
@@ -81,8 +82,10 @@ impl RunningBroker {
         let running = lifecycle::start_on(control, &broker, bound);
         let balance = rests.map(|rests| balance::start(&broker, rests));
         let comparison = config_mismatch::start(&broker);
+        let watch_disks = ottla_broker::hung_disks::run(Arc::clone(&broker), Arc::clone(metadata_dir));
+        let hung_disks = control.enter(|| ottla_env::supervisor::spawn("hung disks", watch_disks));
         links.start(&broker);
-        Ok(Self { running, logs, broker, remote_log_metadata, balance, comparison, links })
+        Ok(Self { running, logs, broker, remote_log_metadata, balance, comparison, hung_disks, links })
     }
 
     /// Hands over the leaderships and closes all connections.
@@ -94,6 +97,7 @@ impl RunningBroker {
             balance.abort();
         }
         with_progress("waiting for the controlled shutdown", self.running.stop(HAND_OVER_PATIENCE)).await;
+        self.hung_disks.abort();
         self.links.close();
         if let Some(metadata) = self.remote_log_metadata {
             metadata.abort();

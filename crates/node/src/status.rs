@@ -271,6 +271,9 @@ impl Status {
             let registered = self.broker.get().and_then(|broker| broker.image().cluster.broker(id).cloned());
             let (ok, detail) = match registered {
                 None => (false, "starting"),
+                Some(_) if self.server.get().is_some_and(|server| server.hung_disks.is_out_of_service()) => {
+                    (false, "a disk hangs")
+                }
                 Some(registration) if registration.fenced => (false, "fenced"),
                 Some(registration) if registration.in_controlled_shutdown => {
                     (false, "transferring partition leadership")

@@ -68,7 +68,7 @@ fn lose_disk(keeps_cluster_id: bool) {
         assert_eq!(exit_status(server).await, Some(1), "a restart is refused");
         assert_eq!(server.log().matches("created a new cluster on an empty disk").count(), 2);
 
-        fs::remove_file(server.data().join(".ottla-second-cluster")).unwrap();
+        fs::remove_file(server.data().join("second-cluster-detected")).unwrap();
         server.start().await.unwrap();
         let new_id = first.admin().await.describe_cluster().await.unwrap().cluster_id;
         assert_eq!(new_id == cluster_id, keeps_cluster_id);

@@ -1,51 +1,64 @@
-//! Runs the blocking work that requests need from one log directory, and measures how long it waits for the disk.
+//! Runs the blocking work that requests need from one log directory, and notices when that work makes no progress.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_env::task::BlockingPool;
 use ottla_env::time;
 use parking_lot::Mutex;
 
-/// The monotonic start times of unfinished work, by ascending number.
-type Pending = Arc<Mutex<BTreeMap<u64, i64>>>;
-
-/// The blocking pool of a log directory.
+/// A blocking pool of a log directory.
 #[derive(Debug, Default)]
 pub struct DiskPool {
     pool: BlockingPool,
-    pending: Pending,
+    progress: Arc<Mutex<Progress>>,
 }
 
-struct Entry(Pending, u64);
+#[derive(Debug, Default)]
+struct Progress {
+    pending: usize,
+    /// When work last finished, or began in an idle pool, by the monotonic clock. A long queue alone is no stall.
+    last_ms: i64,
+}
 
-impl Drop for Entry {
+struct Pending(Arc<Mutex<Progress>>);
+
+impl Drop for Pending {
     fn drop(&mut self) {
-        self.0.lock().remove(&self.1);
+        let (last_ms, mut progress) = (time::monotonic_ms(), self.0.lock());
+        *progress = Progress { pending: progress.pending - 1, last_ms };
     }
 }
 
 impl DiskPool {
     /// As [`ottla_env::task::blocking`].
     pub async fn run<T: Send + 'static>(&self, name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let entry = self.enter();
+        let pending = self.begin();
         let measured = move || {
-            let _until_done = entry;
+            let _until_done = pending;
             work()
         };
         self.pool.run(name, measured).await
     }
 
-    fn enter(&self) -> Entry {
-        let (now_ms, mut pending) = (time::monotonic_ms(), self.pending.lock());
-        let number = pending.last_key_value().map_or(0, |(last, _)| last + 1);
-        pending.insert(number, now_ms);
-        Entry(Arc::clone(&self.pending), number)
+    /// Runs work on the calling thread, and includes it in [`Self::wait_ms`].
+    pub fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _until_done = self.begin();
+        work()
     }
 
-    /// The age of the oldest unfinished work.
+    fn begin(&self) -> Pending {
+        let (now_ms, mut progress) = (time::monotonic_ms(), self.progress.lock());
+        if progress.pending == 0 {
+            progress.last_ms = now_ms;
+        }
+        progress.pending += 1;
+        Pending(Arc::clone(&self.progress))
+    }
+
+    /// For how long work has been waiting while none has finished.
     #[must_use]
     pub fn wait_ms(&self, now_ms: i64) -> i64 {
-        self.pending.lock().first_key_value().map_or(0, |(_, began_ms)| now_ms - began_ms)
+        let progress = self.progress.lock();
+        if progress.pending == 0 { 0 } else { now_ms - progress.last_ms }
     }
 }

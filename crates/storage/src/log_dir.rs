@@ -53,9 +53,12 @@ pub struct LogDir {
     pub(crate) high_watermarks: CheckpointFile,
     pub(crate) cleaned: CheckpointFile,
     pub(crate) tombstones: CheckpointFile,
-    /// Runs the reads and syncs that requests wait for.
+    /// Runs the reads that requests wait for.
     #[doc(hidden)]
-    pub blocking: DiskPool,
+    pub reads: DiskPool,
+    /// Runs the syncs that requests wait for, and measures the writes that metadata changes wait for.
+    #[doc(hidden)]
+    pub writes: DiskPool,
     /// Background work that waits for disk space.
     pub(crate) disk_full: DiskFull,
     /// A log in this directory found the disk full.
@@ -143,7 +146,8 @@ impl LogDir {
             high_watermarks: CheckpointFile::new(path.join(HIGH_WATERMARK)),
             cleaned: CheckpointFile::new(path.join(CLEANER)),
             tombstones: CheckpointFile::new(path.join(TOMBSTONES)),
-            blocking: DiskPool::default(),
+            reads: DiskPool::default(),
+            writes: DiskPool::default(),
             disk_full: DiskFull::default(),
             space_wanted: AtomicBool::new(false),
             space: Mutex::default(),

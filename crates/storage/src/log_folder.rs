@@ -79,7 +79,7 @@ impl LogFolder {
             }
         }
         if is_new {
-            fs::create_dir_all(&path)?;
+            dir.writes.measure(|| fs::create_dir_all(&path))?;
         }
         let folder = Self::new(Arc::clone(dir), path);
         match found {
@@ -135,7 +135,7 @@ impl LogFolder {
     pub(crate) fn rename(&self, name: &str) -> Result<PathBuf, StorageError> {
         let mut path = self.path.write();
         let to = path.with_file_name(name);
-        fs::rename(&*path, &to)?;
+        self.dir.writes.measure(|| fs::rename(&*path, &to))?;
         path.clone_from(&to);
         drop(path);
         self.dir.mark_names_dirty();

@@ -180,7 +180,7 @@ impl FetchResult {
 
     async fn verified(mut self) -> Self {
         let Some(dir) = self.unverified.first().map(|(_, log)| Arc::clone(log.dir())) else { return self };
-        dir.blocking
+        dir.reads
             .run("verify", move || {
                 for (index, log) in std::mem::take(&mut self.unverified) {
                     let Some(FetchPartitionData::Records(info)) = self.partitions.get_mut(index) else { continue };
@@ -214,7 +214,7 @@ async fn read_blocking(fetch: &DelayedFetch) -> FetchResult {
     };
     let fetch = DelayedFetch::clone(fetch);
     let read = move || read_all(&fetch.cx, &fetch.plan.partitions, &fetch.params, true);
-    dir.blocking.run("search", read).await.expect("a read that may block always has a result")
+    dir.reads.run("search", read).await.expect("a read that may block always has a result")
 }
 
 /// Records the fetch offsets of a follower. Called once for each request, before the first read.

@@ -15,7 +15,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_env::collections::HashMap;
@@ -43,6 +43,7 @@ pub(crate) struct LeaderLease {
     /// Number of requests that wait for a renewal.
     waiting: AtomicUsize,
     waited: Mutex<Option<Waited>>,
+    is_mandatory: AtomicBool,
     renewed: Arc<Notify>,
     /// Fetches of followers that wait for records.
     fetches: Arc<WatchList>,
@@ -64,9 +65,15 @@ impl LeaderLease {
             fetchers: Mutex::default(),
             waiting: AtomicUsize::new(0),
             waited: Mutex::default(),
+            is_mandatory: AtomicBool::new(false),
             renewed: Arc::clone(renewed),
             fetches: Arc::default(),
         }
+    }
+
+    /// Prevents waiving the lease while a disk hangs, which may keep an election from reaching this broker's metadata.
+    pub(crate) fn set_mandatory(&self, is_mandatory: bool) {
+        self.is_mandatory.store(is_mandatory, Ordering::Relaxed);
     }
 
     /// Notes a Fetch response to a follower.
@@ -140,7 +147,7 @@ impl LeaderLease {
         let total = earlier.map_or(interval, |e| e.total + now.saturating_duration_since(e.at).min(interval));
         *waited = Some(Waited { until_ms, total, at: now });
         let waive = || self.until_ms.compare_exchange(until_ms, NOT_NEEDED, Ordering::SeqCst, Ordering::SeqCst).is_ok();
-        if total >= limit && until_ms != NOT_NEEDED && waive() {
+        if total >= limit && until_ms != NOT_NEEDED && !self.is_mandatory.load(Ordering::Relaxed) && waive() {
             tracing::warn!(
                 event = "leadership_unconfirmed",
                 waited_ms = total.as_millis(),

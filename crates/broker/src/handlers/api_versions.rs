@@ -73,8 +73,11 @@ pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
         ..ApiVersionsResponse::default()
     };
     if let Some(info) = &info {
-        // The only unknown field cannot be out of order.
+        // The tags are in ascending order.
         let _ = response.unknown_tagged_fields.push(NodeInfo::TAG, info);
+        if cx.server.hung_disks.is_stalled() {
+            let _ = response.unknown_tagged_fields.push(crate::hung_disks::TAG, &[]);
+        }
     }
     cx.answer(&response)
 }

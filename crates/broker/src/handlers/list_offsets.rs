@@ -253,7 +253,7 @@ async fn search_remote(
             return manager.offset_for_timestamp(&cx.broker.context, partition, timestamp).await;
         }
         let largest = manager.max_timestamp(partition).await?;
-        let local = Arc::clone(log.dir()).blocking.run("list offsets", move || log.offset_of_max_timestamp()).await?;
+        let local = Arc::clone(log.dir()).reads.run("list offsets", move || log.offset_of_max_timestamp()).await?;
         if largest < 0 || local.is_some_and(|local| local.timestamp >= largest) {
             return Ok(None);
         }
@@ -272,7 +272,7 @@ async fn search_remote(
 
 async fn search(partition: Arc<Partition>, timestamp: i64) -> Result<Option<TimestampAndOffset>, ErrorCode> {
     let dir = Arc::clone(partition.log().dir());
-    let found = dir.blocking.run("list offsets", move || match timestamp {
+    let found = dir.reads.run("list offsets", move || match timestamp {
         MAX_TIMESTAMP => partition.log().offset_of_max_timestamp(),
         timestamp => partition.log().offset_for_timestamp(timestamp),
     });

@@ -5,10 +5,8 @@ use std::sync::Arc;
 use ottla_metrics::{Exposition, Kind, Labels};
 
 use crate::broker::Broker;
+use crate::hung_disks::{self, STALLED_MS};
 use crate::replica::partition::Partition;
-
-/// A directory counts as stalled if one append, read or sync has taken this long.
-const STALLED_MS: i64 = 5_000;
 
 /// Writes the metrics, and removes the partitions of stalled directories from `online`: their locks could block the
 /// scrape. Returns their number.
@@ -16,10 +14,9 @@ pub(super) fn write(broker: &Broker, online: &mut Vec<Arc<Partition>>, now_ms: i
     let (logs, before, mut strays) = (broker.replicas.logs(), online.len(), 0);
     let help = "1 if a request has been waiting for the disk for more than 5 seconds.";
     let mut stalled = out.metric("ottla_log_dir_stalled", Kind::Gauge, help);
-    for dir in logs.log_dirs() {
+    for dir in hung_disks::directories(broker) {
         let is_in_dir = |partition: &Partition| Arc::ptr_eq(partition.log().dir(), dir);
-        let is_stalled = dir.blocking.wait_ms(now_ms) > STALLED_MS
-            || online.iter().any(|p| p.disk_wait_ms(now_ms) > STALLED_MS && is_in_dir(p));
+        let is_stalled = hung_disks::write_wait_ms(dir, online, now_ms).max(dir.reads.wait_ms(now_ms)) > STALLED_MS;
         stalled.with(&Labels::new(&[("log_dir", &dir.path().display())]), is_stalled);
         if is_stalled {
             online.retain(|partition| !is_in_dir(partition));

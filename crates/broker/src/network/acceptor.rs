@@ -76,6 +76,9 @@ async fn admit(
     server: &Arc<ServerContext>,
     broker: Option<&Arc<Broker>>,
 ) {
+    if broker.is_some() && server.hung_disks.is_out_of_service() {
+        return;
+    }
     let config = &server.config;
     if let Err(error) = stream.set_buffer_sizes(config.socket_send_buffer_bytes, config.socket_receive_buffer_bytes) {
         tracing::debug!(%peer, %error, "cannot set the socket buffer sizes");

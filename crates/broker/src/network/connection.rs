@@ -303,6 +303,7 @@ impl Connection {
     /// Reserves space for the next read. The buffer grows with the bytes received, not with the announced size of a
     /// frame: only sizes that this connection sent before are reserved at once.
     async fn make_room(&mut self) {
+        let is_oversized = self.is_oversized();
         let ReadBuffer { bytes, permit } = &mut self.buffer;
         let wanted = match self.missing {
             0 if self.server.memory.is_scarce() => SCARCE_READ,
@@ -317,6 +318,12 @@ impl Connection {
             if self.info.listener.is_controller && bytes.len() + wanted <= FIRST_READ {
                 // Heartbeats and requests of the quorum must not wait for memory that clients hold.
                 permit.add(wanted);
+            } else if is_oversized {
+                let _paused = self.state.pause_frame_deadline();
+                // The empty pool admits only its oldest ticket. The frame counts toward the budget once it is complete.
+                self.server.oversized.grow(&self.server.oversized.permit(0), 1, half_read).await;
+                // Wait until the previous frame of this size has left the budget.
+                memory.grow(permit, 0, None).await;
             } else if !memory.try_grow(permit, wanted, half_read) {
                 // The deadline of the frame does not run while the broker waits for memory.
                 let _paused = self.state.pause_frame_deadline();
@@ -325,6 +332,14 @@ impl Connection {
             bytes.reserve(wanted);
             permit.shrink_to(bytes.capacity());
         }
+    }
+
+    /// Whether the incomplete frame would take most of a budget that was reduced to fit the memory of the node.
+    fn is_oversized(&self) -> bool {
+        let limit = self.server.memory.limit();
+        self.missing > 0
+            && self.buffer.bytes.len() + self.missing > limit / 2
+            && self.server.config.settings.is_default("queued.max.request.bytes")
     }
 
     /// Handles every complete frame in the buffer, within the limits of [`Backlog`].
@@ -442,7 +457,8 @@ impl Connection {
             return Ok(Some(size));
         }
         if self.half_read.is_none() {
-            self.half_read = Some(self.server.memory.ticket());
+            self.half_read =
+                Some(if self.is_oversized() { &self.server.oversized } else { &self.server.memory }.ticket());
             self.state.frame_awaited(self.missing);
         }
         Ok(None)

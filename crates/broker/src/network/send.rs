@@ -186,7 +186,7 @@ async fn open(slice: &FileSlice) -> io::Result<Arc<File>> {
         return slice.file.open();
     }
     let file = Arc::clone(&slice.file);
-    slice.file.dir().blocking.run("open", move || file.open()).await
+    slice.file.dir().reads.run("open", move || file.open()).await
 }
 
 /// Loads the slice into the page cache on the blocking pool, because sendfile would block this network thread on the
@@ -197,5 +197,5 @@ async fn warm(file: &Arc<File>, slice: &FileSlice) -> io::Result<()> {
         return Ok(());
     }
     let file = Arc::clone(file);
-    slice.file.dir().blocking.run("warm", move || file.load(position, len)).await
+    slice.file.dir().reads.run("warm", move || file.load(position, len)).await
 }

@@ -34,7 +34,7 @@ async fn sync(partition: Arc<Partition>) {
     loop {
         let log = partition.log();
         let flushing = Arc::clone(&log);
-        let flushed = log.dir().blocking.run("flush", move || flushing.flush()).await;
+        let flushed = log.dir().writes.run("flush", move || flushing.flush()).await;
         // A future log is synced before it is promoted, so an error of the replaced log does not matter.
         if let Err(cause) = flushed
             && !partition.was_replaced(&log)

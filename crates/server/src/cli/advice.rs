@@ -52,7 +52,8 @@ ConnectionError::Connect { source, .. } if source.kind() == std::io::ErrorKind::
                 .to_owned()
         }
         ConnectionError::ConnectTimeout { .. } => {
-            "a firewall may be dropping the connection, or the server does not use the Kafka protocol".to_owned()
+            "a firewall may be dropping the connection, the broker may be at its connection limit, or the server does \
+             not use the Kafka protocol".to_owned()
         }
         ConnectionError::Lost { .. } => {
             "the server closed the connection: it may require TLS or SASL, be shutting down, or not be a Kafka broker; check its log"

@@ -15,17 +15,17 @@ use tokio::sync::watch;
 /// Later, the new cluster is probably in use, and a stray request must not stop it.
 const STOP_WITHIN: Duration = Duration::from_secs(300);
 
-/// This file keeps an automatic restart from serving the new cluster.
+/// This file keeps an automatic restart from serving the new cluster. Emptying the directory removes it.
 fn marker(config: &BrokerConfig) -> PathBuf {
-    Path::new(&config.metadata_log_dir).join(".ottla-second-cluster")
+    Path::new(&config.metadata_log_dir).join("second-cluster-detected")
 }
 
 fn explanation(config: &BrokerConfig) -> String {
     format!(
         "this node created a new cluster on an empty disk, but nodes of an existing cluster expect their controller at \
          its address. Mount the original disk. If it is lost, empty the log directories, list all controllers in \
-         controller.quorum.bootstrap.servers, and format the node for the existing cluster. To keep the new cluster \
-         instead, delete {}",
+         controller.quorum.bootstrap.servers, and replace the disk as described in docs/operate/disks.md. To keep \
+         the new cluster instead, delete {}",
         marker(config).display()
     )
 }

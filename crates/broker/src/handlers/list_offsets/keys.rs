@@ -114,7 +114,7 @@ pub(super) async fn search(
     let searches = Searches { field: field.to_vec(), end, committed: matches!(reader, Reader::Committed), room };
     let log = partition.log();
     let found = match searches.run_cached(&log) {
-        Ok(None) => Arc::clone(log.dir()).blocking.run("key search", move || searches.run(&log)).await,
+        Ok(None) => Arc::clone(log.dir()).reads.run("key search", move || searches.run(&log)).await,
         found => found,
     };
     let Some((field, bytes)) = found.map_err(|cause| partition_errors::read(&cause))? else { return Ok(None) };

@@ -96,6 +96,9 @@ async fn run(fault: Fault, alert: &str, cause: &str) {
         assert!(get(id, "/livez").await.is_some() && get(id, "/readyz").await.is_some(), "probes of node {id}");
     }
 
+    while matches!(fault, Fault::FrozenDisk) && !can_write(witness).await {
+        assert!(began.elapsed() < MINUTE * 2 - TIMEOUT * 2, "the broker gives up its partitions while its disk hangs");
+    }
     drop(connections);
     for id in NODES {
         node(id).set_disk_capacity(1 << 30);
@@ -117,7 +120,7 @@ async fn inject(fault: Fault, victim: i32, second: i32) -> Vec<Connection> {
                 host.set_disk_capacity(space.total - space.available);
             }
         }
-        Fault::FrozenDisk => node(victim).freeze_disk(MINUTE * 3 / 2),
+        Fault::FrozenDisk => node(victim).freeze_disk(MINUTE * 2),
         Fault::LostMajority => [victim, second].map(node).iter().for_each(Host::kill),
         Fault::ReplicationBlocked => NODES.map(node).iter().for_each(|from| node(victim).set_refused(from, 9092, true)),
         Fault::ConnectionLimit => {
@@ -149,7 +152,7 @@ fn config(id: i32) -> BrokerConfig {
         "process.roles=broker,controller\nnode.id={id}\nmin.insync.replicas=2\nmax.connections=30\n\
          controller.quorum.voters=1@node-1:9093,2@node-2:9093,3@node-3:9093\n\
          listeners=PLAINTEXT://node-{id}:9092,CONTROLLER://node-{id}:9093\nottla.http.listener=node-{id}:8080\n\
-         ottla.console.access=none\n"
+         ottla.console.access=none\nlog.dir.failure.timeout.ms=90000\n"
     ))
 }
 

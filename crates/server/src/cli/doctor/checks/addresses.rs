@@ -58,7 +58,7 @@ fn of_broker(facts: &Facts, b: &Broker) -> Option<Finding> {
 
 /// A broker that the controller has fenced. Without replicas it can be forgotten.
 fn fenced(facts: &Facts, id: i32) -> Finding {
-    let seen = "it is fenced: it is not running or cannot reach the active controller";
+    let seen = "it is fenced: it is not running or cannot reach the active controller, or a disk hangs";
     let has_replicas = facts.topics.iter().flat_map(|topic| &topic.partitions).any(|p| p.replicas.contains(&id));
     let unregister = format!("ottla kafka-cluster unregister --id {id}");
     if !has_replicas {

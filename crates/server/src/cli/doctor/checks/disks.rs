@@ -28,7 +28,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
     });
     let strays = facts.flagged("ottla_log_stray_partitions").map(|on| {
         Finding::warning("stray-partitions", on, "a log directory contains partitions that the broker does not use")
-            .because("Their records stay on the disk, regardless of retention and of deletions.")
+            .because("Their records stay on the disk, regardless of retention and of deletions. After an unclean election, they may be the only copy.")
             .remedy(
                 "on the broker, list them with this command, and delete those that you do not need",
                 "ottla log info LOG_DIR",
@@ -50,10 +50,8 @@ fn state(disk: &Disk) -> Option<Finding> {
     if disk.is_stalled {
         let finding =
             Finding::serious("stalled-disk", on(disk), "a request has been waiting for the disk for more than 5 s")
-                .because("Requests for its partitions time out, and they keep their leader while the broker runs.");
-        return Some(
-            finding.remedy("stop the broker if other replicas are in sync, and check the disk", "iostat -x 1 5"),
-        );
+                .because("Requests for its partitions time out.");
+        return Some(finding.remedy("on the broker, check the disk", "iostat -x 1 5"));
     }
     let error = disk.error.as_ref()?;
     let finding = Finding::serious("offline-directory", on(disk), format!("the broker is not using it: {error}"))
