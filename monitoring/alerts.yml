@@ -205,3 +205,10 @@ groups:
         annotations:
           summary: "link {{ $labels.link }} has stopped topics or errors"
           runbook: docs/operate/alerts.md#kafkalinkdegraded
+      - alert: ConnectorFailed
+        expr: kafka_connect_connector_status{status="failed"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "connector {{ $labels.connector }} has failed or makes no progress"
+          runbook: docs/operate/alerts.md#connectorfailed
