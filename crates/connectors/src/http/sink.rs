@@ -7,7 +7,7 @@ use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::Value;
-use ottla_connect_api::{Converter as _, DataError, Work};
+use ottla_connect_api::{Converter as _, DataError, Health, Work};
 use ottla_env::time;
 use ottla_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use ottla_http::{HttpClient, Method, Request, Uri};
@@ -37,6 +37,7 @@ pub(super) struct HttpTask {
     skips: bool,
     /// Those of the last put.
     errant: Vec<Errant>,
+    health: Health,
 }
 
 /// How several records become the body of a request.
@@ -152,6 +153,7 @@ impl HttpTask {
             json,
             skips,
             errant: Vec::new(),
+            health: Health::default(),
         })
     }
 
@@ -213,6 +215,7 @@ impl HttpTask {
             };
             match answer {
                 Err(Failure::Passing(cause)) if retries.next().is_some() => {
+                    self.health.blocked(&cause);
                     tracing::warn!("retrying a request in {} ms: {cause}", self.backoff.as_millis());
                     time::sleep(self.backoff).await;
                 }
@@ -228,6 +231,10 @@ fn place(record: &SinkRecord) -> String {
 }
 
 impl SinkTask for HttpTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             let size = self.batch.as_ref().map_or(1, |batch| batch.max_size.max(1));
@@ -236,6 +243,7 @@ impl SinkTask for HttpTask {
                     Ok(body) => self.send(body).await,
                     Err(error) => Err(Failure::Lasting(error.0)),
                 };
+                self.health.working();
                 let from = records.first().map(place).unwrap_or_default();
                 match outcome {
                     Ok(()) => {}

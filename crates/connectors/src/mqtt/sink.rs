@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
 use ottla_connect_api::data::{Record, Value};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 
 use super::connection::Connection;
@@ -33,6 +33,7 @@ pub(super) struct MqttSinkTask {
     settings: SinkSettings,
     connection: Option<Connection>,
     errant: Vec<Errant>,
+    health: Health,
     /// Whether the broker has rejected a message. Each automatic restart would repeat the messages before it.
     needs_user: bool,
 }
@@ -60,7 +61,7 @@ fn late(_: time::Elapsed) -> DatabaseError {
 
 impl MqttSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Self {
-        Self { settings, connection: None, errant: Vec::new(), needs_user: false }
+        Self { settings, connection: None, errant: Vec::new(), health: Health::default(), needs_user: false }
     }
 
     /// Makes the message of a record.
@@ -97,6 +98,9 @@ impl MqttSinkTask {
             let outcome = self.attempt(rest, &mut flight).await;
             let published = flight.first();
             done += published;
+            if published > 0 {
+                self.health.working();
+            }
             let Err(error) = outcome else { continue };
             self.connection = None;
             if published > 0 {
@@ -106,6 +110,7 @@ impl MqttSinkTask {
                 self.needs_user = flight.is_rejected && !error.is_passing;
                 return Err(error.into());
             }
+            self.health.blocked(&error);
             tracing::warn!(%error, "retrying the publish in {} ms", pause.as_millis());
             time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -192,6 +197,10 @@ async fn acknowledged(
 }
 
 impl SinkTask for MqttSinkTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             self.errant.clear();

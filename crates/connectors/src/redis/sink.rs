@@ -11,7 +11,7 @@ use std::time::Duration;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Guard, SinkRecord, SinkTask};
 use ottla_connect_api::converters::JsonConverter;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 use redis::{Arg, Cmd};
 use serde_json::json;
@@ -43,6 +43,7 @@ pub(super) struct RedisSinkTask {
     json: JsonConverter,
     nodes: Nodes,
     errant: Vec<Errant>,
+    health: Health,
     /// The offsets after the last records of partitions since the last flush.
     offsets: BTreeMap<(String, i32), i64>,
 }
@@ -51,7 +52,7 @@ impl RedisSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Result<Self, DataError> {
         let json = JsonConverter::new(&Config([("schemas.enable".to_owned(), "false".to_owned())].into()))?;
         let nodes = Nodes::new(settings.access.clone(), None);
-        Ok(Self { settings, json, nodes, errant: Vec::new(), offsets: BTreeMap::new() })
+        Ok(Self { settings, json, nodes, errant: Vec::new(), health: Health::default(), offsets: BTreeMap::new() })
     }
 
     /// Writes all records, those of a key in their order, again while a server is out of reach.
@@ -61,6 +62,7 @@ impl RedisSinkTask {
         while !left.is_empty() {
             let (written, error) = self.attempt(&left).await;
             if !written.is_empty() {
+                self.health.working();
                 (began, pause) = (Instant::now(), FIRST_PAUSE);
                 let (mut written, mut places) = (written.into_iter().peekable(), 0..);
                 left.retain(|_| places.next().is_none_or(|place| written.next_if_eq(&place).is_none()));
@@ -71,6 +73,7 @@ impl RedisSinkTask {
             if !error.is_passing || began.elapsed() > PATIENCE {
                 return Err(error.into());
             }
+            self.health.blocked(&error);
             tracing::warn!(%error, "retrying the write to Redis in {} ms", pause.as_millis());
             time::sleep(pause).await;
             pause = (pause * 2).min(LONGEST_PAUSE);
@@ -166,6 +169,10 @@ fn position(topic: &str, partition: i32, offset: i64) -> [String; 2] {
 impl SinkTask for RedisSinkTask {
     fn guard(&mut self, guard: Arc<dyn Guard>) {
         self.nodes.guard = Some(guard);
+    }
+
+    fn health(&self) -> Health {
+        self.health.clone()
     }
 
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {

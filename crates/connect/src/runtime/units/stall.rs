@@ -20,6 +20,8 @@ use crate::runtime::state::{Status, Target, Unit, UnitState};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between checks that the brokers of a sink respond.
 const PROBE_INTERVAL: Duration = Duration::from_secs(20);
+/// The timeout at first after an automatic restart, which is not progress.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(5);
 /// A pending write may only be slow, so its timeout is this many times longer.
 const PENDING_FACTOR: u32 = 5;
 
@@ -77,6 +79,7 @@ impl Stalls {
         mut wishes: watch::Receiver<Wish>,
     ) -> Infallible {
         let (mut retries, mut pending, mut brokers, mut is_reported) = <(Timer, Timer, Timer, bool)>::default();
+        let (began, was_restarted) = (Instant::now(), context.failures.last(unit).is_some());
         loop {
             time::sleep(CHECK_INTERVAL).await;
             let has_changed = wishes.has_changed().unwrap_or(true);
@@ -86,6 +89,8 @@ impl Stalls {
                 continue;
             }
             let now = Instant::now();
+            let is_suspect = was_restarted && (is_reported || began.elapsed() < timeout);
+            let timeout = if is_suspect { timeout.min(RESTART_TIMEOUT) } else { timeout };
             let cause = self.retries.get().and_then(|health| retries.expired(health, timeout, now));
             let cause = cause.or(pending.expired(&self.pending, timeout.saturating_mul(PENDING_FACTOR), now));
             let cause = cause.or(brokers.expired(&self.brokers, timeout, now));

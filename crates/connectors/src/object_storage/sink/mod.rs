@@ -104,10 +104,7 @@ impl ObjectTask {
             if is_repeated && is_lasting(&cause) {
                 return Err(DataError::new(cause.to_string()));
             }
-            // After one failure, the next attempt may be a whole rotation interval away.
-            if is_repeated {
-                self.health.blocked(&cause);
-            }
+            self.health.blocked(&cause);
             let (topic, number) = id;
             tracing::warn!("rereading {topic}-{number} from offset {offset}: its files cannot be written: {cause}");
             self.rewound.insert(id.clone(), offset);
@@ -122,6 +119,14 @@ impl ObjectTask {
             .retain(|id, offset| partitions.get(id).is_some_and(|partition| partition.committable() <= Some(*offset)));
         if failures.is_empty() {
             health.working();
+        }
+    }
+
+    /// The store retries a request for minutes before it returns an error, so the wait itself is reported.
+    fn begin_write(&mut self) {
+        self.note_progress();
+        if self.failures.is_empty() {
+            self.health.blocked("the object store is slow, or is rejecting an upload");
         }
     }
 
@@ -143,6 +148,7 @@ impl SinkTask for ObjectTask {
                 if self.rewound.contains_key(&id) {
                     continue;
                 }
+                self.begin_write();
                 let refused = self.write(&id, record).await?;
                 self.errant.extend(refused.map(|cause| Errant { place, cause }));
             }
@@ -178,6 +184,7 @@ impl SinkTask for ObjectTask {
             let due = self.partitions.iter().filter(|(_, partition)| partition.is_due(&self.target, now_ms));
             let due: Vec<(String, i32)> = due.map(|(id, _)| id.clone()).collect();
             for id in due {
+                self.begin_write();
                 let Some(partition) = self.partitions.get_mut(&id) else { continue };
                 if let Err(failure) = partition.finish().await {
                     self.recover(&id, failure).await?;

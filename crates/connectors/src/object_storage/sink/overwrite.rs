@@ -1,14 +1,16 @@
 //! [`Overwrites`]: lets a file replace only an earlier attempt at the same file.
 //!
 //! A name has only topic, partition and offset, so a second connector or a recreated topic produces the same names. The
-//! metadata of a file therefore has its connector and the timestamp of its first record. Unlike the topic ID, that
-//! timestamp is the same in a copy of the cluster.
+//! metadata of a file therefore has its connector and the timestamp and a digest of its first record. Unlike the topic
+//! ID, those are the same in a copy of the cluster.
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use md5::{Digest as _, Md5};
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
+use ottla_connect_api::data::java_text;
 use ottla_object_store::path::Path;
 use ottla_object_store::{Attribute, Error, GetOptions, ObjectStore, ObjectWriter};
 
@@ -22,7 +24,10 @@ const MAX_NAME_BYTES: usize = 1_000;
 pub(super) fn origin(connector: &str, first: &SinkRecord) -> String {
     let mut name = ottla_http::path_segment(connector);
     name.truncate(MAX_NAME_BYTES);
-    format!("connector={name};timestamp={}", first.record.timestamp_ms.unwrap_or(-1))
+    let texts = [&first.record.key, &first.record.value].map(|data| java_text(data.schema.as_deref(), &data.value));
+    let hash: [u8; 16] = Md5::digest(texts.join("\n")).into();
+    let digest = ottla_protocol::hex::encode(&hash);
+    format!("connector={name};timestamp={};record={digest}", first.record.timestamp_ms.unwrap_or(-1))
 }
 
 /// What the store has under the name of a new file.
@@ -88,8 +93,8 @@ impl Overwrites {
             Existing::File(Some(other)) if other != origin => {
                 writer.abort().await;
                 return Err(Failure::Conflict(DataError(format!(
-                    "refusing to overwrite {path}, which is from another connector or an earlier topic of this name \
-                     ({other} instead of {origin}): use another topics.dir, or move the existing files"
+                    "refusing to overwrite {path}, which is from another connector, or begins with another record \
+                     ({other} instead of {origin}): use another topics.dir"
                 ))));
             }
             Existing::File(None) => tracing::warn!(

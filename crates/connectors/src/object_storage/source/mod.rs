@@ -22,7 +22,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceRecord, SourceTask};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 use ottla_object_store::path::Path;
 use ottla_object_store::{ObjectStore, open};
@@ -35,6 +35,9 @@ use stored::StoredFile;
 
 /// Files that the task remembers until it reads them.
 const MAX_FILES: usize = if cfg!(test) { 3 } else { 10_000 };
+
+/// The store retries a request for minutes before it returns an error, so the wait itself is reported.
+const WAITING: &str = "the object store is slow, or is rejecting a request";
 
 /// Reads the files of its partitions, one after the other.
 #[derive(Debug)]
@@ -50,6 +53,7 @@ pub(super) struct ObjectSourceTask {
     look_at: Instant,
     /// The latest modification time in earlier listings, in milliseconds of the store's clock.
     newest_ms: Option<i64>,
+    health: Health,
 }
 
 /// New files of a listing that the task does not read: one example for each cause.
@@ -88,6 +92,7 @@ impl ObjectSourceTask {
             reader: None,
             look_at: Instant::now(),
             newest_ms: None,
+            health: Health::default(),
         })
     }
 
@@ -107,7 +112,11 @@ impl ObjectSourceTask {
         let extension = self.settings.format.extension();
         let root = Path::parse(&self.settings.topics_dir).map_err(|error| DataError::new(error.to_string()))?;
         let mut listed = self.store.list(Some(&root).filter(|root| !root.is_root()));
+        self.health.blocked(WAITING);
         while let Some(found) = listed.next().await {
+            // Each entry restarts the timeout.
+            self.health.working();
+            self.health.blocked(WAITING);
             let found = found.map_err(|error| DataError::new(format!("the files cannot be listed: {error}")))?;
             let modified_ms = Some(found.last_modified.timestamp_millis());
             newest_ms = newest_ms.max(modified_ms);
@@ -133,6 +142,7 @@ impl ObjectSourceTask {
             }
         }
         (self.files, self.newest_ms) = (files, newest_ms);
+        self.health.working();
         Ok(skipped)
     }
 
@@ -155,12 +165,14 @@ impl ObjectSourceTask {
     async fn read(&mut self) -> Result<Vec<SourceRecord>, DataError> {
         let Some(reader) = &mut self.reader else { return Ok(Vec::new()) };
         let before = reader.records;
+        self.health.blocked(WAITING);
         let values = reader.next(self.settings.batch_size).await?;
+        self.health.working();
         let file = &reader.file;
         let progress = self.progress.entry((file.directory.clone(), file.partition)).or_default();
         let records = progress.records(&self.settings.location, file, before, values);
         if records.is_empty() {
-            progress.finish();
+            progress.finish(before);
             self.reader = None;
         }
         Ok(records)
@@ -178,6 +190,10 @@ pub(super) fn check_offsets(config: &Config, stored: &Stored) -> Result<(), Data
 }
 
 impl SourceTask for ObjectSourceTask {
+    fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     fn poll(&mut self) -> Work<'_, Result<Vec<SourceRecord>, DataError>> {
         Box::pin(async move {
             loop {

@@ -33,6 +33,8 @@ pub(super) struct Progress {
     current: Option<i64>,
     /// The records of the current file that an earlier task has read.
     skip: u64,
+    /// The lowest offset that can follow the last finished file.
+    end: i64,
     finished: BTreeSet<i64>,
     /// The files before the current one that are in no page.
     recent: Vec<i64>,
@@ -85,7 +87,7 @@ impl Progress {
             pages += 1;
         }
         let (start, skip) = (get(START).unwrap_or(current), records.unsigned_abs());
-        Ok(Self { start, current: Some(current), skip, finished, recent, pages, interrupted: None })
+        Ok(Self { start, current: Some(current), skip, end: 0, finished, recent, pages, interrupted: None })
     }
 
     pub(super) fn has_read(&self, file: &StoredFile) -> bool {
@@ -103,6 +105,8 @@ impl Progress {
         let previous = self.current.replace(file.offset).filter(|previous| *previous != file.offset)?;
         if file.offset < previous {
             tracing::warn!(file = %file.path, "reading a file that arrived late; its records are out of order");
+        } else if file.offset < self.end {
+            tracing::warn!(file = %file.path, "a file overlaps the previous one; its records may be duplicates");
         }
         // An interrupted file that is missing from the listing is read again if it returns.
         if !self.finished.contains(&previous) {
@@ -120,7 +124,8 @@ impl Progress {
         })
     }
 
-    pub(super) fn finish(&mut self) {
+    pub(super) fn finish(&mut self, records: u64) {
+        self.end = self.current.unwrap_or_default().saturating_add_unsigned(records);
         self.finished.extend(self.current);
     }
 
