@@ -243,7 +243,8 @@ async fn lacks_marker(
         "PrepareCommit" => "committed",
         "PrepareAbort" => "aborted",
         _ => {
-            let remedy = format!("`ottla txn finish {} {}` writes it", tp.topic, tp.partition);
+            let flags = if past.commit().is_some() { "" } else { " with --commit or --abort" };
+            let remedy = format!("`ottla txn finish {} {}`{flags} writes it", tp.topic, tp.partition);
             return format!("transaction {id} {}, but this partition is missing its marker: {remedy}", past.told());
         }
     };
@@ -360,6 +361,9 @@ async fn abort(args: AbortArgs) -> anyhow::Result<()> {
                     "{tp}: transaction {id} {}: `ottla txn finish {topic} {partition}` writes the missing marker",
                     past.told()
                 );
+            }
+            if past == Past::Unknown {
+                crate::output::note(&format!("warning: transaction {id} {}, and may have committed", past.told()));
             }
         }
         let question = format!("Abort the transaction of producer {} in {topic}-{partition}?", producer.producer_id);

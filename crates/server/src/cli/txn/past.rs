@@ -22,7 +22,7 @@ pub(super) enum Past {
     Aborted(i64),
     /// Some were committed, some were aborted.
     Mixed,
-    /// The last one was committed at this time. The log of the coordinator does not tell more.
+    /// The producer's last transaction was committed at this time. The records may belong to an earlier one.
     LastCommitted(i64),
     /// The log of the coordinator does not tell.
     Unknown,
@@ -42,10 +42,14 @@ impl Past {
     pub(super) fn told(self) -> String {
         let ago = |at_ms: i64| duration((time::wall_clock_ms() - at_ms).max(0));
         match self {
-            Self::Committed(at_ms) | Self::LastCommitted(at_ms) => format!("was committed {} ago", ago(at_ms)),
+            Self::Committed(at_ms) => format!("was committed {} ago", ago(at_ms)),
+            Self::LastCommitted(at_ms) => format!(
+                "has ended with an unknown outcome (the commit {} ago may belong to a later transaction)",
+                ago(at_ms)
+            ),
             Self::Aborted(at_ms) => format!("was aborted {} ago", ago(at_ms)),
             Self::Mixed => "was committed once and aborted once".to_owned(),
-            Self::Unknown => "has ended, but its outcome is no longer known".to_owned(),
+            Self::Unknown => "has ended with an unknown outcome".to_owned(),
         }
     }
 }
@@ -67,13 +71,13 @@ pub(super) async fn past(
             _ => Past::Mixed,
         });
     }
-    // Compaction keeps the last state only. Its epoch is that of the records if they have no marker.
+    // The last state proves no outcome. Several transactions can share an epoch, and an unclean leader election can
+    // remove the marker of an earlier one.
     let state = shard.get(id).filter(|state| {
         state.producer_id == producer.producer_id && i32::from(state.producer_epoch) == producer.producer_epoch
     });
     Ok(match state.map(|state| (state.state, state.last_update_ms)) {
         Some((TransactionState::CompleteCommit, at_ms)) => Past::LastCommitted(at_ms),
-        Some((TransactionState::CompleteAbort, at_ms)) => Past::Aborted(at_ms),
         _ => Past::Unknown,
     })
 }
