@@ -98,7 +98,7 @@ impl Missing {
                 saved.replacement.take_if(|log| self.logs.contains_key(&log.id));
                 if let Some(cause) = self.logs.get(&saved.log.id) {
                     events.push(format!(
-                        "{name}-{index}: {cause}; earlier restore points are damaged, and the partition is copied again"
+                        "{name}-{index}: {cause}; earlier restore points are damaged, and the partition is copied again if it still exists"
                     ));
                     saved.log = Log::new(&mut point.last_log_id, saved.log.position.topic_id.take());
                     saved.problem = Some(cause.clone());

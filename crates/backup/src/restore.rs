@@ -314,6 +314,10 @@ async fn cluster_differences(admin: &Admin, scope: &Scope) -> Vec<Note> {
     if scope.is_whole || !scope.acls.is_empty() {
         notes.extend(catalog::note_missing_users(admin, scope.point.users.as_ref(), &scope.acls).await);
     }
+    if scope.is_whole && scope.point.acls.is_some() || !scope.acls.is_empty() {
+        let text = "super.users and allow.everyone.if.no.acl.found are not in the backup; set them as in the source";
+        notes.push(Note { kind: NoteKind::Skipped, subject: "ACLs".to_owned(), text: text.to_owned() });
+    }
     if scope.is_whole || !scope.groups.is_empty() {
         notes.extend(catalog::note_group_defaults(admin, &scope.point.group_defaults).await);
     }

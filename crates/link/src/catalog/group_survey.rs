@@ -12,7 +12,7 @@ use ottla_client::{Admin, Error, ErrorCode};
 use ottla_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 
 use super::group_reads::{self as reads, Offsets};
-use super::groups::CONCURRENT_GROUPS;
+use super::groups::{CONCURRENT_GROUPS, UNREADABLE};
 use super::{Filter, Group, GroupOffset, Note, Properties};
 
 /// The resource type of groups in ListConfigResources.
@@ -94,6 +94,10 @@ impl GroupSurvey {
         // The coordinators have loaded their groups by now, so a list that was incomplete may show new ones.
         if survey.groups.iter().any(|group| !group.offsets.is_empty() && candidates[&group.id].listed.is_none()) {
             let mut new = list(source).await?;
+            if survey.groups.iter().any(|group| !group.offsets.is_empty() && !new.contains_key(&group.id)) {
+                let text = "the source does not list all groups, so those that were never seen or named may be missing";
+                notes.push(Note::skipped("groups", text));
+            }
             new.retain(|id, _| candidates.get(id).is_none_or(|read| !read.may_have_offsets));
             new.iter_mut().for_each(|(id, candidate)| candidate.may_have_configs |= configured.contains(id));
             survey.groups.retain(|group| !new.contains_key(&group.id));
@@ -127,10 +131,7 @@ impl GroupSurvey {
                         }
                     }
                     Err(error) if error.is_unsupported_or_denied() && !candidate.is_required => {
-                        found.insert(Note::skipped(
-                            &format!("group {id}"),
-                            format!("its offsets in the source cannot be read: {error}"),
-                        ));
+                        found.insert(Note::skipped(&format!("group {id}"), format!("{UNREADABLE}: {error}")));
                     }
                     Err(error) => {
                         let remedy =

@@ -15,9 +15,12 @@ use crate::status::{self, Status};
 use crate::target::OWNER;
 
 const KEPT: &str = "the source has deleted or recreated it, so it keeps revoked ACLs, and gets new grants only \
-    by prefix or wildcard";
+    by prefix or wildcard; ACLs of groups and transactional IDs that the source no longer has are removed";
 const OPEN: &str =
     "this cluster has allow.everyone.if.no.acl.found=true, so everyone can access topics and groups without ACLs";
+
+const NOT_COMPARED: &str = "super.users and allow.everyone.if.no.acl.found are neither copied nor compared; check that \
+    they are the same as in the source";
 
 /// Returns the selected ACLs of the source.
 pub(super) async fn copy(
@@ -54,6 +57,7 @@ pub(super) async fn copy(
     let vanished = loss::vanished_topics(running, source, status).await?;
     notes.extend(vanished.iter().map(|name| Note::skipped(&format!("topic {name}"), KEPT)));
     notes.extend(running.options.allows_everyone.then(|| Note::skipped("ACLs", OPEN)));
+    notes.push(Note::skipped("ACLs", NOT_COMPARED));
     let acls = catalog::confine_acls(&originals, &Vec::from_iter(copies), &others, notes);
     let stored = running.store.acls(&running.id);
     let mut owned = stored.clone();

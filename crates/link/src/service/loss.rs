@@ -14,7 +14,7 @@ use crate::target::SOURCE;
 #[error(
     "the source has none of the copied topics any more, and may have lost its data; this cluster keeps its topics, \
          ACLs and groups unchanged. To use the copy, run `ottla link failover`; to follow the source again, delete the \
-         copied topics here"
+         read-only mirror topics here, and create a new link if any topic has failed over"
 )]
 pub(super) struct SourceLost;
 

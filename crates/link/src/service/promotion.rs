@@ -41,7 +41,7 @@ pub(super) fn obstacles(
         }
         // Consumers with manually assigned partitions are not members, but their commits reveal them.
         if group.has_members || *unchanged_ms < quiet_ms {
-            obstacles.push(format!("group {} has active consumers in the source", group.id));
+            obstacles.push(format!("group {} has active consumers or recent commits in the source", group.id));
         } else if group.is_pending {
             obstacles.push(format!("group {} has offsets in an open transaction in the source", group.id));
         }

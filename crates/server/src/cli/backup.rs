@@ -215,7 +215,9 @@ async fn verify(args: &BackupArgs, choice: Option<Choice>) -> anyhow::Result<u8>
     drop(counter);
     let sentence = match verified.damage.is_empty() {
         true => format!("no damage in {} with {}", count(verified.points, "restore point"), bytes_of(verified.bytes)),
-        false => "the backup is damaged; `ottla backup run --full` copies all records again".to_owned(),
+        false => "the backup is damaged; if `verify --point` also fails for the newest restore point, \
+                  `ottla backup run --full` copies all records again"
+            .to_owned(),
     };
     args.output.done(&verified, &sentence)?;
     Ok(report("incomplete", &verified.problems, exit::FAILURE).max(report("damage", &verified.damage, exit::DAMAGE)))

@@ -143,6 +143,9 @@ pub(super) fn print(status: &Status, output: &OutputArgs) -> anyhow::Result<()> 
             status.link.name
         ));
     }
+    if status.link.definition.phase.is_final() && status.topics.iter().any(|topic| topic.name.ends_with(".later")) {
+        output::note("note: copied delayed records are delivered only after `ottla delay resume TOPIC`");
+    }
     if status.state == State::FailedOver {
         output::note("LAG is from the last contact with the source; records written after COMPLETE AT may be missing");
         output::note("the last changes of properties, ACLs and group offsets may be missing too");
