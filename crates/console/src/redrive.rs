@@ -23,6 +23,7 @@ use ottla_client::{
     Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
 };
 use ottla_delay::forwarding;
+use ottla_env::memory::scaled;
 use ottla_env::time::Instant;
 use ottla_protocol::share_status::{EXPIRED_MESSAGE, EXPIRES_AT_HEADER};
 
@@ -84,6 +85,7 @@ impl Clients {
         let (mut producer, mut consumer) = (Self::default_producer(), ConsumerConfig::default());
         producer.client.clone_from(admin.cluster().config());
         consumer.client.clone_from(admin.cluster().config());
+        consumer.fetch_max_bytes = scaled(consumer.fetch_max_bytes as usize) as i32;
         Self { admin: admin.clone(), producer, consumer }
     }
 }

@@ -10,6 +10,7 @@ use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig};
 use ottla_config::effect::{NO_GUARD, name_in_use, no_effect, refused};
 use ottla_config::typed::millis;
 use ottla_config::{ConfigError, Row, Unserved, properties, rows};
+use ottla_env::memory::scaled;
 use ottla_http::{HttpConfig, Listener};
 
 use crate::proxies::UserClients;
@@ -228,7 +229,13 @@ impl RestConfig {
     /// When they contradict each other.
     pub(crate) fn producer(&self) -> Result<ProducerConfig, ConfigError> {
         let mut config = ProducerConfig { client: self.client.clone(), ..ProducerConfig::default() };
+        let full_buffer = config.buffer_memory;
+        config.buffer_memory = scaled(full_buffer);
         self.producer.iter().try_for_each(|(name, value)| config.set(name, value))?;
+        // A reduced default buffer must still hold the largest record.
+        if config.buffer_memory == scaled(full_buffer) {
+            config.buffer_memory = config.buffer_memory.max(config.max_request_size.min(full_buffer));
+        }
         config.validate()?;
         Ok(config)
     }

@@ -8,6 +8,7 @@ use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig, TopicPartition}
 use ottla_config::effect::{name_in_use, no_effect, refused, renamed};
 use ottla_config::typed::{millis, optional};
 use ottla_config::{ConfigError, Unserved, properties};
+use ottla_env::memory::scaled;
 
 use crate::store::StateBudget;
 
@@ -353,6 +354,8 @@ impl StreamsConfig {
     /// The properties of a thread's producer.
     pub(crate) fn producer(&self, transactional_id: Option<&str>) -> Result<ProducerConfig, ConfigError> {
         let mut config = ProducerConfig { client: self.client.clone(), ..ProducerConfig::default() };
+        let full_buffer = config.buffer_memory;
+        config.buffer_memory = scaled(full_buffer);
         config.set("linger.ms", "100")?;
         config.set("batch.size", PRODUCER_BATCH_BYTES)?;
         if let Some(id) = transactional_id {
@@ -362,6 +365,10 @@ impl StreamsConfig {
         }
         for (name, value) in self.overrides(&[Client::All, Client::Producer], &ProducerConfig::names()) {
             config.set(name, value)?;
+        }
+        // A reduced default buffer must still hold the largest record.
+        if config.buffer_memory == scaled(full_buffer) {
+            config.buffer_memory = config.buffer_memory.max(config.max_request_size.min(full_buffer));
         }
         Ok(config)
     }
@@ -389,6 +396,7 @@ impl StreamsConfig {
             auto_offset_reset: OffsetReset::Earliest,
             ..ConsumerConfig::default()
         };
+        config.fetch_max_bytes = scaled(config.fetch_max_bytes as usize) as i32;
         for (name, value) in self.overrides(&[Client::All, Client::Consumer, client], &ConsumerConfig::names()) {
             config.set(name, value)?;
         }

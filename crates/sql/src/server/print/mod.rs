@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_client::rights::{Actor, Operation};
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use ottla_env::memory::scaled;
 use ottla_env::task;
 use tokio::sync::mpsc;
 
@@ -71,6 +72,7 @@ impl Engine {
             )));
         };
         let mut config = ConsumerConfig::default();
+        config.fetch_max_bytes = scaled(config.fetch_max_bytes as usize) as i32;
         config
             .set("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" })
             .map_err(Fault::server)?;
