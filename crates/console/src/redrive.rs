@@ -156,6 +156,11 @@ impl Redrive {
         if self.to.as_deref() == Some(self.topic.as_str()) {
             return Err(Fault::invalid("a topic cannot be redriven to itself"));
         }
+        if let Some(to) = &self.to
+            && originals::describe(&clients.admin, to).await?.is_none()
+        {
+            note(&format!("warning: topic {to} does not exist, and will be created if the brokers allow that"));
+        }
         let mut config = clients.producer.clone();
         config.set("transactional.id", &self.group()).map_err(|error| Fault::invalid(error.to_string()))?;
         // The producer fences the producer of an earlier call before this call reads the offsets.
@@ -218,7 +223,12 @@ impl Redrive {
             let source =
                 || letter.origin.as_ref().map(|(tp, offset)| format!("{tp} offset {offset}")).unwrap_or_default();
             match letter.reference(record).map_or(Ok(record), |_| originals.get(&letter, record)) {
-                Ok(original) => found.push((letter, original.clone())),
+                Ok(original) => {
+                    if let Some(warning) = self.warning(&letter, record, originals) {
+                        note(&format!("{}: warning: {warning} ({})", place(record), source()));
+                    }
+                    found.push((letter, original.clone()));
+                }
                 Err(_) if letter.source_log.is_none() && resembles_marker(record) => {
                     note(&format!("{}: not sent, because it is a transaction marker", place(record)));
                 }
@@ -234,6 +244,22 @@ impl Redrive {
             }
         }
         Ok((found, unavailable))
+    }
+
+    /// Why sending the record of a letter may not have the intended effect.
+    fn warning(&self, letter: &Letter, record: &ConsumerRecord, originals: &Originals) -> Option<&'static str> {
+        if letter.is_from_waiting_topic() {
+            // These causes name a delay header or the delay, which a redrive does not change.
+            let is_invalid = ["Invalid ", "Unknown header ", "No ottla-deliver-", "The delay "]
+                .iter()
+                .any(|start| letter.cause.starts_with(*start));
+            return (is_invalid && self.to.is_none())
+                .then_some("an invalid delay makes it a dead letter again; --to TARGET delivers it immediately");
+        }
+        let is_unverified =
+            letter.reference(record).is_some() && !has_content(record) && !originals.has_topic_id(letter);
+        is_unverified
+            .then_some("matched only by offset and time, so it may be another record if the topic was recreated")
     }
 
     /// Writes records and the offsets of the group in one transaction.

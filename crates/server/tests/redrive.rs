@@ -148,7 +148,9 @@ fn letters_without_a_topic_id_send_neither_markers_nor_other_records() {
         producer.commit_transaction().await.unwrap();
         let words = "redrive dlq.orders --execute -X linger.ms=1 -X max.poll.records=9";
         let ran = ottla(format!("{words} -b {}", node.server.address()).split(' '));
-        for expected in ["it is a transaction marker", "newer than the dead letter", "2 records written"] {
+        for expected in
+            ["matched only by offset", "it is a transaction marker", "newer than the dead letter", "2 records written"]
+        {
             assert!(ran.code == Some(1) && ran.stderr.contains(expected), "{}", ran.stderr);
         }
         assert!(orders(&node, 3).await.iter().map(|(value, _)| value).eq([&large, &large, "refund"]));

@@ -103,6 +103,12 @@ impl Originals {
         }
     }
 
+    /// Whether a letter has the current ID of its source topic.
+    pub(super) fn has_topic_id(&self, letter: &Letter) -> bool {
+        let source = letter.origin.as_ref().and_then(|(partition, _)| self.sources.get(partition));
+        source.zip(letter.source_log).is_some_and(|(source, (id, _))| source.topic_id == id)
+    }
+
     async fn topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>, Error> {
         let topic = describe(&self.admin, &partition.topic).await?;
         Ok(topic.filter(|topic| topic.partition(partition.partition).is_some()).map(|topic| topic.id))
