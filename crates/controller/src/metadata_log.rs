@@ -94,7 +94,7 @@ impl MetadataLog {
 
     /// Truncates the log.
     pub(crate) fn truncate_to(&self, offset: i64) -> Result<(), ControllerError> {
-        patiently(|| self.0.truncate_to(offset))
+        self.write(|| self.0.truncate_to(offset))
     }
 
     /// Deletes all records and continues at `offset`, the end of a snapshot.
@@ -109,7 +109,7 @@ impl MetadataLog {
 
     /// Checkpoints the recovery point. The next start refuses to truncate records below it.
     pub(crate) fn checkpoint_recovery_point(&self) -> Result<(), ControllerError> {
-        patiently(|| self.0.checkpoint_recovery_point())
+        self.write(|| self.0.checkpoint_recovery_point())
     }
 
     /// Reads complete batches, starting with the one that contains `from`. Returns at least one, unless the log ends

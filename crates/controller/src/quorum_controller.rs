@@ -443,6 +443,7 @@ mod tests {
             let (commands, mut received) = mpsc::channel(REQUESTS_MAX);
             let options = ControllerOptions::new(1, "cluster");
             let controller = QuorumController {
+                earlier_cluster: watch::channel(false).1,
                 heartbeat_timeout_ms: ANSWER_TIMEOUT_MS,
                 failover: Failover::new(&options, commands.downgrade()),
                 keepalives: KeepaliveSender::new(&options),

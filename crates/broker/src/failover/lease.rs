@@ -74,6 +74,10 @@ impl LeaderLease {
     /// Prevents waiving the lease while a disk hangs, which may keep an election from reaching this broker's metadata.
     pub(crate) fn set_mandatory(&self, is_mandatory: bool) {
         self.is_mandatory.store(is_mandatory, Ordering::Relaxed);
+        if is_mandatory && let Some(waited) = *self.waited.lock() {
+            // Revoke an earlier waiver. The exchange fails if there is none.
+            let _ = self.until_ms.compare_exchange(NOT_NEEDED, waited.until_ms, Ordering::SeqCst, Ordering::SeqCst);
+        }
     }
 
     /// Notes a Fetch response to a follower.

@@ -50,7 +50,16 @@ impl Partition {
             _ => return Ok(()),
         }
         drop(role);
-        if let Some((old, _role)) = logs.restore_outdated(&self.log(), || self.role.write())? {
+        // No error may count as temporary: a retry would lead with an empty log.
+        let restored =
+            logs.restore_outdated(&self.log(), || self.role.write()).map_err(|error| StorageError::Corrupt {
+                path: self.log().path(),
+                reason: format!(
+                    "rename its -stray directory to {}-{} before a restart: {error}",
+                    self.topic, self.index
+                ),
+            });
+        if let Some((old, _role)) = restored? {
             self.log.store(old);
         }
         Ok(())
