@@ -492,7 +492,7 @@ fn locks_can_be_renewed_unless_the_group_forbids_it() {
 #[test]
 fn aborted_records_are_not_delivered_to_a_group_that_reads_committed_ones() {
     use m::write_txn_markers_request as w;
-    for (level, first) in [("read_committed", 1), ("read_uncommitted", 0)] {
+    for (level, acquired) in [("read_committed", &[(2, 2, 1)][..]), ("read_uncommitted", &[(0, 0, 1), (2, 2, 1)][..])] {
         with_broker(&[1], &[], |rig| async move {
             prepare(&rig);
             set(&rig, 30, "share.isolation.level", level);
@@ -510,8 +510,8 @@ fn aborted_records_are_not_delivered_to_a_group_that_reads_committed_ones() {
             client.send(1, 1, &w::WriteTxnMarkersRequest { markers, ..Default::default() }).await;
             client.receive().await;
             write(&client, 1).await;
-            // The marker has an offset of its own, which clients acknowledge as a gap.
-            assert_eq!(next_records(&client, "a", 0).await.0, [(first, 2, 1)], "{level}");
+            // The marker at offset 1 is never acquired.
+            assert_eq!(next_records(&client, "a", 0).await.0, acquired, "{level}");
         });
     }
 }
