@@ -62,6 +62,12 @@ impl CurrentRecord {
         (self.key, self.value) = (record.key.clone(), record.value.clone());
         self.headers.clone_from(&record.headers);
     }
+
+    /// Drops the bytes of a processed record, which keep its whole fetch response in memory.
+    pub(crate) fn release(&mut self) {
+        (self.key, self.value) = (None, None);
+        self.headers.clear();
+    }
 }
 
 /// A node of a task.

@@ -248,7 +248,7 @@ impl Task {
             state.current.timestamp_ms = read.timestamp_ms;
             state.forward(node, read)
         });
-        match outcome {
+        let outcome = match outcome {
             Ok(()) => Ok(()),
             Err(ReadError::Deserialization(cause)) => self.unreadable(record, cause),
             Err(ReadError::Timestamp(cause)) => {
@@ -256,7 +256,9 @@ impl Task {
                 Err(StreamsError::Timestamp { topic, partition, offset, cause })
             }
             Err(ReadError::Processing(cause)) => Err(self.failed(cause)),
-        }
+        };
+        self.state.current.release();
+        outcome
     }
 
     /// Asks the deserialization exception handler.

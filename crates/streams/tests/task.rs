@@ -431,3 +431,14 @@ fn a_cached_update_has_the_row_of_the_last_commit_as_its_old_one() {
     assert_eq!(commit(&[None]), [r#"b"z" b"a\0""#]);
     assert_eq!(commit(&[Some("w"), None]), Vec::<String>::new());
 }
+
+#[test]
+fn a_task_does_not_keep_the_bytes_of_a_processed_record() {
+    let builder = StreamsBuilder::new();
+    builder.stream::<Text, Text>("in").filter(|_, _| false).to("out");
+    let mut task = task(&builder.build().unwrap(), TaskConfig::new("app"));
+    task.start(0).unwrap();
+    let input = record("in", "key", Some("value"), 1);
+    task.process(&input, 0).unwrap();
+    assert!(input.key.unwrap().is_unique() && input.value.unwrap().is_unique());
+}
