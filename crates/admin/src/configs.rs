@@ -7,6 +7,8 @@ use ottla_client::{Admin, Error, ErrorCode};
 use ottla_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use ottla_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 
+use crate::error::omitted;
+
 /// `ConfigResource.Type` of a topic.
 pub const TOPIC: i8 = 2;
 /// `ConfigResource.Type` of a broker.
@@ -92,12 +94,18 @@ pub async fn connection(admin: &Admin, broker: Option<i32>) -> Result<Connection
 /// Describes one resource according to the given broker, or else to any broker.
 pub async fn of_resource(admin: &Admin, broker: Option<i32>, kind: i8, name: &str) -> Result<Vec<Property>, Error> {
     let connection = connection(admin, broker).await?;
-    describe(&connection, kind, &[name], None).await?.pop().map_or(Ok(Vec::new()), |found| found.properties)
+    only(describe(&connection, kind, &[name], None).await?, name)
 }
 
 /// Describes the broker or controller at the other end of a connection.
 pub async fn of_node(connection: &Connection, id: i32) -> Result<Vec<Property>, Error> {
-    describe(connection, BROKER, &[&id.to_string()], None).await?.pop().map_or(Ok(Vec::new()), |node| node.properties)
+    let name = id.to_string();
+    only(describe(connection, BROKER, &[&name], None).await?, &name)
+}
+
+/// The properties in the response to a request for one resource.
+fn only(mut described: Vec<Described>, name: &str) -> Result<Vec<Property>, Error> {
+    described.pop().ok_or_else(|| omitted(&format!("the {}", subject(name))))?.properties
 }
 
 /// Describes some properties of any number of topics.
@@ -109,7 +117,7 @@ pub async fn of_topics(admin: &Admin, names: &[&str], keys: &[&str]) -> Result<V
             found.push((topic.name, topic.properties?));
         }
     }
-    Ok(found)
+    if found.len() < names.len() { Err(omitted("the configurations of some topics")) } else { Ok(found) }
 }
 
 /// Sets and resets properties, and returns those that it set. Values for a topic may have units, such as `7d`.
@@ -142,5 +150,18 @@ fn property(found: &DescribeConfigsResourceResult<'_>) -> Property {
         is_read_only: found.read_only,
         is_sensitive: found.is_sensitive,
         places: found.synonyms.iter().map(place).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_response_differs_from_a_resource_without_properties() {
+        let error = only(Vec::new(), "orders").expect_err("no result");
+        assert_eq!(error.to_string(), "the response is missing the configuration of orders");
+        let defaults = Described { name: String::new(), properties: Ok(Vec::new()) };
+        assert!(only(vec![defaults], "").is_ok_and(|properties| properties.is_empty()));
     }
 }

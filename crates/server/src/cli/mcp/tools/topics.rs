@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use ottla_admin::report;
 use ottla_client::TopicPartition;
 use ottla_client::admin::ConfigSource;
@@ -93,9 +92,7 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
 
 async fn config(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let (name, part) = (arguments.required("topic"), arguments.text("contains"));
-    let connection = context.admin.cluster().any_broker().await?;
-    let described = configs::describe(&connection, TOPIC, &[&name], None).await?.into_iter().next();
-    let properties = described.context("the broker did not describe the topic")?.properties?;
+    let properties = configs::of_resource(&context.admin, None, TOPIC, &name).await?;
     let shown = properties.iter().filter(|property| contains(&property.name, part.as_deref())).map(property);
     let shown: Vec<Value> = shown.collect();
     Ok(Answer::new("The source of a value is the first of its synonyms.").list("properties", &shown, &arguments))
