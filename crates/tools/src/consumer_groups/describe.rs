@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_admin::report::is_absent_group;
 use ottla_client::admin::{ConsumerGroupDescription, DescribedGroup, DescribedMember, OffsetSpec};
-use ottla_client::{Admin, ConnectionError, Error, ErrorCode, TopicPartition};
+use ottla_client::{Admin, TopicPartition};
 
 use super::Options;
 use crate::group_actions::{by_topic, coordinator};
@@ -34,9 +35,7 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
 /// The same group with its epochs. A group of the classic protocol has none.
 async fn epochs(admin: &Admin, group: &str) -> anyhow::Result<Option<ConsumerGroupDescription>> {
     match admin.describe_consumer_group(group).await {
-        Err(Error::Broker { code: ErrorCode::GroupIdNotFound, .. }) => Ok(None),
-        // A broker without the consumer protocol.
-        Err(Error::Connection(ConnectionError::NoCommonVersion { .. })) => Ok(None),
+        Err(error) if is_absent_group(&error) => Ok(None),
         described => Ok(Some(described?)),
     }
 }

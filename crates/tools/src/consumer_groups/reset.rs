@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::ensure;
 use ottla_admin::offsets::{commit, committed};
+use ottla_admin::report::is_absent_group;
 use ottla_client::Admin;
 
 use super::Options;
@@ -20,7 +21,10 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
     }
     let mut reset = BTreeMap::new();
     for group in super::groups(options, admin).await? {
-        let state = admin.describe_group(&group).await.map_or_else(|_| "Dead".to_owned(), |group| group.state);
+        let state = match admin.describe_group(&group).await {
+            Err(error) if is_absent_group(&error) => "Dead".to_owned(),
+            described => described?.state,
+        };
         if !["Empty", "Dead"].contains(&state.as_str()) {
             print(&format!(
                 "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}.\n"

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_admin::report::is_absent_group;
 use ottla_client::{Admin, TopicPartition};
 
 use super::{Options, STREAMS};
@@ -15,9 +16,11 @@ pub(super) async fn groups(options: &Options, admin: &Admin) -> anyhow::Result<(
     let mut topics = BTreeMap::new();
     for id in ids.iter().filter(|_| options.delete_all_internal_topics) {
         // The coordinator forgets the topology with the group.
-        if let Ok(internal) = internal_topics_of(admin, id).await {
-            topics.insert(id.clone(), internal);
-        }
+        let internal = match internal_topics_of(admin, id).await {
+            Err(error) if error.downcast_ref().is_some_and(is_absent_group) => continue,
+            internal => internal?,
+        };
+        topics.insert(id.clone(), internal);
     }
     let deleted = STREAMS.delete(admin, &ids).await?;
     topics.retain(|id, topics| deleted.contains(id) && !topics.is_empty());
