@@ -1,6 +1,7 @@
 //! Reports that the command line prints and the console serves: the same JSON from the same requests.
 
 mod balance;
+mod brokers;
 mod cluster;
 mod events;
 mod group;

@@ -1,14 +1,9 @@
 //! Reports of the automatic balance: its moves with their reasons, and why other partitions do not move.
 
-use std::time::Duration;
-
-use futures_util::future::join_all;
 use ottla_client::{Admin, Error};
-use ottla_env::time;
 use serde::{Deserialize, Serialize};
 
-/// Timeout of a request. The report omits brokers that do not answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+use super::brokers::ask_all;
 
 /// Report of the automatic balance.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -74,20 +69,8 @@ impl Balance {
 /// # Errors
 /// When no broker answers, or the user may not describe the cluster.
 pub async fn balance(admin: &Admin) -> Result<Option<Balance>, Error> {
-    let brokers = admin.describe_cluster().await?.brokers;
-    let ask = async |id: i32| time::timeout(PATIENCE, admin.balance(id)).await.ok();
-    let answers = join_all(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| ask(broker.id))).await;
-    let (mut told, mut refusal) = (Vec::new(), None);
-    for answer in answers.into_iter().flatten() {
-        match answer {
-            Ok(report) => told.extend(report.and_then(|report| serde_json::from_str::<Balance>(&report).ok())),
-            Err(error) => refusal = Some(error),
-        }
-    }
-    match refusal {
-        Some(error) if told.is_empty() => Err(error),
-        _ => Ok(merge(told)),
-    }
+    let told = ask_all(admin, |id| admin.balance(id)).await?;
+    Ok(merge(told.into_iter().filter_map(|(_, report)| serde_json::from_str::<Balance>(&report).ok()).collect()))
 }
 
 /// The newest report, with the moves that other brokers began.

@@ -4,15 +4,11 @@
 //! why its controller caused the event, so the report asks all brokers.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use futures_util::future::join_all;
 use ottla_client::{Admin, Error};
-use ottla_env::time;
 use serde::{Deserialize, Serialize};
 
-/// Timeout of a request. The report omits brokers that do not answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+use super::brokers::ask_all;
 
 /// An event of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,20 +46,8 @@ pub struct ClusterEvent {
 /// # Errors
 /// When no broker answers, or the user may not describe the cluster.
 pub async fn events(admin: &Admin) -> Result<Option<Vec<ClusterEvent>>, Error> {
-    let brokers = admin.describe_cluster().await?.brokers;
-    let ask = async |id: i32| time::timeout(PATIENCE, admin.timeline(id)).await.ok().map(|answer| (id, answer));
-    let answers = join_all(brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| ask(broker.id))).await;
-    let (mut told, mut refusal) = (Vec::new(), None);
-    for (id, answer) in answers.into_iter().flatten() {
-        match answer {
-            Ok(events) => told.extend(events.map(|events| (id, parse(&events)))),
-            Err(error) => refusal = Some(error),
-        }
-    }
-    match refusal {
-        Some(error) if told.is_empty() => Err(error),
-        _ => Ok(merge(told)),
-    }
+    let told = ask_all(admin, |id| admin.timeline(id)).await?;
+    Ok(merge(told.into_iter().map(|(id, events)| (id, parse(&events))).collect()))
 }
 
 /// When something last happened to each broker, by the timeline of a node.
