@@ -83,8 +83,13 @@ async fn read(
     let mut last = Instant::now();
     while *count < most {
         let records = consumer.poll(POLL).await?;
-        let taken = records.len().min(usize::try_from(most - *count).unwrap_or(usize::MAX));
+        let wanted = records.len().min(usize::try_from(most - *count).unwrap_or(usize::MAX));
         let mut out = Vec::new();
+        for shared in records.iter().take(wanted) {
+            formatter.write(&shared.record, Some(shared.delivery_count), &mut out);
+        }
+        let printed = io::stdout().write_all(&out).and_then(|()| io::stdout().flush());
+        let taken = if printed.is_ok() { wanted } else { 0 };
         for (number, shared) in records.iter().enumerate() {
             // Another member gets the records that are not printed.
             let kind = match () {
@@ -93,13 +98,8 @@ async fn read(
                 () => AcknowledgeType::Accept,
             };
             consumer.acknowledge(&shared.record, kind);
-            if number < taken {
-                formatter.write(&shared.record, Some(shared.delivery_count), &mut out);
-            }
         }
-        let mut stdout = io::stdout().lock();
-        stdout.write_all(&out)?;
-        stdout.flush()?;
+        printed?;
         *count += taken as u64;
         if !records.is_empty() {
             last = Instant::now();
