@@ -25,6 +25,10 @@ const DEEP_STORAGE_SEEDS: &str = "10000";
 pub(crate) const PLANTED_TEST: &str = "every_planted_bug_is_found";
 const PLANTED_IN: [&str; 3] = ["storage", "coordinator", "cluster"];
 
+/// The crates that are optimized in the tree with planted bugs.
+const OPTIMIZED: [&str; 8] =
+    ["broker", "client", "controller", "coordinator", "env", "metadata", "protocol", "storage"];
+
 /// The test of 100 brokers. It needs an optimized build, and too much memory to run beside other deep tests.
 pub(crate) const LARGE_TEST: &str = "a_hundred_brokers_cost_no_more_than_their_work";
 
@@ -158,11 +162,12 @@ impl Simulation {
 }
 
 /// The same command in the tree with planted bugs, with a target directory of its own: artifacts of both would replace
-/// each other. Optimized a little, as a search runs hundreds of seeds.
+/// each other. A search runs hundreds of seeds, so the crates in which it spends its time are optimized.
 fn with_planted(cmd: Cmd) -> Result<Cmd> {
     let (tree, build) = (planted::tree()?, target().join("planted/build"));
     planted::share_dependencies(&build)?;
-    Ok(cmd.dir(tree).env("CARGO_TARGET_DIR", build).env("CARGO_PROFILE_DEV_OPT_LEVEL", "1"))
+    let optimized = OPTIMIZED.map(|name| format!("--config=profile.dev.package.ottla-{name}.opt-level=1"));
+    Ok(cmd.args(optimized).dir(tree).env("CARGO_TARGET_DIR", build))
 }
 
 fn named(name: &str) -> Result<Simulation> {
