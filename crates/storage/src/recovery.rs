@@ -75,7 +75,18 @@ pub(crate) fn recover(
 /// deleted.
 fn follows(plan: &Plan<'_>, durable: i64, segment: &Segment, next: &Segment) -> Result<bool, StorageError> {
     let (end, base) = (segment.next_offset(), next.base_offset());
-    Ok(end < durable || base == end || (base > end && (plan.may_have_gap(base) || segment.shows_compaction()?)))
+    if end < durable || base == end {
+        return Ok(true);
+    }
+    let may_be_compaction = base > end && (plan.may_have_gap(base) || segment.shows_compaction()?);
+    let may_be_loss = !plan.clean_shutdown && !plan.is_written && base > plan.cleaned_to.max(plan.log_start_offset);
+    if may_be_compaction && may_be_loss {
+        // Either the checkpoints lag behind a compaction, or the segment rolled without a sync, under an earlier
+        // cleanup policy. The files are the same in both cases, and in the first a truncation would lose records.
+        tracing::warn!(event = "gap_above_recovery_point", path = %plan.folder.path().display(), from = end, to = base,
+            "offsets are missing between two segments: they were compacted, or lost in a power failure");
+    }
+    Ok(may_be_compaction)
 }
 
 /// Whether a batch has an older leader epoch than the one before it. Such a batch was truncated, and a crash brought

@@ -5,6 +5,11 @@
 mod support;
 mod sweep;
 
+use std::sync::Arc;
+
+use ottla_env::fs::File;
+use ottla_storage::{CleanupPolicy, LogConfig, LogDir, OpenOptions};
+use support::{append, batch, open, small};
 use sweep::Tally;
 
 #[test]
@@ -15,4 +20,26 @@ fn damage_on_real_files_is_reported_or_harmless() {
         tally.add(sweep::trials(seed, &temp.path().join("data")));
     }
     println!("{tally}");
+}
+
+#[test]
+fn a_gap_in_a_log_that_became_compacted_is_reported_after_a_power_failure() {
+    let temp = tempfile::tempdir().expect("a directory");
+    support::format(temp.path());
+    let dir = LogDir::open(temp.path()).expect("locked");
+    let log = open(&dir, &small(1000), OpenOptions::default());
+    append(&log, batch(2, "kept"));
+    let (first, kept) = (log.path().join("00000000000000000000.log"), log.size_bytes());
+    append(&log, batch(3, "lost"));
+    append(&log, batch(1, &"rolled".repeat(130)));
+    drop(log);
+    File::open_rw(first).expect("opened").set_len(kept).expect("truncated");
+
+    let cleanup_policy = CleanupPolicy { compact: true, delete: false };
+    let config = Arc::new(LogConfig { cleanup_policy, ..(*small(1000)).clone() });
+    for is_written in [true, false] {
+        let (log, lines) = sweep::lines::of(|| open(&dir, &config, OpenOptions { is_written, ..Default::default() }));
+        assert_eq!(log.log_end_offset(), 6);
+        assert_eq!(lines.iter().any(|line| line.contains("lost in a power failure")), !is_written, "{lines:?}");
+    }
 }

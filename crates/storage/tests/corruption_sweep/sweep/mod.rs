@@ -17,7 +17,7 @@ mod fixture;
 mod history;
 mod judge;
 mod kind;
-mod lines;
+pub(crate) mod lines;
 mod observe;
 mod random;
 mod rules;
