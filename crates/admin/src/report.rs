@@ -15,9 +15,7 @@ mod topics;
 pub use balance::{Balance, BalancedBroker, PartitionMove, balance};
 pub use cluster::{Broker, Cluster, Replica, UnhealthyPartition, cluster};
 pub use events::{ClusterEvent, LastEvents, events};
-pub use group::{
-    Group, GroupPartition, described_group, group, is_absent_group, membership, streams_membership, subscription_lag,
-};
+pub use group::{Group, GroupPartition, described_group, group, membership, streams_membership, subscription_lag};
 pub use groups::{GroupPage, ListedGroup, Reader, groups, readers};
 pub use majority::{LostMajority, MissingVoter, quorum};
 pub use retries::{Retries, retries};

@@ -206,6 +206,14 @@ impl Error {
         }
     }
 
+    /// Whether the cluster has no such group, or no groups of the requested type at all.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_absent_group(&self) -> bool {
+        matches!(self, Self::Connection(ConnectionError::NoCommonVersion { .. }))
+            || matches!(self.code(), Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
+    }
+
     /// Kafka's code, if a broker answered with one.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::{DescribedGroup, DescribedMember, OffsetSpec, ShareOffset, StreamsGroupDescription};
-use ottla_client::{Admin, ConnectionError, Error, ErrorCode, TopicPartition};
+use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
 
@@ -67,17 +67,10 @@ pub async fn membership(admin: &Admin, group: &str) -> Result<DescribedGroup, Er
         // The first error is the relevant one for a cluster without streams groups.
         Err(unknown) if unknown.code() == Some(ErrorCode::GroupIdNotFound) => {
             let described = admin.describe_streams_group(group).await;
-            described.map(streams_membership).map_err(|error| if is_absent_group(&error) { unknown } else { error })
+            described.map(streams_membership).map_err(|error| if error.is_absent_group() { unknown } else { error })
         }
         described => described,
     }
-}
-
-/// Whether the error means that the cluster has no such group, or no groups of the requested type at all.
-#[doc(hidden)]
-pub fn is_absent_group(error: &Error) -> bool {
-    matches!(error, Error::Connection(ConnectionError::NoCommonVersion { .. }))
-        || matches!(error.code(), Some(ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion))
 }
 
 /// A streams group in which each member is assigned the partitions that its active tasks read.
@@ -181,9 +174,9 @@ mod tests {
 
     #[test]
     fn a_group_that_cannot_be_described_is_not_absent() {
-        let is_absent = |code: ErrorCode| is_absent_group(&Error::broker("group g", code.code(), None));
+        let is_absent = |code: ErrorCode| Error::broker("group g", code.code(), None).is_absent_group();
         assert!(is_absent(ErrorCode::GroupIdNotFound) && is_absent(ErrorCode::UnsupportedVersion));
         assert!(!is_absent(ErrorCode::TopicAuthorizationFailed));
-        assert!(!is_absent_group(&Error::Closed));
+        assert!(!Error::Closed.is_absent_group());
     }
 }

@@ -137,11 +137,10 @@ impl Admin {
             };
             let request = DescribeConfigsRequest { resources: vec![asked], ..Default::default() };
             let response = self.connection_for(resource).await?.send(&request).await?;
-            let mut entries = Vec::new();
-            for result in &response.decode()?.results {
-                check(result.error_code, || format!("configuration of {}", describe(resource)), result.error_message)?;
-                entries.extend(result.configs.iter().map(entry));
-            }
+            let response = response.decode()?;
+            let result = response.results.first().ok_or_else(|| missing(resource))?;
+            check(result.error_code, || format!("configuration of {}", describe(resource)), result.error_message)?;
+            let mut entries: Vec<ConfigEntry> = result.configs.iter().map(entry).collect();
             entries.sort_by(|a, b| a.name.cmp(&b.name));
             Ok(entries)
         })
@@ -171,10 +170,9 @@ impl Admin {
         };
         let request = IncrementalAlterConfigsRequest { resources: vec![altered], validate_only, ..Default::default() };
         let response = self.connection_for(resource).await?.send(&request).await?;
-        for result in &response.decode()?.responses {
-            check(result.error_code, || format!("configuration of {}", describe(resource)), result.error_message)?;
-        }
-        Ok(())
+        let response = response.decode()?;
+        let result = response.responses.first().ok_or_else(|| missing(resource))?;
+        check(result.error_code, || format!("configuration of {}", describe(resource)), result.error_message)
     }
 
     /// The connection to the broker itself for its configuration, to any broker for others.
@@ -184,6 +182,10 @@ impl Admin {
             _ => self.cluster.any_broker().await,
         }
     }
+}
+
+fn missing(resource: &ConfigResource) -> Error {
+    Error::IllegalState(format!("the response is missing the configuration of {}", describe(resource)))
 }
 
 fn describe(resource: &ConfigResource) -> String {

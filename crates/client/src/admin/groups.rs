@@ -133,14 +133,12 @@ impl Admin {
             Err(error) if is_unknown(&error) => error,
             described => return described,
         };
-        // An older cluster does not know the requests.
-        let is_other = |error: &Error| is_unknown(error) || error.code().is_none();
         match self.describe_consumer_group(group).await {
-            Err(error) if is_other(&error) => {}
+            Err(error) if error.is_absent_group() => {}
             described => return described.map(DescribedGroup::from),
         }
         match self.describe_share_group(group).await {
-            Err(error) if is_other(&error) => Err(unknown),
+            Err(error) if error.is_absent_group() => Err(unknown),
             described => described.map(DescribedGroup::from),
         }
     }

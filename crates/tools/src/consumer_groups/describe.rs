@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_admin::report::is_absent_group;
 use ottla_client::admin::{ConsumerGroupDescription, DescribedGroup, DescribedMember, OffsetSpec};
 use ottla_client::{Admin, TopicPartition};
 
@@ -35,7 +34,7 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
 /// The same group with its epochs. A group of the classic protocol has none.
 async fn epochs(admin: &Admin, group: &str) -> anyhow::Result<Option<ConsumerGroupDescription>> {
     match admin.describe_consumer_group(group).await {
-        Err(error) if is_absent_group(&error) => Ok(None),
+        Err(error) if error.is_absent_group() => Ok(None),
         described => Ok(Some(described?)),
     }
 }

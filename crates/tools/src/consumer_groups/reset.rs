@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use anyhow::ensure;
 use ottla_admin::offsets::{commit, committed};
-use ottla_admin::report::is_absent_group;
 use ottla_client::Admin;
 
 use super::Options;
@@ -22,7 +21,7 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
     let mut reset = BTreeMap::new();
     for group in super::groups(options, admin).await? {
         let state = match admin.describe_group(&group).await {
-            Err(error) if is_absent_group(&error) => "Dead".to_owned(),
+            Err(error) if error.is_absent_group() => "Dead".to_owned(),
             described => described?.state,
         };
         if !["Empty", "Dead"].contains(&state.as_str()) {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_admin::report::is_absent_group;
 use ottla_client::{Admin, TopicPartition};
 
 use super::{Options, STREAMS};
@@ -17,7 +16,7 @@ pub(super) async fn groups(options: &Options, admin: &Admin) -> anyhow::Result<(
     for id in ids.iter().filter(|_| options.delete_all_internal_topics) {
         // The coordinator forgets the topology with the group.
         let internal = match internal_topics_of(admin, id).await {
-            Err(error) if error.downcast_ref().is_some_and(is_absent_group) => continue,
+            Err(error) if error.downcast_ref().is_some_and(ottla_client::Error::is_absent_group) => continue,
             internal => internal?,
         };
         topics.insert(id.clone(), internal);
