@@ -148,6 +148,8 @@ pub struct LogFile {
     is_unsynced: AtomicBool,
     /// A write is in progress. A sync that runs meanwhile may not cover its bytes.
     is_written: AtomicBool,
+    /// Whether a sync has failed. Locked during a sync.
+    sync_failed: Mutex<bool>,
     /// The position at which the last reader that needed the disk will continue; `u64::MAX` if there is none.
     cold_position: AtomicU64,
 }
@@ -170,6 +172,7 @@ impl LogFile {
             is_pinned: AtomicBool::new(false),
             is_unsynced: AtomicBool::new(false),
             is_written: AtomicBool::new(false),
+            sync_failed: Mutex::new(false),
             cold_position: AtomicU64::new(u64::MAX),
         })
     }
@@ -289,6 +292,16 @@ impl LogFile {
         self.is_unsynced.store(true, Ordering::Release);
         self.is_written.store(false, Ordering::Release);
         written
+    }
+
+    /// Syncs `file`, the descriptor of this file. The kernel reports a failed write only once, so this also fails if
+    /// an earlier or concurrent sync has failed.
+    pub(crate) fn sync(&self, file: &File) -> io::Result<()> {
+        let mut failed = self.sync_failed.lock();
+        if *failed {
+            return Err(io::Error::other(format!("an earlier sync of {} failed", file.path().display())));
+        }
+        file.sync_data().inspect_err(|_| *failed = true)
     }
 
     /// Records a sync that is about to begin. A concurrent write marks the file again when it ends.

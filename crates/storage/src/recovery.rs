@@ -81,8 +81,8 @@ fn follows(plan: &Plan<'_>, durable: i64, segment: &Segment, next: &Segment) -> 
     let may_be_compaction = base > end && (plan.may_have_gap(base) || segment.shows_compaction()?);
     let may_be_loss = !plan.clean_shutdown && !plan.is_written && base > plan.cleaned_to.max(plan.log_start_offset);
     if may_be_compaction && may_be_loss {
-        // Either the checkpoints lag behind a compaction, or the segment rolled without a sync, under an earlier
-        // cleanup policy. The files are the same in both cases, and in the first a truncation would lose records.
+        // Either the checkpoints lag behind a compaction or a truncation into a gap, or the segment rolled without a
+        // sync under an earlier cleanup policy. The files look the same, so the later segments must be kept.
         tracing::warn!(event = "gap_above_recovery_point", path = %plan.folder.path().display(), from = end, to = base,
             "offsets are missing between two segments: they were compacted, or lost in a power failure");
     }
@@ -293,13 +293,18 @@ fn cut(
         segment.delete(plan.now_ms)?;
     }
     if !behind.is_empty() {
+        tracing::warn!(event = "segments_after_log_end_deleted", path = %plan.folder.path().display(),
+            log_end_offset = last.next_offset(), segments = behind.len(),
+            "deleted unsynced segments that do not continue the log");
         fs::sync_dir(plan.folder.path())?;
     }
     let file = last.file()?;
     let torn = file.len()?.saturating_sub(last.size());
     report.bytes_truncated += torn;
-    tracing::warn!(event = "partial_batch_truncated", path = %file.path().display(), position = last.size(), bytes = torn,
-        "truncated a partial batch at the end of a segment");
+    if torn > 0 {
+        tracing::warn!(event = "partial_batch_truncated", path = %file.path().display(), position = last.size(),
+            bytes = torn, "truncated a partial batch at the end of a segment");
+    }
     last.truncate_files(last.size(), last.next_offset())
 }
 

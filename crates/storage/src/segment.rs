@@ -374,7 +374,7 @@ impl Segment {
     pub(crate) fn sync_batches(&self) -> Result<(), StorageError> {
         let file = self.file()?;
         self.log_file.mark_synced();
-        Ok(file.sync_data()?)
+        Ok(self.log_file.sync(&file)?)
     }
 
     /// Writes the index entries that are still in memory.

@@ -108,6 +108,8 @@ struct Summary {
     last_offset: i64,
     /// Number of offsets that the batches take.
     offsets: i64,
+    /// Fewer than `offsets` if compaction has removed records from a batch.
+    records: i64,
     max_timestamp: i64,
 }
 
@@ -235,7 +237,7 @@ impl Log {
         if first_offset < end {
             return Err(AppendError::UnexpectedOffset { first_offset, log_end_offset: end });
         }
-        let has_gap = summary.last_offset - end >= summary.offsets;
+        let has_gap = summary.last_offset - end >= summary.records;
         if has_gap && self.cleaned_to().is_none() {
             // `ottla log verify` has no topic configuration, and reports gaps unless the log has a cleaner checkpoint.
             // A checkpoint above 0 would also make recovery accept holes between the segments of any log.
@@ -485,13 +487,14 @@ fn check_replicated(batches: &[u8]) -> Result<Summary, AppendError> {
 }
 
 fn summarized(before: Option<Summary>, header: BatchHeader, max_timestamp: i64) -> Summary {
-    let offsets = i64::from(header.last_offset_delta) + 1;
+    let (offsets, records) = (i64::from(header.last_offset_delta) + 1, i64::from(header.record_count));
     match before {
-        None => Summary { first: header, last_offset: header.last_offset(), offsets, max_timestamp },
+        None => Summary { first: header, last_offset: header.last_offset(), offsets, records, max_timestamp },
         Some(before) => Summary {
             first: before.first,
             last_offset: header.last_offset(),
             offsets: before.offsets + offsets,
+            records: before.records + records,
             max_timestamp: before.max_timestamp.max(max_timestamp),
         },
     }

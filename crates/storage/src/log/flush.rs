@@ -84,9 +84,9 @@ impl Log {
     /// lose them and keep the next segment. In a compacted log that looks like compaction, so the replica would rejoin
     /// the ISR without those records.
     pub(super) fn sync_before_roll(&self, active: &Segment) -> Result<(), StorageError> {
-        // The kernel reports a failed write once for each descriptor, and a concurrent flush must see it too.
-        let file = fs::File::open_rw(active.log_path()).map_err(StorageError::Open)?;
-        self.or_offline(file.sync_data().map_err(StorageError::Io))?;
+        self.or_offline(active.sync_batches())?;
+        // The sync with which an idle file is closed reports its failure only to the log directory.
+        self.check_usable()?;
         Ok(fs::sync_dir(self.path())?)
     }
 

@@ -102,7 +102,7 @@ fn log_recovery(logs: usize, is_written: bool, reports: impl Iterator<Item = Rec
     let RecoveryReport { bytes_scanned, bytes_truncated, damaged_ranges } = all;
     let found = match (damaged_ranges, bytes_truncated) {
         (0, 0) if is_written => "no data was lost",
-        (0, 0) => "all logs are intact",
+        (0, 0) => "no corrupt or incomplete batch was found",
         (0, _) => "incomplete batches at the end of logs were removed",
         _ => "some logs are corrupt",
     };
