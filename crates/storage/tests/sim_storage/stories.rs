@@ -559,3 +559,29 @@ pub(crate) fn roll_twice_before_a_flush() {
     let log = process_of(&["/data"], config).get(TOPIC.0, 0).expect("open");
     assert_eq!(log.size_bytes(), log.log_end_offset().cast_unsigned() * record(NOW, 30).len() as u64);
 }
+
+/// A topic that is no longer compacted still has batches that lack records, and recovery takes them for compaction.
+#[test]
+fn a_power_failure_leaves_no_gap_after_copies_of_compacted_batches() {
+    for seed in 1..=30 {
+        Sim::new(seed).run(async {
+            formatted();
+            let config = LogConfig { segment_bytes: 250, ..LogConfig::default() };
+            let manager = process_of(&["/data"], config.clone());
+            let log = manager.create(TOPIC.0, 0, TOPIC.1, Arc::new(config.clone())).expect("created");
+            let mut batch = record(NOW, 30);
+            // Set the last offset delta to 1, and the checksum to match.
+            batch[26] = 1;
+            let crc = crc_fast::crc32_iscsi(&batch[21..]);
+            batch[17..21].copy_from_slice(&crc.to_be_bytes());
+            for n in 0..5 {
+                ottla_protocol::record_batch::set_base_offset(&mut batch, 2 * n);
+                log.append_as_follower(&batch).expect("appended");
+            }
+            drop((log, manager));
+            crash();
+            let log = process_of(&["/data"], config).get(TOPIC.0, 0).expect("open");
+            assert_eq!(log.size_bytes(), log.log_end_offset().cast_unsigned() / 2 * batch.len() as u64);
+        });
+    }
+}
