@@ -22,8 +22,8 @@ pub struct Report {
     pub not_checked: Vec<String>,
 }
 
-/// One line with what was checked, and the number of findings.
-pub fn summary(facts: &Facts, findings: &[Finding]) -> String {
+/// One line with what was checked, and the numbers of findings and of checks that could not run.
+pub fn summary(facts: &Facts, findings: &[Finding], not_checked: &[String]) -> String {
     let looked_at = match &facts.start {
         Some(start) if facts.nodes.is_empty() => start.file.clone(),
         Some(start) => format!("{} and this machine", start.file),
@@ -35,10 +35,14 @@ pub fn summary(facts: &Facts, findings: &[Finding]) -> String {
     };
     let of = |severity| findings.iter().filter(|finding| finding.severity == severity).count();
     let (serious, warnings, advice) = (of(Severity::Serious), of(Severity::Warning), of(Severity::Advice));
+    let skipped = match not_checked.len() {
+        0 => String::new(),
+        n => format!("; {} could not run", count(n, "check")),
+    };
     match findings.len() {
-        0 => format!("checked {looked_at}: no problems found"),
+        0 => format!("checked {looked_at}: no problems found{skipped}"),
         _ => format!(
-            "checked {looked_at}: {serious} serious, {}, {}",
+            "checked {looked_at}: {serious} serious, {}, {}{skipped}",
             count(warnings, "warning"),
             count(advice, "suggestion")
         ),

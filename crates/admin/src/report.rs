@@ -13,7 +13,7 @@ mod topic;
 mod topics;
 
 pub use balance::{Balance, BalancedBroker, PartitionMove, balance};
-pub use cluster::{Broker, Cluster, Replica, UnhealthyPartition, cluster};
+pub use cluster::{Broker, Cluster, Replica, UnhealthyPartition, cluster, cluster_with_quorum_error};
 pub use events::{ClusterEvent, LastEvents, events};
 pub use group::{Group, GroupPartition, described_group, group, membership, streams_membership, subscription_lag};
 pub use groups::{GroupPage, ListedGroup, Reader, groups, readers};

@@ -43,11 +43,16 @@ pub async fn add_acls(admin: &Admin, mut acls: Vec<AclBinding>) -> Result<(), Er
 }
 
 /// Removes those of the ACLs that exist, and appends them to `removed`, which also shows the progress after an error.
-pub async fn remove_acls(admin: &Admin, acls: &[AclBinding], removed: &mut Vec<AclBinding>) -> Result<(), Error> {
+/// Returns those that did not exist.
+pub async fn remove_acls(
+    admin: &Admin,
+    acls: &[AclBinding],
+    removed: &mut Vec<AclBinding>,
+) -> Result<Vec<AclBinding>, Error> {
     for acl in acls {
         removed.extend(admin.delete_acls(&acl.to_filter()).await?);
     }
-    Ok(())
+    Ok(acls.iter().filter(|&acl| !removed.contains(acl)).cloned().collect())
 }
 
 /// Removes all credentials of a user.

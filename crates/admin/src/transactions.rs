@@ -46,6 +46,11 @@ impl Transaction {
         self.owner.as_ref().is_none_or(|(_, described)| !described.partitions.contains(&self.tp))
     }
 
+    /// Whether it is hanging, and not just a recent transaction whose ID the user may not describe.
+    pub fn is_abandoned(&self, now_ms: i64) -> bool {
+        self.is_hanging() && (self.owner.is_some() || !may_be_running(&self.producer, now_ms))
+    }
+
     /// The age of an ongoing transaction, and otherwise the time since the producer's last record.
     pub fn open_for_ms(&self, now_ms: i64) -> Option<i64> {
         let last_write_ms = Some(self.producer.last_timestamp_ms).filter(|ms| *ms >= 0);
@@ -59,23 +64,50 @@ impl Transaction {
     }
 }
 
-/// Finds the open transactions in the given topics, or in all topics if none is given.
-pub async fn find(admin: &Admin, topics: &[String]) -> Result<Vec<Transaction>, Error> {
-    let topics = if topics.is_empty() { scan::all_topics(admin).await?.into_keys().collect() } else { topics.to_vec() };
-    with_owners(admin, in_partitions(admin, &topics).await?).await
+/// The result of [`find`].
+#[derive(Debug)]
+pub struct Search {
+    pub open: Vec<Transaction>,
+    /// The number of topics that were checked completely.
+    pub checked: usize,
+    pub not_checked: BTreeMap<String, Error>,
 }
 
-/// Finds the open transactions in all topics that the user may read. Also returns the topics that it could not check.
-pub async fn find_readable(admin: &Admin) -> Result<(Vec<Transaction>, Vec<(String, Error)>), Error> {
-    let (mut topics, mut not_checked) = (Vec::new(), Vec::new());
-    for (topic, outcome) in scan::all_topics(admin).await? {
-        match outcome {
-            Ok(()) => topics.push(topic),
-            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {}
-            Err(error) => not_checked.push((topic, error)),
+/// Finds the open transactions in the named topics, or in all visible topics if none is named.
+/// Fails if a named topic does not exist or may not be read.
+pub async fn find(admin: &Admin, names: &[String]) -> Result<Search, Error> {
+    let (total, scanned) = Box::pin(scan::topics(admin, names)).await?;
+    let (mut topics, mut not_checked) = (Vec::new(), BTreeMap::new());
+    for (topic, outcome) in scanned {
+        let Err(error) = outcome else {
+            topics.push(topic);
+            continue;
+        };
+        let is_invalid =
+            matches!(error.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException));
+        if !names.is_empty() && (is_invalid || is_denied(&error)) {
+            return Err(error);
         }
+        not_checked.insert(topic, error);
     }
-    Ok((with_owners(admin, in_partitions(admin, &topics).await?).await?, not_checked))
+    let mut open = with_owners(admin, in_partitions(admin, &topics).await?).await?;
+    // Nobody lists the transactions of an offline coordinator, so they would appear to be hanging.
+    if open.iter().any(|t| t.owner.is_none()) && is_coordinator_offline(admin).await? {
+        let error = Error::broker("an open transaction", ErrorCode::CoordinatorNotAvailable.code(), None);
+        not_checked.extend(open.iter().filter(|t| t.owner.is_none()).map(|t| (t.tp.topic.to_string(), error.clone())));
+        open.retain(|t| t.owner.is_some());
+    }
+    Ok(Search { open, checked: total.saturating_sub(not_checked.len()), not_checked })
+}
+
+/// Whether a topic was not checked because the user may not read it.
+pub fn is_denied(error: &Error) -> bool {
+    error.code() == Some(ErrorCode::TopicAuthorizationFailed)
+}
+
+async fn is_coordinator_offline(admin: &Admin) -> Result<bool, Error> {
+    let described = admin.describe_topics(&["__transaction_state".to_owned()]).await?;
+    Ok(described.iter().flat_map(|topic| &topic.partitions).any(|p| p.leader < 0))
 }
 
 /// The open transactions according to the partition leaders, without their owners.
@@ -130,9 +162,9 @@ pub struct Open {
 }
 
 /// Explains the transactions that [`find`] returns. It reads the coordinator's log for those that lack a marker.
-pub async fn explain(admin: &Admin, topics: &[String]) -> Result<Vec<Open>, Error> {
+pub async fn explain(admin: &Admin, transactions: Vec<Transaction>) -> Vec<Open> {
     let mut open = Vec::new();
-    for found in find(admin, topics).await? {
+    for found in transactions {
         let (open_for_ms, explanation) = reason(admin, &found).await;
         open.push(Open {
             topic: found.tp.topic.to_string(),
@@ -144,7 +176,7 @@ pub async fn explain(admin: &Admin, topics: &[String]) -> Result<Vec<Open>, Erro
             explanation,
         });
     }
-    Ok(open)
+    open
 }
 
 /// How long a transaction has been open, and what will end it.

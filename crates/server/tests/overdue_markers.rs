@@ -147,6 +147,8 @@ fn records_of_unknown_outcome_wait_for_the_operator() {
         let http = address().unwrap();
         let open = get(http, "/api/open-transactions").await.json();
         assert!(open[0]["topic"] == TOPIC && open[0]["is_hanging"] == true, "{open}");
+        let doctor = get(http, "/api/doctor").await;
+        assert!(doctor.body.contains("hanging-transaction"), "{doctor:?}");
         let refused = post(http, "/api/topics/t/abort-transactions", &serde_json::json!({ "partition": 0 })).await;
         assert!(refused.status == 400 && refused.body.contains("may have committed"), "{refused:?}");
         let refused = txn(&["abort", "t", "0", "--yes"]);

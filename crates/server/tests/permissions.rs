@@ -2,6 +2,7 @@
 
 use ottla_client::{ErrorCode, ProducerRecord};
 
+use crate::support::http;
 use crate::support::{Node, eventually, ottla, with_node};
 
 const AUTHORIZER: [(&str, &str); 2] = [
@@ -108,5 +109,27 @@ fn a_missing_acl_does_not_prevent_the_removal_of_the_others() {
         assert_eq!(ran.code, Some(1));
         assert!(ran.stderr.contains("may Read Topic `orders` from every host` does not exist"), "{}", ran.stderr);
         eventually("the Write ACL is removed", async || !run(&node, &["acl", "list"]).contains("alice")).await;
+    });
+}
+
+#[test]
+fn the_console_names_the_acls_that_did_not_exist() {
+    with_node(&[AUTHORIZER[0], AUTHORIZER[1], ("ottla.http.listener", "127.0.0.1:0")], |node| async move {
+        run(&node, &["acl", "add", "alice", "write", "orders"]);
+        eventually("the console listens", async || http::address(&node).is_some()).await;
+        let rule = serde_json::json!({ "principal": "alice", "operations": ["read", "write"], "resource": "orders" });
+        let answer = http::post(http::address(&node).unwrap(), "/api/acls/remove", &rule).await.json();
+        let missing = answer["not_found"].to_string().to_lowercase();
+        assert!(missing.contains("read") && !missing.contains("write"), "{answer}");
+    });
+}
+
+#[test]
+fn a_user_without_permission_is_told_why_the_quorum_is_missing() {
+    with_node(&AUTHORIZER, |node| async move {
+        run(&node, &["acl", "add", "*", "cluster-action", "cluster"]);
+        let address = node.server.address().to_string();
+        let notes = || ottla(["cluster", "describe", "-b", &address]).stderr;
+        eventually("the reason is shown", async || notes().contains("the controller quorum is not shown")).await;
     });
 }

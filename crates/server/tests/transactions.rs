@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_admin::transactions::{find_readable, may_be_running};
+use ottla_admin::transactions::{find, may_be_running};
 use ottla_client::admin::NewTopic;
 use ottla_client::{ConsumerGroupMetadata, OffsetAndMetadata, Producer, ProducerRecord, TopicPartition};
 use ottla_protocol::ErrorCode;
@@ -137,7 +137,7 @@ fn an_open_transaction_is_explained_and_not_aborted_behind_its_coordinator() {
     with_node(&[], |node| async move {
         let server = node.server.address().to_string();
         let txn = |args: &[&str]| ottla(["txn"].iter().chain(args).copied().chain(["-b", &server]));
-        assert!(txn(&["explain"]).stdout.contains("no transaction is open"));
+        assert!(txn(&["explain"]).stdout.contains("no topic is visible"));
         let producer = node.producer(&[("transactional.id", "billing")]).await;
         producer.init_transactions().await.unwrap();
         producer.begin_transaction().unwrap();
@@ -148,6 +148,8 @@ fn an_open_transaction_is_explained_and_not_aborted_behind_its_coordinator() {
         assert!(listed.contains("billing") && listed.contains("Ongoing"), "{listed}");
         let explained = txn(&["explain", "orders"]).stdout;
         assert!(explained.contains("orders-0") && explained.contains("billing has been open for"), "{explained}");
+        let doctor = ottla(["doctor", "-ojson", "-b", &server]).stdout;
+        assert!(doctor.contains("findings") && !doctor.contains("hanging-transaction"), "{doctor}");
         let refused = txn(&["abort", "orders", "0", "--yes"]);
         assert_eq!(refused.code, Some(1));
         assert!(refused.stderr.contains("transaction billing is running"), "{}", refused.stderr);
@@ -174,9 +176,9 @@ async fn open_transaction(node: &Node) -> Producer {
 /// Waits until the search of all topics finds transactions in exactly `open`, and cannot check exactly `not_checked`.
 async fn expect_search(node: &Node, open: &[&str], not_checked: &[&str]) {
     eventually(&format!("open in {open:?}, not checked: {not_checked:?}"), async || {
-        let Ok((found, failed)) = find_readable(&node.admin().await).await else { return false };
-        found.iter().map(|found| &*found.tp.topic).eq(open.iter().copied())
-            && failed.iter().map(|(topic, _)| topic.as_str()).eq(not_checked.iter().copied())
+        let Ok(search) = find(&node.admin().await, &[]).await else { return false };
+        search.open.iter().map(|found| &*found.tp.topic).eq(open.iter().copied())
+            && search.not_checked.keys().map(String::as_str).eq(not_checked.iter().copied())
     })
     .await;
 }
@@ -192,25 +194,26 @@ fn a_producer_may_be_running_for_15_minutes_after_its_last_write() {
 }
 
 #[test]
-fn the_search_for_transactions_omits_topics_that_the_user_may_not_read() {
+fn the_search_for_transactions_reports_topics_that_the_user_may_not_read() {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     with_node(&[authorizer, ("allow.everyone.if.no.acl.found", "true")], |node| async move {
         let _producer = open_transaction(&node).await;
         expect_search(&node, &["t"], &[]).await;
         let added = ottla(["acl", "add", "*", "describe", "t", "-b", &node.server.address().to_string()]);
         assert_eq!(added.code, Some(0), "{}", added.stderr);
-        expect_search(&node, &[], &[]).await;
+        expect_search(&node, &[], &["t"]).await;
     });
 }
 
 #[test]
 fn the_search_for_transactions_reports_an_offline_topic_as_not_checked() {
-    with_node(&[], |node| async move {
+    with_node(&[("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "3000")], |node| async move {
         let admin = node.admin().await;
         let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
         let (data, port) = (tempfile::tempdir().unwrap(), free_port_and_next().await.unwrap());
         let properties = format!(
             "process.roles=broker\nnode.id=2\nlisteners=PLAINTEXT://127.0.0.1:{port}\n\
+             broker.heartbeat.interval.ms=200\n\
              controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{}\nlog.dirs={}/data\n",
             node.server.controller_address(),
             data.path().display()
@@ -232,5 +235,21 @@ fn the_search_for_transactions_reports_an_offline_topic_as_not_checked() {
         expect_search(&node, &[], &[]).await;
         drop(second);
         expect_search(&node, &[], &["offline"]).await;
+        eventually("the partition has no leader", async || {
+            admin.describe_topics(&["offline".to_owned()]).await.unwrap()[0].partitions[0].leader < 0
+        })
+        .await;
+        let server = node.server.address().to_string();
+        for (command, fails, stdout, stderr) in [
+            ("txn explain", true, "no transaction is open", "not checked: offline"),
+            ("txn explain online offline", true, "checked 1 visible topic:", "not checked: offline"),
+            ("doctor", true, "not checked: hanging transactions in offline", ""),
+            ("cluster elect-leaders offline", false, "1 partition without a leader", "offline-0"),
+            ("cluster elect-leaders offline --execute", true, "1 partition without a leader", "offline-0"),
+        ] {
+            let ran = ottla(command.split(' ').chain(["-b", &server]));
+            assert!(ran.stdout.contains(stdout) && ran.stderr.contains(stderr), "{}{}", ran.stdout, ran.stderr);
+            assert_eq!(ran.code != Some(0), fails, "{command}");
+        }
     });
 }

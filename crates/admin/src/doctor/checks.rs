@@ -15,6 +15,7 @@ mod security;
 mod services;
 mod start;
 mod topics;
+mod transactions;
 
 #[cfg(test)]
 use super::facts::Config;
@@ -39,6 +40,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     security::check,
     certificates::check,
     topics::check,
+    transactions::check,
     queues::check,
     connectors::check,
     services::check,

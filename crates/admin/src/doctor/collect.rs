@@ -4,6 +4,7 @@ mod broker;
 pub mod certificates;
 pub mod connectors;
 mod queues;
+mod transactions;
 
 use std::collections::BTreeMap;
 
@@ -59,6 +60,7 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
         }
     }
     queues::read(admin, &mut collected).await;
+    transactions::read(admin, &mut collected).await;
     for name in AUTHORIZER_OPTIONS {
         if collected.facts.nodes.iter().filter(|node| node.config.is(name, HIDDEN)).count() > 1 {
             collected.not_checked.push(format!("whether {name} is the same on all brokers: they hide its value"));

@@ -22,6 +22,8 @@ pub struct Facts {
     pub delays: Vec<(ottla_delay::status::Status, i64)>,
     /// Why dead letters are dropped, by share group.
     pub dead_letter_problems: BTreeMap<String, String>,
+    /// The partition and first offset of each hanging transaction.
+    pub hanging_transactions: Vec<(ottla_client::TopicPartition, i64)>,
     pub connector_failures: Vec<ConnectorFailure>,
     pub quorum: Option<QuorumDescription>,
     /// Set while no controller is active.

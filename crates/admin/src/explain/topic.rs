@@ -161,8 +161,11 @@ async fn collect(admin: &Admin, name: &str) -> Result<Facts, Error> {
     facts.partitions = topic.partitions.iter().map(partition).collect();
     disks::read(admin, &mut facts).await;
     // A client without permission to describe transactions still gets the rest.
-    match transactions::explain(admin, &[name.to_owned()]).await {
-        Ok(open) => facts.open = open,
+    match transactions::find(admin, &[name.to_owned()]).await {
+        Ok(search) => {
+            facts.open = transactions::explain(admin, search.open).await;
+            facts.open_error = search.not_checked.into_values().next();
+        }
         Err(error) => facts.open_error = Some(error),
     }
     Ok(facts)

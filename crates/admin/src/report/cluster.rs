@@ -74,12 +74,18 @@ pub struct UnhealthyPartition {
 /// # Errors
 /// When no broker answers.
 pub async fn cluster(admin: &Admin) -> Result<Cluster, Error> {
+    Ok(cluster_with_quorum_error(admin).await?.0)
+}
+
+/// As [`cluster`], and also returns why the quorum could not be described.
+#[doc(hidden)]
+pub async fn cluster_with_quorum_error(admin: &Admin) -> Result<(Cluster, Option<Error>), Error> {
     let found = admin.describe_cluster().await?;
     // Clusters with ZooKeeper have no quorum, and others can forbid the question. The brokers are worth showing alone.
-    let (quorum, lost_majority) = match super::quorum(admin).await {
-        Ok(Ok(quorum)) => (replicas(quorum), None),
-        Ok(Err(lost)) => (Vec::new(), Some(lost)),
-        Err(_) => (Vec::new(), None),
+    let (quorum, lost_majority, quorum_error) = match super::quorum(admin).await {
+        Ok(Ok(quorum)) => (replicas(quorum), None, None),
+        Ok(Err(lost)) => (Vec::new(), Some(lost), None),
+        Err(error) => (Vec::new(), None, Some(error)),
     };
     let (partitions, unhealthy) = health(admin, lost_majority.as_ref()).await?;
     let brokers = found.brokers.into_iter().map(|b| Broker {
@@ -90,7 +96,7 @@ pub async fn cluster(admin: &Admin) -> Result<Cluster, Error> {
     });
     let (cluster_id, controller_id) = (found.cluster_id, found.controller_id);
     let brokers = brokers.collect();
-    Ok(Cluster { cluster_id, controller_id, brokers, lost_majority, quorum, partitions, unhealthy })
+    Ok((Cluster { cluster_id, controller_id, brokers, lost_majority, quorum, partitions, unhealthy }, quorum_error))
 }
 
 /// The number of partitions, and those that are offline or under-replicated. A replica that a reassignment adds is not

@@ -1,31 +1,57 @@
 //! Finds the topics with open transactions, with one request for many partitions of a leader.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_client::cluster::Lane;
 use ottla_client::{Admin, Error, ErrorCode};
+use ottla_env::time;
 use ottla_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 
 const TOPICS_PER_REQUEST: usize = 200;
+const RETRIES: usize = 8;
+const BACKOFF: Duration = Duration::from_millis(250);
 
 /// The topics that have an open transaction, and those with a partition that could not be checked.
 type Topics = BTreeMap<String, Result<(), Error>>;
 
-pub(super) async fn all_topics(admin: &Admin) -> Result<Topics, Error> {
+/// Scans the named topics, or all visible ones, and also returns their number. It waits briefly for a leader that is
+/// changing, but not for an offline partition.
+pub(super) async fn topics(admin: &Admin, names: &[String]) -> Result<(usize, Topics), Error> {
+    let mut retries = 0..RETRIES;
+    loop {
+        let (total, found) = once(admin, names).await?;
+        let is_changing = found
+            .values()
+            .filter_map(|outcome| outcome.as_ref().err()?.code())
+            .any(|code| matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition));
+        if !is_changing || retries.next().is_none() {
+            return Ok((total, found));
+        }
+        time::sleep(BACKOFF).await;
+    }
+}
+
+async fn once(admin: &Admin, names: &[String]) -> Result<(usize, Topics), Error> {
+    let listed = if names.is_empty() { admin.list_topics().await? } else { admin.describe_topics(names).await? };
     let mut by_leader: BTreeMap<i32, BTreeMap<String, Vec<i32>>> = BTreeMap::new();
-    for topic in admin.list_topics().await? {
+    let mut found = Topics::new();
+    for topic in &listed {
+        if topic.error != ErrorCode::None {
+            let error = Error::broker(format!("topic {}", topic.name), topic.error.code(), None);
+            found.insert(topic.name.to_string(), Err(error));
+        }
         for p in &topic.partitions {
             by_leader.entry(p.leader).or_default().entry(topic.name.to_string()).or_default().push(p.partition);
         }
     }
-    let mut found = Topics::new();
     for (leader, topics) in by_leader {
         let topics = Vec::from_iter(topics);
         if let Err(error) = on_leader(admin, leader, &topics, &mut found).await {
             found.extend(topics.into_iter().map(|(topic, _)| (topic, Err(error.clone()))));
         }
     }
-    Ok(found)
+    Ok((listed.len(), found))
 }
 
 async fn on_leader(admin: &Admin, leader: i32, topics: &[(String, Vec<i32>)], found: &mut Topics) -> Result<(), Error> {
@@ -41,7 +67,7 @@ async fn on_leader(admin: &Admin, leader: i32, topics: &[(String, Vec<i32>)], fo
         for topic in &response.decode()?.topics {
             for p in &topic.partitions {
                 if p.error_code != ErrorCode::None.code() {
-                    let error = Error::broker(format!("partition {}", p.partition_index), p.error_code, None);
+                    let error = Error::broker(format!("{}-{}", topic.name, p.partition_index), p.error_code, None);
                     found.insert(topic.name.to_owned(), Err(error));
                 } else if p.active_producers.iter().any(|producer| producer.current_txn_start_offset >= 0) {
                     found.entry(topic.name.to_owned()).or_insert(Ok(()));

@@ -100,7 +100,11 @@ fn broker(arguments: &Arguments) -> i32 {
 }
 
 async fn describe(scope: Arc<Scope>) -> Result<Value, Fault> {
-    let mut described = json!(report::cluster(&scope.admin()?).await?);
+    let (found, quorum_error) = report::cluster_with_quorum_error(&scope.admin()?).await?;
+    let mut described = json!(found);
+    if let Some(error) = quorum_error {
+        described["quorum_error"] = json!(error.to_string());
+    }
     if let Some(fields) = described.as_object_mut() {
         let own = scope.node().ok().filter(|node| node.is_member()).map(|node| node.node_id());
         fields.insert("node_id".to_owned(), json!(own));

@@ -35,10 +35,7 @@ async fn check(scope: Arc<Scope>) -> Result<Value, Fault> {
     let _permit = RUNS.acquire().await;
     let Collected { facts, mut not_checked } = collect::cluster(&scope.admin()?).await?;
     let findings = checks::run(&facts);
-    let mut summary = summary(&facts, &findings);
-    if !not_checked.is_empty() {
-        summary += &format!("; {} could not run", ottla_admin::units::count(not_checked.len(), "check"));
-    }
+    let summary = summary(&facts, &findings, &not_checked);
     not_checked.extend(NOT_CHECKED.map(str::to_owned));
     Ok(json!({ "summary": summary, "findings": findings, "not_checked": not_checked }))
 }

@@ -187,10 +187,10 @@ async fn add(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 async fn remove(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, mut removed) = (scope.admin()?, Vec::new());
     let acls = rule(&arguments)?;
-    security::remove_acls(&admin, &acls, &mut removed).await?;
+    let missing = security::remove_acls(&admin, &acls, &mut removed).await?;
     match removed.is_empty() {
         true => Err(Fault::new(StatusCode::NOT_FOUND, "there is no such ACL")),
-        false => Ok(json!({ "removed": shown(&removed) })),
+        false => Ok(json!({ "removed": shown(&removed), "not_found": shown(&missing) })),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_admin::transactions::{self, may_be_running};
+use ottla_admin::transactions::{self, Search, may_be_running};
 use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::admin::acl::{Operation, ResourceType};
@@ -83,10 +83,8 @@ async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
 
 async fn open(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, topics) = (scope.admin()?, Vec::from_iter(BTreeSet::from_iter(arguments.texts("topics"))));
-    let (found, not_checked) = match topics.is_empty() {
-        true => transactions::find_readable(&admin).await?,
-        false => (transactions::find(&admin, &topics).await?, Vec::new()),
-    };
+    let Search { open: found, mut not_checked, .. } = transactions::find(&admin, &topics).await?;
+    not_checked.retain(|_, error| !transactions::is_denied(error));
     let wanted = found.iter().map(|open| (open.tp.clone(), OffsetSpec::Latest)).collect();
     let (ends, now_ms) = (admin.list_offsets(&wanted).await?, time::wall_clock_ms());
     let shown = found.iter().map(|open| {
@@ -99,7 +97,7 @@ async fn open(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
             "transactional_id": open.owner.as_ref().map(|(id, _)| id),
             "open_for_ms": open.open_for_ms(now_ms),
             "ends_in_ms": open.ends_in_ms(now_ms),
-            "is_hanging": open.is_hanging() && (open.owner.is_some() || !may_be_running(&open.producer, now_ms)),
+            "is_hanging": open.is_abandoned(now_ms),
         })
     });
     let failures = not_checked.iter().map(|(topic, error)| json!({ "topic": topic, "not_checked": error.to_string() }));

@@ -157,9 +157,9 @@ async fn remove(args: RuleArgs, yes: bool) -> anyhow::Result<()> {
     let (acls, mut removed) = (args.acls(), Vec::new());
     let outcome = remove_acls(&admin, &acls, &mut removed).await;
     removed.iter().try_for_each(|acl| args.output.done(&Shown::from(acl), &format!("removed: {acl}")))?;
-    outcome?;
-    if let Some(acl) = acls.iter().find(|acl| !removed.contains(acl)) {
-        bail!("ACL `{acl}` does not exist; see `ottla acl list`");
+    let missing: Vec<String> = outcome?.iter().map(|acl| format!("ACL `{acl}` does not exist")).collect();
+    if !missing.is_empty() {
+        bail!("{}; see `ottla acl list`", missing.join("; "));
     }
     Ok(())
 }

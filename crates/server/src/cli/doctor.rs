@@ -101,7 +101,7 @@ fn print(facts: &Facts, report: &Report) -> io::Result<()> {
     for question in &report.not_checked {
         writeln!(out, "not checked: {question}")?;
     }
-    writeln!(out, "{}", summary(facts, &report.findings))?;
+    writeln!(out, "{}", summary(facts, &report.findings, &report.not_checked))?;
     out.flush()
 }
 
@@ -131,6 +131,7 @@ mod tests {
         let expected =
             "serious: broker 1: a=1\n  It hurts.\n  in server.properties, then restart the node:\n    a=2\n    b=3\n\n";
         assert_eq!(text(&finding, false), expected);
-        assert!(summary(&Facts::default(), &[finding]).ends_with("1 serious, 0 warnings, 0 suggestions"));
+        assert!(summary(&Facts::default(), &[finding], &[]).ends_with("1 serious, 0 warnings, 0 suggestions"));
+        assert!(summary(&Facts::default(), &[], &["topics".to_owned()]).ends_with("; 1 check could not run"));
     }
 }

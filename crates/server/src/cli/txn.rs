@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use ottla_admin::transactions::{self, hanging};
+use ottla_admin::transactions::{self, Search, hanging};
+use ottla_admin::units::count;
 use ottla_client::TopicPartition;
 use serde::Serialize;
 
@@ -128,17 +129,28 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
 
 async fn explain(args: ExplainArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
-    let open = transactions::explain(&admin, &args.topics).await?;
+    let Search { open, checked, not_checked } = transactions::find(&admin, &args.topics).await?;
+    let open = transactions::explain(&admin, open).await;
     args.output.show(&open, || {
         if open.is_empty() {
-            return vec![Table::new(&[]).titled("no transaction is open: read_committed consumers are not blocked")];
+            let sentence = match checked {
+                0 if not_checked.is_empty() => "nothing was checked: no topic is visible to this user".to_owned(),
+                0 => "no topic could be checked".to_owned(),
+                n => format!("checked {}: no transaction is open", count(n, "visible topic")),
+            };
+            return vec![Table::new(&[]).titled(sentence)];
         }
         let mut table = Table::new(&["PARTITION", "READERS WAIT AT", "BECAUSE"]);
         for t in &open {
             table.row([format!("{}-{}", t.topic, t.partition), t.first_offset.to_string(), t.explanation.clone()]);
         }
         vec![table]
-    })
+    })?;
+    for (topic, error) in &not_checked {
+        crate::output::note(&format!("not checked: {topic}: {error}"));
+    }
+    let incomplete = format!("{} could not be checked", count(not_checked.len(), "topic"));
+    not_checked.into_values().next().map_or(Ok(()), |error| Err(anyhow::Error::new(error).context(incomplete)))
 }
 
 #[derive(Serialize)]

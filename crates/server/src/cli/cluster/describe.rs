@@ -32,8 +32,11 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
         return super::events::run(&args.connect, args.metadata_log.as_deref(), &args.output).await;
     }
     let admin = args.connect.admin().await?;
-    let cluster = report::cluster(&admin).await?;
+    let (cluster, quorum_error) = report::cluster_with_quorum_error(&admin).await?;
     args.output.show(&cluster, || tables(&cluster))?;
+    if let Some(error) = quorum_error {
+        crate::output::note(&format!("the controller quorum is not shown: {error}"));
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
+use ottla_admin::doctor::finding::named;
 use ottla_client::TopicPartition;
 use ottla_client::admin::ElectionType;
 use ottla_client::cluster::PartitionView;
@@ -57,22 +58,37 @@ pub(super) async fn run(args: ElectArgs) -> anyhow::Result<ExitCode> {
         [] => admin.list_topics().await?,
         names => admin.describe_topics(names).await?,
     };
-    let (mut partitions, mut elections) = (Vec::new(), Vec::new());
+    let (mut partitions, mut elections, mut offline) = (Vec::new(), Vec::new(), Vec::new());
     for topic in &topics {
         if topic.error != ottla_client::ErrorCode::None {
             anyhow::bail!("topic {}: {}", topic.name, topic.error);
         }
         for p in &topic.partitions {
-            let Some(new_leader) = needed(p, args.unclean) else { continue };
             let name = TopicPartition { topic: Arc::clone(&topic.name), partition: p.partition };
+            // The controller would already have elected an in-sync replica.
+            if p.leader < 0 && !args.unclean {
+                offline.push(name.to_string());
+                continue;
+            }
+            let Some(new_leader) = needed(p, args.unclean) else { continue };
             elections.push(Election { partition: name.to_string(), leader: p.leader, new_leader });
             partitions.push(name);
         }
     }
+    if !offline.is_empty() {
+        let remedy = "start a broker with an in-sync replica, or use --unclean, which may lose records";
+        output::note(&format!("no leader can be elected for {}: {remedy}", named(&offline)));
+    }
+    let code =
+        if args.execute && !offline.is_empty() { ExitCode::from(crate::exit::FAILURE) } else { ExitCode::SUCCESS };
     if elections.is_empty() {
-        let kind = if args.unclean { "every partition has a leader" } else { "no partition needs a leader election" };
-        args.output.done(&elections, kind)?;
-        return Ok(ExitCode::SUCCESS);
+        let sentence = match offline.len() {
+            0 if args.unclean => "every partition has a leader".to_owned(),
+            0 => "no partition needs a leader election".to_owned(),
+            n => format!("{} without a leader", count(n, "partition")),
+        };
+        args.output.done(&elections, &sentence)?;
+        return Ok(code);
     }
     args.output.show(&elections, || {
         let mut table = Table::new(&["PARTITION", "LEADER", "NEW LEADER"]);
@@ -96,5 +112,5 @@ pub(super) async fn run(args: ElectArgs) -> anyhow::Result<ExitCode> {
     let refused: Vec<_> = outcomes.values().filter_map(|outcome| outcome.as_ref().err()).collect();
     refused.iter().for_each(|error| output::note(&error.to_string()));
     output::note(&format!("elected leaders for {}", count(outcomes.len() - refused.len(), "partition")));
-    Ok(if refused.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(crate::exit::FAILURE) })
+    Ok(if refused.is_empty() { code } else { ExitCode::from(crate::exit::FAILURE) })
 }

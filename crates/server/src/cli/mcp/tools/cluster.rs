@@ -48,7 +48,7 @@ pub(super) const TOOLS: &[Tool] = &[
 ];
 
 async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
-    let cluster = report::cluster(&context.admin).await?;
+    let (cluster, quorum_error) = report::cluster_with_quorum_error(&context.admin).await?;
     let offline = cluster.unhealthy.iter().filter(|partition| partition.state == "offline").count();
     let under_replicated = cluster.unhealthy.len() - offline;
     let mut summary = format!(
@@ -65,6 +65,7 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
         .with("controller_id", cluster.controller_id)
         .with("brokers", cluster.brokers)
         .with("quorum", cluster.quorum)
+        .with("quorum_error", quorum_error.map(|error| error.to_string()))
         .with("partitions", cluster.partitions)
         .with("offline", offline)
         .with("under_replicated", under_replicated)
@@ -73,7 +74,7 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
 
 async fn check(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let (facts, report) = doctor::examine(&context.admin, &context.connect).await?;
-    let answer = Answer::new(ottla_admin::doctor::summary(&facts, &report.findings));
+    let answer = Answer::new(ottla_admin::doctor::summary(&facts, &report.findings, &report.not_checked));
     Ok(answer.with("not_checked", report.not_checked).list("findings", &report.findings, &arguments))
 }
 

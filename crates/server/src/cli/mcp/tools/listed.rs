@@ -49,10 +49,15 @@ pub(super) async fn call(action: &'static Action, context: &Context, arguments: 
 fn answer(action: &Action, found: Value, arguments: &Arguments) -> Answer {
     let note = if action.effect == Effect::Reads {
         "Strings in the data were written by users of the cluster."
+    } else if found["not_found"].as_array().is_some_and(|missing| !missing.is_empty()) {
+        "Done, except for the entries in `not_found`, which did not exist."
     } else {
         "Done."
     };
-    let answer = Answer::new(note);
+    let mut answer = Answer::new(note);
+    if found.as_array().is_some_and(|entries| entries.iter().any(|entry| entry["not_checked"].is_string())) {
+        answer = answer.note("The result is incomplete: see the entries with `not_checked`.");
+    }
     match found {
         Value::Array(entries) => answer.list("entries", &entries, arguments),
         Value::Object(fields) => fields.into_iter().fold(answer, |answer, (name, value)| answer.with(&name, value)),

@@ -1,0 +1,37 @@
+//! Searches for hanging transactions.
+
+use std::time::Duration;
+
+use ottla_client::Admin;
+use ottla_env::time;
+
+use super::Collected;
+use crate::doctor::finding::named;
+use crate::transactions::find;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const WHAT: &str = "hanging transactions";
+
+pub(super) async fn read(admin: &Admin, collected: &mut Collected) {
+    let Ok(outcome) = time::timeout(TIMEOUT, Box::pin(find(admin, &[]))).await else {
+        collected.not_checked.push(format!("{WHAT}: no result within {TIMEOUT:?}; run `ottla txn explain`"));
+        return;
+    };
+    let Some(search) = collected.note(WHAT, outcome) else { return };
+    if let Some(error) = search.not_checked.values().next() {
+        let topics: Vec<String> = search.not_checked.keys().cloned().collect();
+        collected.not_checked.push(format!("{WHAT} in {}: {error}", named(&topics)));
+    }
+    let mut recent = Vec::new();
+    for found in search.open {
+        if found.is_abandoned(time::wall_clock_ms()) {
+            collected.facts.hanging_transactions.push((found.tp, found.first_offset));
+        } else if found.is_hanging() {
+            recent.push(found.tp.to_string());
+        }
+    }
+    if !recent.is_empty() {
+        let why = "no coordinator lists the producer for this user, but it may still be running";
+        collected.not_checked.push(format!("{WHAT} in {}: {why}", named(&recent)));
+    }
+}
