@@ -137,6 +137,18 @@ pub async fn alter(
     Ok(set)
 }
 
+/// Warnings for properties to reset that a resource does not have, which brokers accept silently. Call it before the
+/// change. There are none if the user may not describe the resource.
+#[doc(hidden)]
+pub async fn unset_warnings(admin: &Admin, resource: &ConfigResource, unset: &[String]) -> Vec<String> {
+    if unset.is_empty() {
+        return Vec::new();
+    }
+    let Ok(entries) = admin.describe_configs(resource).await else { return Vec::new() };
+    let unknown = unset.iter().filter(|name| entries.iter().all(|entry| entry.name != name.trim()));
+    unknown.map(|name| format!("the configuration has no property {name}, so resetting it has no effect")).collect()
+}
+
 fn property(found: &DescribeConfigsResourceResult<'_>) -> Property {
     let place = |s: &ottla_protocol::messages::describe_configs_response::DescribeConfigsSynonym<'_>| Place {
         name: s.name.to_owned(),

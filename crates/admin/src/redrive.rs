@@ -18,8 +18,8 @@ use originals::Originals;
 use origins::Origins;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{
-    Admin, Compression, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, OffsetAndMetadata,
-    Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
+    Admin, Compression, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, ErrorCode,
+    OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
 };
 use ottla_delay::forwarding;
 use ottla_env::memory::scaled;
@@ -122,6 +122,10 @@ impl Redrive {
             && self.cause.as_deref().is_none_or(|text| letter.cause.contains(text))
     }
 
+    fn destination<'a>(&'a self, letter: &'a Letter) -> Option<&'a str> {
+        self.to.as_deref().or_else(|| letter.origin.as_ref().map(|(tp, _)| &*tp.topic))
+    }
+
     fn is_over(&self, began: Instant) -> bool {
         self.budget.is_some_and(|budget| began.elapsed() > budget)
     }
@@ -133,15 +137,27 @@ impl Redrive {
     pub async fn count(&self, clients: &Clients) -> Result<Redriven, AdminError> {
         let (mut letters, mut outcome, began) =
             (Letters::open(self, clients).await?, Redriven::default(), Instant::now());
+        let mut destinations = BTreeMap::<String, usize>::new();
         while let Some(records) = letters.next().await? {
             let wanted: Vec<Letter> =
                 records.iter().map(Letter::read).filter(|letter| self.is_wanted(letter)).collect();
             outcome.left_out += records.len() - wanted.len();
-            wanted.iter().for_each(|letter| outcome.tally.add(letter));
+            for letter in &wanted {
+                outcome.tally.add(letter);
+                if let Some(topic) = self.destination(letter) {
+                    *destinations.entry(topic.to_owned()).or_default() += 1;
+                }
+            }
             outcome.without_origin += wanted.iter().filter(|letter| letter.origin.is_none()).count();
             if self.is_over(began) {
                 outcome.is_cut_short = true;
                 break;
+            }
+        }
+        let names: Vec<String> = destinations.keys().cloned().collect();
+        for topic in clients.admin.describe_topics(&names).await? {
+            if topic.error == ErrorCode::UnknownTopicOrPartition {
+                outcome.tally.missing_topics.extend(destinations.remove_entry(&*topic.name));
             }
         }
         Ok(outcome)
@@ -163,7 +179,7 @@ impl Redrive {
         if let Some(to) = &self.to
             && originals::describe(&clients.admin, to).await?.is_none()
         {
-            note(&format!("warning: topic {to} does not exist, and will be created if the brokers allow that"));
+            return Err(missing_destination(to));
         }
         let mut config = clients.producer.clone();
         config.set("transactional.id", &self.group()).map_err(|error| AdminError::Invalid(error.to_string()))?;
@@ -284,16 +300,20 @@ impl Redrive {
             if let (Some((TopicPartition { topic, .. }, _)), None) = (&letter.origin, &self.to)
                 && !topics.contains_key(topic)
             {
-                topics.insert(topic.clone(), originals::describe(admin, topic).await?);
+                topics.insert(
+                    topic.clone(),
+                    originals::describe(admin, topic).await?.ok_or_else(|| missing_destination(topic))?,
+                );
             }
         }
         producer.begin_transaction()?;
         let sent = async {
             for (letter, record) in found {
                 // A recreated topic may have fewer partitions.
-                let partition = letter.origin.as_ref().and_then(|(origin, _)| {
-                    Some(topics.get(&origin.topic)?.as_ref()?.partition(origin.partition)?.partition)
-                });
+                let partition = letter
+                    .origin
+                    .as_ref()
+                    .and_then(|(origin, _)| Some(topics.get(&origin.topic)?.partition(origin.partition)?.partition));
                 self.send(letter, record, partition, producer).await?;
             }
             Ok::<_, AdminError>(producer.send_offsets_to_transaction(passed, group).await?)
@@ -321,9 +341,8 @@ impl Redrive {
         partition: Option<i32>,
         producer: &Producer,
     ) -> Result<(), AdminError> {
-        let origin = letter.origin.as_ref().map(|(tp, _)| tp).filter(|_| self.to.is_none());
         let unknown = || format!("{} has no source topic in its headers: specify a topic with --to", place(record));
-        let topic = self.to.as_deref().or(origin.map(|tp| &*tp.topic)).ok_or_else(|| AdminError::Invalid(unknown()))?;
+        let topic = self.destination(letter).ok_or_else(|| AdminError::Invalid(unknown()))?;
         if topic == self.topic {
             let reason =
                 format!("{} came from the dead-letter topic itself: specify another topic with --to", place(record));
@@ -355,6 +374,11 @@ impl Redrive {
         let _ = producer.send(record).await?;
         Ok(())
     }
+}
+
+/// The producer would create the topic with the brokers' defaults.
+fn missing_destination(topic: &str) -> AdminError {
+    AdminError::Invalid(format!("topic {topic} does not exist: create it, or specify another topic with --to"))
 }
 
 fn place(record: &ConsumerRecord) -> String {

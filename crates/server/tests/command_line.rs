@@ -289,3 +289,18 @@ fn consume_reads_an_added_partition_from_its_beginning() {
         assert_eq!(String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap(), "a\nb\n");
     });
 }
+
+#[test]
+fn topic_alter_changes_nothing_if_a_part_is_invalid() {
+    with_node(&[], |node| async move {
+        node.create("t", &[]).await;
+        for (total, property) in [("1", "retention.ms=7654321"), ("2", "retention.ms=soon")] {
+            assert_eq!(on(&node, &["topic", "alter", "t", "-p", total, "--set", property]).code, Some(1));
+        }
+        let ran = on(&node, &["topic", "alter", "t", "-p", "2", "--unset", "retension.ms"]);
+        for warning in ["no property retension.ms", "start at the latest offset"] {
+            assert!(ran.code == Some(0) && ran.stderr.contains(warning), "{}", ran.stderr);
+        }
+        assert!(!on(&node, &["topic", "describe", "t"]).stdout.contains("7654321"));
+    });
+}

@@ -3,11 +3,11 @@
 
 use crate::support;
 
-use ottla_client::ProducerRecord;
+use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_testkit::process::{Program, Server};
-use support::{Node, binary, eventually};
+use support::{Node, binary, eventually, ottla};
 
 const PARTITIONS: i32 = 4;
 
@@ -28,6 +28,27 @@ async fn try_produce(node: &Node, partition: i32) -> Result<i64, ottla_client::E
     let producer = node.producer(&patience).await;
     let sent = producer.send(ProducerRecord::new("t", b"x").with_partition(partition)).await?;
     Ok(sent.wait().await?.offset)
+}
+
+fn run(node: &Node, words: &str) -> (Option<i32>, String) {
+    let ran = ottla(format!("{words} -b {}", node.server.address()).split(' '));
+    (ran.code, ran.stdout + &ran.stderr)
+}
+
+/// An offline partition must not look like an empty one.
+async fn check_reports(node: &Node, online: i32) {
+    for (words, expected_code, expected) in [
+        ("consume t --timeout 0.2", 1, "no leader for t-"),
+        ("group explain g -X default.api.timeout.ms=1000", 0, "the lag is incomplete"),
+        ("group describe g -X default.api.timeout.ms=1000", 0, "(2 partitions unavailable)"),
+    ] {
+        let (code, text) = run(node, words);
+        assert!(code == Some(expected_code) && text.contains(expected), "{words}: {text}");
+    }
+    assert_eq!(run(node, &format!("consume t -p {online} --timeout 0.2")).0, Some(0));
+    let admin = node.admin().await;
+    let topic = ottla_admin::report::topics(&admin).await.unwrap().into_iter().find(|t| t.name == "t").unwrap();
+    assert_eq!((topic.records, topic.size_bytes), (None, None));
 }
 
 #[test]
@@ -57,6 +78,11 @@ fn a_failed_disk_goes_alone_and_the_last_one_stops_the_node() {
         for partition in &in_a {
             assert_eq!(produce(&node, *partition).await, 1, "the other disk serves on");
         }
+
+        // The offsets topic is created now, on the remaining disk.
+        let offsets = (0..PARTITIONS).map(|p| (TopicPartition::new("t", p), OffsetAndMetadata::new(0))).collect();
+        node.admin().await.alter_group_offsets("g", &offsets).await.unwrap();
+        check_reports(&node, in_a[0]).await;
 
         // Back after a restart, and nothing was lost.
         assert!(node.server.stop().await.unwrap().success());

@@ -24,6 +24,10 @@ pub struct Explained {
     pub group_type: Option<String>,
     pub assignor: String,
     pub total_lag: i64,
+    /// Partitions that `total_lag` excludes.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unavailable_partitions: Vec<String>,
     /// Age of the oldest record that the group has not read.
     pub lag_ms: Option<i64>,
     pub members: Vec<Member>,
@@ -74,6 +78,10 @@ pub async fn of(admin: &Admin, group: &str) -> Result<Explained, Error> {
         explained.explanation.extend(dead_letter_problem(admin, group).await.ok().flatten());
     } else if let Some(purpose) = group_purpose(group) {
         explained.explanation = vec![purpose];
+    }
+    if !explained.unavailable_partitions.is_empty() {
+        let partitions = explained.unavailable_partitions.join(", ");
+        explained.explanation.insert(0, format!("the lag is incomplete: no leader responded for {partitions}"));
     }
     Ok(explained)
 }
@@ -160,6 +168,7 @@ fn explain(found: &DescribedGroup, read: &Group, group_type: Option<String>, kno
         group_type,
         assignor: found.protocol.clone(),
         total_lag: read.total_lag,
+        unavailable_partitions: read.unavailable_partitions(),
         lag_ms: partitions.values().filter_map(|p| p.lag_ms).max(),
         members: found.members.iter().map(|m| member(m, &partitions)).collect(),
         unassigned,
@@ -259,8 +268,9 @@ pub fn owned(partitions: &[Partition]) -> String {
 pub fn summary(group: &Explained) -> String {
     let kind = group.group_type.as_ref().map_or_else(String::new, |kind| format!("{kind} "));
     let assignor = if group.assignor.is_empty() { String::new() } else { format!(", assignor {}", group.assignor) };
+    let bound = if group.unavailable_partitions.is_empty() { "" } else { "at least " };
     format!(
-        "{kind}group {}, {}, {}{assignor}, {} behind",
+        "{kind}group {}, {}, {}{assignor}, {bound}{} behind",
         group.group,
         group.state,
         count(group.members.len(), "member", "members"),

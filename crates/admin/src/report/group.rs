@@ -26,6 +26,16 @@ pub struct Group {
     pub partitions: Vec<GroupPartition>,
 }
 
+impl Group {
+    /// Partitions that `total_lag` excludes because no leader reported their end offset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unavailable_partitions(&self) -> Vec<String> {
+        let unavailable = self.partitions.iter().filter(|p| p.lag.is_none() && p.end_offset.is_none());
+        unavailable.map(|p| format!("{}-{}", p.topic, p.partition)).collect()
+    }
+}
+
 /// A partition as the group reads it.
 #[derive(Debug, Clone, Serialize)]
 pub struct GroupPartition {

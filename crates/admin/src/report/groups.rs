@@ -33,7 +33,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// Topics with committed offsets; absent if they may not be read.
     pub topics: Option<BTreeSet<String>>,
-    /// Records that the group can still get; absent if the offsets may not be read.
+    /// Records that the group can still get; absent if the offsets may not be read or a partition is unavailable.
     pub total_lag: Option<i64>,
 }
 
@@ -62,10 +62,8 @@ async fn with_lag(admin: &Admin, groups: Vec<Found>, most: usize) -> Result<Vec<
     let lags = Lags::read(admin, &committed.values().collect::<Vec<_>>(), &ends).await;
     let listed = groups.into_iter().map(|group| {
         let committed = committed.get(&group.id);
-        let total =
-            |group: &GroupOffsets| group.offsets.keys().filter_map(|tp| Some(lags.of(group, tp)?.records)).sum();
         let topics = committed.map(|group| group.offsets.keys().map(|tp| tp.topic.to_string()).collect());
-        listed(group, topics, committed.map(total))
+        listed(group, topics, committed.and_then(|group| lags.total(group)))
     });
     Ok(listed.collect())
 }

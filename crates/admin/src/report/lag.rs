@@ -58,6 +58,16 @@ impl<'e> Lags<'e> {
         Self { ends, committed, uncommitted }
     }
 
+    /// The total lag of a group; `None` if a partition is unavailable.
+    pub(super) fn total(&self, group: &GroupOffsets) -> Option<i64> {
+        let records = |tp: &TopicPartition| match self.of(group, tp) {
+            Some(lag) => Some(lag.records),
+            // A share group has no start offset before its first fetch.
+            None => self.ends.contains_key(tp).then_some(0),
+        };
+        group.offsets.keys().map(records).sum()
+    }
+
     /// The lag of a group in a partition; `None` if it is not known.
     pub(super) fn of(&self, group: &GroupOffsets, tp: &TopicPartition) -> Option<Lag> {
         let offset = group.offsets.get(tp)?;
@@ -94,5 +104,11 @@ mod tests {
         assert_eq!(records(Some(10), Some(4)), Some(3));
         assert_eq!(records(Some(10), None), Some(8), "an older cluster does not say");
         assert_eq!((records(None, Some(5)), records(None, None)), (Some(5), None), "before the first delivery");
+        let total = |partition| {
+            let offset = ShareOffset { start_offset: None, leader_epoch: None, lag: None };
+            let offsets = [(TopicPartition::new("t", partition), offset)].into();
+            lags.total(&GroupOffsets { offsets, reads_uncommitted: true })
+        };
+        assert_eq!((total(0), total(1)), (Some(0), None), "partition 1 is unavailable");
     }
 }

@@ -27,9 +27,10 @@ pub struct ListedTopic {
     pub replication_factor: usize,
     /// Whether every partition has a leader and all replicas in sync.
     pub healthy: bool,
-    /// Bytes of the largest replicas; absent if the client may not see log directories.
+    /// Bytes of the largest replicas; absent if the client may not see log directories or a partition is offline.
     pub size_bytes: Option<i64>,
     /// Offsets between start and end. Compaction and transactions leave gaps, so this is an upper bound.
+    /// Absent if a partition is unavailable.
     pub records: Option<i64>,
 }
 
@@ -57,9 +58,7 @@ impl Counts {
 
     fn list(&self, topic: &TopicView) -> ListedTopic {
         let places = || topic.partitions.iter().map(|p| TopicPartition::new(&*topic.name, p.partition));
-        let sum = |counts: &Option<BTreeMap<TopicPartition, i64>>| {
-            counts.as_ref().map(|counts| places().filter_map(|tp| counts.get(&tp)).sum::<i64>())
-        };
+        let sizes = self.sizes.as_ref().filter(|_| topic.partitions.iter().all(|p| p.leader >= 0));
         ListedTopic {
             name: topic.name.to_string(),
             topic_id: topic.id.to_string(),
@@ -67,8 +66,11 @@ impl Counts {
             partitions: topic.partitions.len(),
             replication_factor: topic.partitions.iter().map(|p| p.replicas.len()).max().unwrap_or(0),
             healthy: topic.partitions.iter().all(|p| p.leader >= 0 && p.isr.len() >= p.replicas.len()),
-            size_bytes: sum(&self.sizes),
-            records: sum(&self.records),
+            size_bytes: sizes.map(|sizes| places().filter_map(|tp| sizes.get(&tp)).sum::<i64>()),
+            records: self
+                .records
+                .as_ref()
+                .and_then(|records| places().map(|tp| records.get(&tp).copied()).sum::<Option<i64>>()),
         }
     }
 }

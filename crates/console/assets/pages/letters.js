@@ -11,6 +11,7 @@ const causes = (found) => table([
 
 const summary = (found) => [
   many(found.letters, "failed record"), found.has_more && "more have not been counted yet", found.without_origin > 0 && `${count(found.without_origin)} without a source topic`,
+  ...Object.entries(found.missing_topics ?? {}).map(([topic, n]) => `${count(n)} for the missing topic ${topic}`),
 ].filter(Boolean).join(", ") + ".";
 
 function redriven(found) {
@@ -29,7 +30,7 @@ export async function show([topic]) {
   if (topic != null) return letters(topic);
   const all = await api("/dead-letters");
   return h("div", {}, h("h1", {}, "Dead letters"), all.length ? table([
-    { name: "Topic", value: (t) => t.topic, cell: (t) => link(path("dead-letters", t.topic), t.topic), class: "name" }, { name: "Records", value: (t) => t.records, cell: (t) => count(t.records), number: true },
+    { name: "Topic", value: (t) => t.topic, cell: (t) => link(path("dead-letters", t.topic), t.topic), class: "name" }, { name: "Records", value: (t) => t.records, cell: (t) => t.records == null ? "unknown" : count(t.records), number: true },
     { name: "Size", value: (t) => t.size_bytes, cell: (t) => bytes(t.size_bytes), number: true }, { name: "Connectors", value: (t) => t.connectors.join(", "), cell: (t) => t.connectors.length ? t.connectors.map((name, i) => [i > 0 && ", ", link(path("connectors", name), name)]) : "–", wide: true },
   ], all, { filter: "Filter topics" }) : empty("No dead-letter topic was found: no connector specifies one, and no topic name contains dlq or dead-letter. To keep the records that a sink rejects, set `errors.tolerance=all` and `errors.deadletterqueue.topic.name` on the connector."));
 }

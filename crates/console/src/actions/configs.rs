@@ -45,9 +45,14 @@ pub(super) async fn alter(admin: &Admin, resource: &ConfigResource, arguments: &
         return Err(Fault::invalid("`set` or `unset` must specify a property"));
     }
     let dry_run = arguments.flag(DRY_RUN.name());
+    let warnings = configs::unset_warnings(admin, resource, &unset).await;
     let set = configs::alter(admin, resource, set, &unset, dry_run).await?;
     let set: Map<String, Value> = set.into_iter().map(|(name, value)| (name, value.into())).collect();
-    Ok(json!({ "set": set, "unset": unset, "altered": !dry_run }))
+    let mut altered = json!({ "set": set, "unset": unset, "altered": !dry_run });
+    if !warnings.is_empty() {
+        altered["warnings"] = warnings.into();
+    }
+    Ok(altered)
 }
 
 async fn described(

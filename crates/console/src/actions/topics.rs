@@ -113,7 +113,8 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         name: "add_partitions",
         title: "Add partitions",
-        description: "Increases the number of partitions. This changes how keys map to partitions and cannot be undone.",
+        description: "Increases the number of partitions. This changes how keys map to partitions and cannot be undone. \
+                      Groups that start at the latest offset can skip the first records of a new partition.",
         effect: Effect::Destroys,
         parameters: &[TOPIC, must("partitions", Kind::Number(1, 100_000), "New total number of partitions")],
         needs: &[topic(Operation::Alter)],

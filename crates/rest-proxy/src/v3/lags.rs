@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
-use ottla_client::TopicPartition;
 use ottla_client::admin::{DescribedMember, OffsetSpec};
 use ottla_client::config::IsolationLevel;
 use ottla_client::lag::LagReader;
+use ottla_client::{ErrorCode, TopicPartition};
 use ottla_http::Answer;
 use serde_json::{Value, json};
 
@@ -37,13 +37,28 @@ impl Lag {
     }
 }
 
-/// The lags of a group, the largest first.
-async fn find(call: &Call<'_>, id: &str) -> Result<Vec<Lag>, Fault> {
+/// The lags of a group, the largest first, or only that of one topic and partition. Fails if one is unknown, because
+/// the format cannot express an incomplete result.
+async fn find(call: &Call<'_>, id: &str, only: Option<(&str, &str)>) -> Result<Vec<Lag>, Fault> {
     let group = describe(call, id).await?.ok_or_else(|| no_group(id))?;
-    let committed = call.proxy.admin.group_offsets(id).await?;
+    let mut committed = call.proxy.admin.group_offsets(id).await?;
+    if let Some((topic, number)) = only.filter(|_| !committed.is_empty()) {
+        committed.retain(|tp, _| &*tp.topic == topic && tp.partition.to_string() == number);
+        if committed.is_empty() {
+            return Err(Fault::no_address());
+        }
+    }
     let ends = committed.keys().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
     let ends = call.proxy.admin.list_offsets(&ends).await?;
-    // The topic of an offset may have been deleted.
+    let view = call.proxy.admin.cluster().view();
+    for (partition, end) in &ends {
+        // The topic of an offset may have been deleted.
+        if let Err(error) = end
+            && view.topic(&partition.topic).is_some_and(|topic| topic.error != ErrorCode::UnknownTopicOrPartition)
+        {
+            return Err(Fault::new(503, format!("The lag of {partition} is unknown: {error}")));
+        }
+    }
     let ends = ends.into_iter().filter_map(|(partition, end)| Some((partition, end.ok()?.offset))).collect();
     let positions: Vec<_> = committed.into_iter().map(|(tp, committed)| (tp, committed.offset)).collect();
     let reader = LagReader::new(call.proxy.admin.cluster(), IsolationLevel::ReadCommitted, MAX_BYTES);
@@ -85,16 +100,15 @@ fn shown(here: &Resources<'_>, group: &str, lag: &Lag) -> Value {
 
 /// The addresses below `lags` of a group.
 pub(super) async fn answer(call: &Call<'_>, here: &Resources<'_>, group: &str, path: &[&str]) -> Result<Answer, Fault> {
-    let lags = find(call, group).await?;
     match path {
         [] => {
+            let lags = find(call, group, None).await?;
             let data = lags.iter().map(|lag| shown(here, group, lag)).collect();
             Answer::json(&here.list("KafkaConsumerLagList", &["consumer-groups", group, "lags"], data))
         }
         [topic, "partitions", number] => {
-            let is_wanted =
-                |lag: &&Lag| &*lag.partition.topic == *topic && lag.partition.partition.to_string() == *number;
-            Answer::json(&shown(here, group, lags.iter().find(is_wanted).ok_or_else(Fault::no_address)?))
+            let lags = find(call, group, Some((*topic, *number))).await?;
+            Answer::json(&shown(here, group, lags.first().ok_or_else(Fault::no_address)?))
         }
         _ => Err(Fault::no_address()),
     }
@@ -102,7 +116,7 @@ pub(super) async fn answer(call: &Call<'_>, here: &Resources<'_>, group: &str, p
 
 /// The largest lag of a group, and the sum of all.
 pub(super) async fn summary(call: &Call<'_>, here: &Resources<'_>, group: &str) -> Result<Answer, Fault> {
-    let lags = find(call, group).await?;
+    let lags = find(call, group, None).await?;
     let largest = lags.first().ok_or_else(Fault::no_address)?;
     let (topic, number) = (&*largest.partition.topic, largest.partition.partition.to_string());
     let (consumer, instance, client) = largest.member();

@@ -28,6 +28,8 @@ use view::View;
 
 /// One poll waits at most this long, so that ends and timeouts are noticed.
 const POLL: Duration = Duration::from_millis(200);
+/// Time limit for fetching the partition leaders after `--timeout` has expired.
+const LEADER_CHECK: Duration = Duration::from_secs(5);
 /// The default `metadata.max.age.ms` while following topics. It limits the time until a new partition is read.
 const METADATA_MAX_AGE_MS: &str = "5000";
 
@@ -270,6 +272,23 @@ pub(super) async fn check_topics(topics: &[String], cluster: &Cluster) -> anyhow
     Ok(())
 }
 
+/// Fails if the timeout may have expired because a selected partition cannot be read.
+async fn check_leaders(args: &ConsumeArgs, cluster: &Cluster) -> anyhow::Result<()> {
+    const INCOMPLETE: &str = "the output may be incomplete";
+    let admin = ottla_client::Admin::with_cluster(cluster.clone());
+    let Ok(Ok(topics)) = ottla_env::time::timeout(LEADER_CHECK, admin.describe_topics(&args.topics)).await else {
+        anyhow::bail!("{INCOMPLETE}: no broker returned the partition leaders");
+    };
+    let is_selected = |p: i32| args.partitions.is_empty() || args.partitions.contains(&p);
+    let mut offline = Vec::new();
+    for topic in &topics {
+        let partitions = topic.partitions.iter().filter(|p| p.leader < 0 && is_selected(p.partition));
+        offline.extend(partitions.map(|p| format!("{}-{}", topic.name, p.partition)));
+    }
+    anyhow::ensure!(offline.is_empty(), "{INCOMPLETE}: no leader for {}", offline.join(", "));
+    Ok(())
+}
+
 /// Assigns the partitions and seeks to the offsets of the flags.
 async fn begin(args: &ConsumeArgs, consumer: &mut Consumer) -> anyhow::Result<()> {
     let patience = consumer.cluster().config().default_api_timeout;
@@ -380,8 +399,11 @@ async fn read(
                 consumer.seek(&record.topic_partition(), record.offset)?;
             }
             left -= written?.shown;
-        } else if args.exit && is_at_end(consumer) || idle_limit.is_some_and(|limit| last_record.elapsed() >= limit) {
+        } else if args.exit && is_at_end(consumer) {
             break;
+        } else if idle_limit.is_some_and(|limit| last_record.elapsed() >= limit) {
+            progress.finish_and_clear();
+            return check_leaders(args, consumer.cluster()).await;
         } else if explanation.is_none() && last_record.elapsed() >= output::SILENCE {
             explanation = Some(silence.explain(consumer, left < args.max_messages.unwrap_or(u64::MAX)));
         }

@@ -8,7 +8,7 @@ use ottla_client::{AcknowledgeType, ConsumerRecord, ShareConsumer};
 use ottla_env::time::Instant;
 
 use super::view::View;
-use super::{ConsumeArgs, POLL, check_topics};
+use super::{ConsumeArgs, POLL, check_leaders, check_topics};
 use crate::cli::interrupts::Interrupts;
 use crate::cli::silence::{self, Explanation};
 use crate::{exit, output};
@@ -63,7 +63,8 @@ async fn read(
             records.iter().skip(passed).for_each(|record| consumer.acknowledge(record, AcknowledgeType::Release));
             left -= written?.shown;
         } else if idle_limit.is_some_and(|limit| last_record.elapsed() >= limit) {
-            break;
+            progress.finish_and_clear();
+            return check_leaders(args, consumer.cluster()).await;
         } else if explanation.is_none() && last_record.elapsed() >= output::SILENCE {
             explanation = Some(silence::explain_share(consumer.cluster(), group));
         }

@@ -39,8 +39,11 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
 
 fn table(d: &Group) -> Table {
     let assignor = if d.assignor.is_empty() { String::new() } else { format!(", assignor {}", d.assignor) };
-    let title =
-        format!("group {}, {}, {}{assignor}, lag {}", d.group, d.state, count(d.members, "member"), d.total_lag);
+    let lag = match d.unavailable_partitions().len() {
+        0 => d.total_lag.to_string(),
+        n => format!("at least {} ({} unavailable)", d.total_lag, count(n, "partition")),
+    };
+    let title = format!("group {}, {}, {}{assignor}, lag {lag}", d.group, d.state, count(d.members, "member"));
     let head = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST", "CLIENT"];
     let mut table = Table::new(&head).titled(title);
     let number = |n: Option<i64>| n.map_or_else(|| "-".to_owned(), |n| n.to_string());

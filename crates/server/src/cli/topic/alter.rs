@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use anyhow::Context;
 use clap::Args;
 use ottla_admin::{configs, topics, units};
 use ottla_client::admin::ConfigResource;
@@ -58,8 +59,12 @@ fn can_delete_records(name: &str, old: Option<&str>, new: Option<&str>) -> bool 
 
 pub(super) async fn run(args: AlterArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
-    if !args.set.is_empty() || !args.unset.is_empty() {
-        let topic = ConfigResource::Topic(args.topic.clone());
+    let topic = ConfigResource::Topic(args.topic.clone());
+    let has_properties = !args.set.is_empty() || !args.unset.is_empty();
+    if has_properties {
+        for warning in configs::unset_warnings(&admin, &topic, &args.unset).await {
+            crate::output::note(&format!("warning: {warning}"));
+        }
         if !args.yes && is_interactive() {
             // A user may be allowed to alter properties but not to describe them.
             let current = admin.describe_configs(&topic).await.unwrap_or_default();
@@ -73,7 +78,10 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<ExitCode> {
                 }
             }
         }
-        configs::alter(&admin, &topic, args.set.clone(), &args.unset, false).await?;
+        // Properties are validated first and applied last, so that nothing changes if either part is invalid.
+        if args.partitions.is_some() {
+            configs::alter(&admin, &topic, args.set.clone(), &args.unset, true).await?;
+        }
     }
     if let Some(total) = args.partitions {
         topics::add_partitions(&admin, &args.topic, total).await?;
@@ -88,6 +96,18 @@ pub(super) async fn run(args: AlterArgs) -> anyhow::Result<ExitCode> {
                  compaction and SQL tables of records with keys",
             );
         }
+        crate::output::note(
+            "warning: groups that start at the latest offset, as consumer and share groups do by default, skip the \
+             records written to a new partition before they discover it; to avoid that, set auto.offset.reset or \
+             share.auto.offset.reset to earliest before adding partitions",
+        );
+    }
+    if has_properties {
+        let outcome = configs::alter(&admin, &topic, args.set.clone(), &args.unset, false).await;
+        match args.partitions {
+            Some(_) => outcome.context("the partitions were added, but changing the properties failed")?,
+            None => outcome?,
+        };
     }
     let altered = Altered {
         name: &args.topic,
