@@ -115,6 +115,8 @@ fn copies_and_reads_are_limited() {
         "remote.fetch.max.wait.ms=200",
     ];
     with_tiered(&flags, &[], |mut cluster| async move {
+        cluster.store.copies.wait_for.store(2, SeqCst);
+        cluster.store.deletions.wait_for.store(2, SeqCst);
         cluster.store.faults.lock().copy_pause = Duration::from_millis(10);
         for index in 1..5 {
             let partition = cluster.add_partition(index);

@@ -60,12 +60,17 @@ pub struct Load {
     /// Most at the same time.
     pub most: AtomicUsize,
     pub all: AtomicUsize,
+    /// Calls wait until this many have run at the same time.
+    pub wait_for: AtomicUsize,
 }
 
 impl Load {
     async fn last(&self, pause: Duration) {
         self.all.fetch_add(1, SeqCst);
         self.most.fetch_max(self.now.fetch_add(1, SeqCst) + 1, SeqCst);
+        while self.most.load(SeqCst) < self.wait_for.load(SeqCst) {
+            time::sleep(Duration::from_millis(1)).await;
+        }
         if !pause.is_zero() {
             time::sleep(pause).await;
         }
