@@ -11,15 +11,17 @@ mod origins;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use letter::{Letter, has_content, own_headers, resembles_marker};
 use originals::Originals;
 use origins::Origins;
 use ottla_client::admin::OffsetSpec;
+use ottla_client::cluster::TopicView;
 use ottla_client::{
-    Admin, Compression, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, ErrorCode,
-    OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
+    Admin, Compression, Consumer, ConsumerConfig, ConsumerGroupMetadata, ConsumerRecord, Error, OffsetAndMetadata,
+    Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
 };
 use ottla_delay::forwarding;
 use ottla_env::memory::scaled;
@@ -122,10 +124,6 @@ impl Redrive {
             && self.cause.as_deref().is_none_or(|text| letter.cause.contains(text))
     }
 
-    fn destination<'a>(&'a self, letter: &'a Letter) -> Option<&'a str> {
-        self.to.as_deref().or_else(|| letter.origin.as_ref().map(|(tp, _)| &*tp.topic))
-    }
-
     fn is_over(&self, began: Instant) -> bool {
         self.budget.is_some_and(|budget| began.elapsed() > budget)
     }
@@ -137,27 +135,15 @@ impl Redrive {
     pub async fn count(&self, clients: &Clients) -> Result<Redriven, AdminError> {
         let (mut letters, mut outcome, began) =
             (Letters::open(self, clients).await?, Redriven::default(), Instant::now());
-        let mut destinations = BTreeMap::<String, usize>::new();
         while let Some(records) = letters.next().await? {
             let wanted: Vec<Letter> =
                 records.iter().map(Letter::read).filter(|letter| self.is_wanted(letter)).collect();
             outcome.left_out += records.len() - wanted.len();
-            for letter in &wanted {
-                outcome.tally.add(letter);
-                if let Some(topic) = self.destination(letter) {
-                    *destinations.entry(topic.to_owned()).or_default() += 1;
-                }
-            }
+            wanted.iter().for_each(|letter| outcome.tally.add(letter));
             outcome.without_origin += wanted.iter().filter(|letter| letter.origin.is_none()).count();
             if self.is_over(began) {
                 outcome.is_cut_short = true;
                 break;
-            }
-        }
-        let names: Vec<String> = destinations.keys().cloned().collect();
-        for topic in clients.admin.describe_topics(&names).await? {
-            if topic.error == ErrorCode::UnknownTopicOrPartition {
-                outcome.tally.missing_topics.extend(destinations.remove_entry(&*topic.name));
             }
         }
         Ok(outcome)
@@ -176,10 +162,8 @@ impl Redrive {
         if self.to.as_deref() == Some(self.topic.as_str()) {
             return Err(AdminError::Invalid("a topic cannot be redriven to itself".to_owned()));
         }
-        if let Some(to) = &self.to
-            && originals::describe(&clients.admin, to).await?.is_none()
-        {
-            return Err(missing_destination(to));
+        if let Some(to) = &self.to {
+            describe_destination(&clients.admin, to, note).await?;
         }
         let mut config = clients.producer.clone();
         config.set("transactional.id", &self.group()).map_err(|error| AdminError::Invalid(error.to_string()))?;
@@ -203,7 +187,7 @@ impl Redrive {
             let (found, unavailable) = self.find(&records, &origins, &mut originals, note).await.map_err(failed)?;
             outcome.left_out += records.len() - found.len() - unavailable;
             let (passed, group) = (letters.passed(&records), letters.consumer.group_metadata()?);
-            let written = self.write(&clients.admin, &found, &passed, &producer, &group).await;
+            let written = self.write(&clients.admin, &found, &passed, &producer, &group, note).await;
             written.map_err(failed)?;
             outcome.tally.unavailable += unavailable;
             found.iter().for_each(|(letter, _)| outcome.tally.add(letter));
@@ -294,26 +278,23 @@ impl Redrive {
         passed: &BTreeMap<TopicPartition, OffsetAndMetadata>,
         producer: &Producer,
         group: &ConsumerGroupMetadata,
+        note: &mut (dyn FnMut(&str) + Send),
     ) -> Result<(), AdminError> {
         let mut topics = BTreeMap::new();
         for (letter, _) in found {
             if let (Some((TopicPartition { topic, .. }, _)), None) = (&letter.origin, &self.to)
                 && !topics.contains_key(topic)
             {
-                topics.insert(
-                    topic.clone(),
-                    originals::describe(admin, topic).await?.ok_or_else(|| missing_destination(topic))?,
-                );
+                topics.insert(topic.clone(), describe_destination(admin, topic, note).await?);
             }
         }
         producer.begin_transaction()?;
         let sent = async {
             for (letter, record) in found {
                 // A recreated topic may have fewer partitions.
-                let partition = letter
-                    .origin
-                    .as_ref()
-                    .and_then(|(origin, _)| Some(topics.get(&origin.topic)?.partition(origin.partition)?.partition));
+                let partition = letter.origin.as_ref().and_then(|(origin, _)| {
+                    Some(topics.get(&origin.topic)?.as_ref()?.partition(origin.partition)?.partition)
+                });
                 self.send(letter, record, partition, producer).await?;
             }
             Ok::<_, AdminError>(producer.send_offsets_to_transaction(passed, group).await?)
@@ -341,8 +322,9 @@ impl Redrive {
         partition: Option<i32>,
         producer: &Producer,
     ) -> Result<(), AdminError> {
+        let origin = letter.origin.as_ref().map(|(tp, _)| tp).filter(|_| self.to.is_none());
         let unknown = || format!("{} has no source topic in its headers: specify a topic with --to", place(record));
-        let topic = self.destination(letter).ok_or_else(|| AdminError::Invalid(unknown()))?;
+        let topic = self.to.as_deref().or(origin.map(|tp| &*tp.topic)).ok_or_else(|| AdminError::Invalid(unknown()))?;
         if topic == self.topic {
             let reason =
                 format!("{} came from the dead-letter topic itself: specify another topic with --to", place(record));
@@ -376,9 +358,16 @@ impl Redrive {
     }
 }
 
-/// The producer would create the topic with the brokers' defaults.
-fn missing_destination(topic: &str) -> AdminError {
-    AdminError::Invalid(format!("topic {topic} does not exist: create it, or specify another topic with --to"))
+async fn describe_destination(
+    admin: &Admin,
+    topic: &str,
+    note: &mut (dyn FnMut(&str) + Send),
+) -> Result<Option<Arc<TopicView>>, Error> {
+    let described = originals::describe(admin, topic).await?;
+    if described.is_none() {
+        note(&format!("warning: topic {topic} does not exist, and will be created if the brokers allow that"));
+    }
+    Ok(described)
 }
 
 fn place(record: &ConsumerRecord) -> String {

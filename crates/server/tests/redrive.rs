@@ -109,16 +109,14 @@ fn headers_are_trusted_in_a_cluster_without_acls() {
 }
 
 #[test]
-fn letters_without_a_destination_are_not_counted_and_create_no_topic() {
+fn letters_without_a_destination_are_not_counted_and_a_missing_topic_is_named() {
     with_node(&[], |node| async move {
         create_with_letter(&node, "failures", "connect").await;
         node.produce(ProducerRecord::new("failures", b"no headers")).await.unwrap();
-        for words in ["failures", "failures --to orders"] {
-            let ran = ottla(format!("redrive {words} --execute -b {}", node.server.address()).split(' '));
-            assert!(ran.code == Some(1) && ran.stderr.contains("topic orders does not exist"), "{}", ran.stderr);
-            let counted = redrive(&node, words);
-            assert!(counted.contains("0 records would be written") && counted.contains("missing topic"), "{counted}");
-        }
+        let counted = redrive(&node, "failures");
+        assert!(counted.contains("1 record would be written"), "{counted}");
+        let written = redrive(&node, "failures --origin orders --execute");
+        assert!(written.contains("warning: topic orders does not exist"), "{written}");
     });
 }
 

@@ -27,9 +27,6 @@ pub struct Tally {
     /// Letters whose records no longer exist. They are not part of the total.
     #[doc(hidden)]
     pub unavailable: usize,
-    /// Letters of a preview whose destination does not exist, by destination. They are part of the total.
-    #[doc(hidden)]
-    pub missing_topics: BTreeMap<String, usize>,
 }
 
 impl Tally {

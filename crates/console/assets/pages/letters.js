@@ -11,7 +11,6 @@ const causes = (found) => table([
 
 const summary = (found) => [
   many(found.letters, "failed record"), found.has_more && "more have not been counted yet", found.without_origin > 0 && `${count(found.without_origin)} without a source topic`,
-  ...Object.entries(found.missing_topics ?? {}).map(([topic, n]) => `${count(n)} for the missing topic ${topic}`),
 ].filter(Boolean).join(", ") + ".";
 
 function redriven(found) {

@@ -118,7 +118,6 @@ fn shown(topic: &str, outcome: &Redriven) -> Value {
         "causes": outcome.tally.rows(),
         "left_out": outcome.left_out,
         "without_origin": outcome.without_origin,
-        "missing_topics": outcome.tally.missing_topics,
         "has_more": outcome.is_cut_short,
     })
 }

@@ -66,21 +66,12 @@ pub(super) async fn run(args: RedriveArgs) -> anyhow::Result<ExitCode> {
         false => redrive.count(&clients).await?,
     };
     args.output.show(&outcome.tally.rows(), || vec![table(&outcome.tally)])?;
+    let done = if args.execute { "written" } else { "would be written; add --execute to write them" };
     let without_destination = if redrive.to.is_none() { outcome.without_origin } else { 0 };
-    let refused = without_destination + outcome.tally.missing_topics.values().sum::<usize>();
-    let done = match (args.execute, refused) {
-        (true, _) => "written",
-        (false, 0) => "would be written; add --execute to write them",
-        (false, _) => "would be written, but --execute can stop early because of these:",
-    };
-    output::note(&format!("{} {done}", count(outcome.tally.total() - refused, "record")));
-    for (topic, letters) in &outcome.tally.missing_topics {
-        let letters = count(*letters, "record");
-        output::note(&format!("{letters} for the missing topic {topic:?}: create it, or specify another with --to"));
-    }
+    output::note(&format!("{} {done}", count(outcome.tally.total() - without_destination, "record")));
     if without_destination > 0 {
         let without = count(without_destination, "record");
-        output::note(&format!("{without} without a source topic: specify a destination with --to"));
+        output::note(&format!("{without} without a source topic: specify a destination with --to, or --execute fails"));
     }
     if outcome.left_out > 0 {
         let left_out = count(outcome.left_out, "record");
