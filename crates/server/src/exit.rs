@@ -1,6 +1,8 @@
 //! Exit codes of the process, and the error message that goes with them.
 
+use std::ffi::c_int;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::cli::advice;
 use crate::output;
@@ -56,4 +58,24 @@ pub(crate) fn code_of(outcome: anyhow::Result<ExitCode>) -> ExitCode {
         .chain()
         .any(|e| matches!(e.downcast_ref::<ottla_client::Error>(), Some(ottla_client::Error::Bootstrap { .. })));
     ExitCode::from(if unreachable { UNREACHABLE } else { FAILURE })
+}
+
+/// Makes the process skip the destructors of C libraries when `main` returns `code`. A background thread may still be
+/// logging in with Kerberos, whose library aborts if it is used after its destructor.
+///
+/// Calling `_exit` directly would skip the standard library's last flush of standard output.
+#[allow(unsafe_code, reason = "declares two functions of the C library")]
+pub(crate) fn without_destructors(code: ExitCode) -> ExitCode {
+    static STATUS: AtomicU8 = AtomicU8::new(0);
+    unsafe extern "C" {
+        safe fn atexit(handler: extern "C" fn()) -> c_int;
+        safe fn _exit(status: c_int) -> !;
+    }
+    extern "C" fn exit_now() {
+        _exit(STATUS.load(Ordering::Relaxed).into())
+    }
+    STATUS.store((0..=u8::MAX).find(|status| ExitCode::from(*status) == code).unwrap_or(FAILURE), Ordering::Relaxed);
+    // The last handler runs first.
+    atexit(exit_now);
+    code
 }

@@ -42,6 +42,10 @@ pub(crate) struct Ottla {
 }
 
 fn main() -> ExitCode {
+    exit::without_destructors(run())
+}
+
+fn run() -> ExitCode {
     ottla_env::process::refuse_huge_pages();
     krb5_conf::follow_java();
     let arguments = match Call::of(std::env::args_os().collect()) {
