@@ -94,8 +94,8 @@ fn a_follower_whose_sync_fails_acknowledges_nothing() {
         let result = time::timeout(Duration::from_secs(5), delivery.wait()).await;
         assert!(!matches!(result, Ok(Ok(_))), "only the leader has synced the record");
         for follower in (1..).take(NODES).filter(|id| *id != leader) {
-            let dirs = admin.describe_log_dirs(follower).await.expect("described");
-            assert!(dirs.iter().any(|dir| dir.error.is_some()), "broker {follower} has not tried to sync: {dirs:?}");
+            let dirs = admin.describe_log_dirs(follower).await;
+            assert!(dirs.is_err(), "the failed sync must stop broker {follower}: {dirs:?}");
         }
     });
 }
