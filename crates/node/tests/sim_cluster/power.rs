@@ -95,7 +95,9 @@ fn a_follower_whose_sync_fails_acknowledges_nothing() {
         assert!(!matches!(result, Ok(Ok(_))), "only the leader has synced the record");
         for follower in (1..).take(NODES).filter(|id| *id != leader) {
             let dirs = admin.describe_log_dirs(follower).await;
-            assert!(dirs.is_err(), "the failed sync must stop broker {follower}: {dirs:?}");
+            // The broker exits soon after its only log directory goes offline.
+            let is_online = dirs.iter().flatten().any(|dir| dir.error.is_none());
+            assert!(!is_online, "broker {follower} has not tried to sync: {dirs:?}");
         }
     });
 }
