@@ -137,8 +137,8 @@ pub async fn alter(
     Ok(set)
 }
 
-/// Warnings for properties to reset that a resource does not have, which brokers accept silently. Call it before the
-/// change. There are none if the user may not describe the resource.
+/// Returns a warning for each unknown property in `unset`, because brokers accept those silently. Call it before
+/// [`alter`]. Returns no warnings if DescribeConfigs fails.
 #[doc(hidden)]
 pub async fn unset_warnings(admin: &Admin, resource: &ConfigResource, unset: &[String]) -> Vec<String> {
     if unset.is_empty() {
