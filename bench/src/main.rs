@@ -1,9 +1,8 @@
-//! Measures what a message costs the broker: Ottla beside the floor broker (`bench/floor`), Apache Kafka and, where it
-//! can, Tansu, alternating, under librdkafka's own rdkafka_performance and, where that has no way to say it, under a
-//! loader of our own.
+//! Measures what a message costs the broker: Ottla beside the floor broker (`bench/floor`) and Apache Kafka,
+//! alternating, under librdkafka's rdkafka_performance or, where that cannot generate the load, under our own loader.
 //!
 //! ```text
-//! for each workload, for each round:            floor, Ottla, Kafka, Kafka tuned, Tansu   or the other way round
+//! for each workload, for each round:            floor, Ottla, Kafka, Kafka tuned   or the other way round
 //!     sync ─> start on a fresh directory ─> warm-up ─> CPU clock ─> load ─> CPU clock ─> kill
 //!
 //! rows.rs       the rows            broker.rs   who is measured      client.rs, loader.rs, probe.rs   who loads
@@ -111,9 +110,6 @@ fn measure_rows(root: &Path, options: &Options) -> Result<Vec<String>> {
         let [shipped, tuned] = Kind::kafkas(root, options.port)?;
         kinds.push(shipped);
         kinds.extend((!options.names(HEADLINE)).then_some(tuned));
-    }
-    if options.with("tansu") && !options.names(HEADLINE) {
-        kinds.push(Kind::tansu(root, options.port)?);
     }
     let mut results = load(root, options)?;
     let mut over = Vec::new();

@@ -10,7 +10,7 @@ use crate::rows::{self, WORKLOADS};
 use crate::workload::Workload;
 
 /// Brokers that a run can do without.
-const LEFT_OUT: [&str; 4] = ["floor", "kafka", "ottla", "tansu"];
+const LEFT_OUT: [&str; 3] = ["floor", "kafka", "ottla"];
 
 /// Selects the rows of the first table on the command line.
 pub const HEADLINE: &str = "headline";
@@ -30,7 +30,7 @@ cargo xtask bench [WORKLOAD...] [OPTION...] [--then WORKLOAD... [OPTION...]]...
   --warm-up SECONDS  ends the warm-up of Apache Kafka even if its cost is still falling (300)
   --max-steal N      repeats a round in which the hypervisor took more than N % of the CPU time (5)
   --scale FRACTION   of the messages of a full run (1), to try the harness; implies --print
-  --without BROKER   leaves one out: kafka, whose warm-up is slow, tansu, floor, ottla; implies --print
+  --without BROKER   leaves one out: kafka, whose warm-up is slow, floor, ottla; implies --print
   --port PORT        the first of 50 ports on 127.0.0.1 that the brokers use (19777)
   --ottla PATH       measures this binary instead of building one (OTTLA_BIN)
   --build TEXT       describes that binary, if it is not a build of this checkout

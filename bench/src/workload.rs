@@ -195,13 +195,6 @@ impl Shape {
         }
     }
 
-    /// Whether Tansu can do it: its memory engine keeps nothing, a consumer never comes to the end of a topic, a
-    /// hundred thousand round trips take it minutes, and a topic that is asked for never gets a leader, so that no
-    /// start ends.
-    pub fn is_for_tansu(&self) -> bool {
-        matches!(self, Self::Produce { .. })
-    }
-
     /// Whether Apache Kafka is measured although the row has no bound in its figures. Thousands of partitions with
     /// three replicas take it many minutes.
     pub fn is_beside_kafka(&self) -> bool {
