@@ -158,7 +158,11 @@ fn read_protocol_map(reader: &mut Reader<'_>, controllers: &[String]) -> BTreeMa
 
 fn addresses(reader: &mut Reader<'_>, key: &'static str) -> Vec<(String, Address)> {
     let at = reader.at(key);
-    let addresses = parse_listeners(&reader.list(key)).unwrap_or_else(|why| {
+    let (items, mut seen) = (reader.list(key), BTreeSet::new());
+    for item in items.iter().filter(|item| !seen.insert(*item)) {
+        reader.warn(format!("{at}: {item} is listed twice; the duplicate is ignored"));
+    }
+    let addresses = parse_listeners(&items).unwrap_or_else(|why| {
         reader.problem(format!("{at}: {why}"));
         Vec::new()
     });

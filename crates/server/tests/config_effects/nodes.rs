@@ -47,6 +47,16 @@ fn listeners_are_bound_and_advertised() {
     });
 }
 
+#[test]
+fn duplicate_advertised_listeners_are_logged() {
+    let advertised = "PLAINTEXT://localhost:{port},PLAINTEXT://127.0.0.1:{port},PLAINTEXT://127.0.0.1:{port}";
+    with_node(&[("advertised.listeners", advertised)], |node| async move {
+        for warning in ["is listed twice; the duplicate is ignored", "replaces the earlier address"] {
+            crate::support::eventually(warning, async || node.server.log().contains(warning)).await;
+        }
+    });
+}
+
 /// The names of listeners are the operator's; each is served as what the properties make of it.
 #[test]
 fn listeners_are_served_by_their_names() {
