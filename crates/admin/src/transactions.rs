@@ -5,8 +5,10 @@ mod past;
 mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ottla_client::admin::{ActiveProducer, DescribedTransaction};
+use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
@@ -76,16 +78,28 @@ pub struct Search {
 /// Finds the open transactions in the named topics, or in all visible topics if none is named.
 /// Fails if a named topic does not exist or may not be read.
 pub async fn find(admin: &Admin, names: &[String]) -> Result<Search, Error> {
-    let (total, scanned) = Box::pin(scan::topics(admin, names)).await?;
+    let listed = if names.is_empty() { admin.list_topics().await? } else { admin.describe_topics(names).await? };
+    Box::pin(find_in(admin, listed, !names.is_empty())).await
+}
+
+/// As [`find`], for topics whose metadata is known already.
+pub async fn find_in(admin: &Admin, listed: Vec<Arc<TopicView>>, are_named: bool) -> Result<Search, Error> {
+    let (total, scanned) = Box::pin(scan::topics(admin, listed, are_named)).await?;
     let (mut topics, mut not_checked) = (Vec::new(), BTreeMap::new());
     for (topic, outcome) in scanned {
         let Err(error) = outcome else {
             topics.push(topic);
             continue;
         };
-        let is_invalid =
-            matches!(error.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException));
-        if !names.is_empty() && (is_invalid || is_denied(&error)) {
+        let is_invalid = matches!(
+            error.code(),
+            Some(
+                ErrorCode::UnknownTopicOrPartition
+                    | ErrorCode::InvalidTopicException
+                    | ErrorCode::TopicAuthorizationFailed
+            )
+        );
+        if are_named && is_invalid {
             return Err(error);
         }
         not_checked.insert(topic, error);
@@ -98,11 +112,6 @@ pub async fn find(admin: &Admin, names: &[String]) -> Result<Search, Error> {
         open.retain(|t| t.owner.is_some());
     }
     Ok(Search { open, checked: total.saturating_sub(not_checked.len()), not_checked })
-}
-
-/// Whether a topic was not checked because the user may not read it.
-pub fn is_denied(error: &Error) -> bool {
-    error.code() == Some(ErrorCode::TopicAuthorizationFailed)
 }
 
 async fn is_coordinator_offline(admin: &Admin) -> Result<bool, Error> {

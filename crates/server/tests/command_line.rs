@@ -5,6 +5,8 @@ use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use ottla_admin::doctor::collect::{Collected, transactions};
+use ottla_admin::doctor::facts::Facts;
 use ottla_client::ProducerRecord;
 use ottla_env::task::{self, Runtime};
 use ottla_env::{net, time};
@@ -51,6 +53,10 @@ impl Running {
 
     pub(crate) fn interrupt(&self) {
         kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
+    }
+
+    pub(crate) fn freeze(&self) {
+        kill_process(Pid::from_child(&self.child), Signal::STOP).unwrap();
     }
 
     pub(crate) async fn code(&mut self) -> Option<i32> {
@@ -302,5 +308,30 @@ fn topic_alter_changes_nothing_if_a_part_is_invalid() {
             assert!(ran.code == Some(0) && ran.stderr.contains(warning), "{}", ran.stderr);
         }
         assert!(!on(&node, &["topic", "describe", "t"]).stdout.contains("7654321"));
+    });
+}
+
+#[test]
+fn consume_and_doctor_give_up_on_a_frozen_broker_and_say_so() {
+    with_node(&[], |node| async move {
+        node.create("t", &[]).await;
+        // It is larger than a pipe, so the command cannot time out before the broker is frozen.
+        let value = vec![b'x'; 500_000];
+        node.produce(ProducerRecord::new("t", value.as_slice())).await.unwrap();
+        let admin = node.admin().await;
+        let topics = admin.list_topics().await.unwrap();
+        let mut command = Command::new(binary());
+        command.args(format!("consume t --from-beginning --timeout 5 -b {}", node.server.address()).split(' '));
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let broker = Pid::from_raw(node.server.id().unwrap().cast_signed()).unwrap();
+        kill_process(broker, Signal::STOP).unwrap();
+
+        let mut collected = Collected { facts: Facts::default(), not_checked: Vec::new() };
+        transactions::read(&admin, topics, &mut collected).await;
+        let out = child.wait_with_output().unwrap();
+        assert_eq!(collected.not_checked, ["hanging transactions: no result within 5s; run `ottla txn explain`"]);
+        let said = String::from_utf8_lossy(&out.stderr);
+        assert!(out.status.code() == Some(1) && said.contains("incomplete: no broker returned"), "{said}");
     });
 }

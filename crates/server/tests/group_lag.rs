@@ -161,6 +161,9 @@ fn a_streams_group_is_described_with_its_members_and_lag() {
         }
         let explained = ottla_admin::explain::group::of(&admin, "app").await.unwrap();
         assert_eq!(explained.group_type.as_deref(), Some("streams"));
+        assert!(explained.is_lag_partial && described[0]["is_lag_partial"] == true, "{described}");
+        let listed = ottla_admin::report::groups(&admin, |group| group == "app").await.unwrap();
+        assert_eq!(listed[0].total_lag, None, "nothing is committed");
 
         stop.send(true).unwrap();
         member.await.unwrap();
@@ -168,6 +171,7 @@ fn a_streams_group_is_described_with_its_members_and_lag() {
         admin.alter_group_offsets("app", &offsets).await.unwrap();
         let described = json(&node, &["group", "describe", "app"]);
         assert!(described[0]["members"] == 0 && described[0]["total_lag"] == 2, "{described}");
+        assert_eq!(described[0]["is_lag_partial"], false);
         let unknown = ottla_admin::report::group(&admin, "unknown").await.unwrap_err();
         assert_eq!(unknown.code(), Some(ottla_client::ErrorCode::GroupIdNotFound));
     });

@@ -7,6 +7,7 @@ use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_testkit::process::{Program, Server};
+use support::service::rest_group_status;
 use support::{Node, binary, eventually, ottla};
 
 const PARTITIONS: i32 = 4;
@@ -46,6 +47,12 @@ async fn check_reports(node: &Node, online: i32) {
         assert!(code == Some(expected_code) && text.contains(expected), "{words}: {text}");
     }
     assert_eq!(run(node, &format!("consume t -p {online} --timeout 0.2")).0, Some(0));
+    let (_, described) = run(node, "group describe g -ojson -X default.api.timeout.ms=1000");
+    assert!(described.replace(' ', "").contains(r#""is_lag_partial":true"#), "{described}");
+    if cfg!(feature = "rest-proxy") {
+        assert_eq!(rest_group_status(node, "g/lag-summary").await, 503);
+        assert_eq!(rest_group_status(node, &format!("g/lags/t/partitions/{online}")).await, 200);
+    }
     let admin = node.admin().await;
     let topic = ottla_admin::report::topics(&admin).await.unwrap().into_iter().find(|t| t.name == "t").unwrap();
     assert_eq!((topic.records, topic.size_bytes), (None, None));

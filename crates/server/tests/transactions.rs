@@ -4,13 +4,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_admin::transactions::{find, may_be_running};
+use ottla_admin::transactions::{find, find_in, may_be_running};
 use ottla_client::admin::NewTopic;
 use ottla_client::{ConsumerGroupMetadata, OffsetAndMetadata, Producer, ProducerRecord, TopicPartition};
 use ottla_protocol::ErrorCode;
 use ottla_testkit::process::free_port_and_next;
+use serde_json::json;
 
 use crate::command_line::Running;
+use crate::mcp::Client;
 use crate::support::{Node, eventually, ottla, with_node};
 
 pub(crate) async fn transactional(node: &Node, id: &str) -> Producer {
@@ -202,6 +204,9 @@ fn the_search_for_transactions_reports_topics_that_the_user_may_not_read() {
         let added = ottla(["acl", "add", "*", "describe", "t", "-b", &node.server.address().to_string()]);
         assert_eq!(added.code, Some(0), "{}", added.stderr);
         expect_search(&node, &[], &["t"]).await;
+        let result = Client::start(&node.server.address().to_string(), &[]).call("list_open_transactions", json!({}));
+        let data = &result["structuredContent"];
+        assert!(data["entries"][0]["topic"] == "t" && data["notes"].to_string().contains("incomplete"), "{result}");
     });
 }
 
@@ -209,24 +214,7 @@ fn the_search_for_transactions_reports_topics_that_the_user_may_not_read() {
 fn the_search_for_transactions_reports_an_offline_topic_as_not_checked() {
     with_node(&[("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "3000")], |node| async move {
         let admin = node.admin().await;
-        let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
-        let (data, port) = (tempfile::tempdir().unwrap(), free_port_and_next().await.unwrap());
-        let properties = format!(
-            "process.roles=broker\nnode.id=2\nlisteners=PLAINTEXT://127.0.0.1:{port}\n\
-             broker.heartbeat.interval.ms=200\n\
-             controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{}\nlog.dirs={}/data\n",
-            node.server.controller_address(),
-            data.path().display()
-        );
-        let file = data.path().join("server.properties");
-        ottla_env::fs::write_atomically(&file, properties).unwrap();
-        let file = file.to_str().unwrap();
-        ottla(["storage", "format", "--config", file, &format!("--cluster-id={cluster_id}")]);
-        let second = Running::start(&["server", "--config", file]);
-        eventually("the broker has joined", async || {
-            admin.describe_cluster().await.unwrap().brokers.iter().any(|b| b.id == 2 && !b.is_fenced)
-        })
-        .await;
+        let (_data, second) = second_broker(&node).await;
         for (name, broker) in [("online", 1), ("offline", 2)] {
             let assignments = BTreeMap::from([(0, vec![broker])]);
             let topic = NewTopic { name: name.to_owned(), assignments, ..NewTopic::default() };
@@ -251,5 +239,57 @@ fn the_search_for_transactions_reports_an_offline_topic_as_not_checked() {
             assert!(ran.stdout.contains(stdout) && ran.stderr.contains(stderr), "{}{}", ran.stdout, ran.stderr);
             assert_eq!(ran.code != Some(0), fails, "{command}");
         }
+    });
+}
+
+/// Starts broker 2, and returns it with its directory.
+async fn second_broker(node: &Node) -> (tempfile::TempDir, Running) {
+    let admin = node.admin().await;
+    let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
+    let (data, port) = (tempfile::tempdir().unwrap(), free_port_and_next().await.unwrap());
+    let properties = format!(
+        "process.roles=broker\nnode.id=2\nlisteners=PLAINTEXT://127.0.0.1:{port}\n\
+         broker.heartbeat.interval.ms=200\n\
+         controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@{}\nlog.dirs={}/data\n",
+        node.server.controller_address(),
+        data.path().display()
+    );
+    let file = data.path().join("server.properties");
+    ottla_env::fs::write_atomically(&file, properties).unwrap();
+    let file = file.to_str().unwrap();
+    ottla(["storage", "format", "--config", file, &format!("--cluster-id={cluster_id}")]);
+    let second = Running::start(&["server", "--config", file]);
+    eventually("the broker has joined", async || {
+        admin.describe_cluster().await.unwrap().brokers.iter().any(|b| b.id == 2 && !b.is_fenced)
+    })
+    .await;
+    (data, second)
+}
+
+#[test]
+fn the_search_for_transactions_skips_a_topic_that_was_deleted_meanwhile() {
+    with_node(&[], |node| async move {
+        let _producer = open_transaction(&node).await;
+        let admin = node.admin().await;
+        let mut listed = admin.describe_topics(&["t".to_owned()]).await.unwrap();
+        let mut deleted = listed[0].clone();
+        std::sync::Arc::make_mut(&mut deleted).name = "deleted".into();
+        listed.push(deleted);
+        let search = find_in(&admin, listed, false).await.unwrap();
+        assert_eq!((search.open.len(), search.checked, search.not_checked.len()), (1, 1, 0));
+    });
+}
+
+#[test]
+fn event_and_balance_reports_name_a_broker_that_does_not_respond() {
+    with_node(&[("broker.session.timeout.ms", "600000")], |node| async move {
+        const MISSING: &str = "the request to broker 2 did not succeed";
+        let (_data, second) = second_broker(&node).await;
+        second.freeze();
+        let server = node.server.address().to_string();
+        let events = ottla(["cluster", "describe", "--events", "-ojson", "-b", &server]);
+        assert!(events.stdout.contains(MISSING) && events.stderr.contains(MISSING), "{}", events.stderr);
+        let balance = Client::start(&server, &[]).call("explain_balance", json!({}));
+        assert!(balance.to_string().contains(MISSING), "{balance}");
     });
 }

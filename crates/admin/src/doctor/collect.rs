@@ -4,11 +4,13 @@ mod broker;
 pub mod certificates;
 pub mod connectors;
 mod queues;
-mod transactions;
+pub mod transactions;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ottla_balance::mismatch::{AUTHORIZER_OPTIONS, HIDDEN};
+use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_env::{task, time};
 
@@ -50,8 +52,9 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
         .map(|found| task::spawn("look", broker::look(admin.clone(), found, is_local)).abort_on_drop())
         .collect();
     quorum(admin, &mut collected).await;
-    if let Some(topics) = collected.note_topics(admin).await {
-        collected.facts.topics = topics;
+    let listed = collected.note("topics and their transactions", admin.list_topics().await);
+    if let Some(listed) = &listed {
+        collected.facts.topics = collected.note_topics(admin, listed).await;
     }
     for look in looks {
         match look.await {
@@ -60,7 +63,7 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
         }
     }
     queues::read(admin, &mut collected).await;
-    transactions::read(admin, &mut collected).await;
+    transactions::read(admin, listed.unwrap_or_default(), &mut collected).await;
     for name in AUTHORIZER_OPTIONS {
         if collected.facts.nodes.iter().filter(|node| node.config.is(name, HIDDEN)).count() > 1 {
             collected.not_checked.push(format!("whether {name} is the same on all brokers: they hide its value"));
@@ -92,9 +95,7 @@ async fn quorum(admin: &Admin, collected: &mut Collected) {
 }
 
 impl Collected {
-    async fn note_topics(&mut self, admin: &Admin) -> Option<Vec<Topic>> {
-        let listed = admin.list_topics().await;
-        let listed = self.note("topics", listed)?;
+    async fn note_topics(&mut self, admin: &Admin, listed: &[Arc<TopicView>]) -> Vec<Topic> {
         // Only an active controller knows them.
         let reassigning = match self.facts.lost_majority {
             None => admin.list_partition_reassignments().await.unwrap_or_default(),
@@ -124,7 +125,7 @@ impl Collected {
                 config: configs.remove(&*topic.name).unwrap_or_default(),
             }
         });
-        Some(topics.collect())
+        topics.collect()
     }
 }
 

@@ -24,7 +24,9 @@ pub struct Explained {
     pub group_type: Option<String>,
     pub assignor: String,
     pub total_lag: i64,
-    /// Partitions that `total_lag` excludes.
+    /// Whether `total_lag` is only a lower bound.
+    pub is_lag_partial: bool,
+    /// Unavailable partitions, which `total_lag` excludes.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unavailable_partitions: Vec<String>,
@@ -168,6 +170,7 @@ fn explain(found: &DescribedGroup, read: &Group, group_type: Option<String>, kno
         group_type,
         assignor: found.protocol.clone(),
         total_lag: read.total_lag,
+        is_lag_partial: read.is_lag_partial(),
         unavailable_partitions: read.unavailable_partitions(),
         lag_ms: partitions.values().filter_map(|p| p.lag_ms).max(),
         members: found.members.iter().map(|m| member(m, &partitions)).collect(),
@@ -268,7 +271,7 @@ pub fn owned(partitions: &[Partition]) -> String {
 pub fn summary(group: &Explained) -> String {
     let kind = group.group_type.as_ref().map_or_else(String::new, |kind| format!("{kind} "));
     let assignor = if group.assignor.is_empty() { String::new() } else { format!(", assignor {}", group.assignor) };
-    let bound = if group.unavailable_partitions.is_empty() { "" } else { "at least " };
+    let bound = if group.is_lag_partial { "at least " } else { "" };
     format!(
         "{kind}group {}, {}, {}{assignor}, {bound}{} behind",
         group.group,

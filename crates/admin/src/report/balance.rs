@@ -12,7 +12,7 @@ pub struct Balance {
     pub broker: i32,
     /// Time of the last plan, in milliseconds since 1970.
     pub time_ms: i64,
-    /// Why no partition moves now, or not more of them, in sentences.
+    /// Why no partition moves now, or not more of them, and which brokers did not report, in sentences.
     pub notes: Vec<String>,
     /// Replicas, bytes and writes of each broker.
     pub brokers: Vec<BalancedBroker>,
@@ -69,8 +69,12 @@ impl Balance {
 /// # Errors
 /// When no broker answers, or the user may not describe the cluster.
 pub async fn balance(admin: &Admin) -> Result<Option<Balance>, Error> {
-    let told = ask_all(admin, |id| admin.balance(id)).await?;
-    Ok(merge(told.into_iter().filter_map(|(_, report)| serde_json::from_str::<Balance>(&report).ok()).collect()))
+    let (told, missing) = ask_all(admin, |id| admin.balance(id)).await?;
+    let mut merged = merge(told.into_iter().filter_map(|(_, report)| serde_json::from_str(&report).ok()).collect());
+    if let Some(balance) = &mut merged {
+        balance.notes.extend(missing);
+    }
+    Ok(merged)
 }
 
 /// The newest report, with the moves that other brokers began.

@@ -36,6 +36,9 @@ pub struct ClusterEvent {
     /// that was started later is missing.
     #[serde(default)]
     pub known: BTreeMap<i32, i64>,
+    /// Names the brokers that did not report, so that causes, times and other events may be missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_checked: Option<String>,
     /// Time when the broker that returned the event applied it.
     #[serde(default, skip_serializing)]
     known_ms: Option<i64>,
@@ -46,8 +49,12 @@ pub struct ClusterEvent {
 /// # Errors
 /// When no broker answers, or the user may not describe the cluster.
 pub async fn events(admin: &Admin) -> Result<Option<Vec<ClusterEvent>>, Error> {
-    let told = ask_all(admin, |id| admin.timeline(id)).await?;
-    Ok(merge(told.into_iter().map(|(id, events)| (id, parse(&events))).collect()))
+    let (told, missing) = ask_all(admin, |id| admin.timeline(id)).await?;
+    let mut merged = merge(told.into_iter().map(|(id, events)| (id, parse(&events))).collect());
+    for event in merged.iter_mut().flatten() {
+        event.not_checked.clone_from(&missing);
+    }
+    Ok(merged)
 }
 
 /// When something last happened to each broker, by the timeline of a node.

@@ -27,6 +27,13 @@ pub struct Group {
 }
 
 impl Group {
+    /// Whether `total_lag` excludes a partition that may have records: it is unavailable, or has no committed offset.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_lag_partial(&self) -> bool {
+        self.partitions.iter().any(|p| p.lag.is_none() && p.end_offset != Some(0))
+    }
+
     /// Partitions that `total_lag` excludes because no leader reported their end offset.
     #[doc(hidden)]
     #[must_use]

@@ -33,7 +33,8 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// Topics with committed offsets; absent if they may not be read.
     pub topics: Option<BTreeSet<String>>,
-    /// Records that the group can still get; absent if the offsets may not be read or a partition is unavailable.
+    /// Records that the group can still get; absent before its first commit, if the offsets may not be read, or if a
+    /// partition is unavailable.
     pub total_lag: Option<i64>,
 }
 
@@ -63,6 +64,8 @@ async fn with_lag(admin: &Admin, groups: Vec<Found>, most: usize) -> Result<Vec<
     let listed = groups.into_iter().map(|group| {
         let committed = committed.get(&group.id);
         let topics = committed.map(|group| group.offsets.keys().map(|tp| tp.topic.to_string()).collect());
+        let commits = matches!(group.protocol_type.as_str(), "consumer" | "streams");
+        let committed = committed.filter(|group| !commits || !group.offsets.is_empty());
         listed(group, topics, committed.and_then(|group| lags.total(group)))
     });
     Ok(listed.collect())

@@ -1,9 +1,10 @@
 //! Finds the topics with open transactions, with one request for many partitions of a leader.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::cluster::Lane;
+use ottla_client::cluster::{Lane, TopicView};
 use ottla_client::{Admin, Error, ErrorCode};
 use ottla_env::time;
 use ottla_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
@@ -15,28 +16,39 @@ const BACKOFF: Duration = Duration::from_millis(250);
 /// The topics that have an open transaction, and those with a partition that could not be checked.
 type Topics = BTreeMap<String, Result<(), Error>>;
 
-/// Scans the named topics, or all visible ones, and also returns their number. It waits briefly for a leader that is
-/// changing, but not for an offline partition.
-pub(super) async fn topics(admin: &Admin, names: &[String]) -> Result<(usize, Topics), Error> {
-    let mut retries = 0..RETRIES;
-    loop {
-        let (total, found) = once(admin, names).await?;
-        let is_changing = found
-            .values()
-            .filter_map(|outcome| outcome.as_ref().err()?.code())
-            .any(|code| matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition));
-        if !is_changing || retries.next().is_none() {
-            return Ok((total, found));
+/// Scans the topics, and also returns their number. It waits briefly for a leader that is changing, but not for an
+/// offline partition. A topic that was deleted meanwhile does not count, unless the user named it.
+pub(super) async fn topics(
+    admin: &Admin,
+    mut listed: Vec<Arc<TopicView>>,
+    are_named: bool,
+) -> Result<(usize, Topics), Error> {
+    let (mut total, mut found) = (listed.len(), once(admin, &listed).await);
+    for _ in 0..RETRIES {
+        let changing: Vec<String> = found
+            .extract_if(.., |_, outcome| outcome.as_ref().is_err_and(is_changing))
+            .map(|(topic, _)| topic)
+            .collect();
+        if changing.is_empty() {
+            break;
         }
         time::sleep(BACKOFF).await;
+        listed = admin.describe_topics(&changing).await?;
+        listed.retain(|topic| are_named || topic.error != ErrorCode::UnknownTopicOrPartition);
+        total = (total + listed.len()).saturating_sub(changing.len());
+        found.extend(once(admin, &listed).await);
     }
+    Ok((total, found))
 }
 
-async fn once(admin: &Admin, names: &[String]) -> Result<(usize, Topics), Error> {
-    let listed = if names.is_empty() { admin.list_topics().await? } else { admin.describe_topics(names).await? };
+fn is_changing(error: &Error) -> bool {
+    matches!(error.code(), Some(ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition))
+}
+
+async fn once(admin: &Admin, listed: &[Arc<TopicView>]) -> Topics {
     let mut by_leader: BTreeMap<i32, BTreeMap<String, Vec<i32>>> = BTreeMap::new();
     let mut found = Topics::new();
-    for topic in &listed {
+    for topic in listed {
         if topic.error != ErrorCode::None {
             let error = Error::broker(format!("topic {}", topic.name), topic.error.code(), None);
             found.insert(topic.name.to_string(), Err(error));
@@ -51,7 +63,7 @@ async fn once(admin: &Admin, names: &[String]) -> Result<(usize, Topics), Error>
             found.extend(topics.into_iter().map(|(topic, _)| (topic, Err(error.clone()))));
         }
     }
-    Ok((listed.len(), found))
+    found
 }
 
 async fn on_leader(admin: &Admin, leader: i32, topics: &[(String, Vec<i32>)], found: &mut Topics) -> Result<(), Error> {

@@ -53,7 +53,7 @@ const leaders = ({ leaders, leaderless }) => [
 ].filter(Boolean).join(", ") || "–";
 
 /** Events of the nodes, the newest first. Apache Kafka has none. */
-const history = (events) => events?.length ? [h("h2", {}, "Cluster events"), table([
+const history = (events) => events?.length ? [h("h2", {}, "Cluster events"), ...(events[0].not_checked ? [empty(events[0].not_checked)] : []), table([
   { name: "Time", value: (e) => e.time_ms, cell: (e) => time(e.time_ms), class: "time" }, { name: "Event", value: (e) => EVENTS[e.change]?.(e) ?? e.change.replaceAll("_", " ") },
   { name: "Reason", value: (e) => e.cause ?? "–", class: "name", wide: true },
   { name: "New leaders", value: leaders, wide: true },
@@ -85,8 +85,9 @@ export async function show(_, signal) {
   const list = h("div"), unhealthy = h("div"), id = h("small"), alarm = h("div"), trouble = h("div"), live = h("div"), past = h("div"), moves = h("div");
   const start = h("div");
   welcome().then((steps) => start.replaceChildren(...steps), () => {});
-  api("/events").then((events) => past.replaceChildren(...history(events)), () => {});
-  api("/balance").then((told) => moves.replaceChildren(...balance(told).filter(Boolean)), () => {});
+  const unavailable = (place, what) => (error) => place.replaceChildren(h("p", { class: "muted" }, `Cannot show ${what}: ${error.message}`));
+  api("/events").then((events) => past.replaceChildren(...history(events)), unavailable(past, "cluster events"));
+  api("/balance").then((told) => moves.replaceChildren(...balance(told).filter(Boolean)), unavailable(moves, "automatic balancing"));
   about().then((known) => { if (known.node_id != null && !signal.aborted) live.replaceChildren(...traffic(signal)); }, () => {});
   repeat(signal, 5, async () => {
     const cluster = await api("/cluster"), lost = cluster.lost_majority;

@@ -161,6 +161,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     let found = report::membership(&admin, &id).await?;
     let group = report::described_group(&admin, &found).await?;
     let mut described = json!(group);
+    described["is_lag_partial"] = json!(group.is_lag_partial());
     if found.is_share()
         && let Some(retries) = report::retries(&admin, &group).await?
     {

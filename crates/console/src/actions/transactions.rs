@@ -36,7 +36,7 @@ pub(super) const ACTIONS: &[Action] = &[
         name: "list_open_transactions",
         title: "Show transactions that block consumers",
         description: "Partitions where read_committed consumers are blocked, for how long, and how the transaction will end.",
-        parameters: &[may("topics", Kind::Texts, "Topics; defaults to all topics that the user may read")],
+        parameters: &[may("topics", Kind::Texts, "Topics; defaults to all topics that the user may describe")],
         needs: &[DESCRIBE, Need { operation: Operation::Read, resource: ResourceType::Topic, name: "" }],
         route: "GET /open-transactions",
         command: "ottla txn explain {topics}",
@@ -83,8 +83,7 @@ async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
 
 async fn open(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, topics) = (scope.admin()?, Vec::from_iter(BTreeSet::from_iter(arguments.texts("topics"))));
-    let Search { open: found, mut not_checked, .. } = transactions::find(&admin, &topics).await?;
-    not_checked.retain(|_, error| !transactions::is_denied(error));
+    let Search { open: found, not_checked, .. } = transactions::find(&admin, &topics).await?;
     let wanted = found.iter().map(|open| (open.tp.clone(), OffsetSpec::Latest)).collect();
     let (ends, now_ms) = (admin.list_offsets(&wanted).await?, time::wall_clock_ms());
     let shown = found.iter().map(|open| {

@@ -1,19 +1,22 @@
 //! Searches for hanging transactions.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::Admin;
+use ottla_client::cluster::TopicView;
 use ottla_env::time;
 
 use super::Collected;
 use crate::doctor::finding::named;
-use crate::transactions::find;
+use crate::transactions::find_in;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const WHAT: &str = "hanging transactions";
 
-pub(super) async fn read(admin: &Admin, collected: &mut Collected) {
-    let Ok(outcome) = time::timeout(TIMEOUT, Box::pin(find(admin, &[]))).await else {
+/// Adds the hanging transactions of the topics to the facts.
+pub async fn read(admin: &Admin, topics: Vec<Arc<TopicView>>, collected: &mut Collected) {
+    let Ok(outcome) = time::timeout(TIMEOUT, Box::pin(find_in(admin, topics, false))).await else {
         collected.not_checked.push(format!("{WHAT}: no result within {TIMEOUT:?}; run `ottla txn explain`"));
         return;
     };

@@ -30,6 +30,9 @@ pub(super) async fn run(
         }
     };
     output.show(&events, || tables(&events))?;
+    if let Some(missing) = events.first().and_then(|event| event.not_checked.as_deref()) {
+        crate::output::note(missing);
+    }
     Ok(ExitCode::SUCCESS)
 }
 

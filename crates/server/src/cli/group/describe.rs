@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use ottla_admin::report::{self, Group};
+use serde::Serialize;
 
 use crate::cli::connect::ConnectArgs;
 use crate::cli::units::count;
@@ -21,18 +22,25 @@ pub(crate) struct DescribeArgs {
     output: OutputArgs,
 }
 
+#[derive(Serialize)]
+struct Described {
+    #[serde(flatten)]
+    group: Group,
+    is_lag_partial: bool,
+}
+
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
     let mut described = Vec::new();
     let mut first_error = None;
     for group in &args.groups {
         match report::group(&admin, group).await {
-            Ok(found) => described.push(found),
+            Ok(found) => described.push(Described { is_lag_partial: found.is_lag_partial(), group: found }),
             Err(error) => drop(first_error.get_or_insert(error)),
         }
     }
     if !described.is_empty() {
-        args.output.show(&described, || described.iter().map(table).collect())?;
+        args.output.show(&described, || described.iter().map(|d| table(&d.group)).collect())?;
     }
     first_error.map_or(Ok(ExitCode::SUCCESS), |error| Err(error.into()))
 }
@@ -40,6 +48,7 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
 fn table(d: &Group) -> Table {
     let assignor = if d.assignor.is_empty() { String::new() } else { format!(", assignor {}", d.assignor) };
     let lag = match d.unavailable_partitions().len() {
+        0 if d.is_lag_partial() => format!("at least {} (excluding partitions without a commit)", d.total_lag),
         0 => d.total_lag.to_string(),
         n => format!("at least {} ({} unavailable)", d.total_lag, count(n, "partition")),
     };

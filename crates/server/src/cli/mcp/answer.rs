@@ -91,6 +91,9 @@ impl Answer {
             ));
         }
         let (notes, data) = (self.notes.join("\n"), Value::Object(self.data.clone()).to_string());
+        // The data can have notes of its own, as a balance report does.
+        let own = self.data.get("notes").and_then(Value::as_array).into_iter().flatten();
+        self.notes.extend(own.filter_map(Value::as_str).map(str::to_owned));
         self.data.insert("notes".to_owned(), self.notes.into());
         json!({
             "content": [{ "type": "text", "text": notes }, { "type": "text", "text": data }],

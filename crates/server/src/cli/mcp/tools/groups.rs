@@ -47,7 +47,7 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
     let members: Vec<Value> = group.members.iter().map(member).collect();
     let partitions = partitions(&group);
     let lag = count(usize::try_from(group.total_lag).unwrap_or(0), "record");
-    let bound = if group.unavailable_partitions.is_empty() { "" } else { "at least " };
+    let bound = if group.is_lag_partial { "at least " } else { "" };
     let summary = format!("The group has {} and is {bound}{lag} behind.", count(members.len(), "member"));
     Ok(Answer::new(summary)
         .with("group", group.group)
@@ -56,6 +56,7 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
         .with("assignor", group.assignor)
         .with("coordinator", group.coordinator)
         .with("total_lag", group.total_lag)
+        .with("is_lag_partial", group.is_lag_partial)
         .with("unavailable_partitions", group.unavailable_partitions)
         .with("lag_seconds", group.lag_ms.map(seconds))
         .with("last_rebalance", group.last_rebalance)
