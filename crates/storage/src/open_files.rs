@@ -338,7 +338,7 @@ impl LogFile {
                 return false;
             }
             self.mark_synced();
-            if let Err(error) = file.sync_data() {
+            if let Err(error) = self.sync(file) {
                 self.folder.dir.set_offline(&error.to_string());
             }
         }
@@ -388,6 +388,19 @@ mod tests {
             [(false, false), (true, true), (true, true)],
             "the first one is synced, then closed"
         );
+    }
+
+    #[test]
+    fn a_sync_that_failed_at_a_close_fails_those_of_later_descriptors() {
+        let temp = tempfile::tempdir().expect("a directory");
+        let file = LogFile::new(folder(temp.path()), 0);
+        fs::write_atomically(file.path(), "").expect("created");
+        // This device accepts writes, but cannot be synced.
+        file.handle.lock().file = Some(Arc::new(File::open_rw("/dev/null").expect("opened")));
+        file.write_all_at(b"records", 0).expect("written");
+        assert!(file.close());
+        let error = file.sync(&file.open().expect("opened")).expect_err("the records may be lost");
+        assert!(error.to_string().contains("an earlier sync"), "{error}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::support::*;
-use ottla_env::sim::{Sim, crash, seeds};
+use ottla_env::sim::{DiskOperation, Sim, crash, host, seeds};
 use ottla_env::{fs, random};
 use ottla_storage::{LogManager, Placement, WantedLog};
 
@@ -91,4 +91,20 @@ fn flushed_records_survive_a_power_failure() {
     for seed in seeds(60) {
         Sim::new(seed).run(async { scenario() });
     }
+}
+
+#[test]
+fn the_first_flush_of_a_busy_log_syncs_its_names_before_its_records() {
+    Sim::new(1).run(async {
+        fs::create_dir_all("/data").expect("made");
+        format(Path::new("/data"));
+        let manager = manager();
+        let log = manager.create(TOPIC, 0, topic_id(), Arc::default()).expect("created");
+        for _ in 0..2 {
+            append(&log, batch(1, &"x".repeat(600_000)));
+        }
+        host("main").fail_disk_at(DiskOperation::Sync, 1);
+        let error = log.flush().expect_err("the first sync fails");
+        assert!(error.to_string().contains("partition.metadata"), "{error}");
+    });
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use ottla_env::{fs, time};
 
 use super::Log;
+use super::space::BUSY_BYTES;
 use crate::config::{LogConfig, Reserve};
 use crate::error::StorageError;
 use crate::leader_epoch_cache;
@@ -49,6 +50,10 @@ impl Log {
     }
 
     fn sync_up_to(&self, target: i64, bytes: u64, names_dirty: bool) -> Result<(), StorageError> {
+        if bytes >= BUSY_BYTES {
+            // Otherwise a roll during this long sync would have to sync the names, and wait behind it for the device.
+            self.folder.sync_new_names()?;
+        }
         // Include the segment that ends at the flushed offset: closing it may have added an entry to its time index.
         let segments: Vec<_> = self.segments.read().from(self.flushed_offset() - 1).cloned().collect();
         let active = segments.len().saturating_sub(1);
@@ -85,8 +90,6 @@ impl Log {
     /// the ISR without those records.
     pub(super) fn sync_before_roll(&self, active: &Segment) -> Result<(), StorageError> {
         self.or_offline(active.sync_batches())?;
-        // The sync with which an idle file is closed reports its failure only to the log directory.
-        self.check_usable()?;
         Ok(fs::sync_dir(self.path())?)
     }
 

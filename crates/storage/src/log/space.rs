@@ -10,7 +10,7 @@ use crate::config::Reserve;
 use crate::error::StorageError;
 
 /// A log is busy if this many bytes were appended since the flusher last visited it.
-const BUSY_BYTES: u64 = 1 << 20;
+pub(super) const BUSY_BYTES: u64 = 1 << 20;
 /// The flusher reserves this multiple of the bytes appended since its last run, since the next run may be late.
 const AHEAD: u64 = 4;
 
