@@ -23,7 +23,7 @@ pub(super) async fn answer(call: &Call<'_>, here: &Resources<'_>, path: &[&str])
     }
     let [id, rest @ ..] = path else {
         let listed = call.proxy.admin.list_groups().await?;
-        let listed = listed.into_iter().filter(|group| is_consumer(&group.protocol_type));
+        let listed = listed.into_iter().filter(|group| ["consumer", ""].contains(&group.protocol_type.as_str()));
         let shown = listed.map(|group| async move { shown(call, here, &group.id, Some(&group)).await });
         let shown: Vec<_> = stream::iter(shown).buffered(AT_ONCE).collect().await;
         // A group can end while the others are described.
@@ -50,15 +50,10 @@ pub(super) fn no_group(id: &str) -> Fault {
     Fault::new(404, format!("The cluster has no consumer group {id}."))
 }
 
-/// As in Confluent's proxy, streams, share and Connect groups are not consumer groups.
-fn is_consumer(protocol_type: &str) -> bool {
-    matches!(protocol_type, "consumer" | "")
-}
-
-/// A consumer group; `None` if it does not exist.
+/// A group; `None` if it does not exist.
 pub(super) async fn describe(call: &Call<'_>, id: &str) -> Result<Option<DescribedGroup>, Fault> {
     match call.proxy.admin.describe_group(id).await {
-        Ok(group) => Ok(Some(group).filter(|group| group.state != "Dead" && is_consumer(&group.protocol_type))),
+        Ok(group) => Ok(Some(group).filter(|group| group.state != "Dead")),
         Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(None),
         Err(error) => Err(error.into()),
     }
