@@ -136,6 +136,16 @@ fn share_groups_are_looked_at_as_with_kafkas_tools() {
         let read = "kafka-console-share-consumer --topic t --group g --max-messages 1 --timeout-ms 20000 \
                     --formatter-property print.delivery=true";
         assert_eq!(tool(&node, read), "Delivery:1\tfirst\n");
+
+        // A record that cannot be written is released.
+        node.produce(ProducerRecord::new("t", b"second")).await.unwrap();
+        let (reader, closed) = std::io::pipe().unwrap();
+        drop(reader);
+        let words = format!("{read} --bootstrap-server {}", node.server.address());
+        let failed = Command::new(binary()).args(words.split(' ')).stdout(closed).output().unwrap();
+        assert!(String::from_utf8_lossy(&failed.stderr).contains("a total of 0 messages"), "{failed:?}");
+        assert_eq!(tool(&node, read), "Delivery:2\tsecond\n");
+
         assert_eq!(tool(&node, "kafka-share-groups --list --state"), "GROUP           STATE\ng               Empty\n");
         let reset = "kafka-share-groups --reset-offsets --group g --all-topics --to-earliest --execute";
         let expected =
