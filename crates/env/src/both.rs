@@ -50,8 +50,13 @@ pub(crate) mod lock {
 
     #[derive(Debug)]
     pub enum FileLock {
-        Real(#[allow(dead_code, reason = "held until it is dropped")] real::lock::FileLock),
-        Simulated(#[allow(dead_code, reason = "held until it is dropped")] sim::lock::FileLock),
+        Real(real::lock::FileLock),
+        Simulated(sim::lock::FileLock),
+    }
+
+    super::on_value! { FileLock:
+        #[doc(hidden)]
+        fn sync_file_system(&self) -> io::Result<()>;
     }
 
     pub fn lock(path: impl AsRef<Path>) -> io::Result<Option<FileLock>> {

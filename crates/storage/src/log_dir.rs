@@ -448,7 +448,7 @@ impl LogDir {
     pub(crate) fn sync_file_system(&self, now_ms: i64) -> Result<(), StorageError> {
         // Read the count before the sync: a log's own flush during the sync subtracts from it.
         let before = self.synced_together.swap(self.unflushed_bytes.get(), Ordering::Relaxed);
-        let synced = fs::sync_file_system(&self.path);
+        let synced = self.sync_all_files();
         self.together_due_ms.store(now_ms + TOGETHER_MS, Ordering::Relaxed);
         let Err(error) = synced else { return Ok(()) };
         self.synced_together.store(before, Ordering::Relaxed);
@@ -458,6 +458,11 @@ impl LogDir {
         tracing::warn!(event = "file_system_sync_failed", dir = %self.path.display(), %error,
             "could not sync the file system; flushing each log instead");
         Err(error.into())
+    }
+
+    /// Syncs the file system through the lock file, which was opened before any write.
+    pub(crate) fn sync_all_files(&self) -> std::io::Result<()> {
+        self.lock.as_ref().ok_or(std::io::ErrorKind::Unsupported)?.sync_file_system()
     }
 
     /// Counts a damaged range.

@@ -294,14 +294,17 @@ impl LogFile {
         written
     }
 
-    /// Syncs `file`, the descriptor of this file. The kernel reports a failed write only once, so this also fails if
-    /// an earlier or concurrent sync has failed.
+    /// Syncs `file`, the descriptor of this file. The kernel reports a failed write only once, so all syncs use this
+    /// function: a failure takes the log directory offline, and fails concurrent and later syncs too.
     pub(crate) fn sync(&self, file: &File) -> io::Result<()> {
         let mut failed = self.sync_failed.lock();
         if *failed {
             return Err(io::Error::other(format!("an earlier sync of {} failed", file.path().display())));
         }
-        file.sync_data().inspect_err(|_| *failed = true)
+        file.sync_data().inspect_err(|error| {
+            *failed = true;
+            self.folder.dir.set_offline(&error.to_string());
+        })
     }
 
     /// Records a sync that is about to begin. A concurrent write marks the file again when it ends.
@@ -338,9 +341,7 @@ impl LogFile {
                 return false;
             }
             self.mark_synced();
-            if let Err(error) = self.sync(file) {
-                self.folder.dir.set_offline(&error.to_string());
-            }
+            let _offline_if_failed = self.sync(file);
         }
         handle.file = None;
         true
@@ -398,7 +399,7 @@ mod tests {
         // This device accepts writes, but cannot be synced.
         file.handle.lock().file = Some(Arc::new(File::open_rw("/dev/null").expect("opened")));
         file.write_all_at(b"records", 0).expect("written");
-        assert!(file.close());
+        assert!(file.close() && file.dir().check_online().is_err());
         let error = file.sync(&file.open().expect("opened")).expect_err("the records may be lost");
         assert!(error.to_string().contains("an earlier sync"), "{error}");
     }

@@ -338,10 +338,15 @@ pub fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// it, or does not report its errors.
 pub fn sync_file_system(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
+    let dir = with_spare_descriptors(|| std::fs::File::open(path)).map_err(|error| named("open", path, error))?;
+    syncfs(&dir, path)
+}
+
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+pub(super) fn syncfs(file: impl AsFd, path: &Path) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     if syncfs_reports_errors(&rustix::system::uname().release().to_string_lossy()) {
-        let dir = with_spare_descriptors(|| std::fs::File::open(path)).map_err(|error| named("open", path, error))?;
-        return rustix::fs::syncfs(&dir).map_err(|errno| named_sync("sync file system of", path, errno.into()));
+        return rustix::fs::syncfs(file).map_err(|errno| named_sync("sync file system of", path, errno.into()));
     }
     Err(named("sync file system of", path, io::ErrorKind::Unsupported.into()))
 }

@@ -78,6 +78,15 @@ pub fn lock_holder(path: impl AsRef<Path>) -> io::Result<Option<u32>> {
     Ok(found.map(|lock| lock.pid.and_then(|pid| u32::try_from(pid.as_raw_nonzero().get()).ok()).unwrap_or(0)))
 }
 
+impl FileLock {
+    /// As [`crate::fs::sync_file_system`], but reports every write that failed since the lock was taken, or since the
+    /// last call. A new descriptor misses a failure that another process has already seen.
+    #[doc(hidden)]
+    pub fn sync_file_system(&self) -> io::Result<()> {
+        self.file.iter().try_for_each(|file| super::fs::syncfs(file, &self.canonical))
+    }
+}
+
 impl Drop for FileLock {
     fn drop(&mut self) {
         // Close the file under the mutex. Closing it later could release a lock that was granted meanwhile.

@@ -40,6 +40,13 @@ pub fn lock_holder(path: impl AsRef<Path>) -> io::Result<Option<u32>> {
     on_disk("query the lock of", path, |disk, _, _| Ok(disk.locks.contains(&file.node()).then_some(0)))
 }
 
+impl FileLock {
+    #[doc(hidden)]
+    pub fn sync_file_system(&self) -> io::Result<()> {
+        super::fs::sync_file_system(self.file.path())
+    }
+}
+
 impl Drop for FileLock {
     fn drop(&mut self) {
         let node = self.file.node();

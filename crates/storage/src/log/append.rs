@@ -335,6 +335,7 @@ impl Log {
                 latest = Some(header.partition_leader_epoch);
             }
             self.folder.dir.batches_since_checkpoint.add(1);
+            self.batches_since_checkpoint.fetch_add(1, Ordering::Relaxed);
             if header.has_producer_id() {
                 let marker = if header.is_control() { Marker::read(batch) } else { None };
                 if let Some(aborted) = appender.producers.replay(&header, marker) {

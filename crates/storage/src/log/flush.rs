@@ -256,12 +256,18 @@ impl Log {
         self.bytes_since_checkpoint.load(Ordering::Relaxed)
     }
 
+    /// Batches appended since the last checkpoint.
+    pub(crate) fn batches_since_checkpoint(&self) -> u64 {
+        self.batches_since_checkpoint.load(Ordering::Relaxed)
+    }
+
     /// As [`Self::checkpoint`]. A clean shutdown writes the producer snapshot whatever its size.
     fn write_checkpoint(&self, is_shutdown: bool) -> Result<(), StorageError> {
         self.write_pending_snapshots()?;
         {
             let mut appender = self.appender.lock();
             self.bytes_since_checkpoint.store(0, Ordering::Relaxed);
+            self.batches_since_checkpoint.store(0, Ordering::Relaxed);
             let offset = self.log_end_offset();
             let has_snapshot = self.snapshots.has(offset) || offset == self.log_start_offset();
             let needs_snapshot = !has_snapshot && (is_shutdown || appender.is_snapshot_due());

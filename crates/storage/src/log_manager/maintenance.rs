@@ -35,6 +35,8 @@ const TICK_MS: i64 = 1_000;
 /// The flusher syncs a log alone only if it has this part (1/64) of `flush_behind_bytes` unflushed. Syncing ten
 /// thousand small logs one by one, with their producer snapshots, costs three times as much as the appends.
 const LITTLE: u64 = 64;
+/// A log with this many new batches is busy, however small they are. Recovering them takes as long as a checkpoint.
+const BUSY_BATCHES: u64 = 1_000;
 /// The flusher does its other work after checkpointing this many busy logs.
 const CHECKPOINTS_IN_A_ROW: usize = 32;
 /// Longest time for which prefetching delays a sync of the whole file system.
@@ -194,8 +196,10 @@ impl LogManager {
         if !dir.take_busy_checkpoint(time::monotonic_ms()) {
             return;
         }
-        let logs =
-            self.logs_where(dir, &|log| log.bytes_since_checkpoint() >= self.options.flush_behind_bytes / LITTLE);
+        let logs = self.logs_where(dir, &|log| {
+            log.bytes_since_checkpoint() >= self.options.flush_behind_bytes / LITTLE
+                || log.batches_since_checkpoint() >= BUSY_BATCHES
+        });
         for (done, log) in (1_usize..).zip(&logs).take_while(|_| !self.stop.is_stopped()) {
             log.reserve_space();
             if let Err(error) = log.checkpoint() {

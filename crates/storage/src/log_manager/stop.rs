@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use ottla_env::fs;
-
 use super::LogManager;
 use crate::clean_shutdown;
 use crate::error::StorageError;
@@ -112,7 +110,7 @@ impl LogManager {
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
-        match fs::sync_file_system(dir.path()) {
+        match dir.sync_all_files() {
             Ok(()) => written.iter().for_each(|(log, end)| log.mark_flushed(*end)),
             // The system cannot do it, or the error concerns a file of another program. The logs' own syncs decide.
             Err(error) => {

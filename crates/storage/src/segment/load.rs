@@ -147,7 +147,7 @@ impl Segment {
         self.forget_reserve();
         file.set_len(position)?;
         self.reset_cursor();
-        file.sync_data()?;
+        self.log_file.sync(&file)?;
         let cut = self.truncate_indexes(position, offset);
         // Record it again: a concurrent verification may have read truncated bytes.
         self.integrity.cut(position, offset);

@@ -91,7 +91,7 @@ impl Segment {
             // This also frees the blocks beyond the end if the length does not change.
             file.set_len(size)?;
             if is_longer {
-                file.sync_all()?;
+                self.log_file.sync(&file)?;
             }
         }
         self.held.length.store(0, Ordering::Relaxed);

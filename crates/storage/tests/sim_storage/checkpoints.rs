@@ -36,6 +36,25 @@ fn busy_logs_are_checkpointed_by_time_and_by_size() {
 }
 
 #[test]
+fn a_log_with_many_small_batches_is_checkpointed_with_the_busy_ones() {
+    Sim::new(1).run(async {
+        formatted();
+        let options = LogManagerOptions { flush_behind_bytes: 8 << 20, ..options_of(&["/data"], LogConfig::default()) };
+        let manager = LogManager::open(options).expect("opened");
+        let logs = [(0, 9, 1_000_000), (1, 1_000, 1), (2, 999, 1)].map(|(partition, batches, bytes)| {
+            let log = manager.create(TOPIC.0, partition, TOPIC.1, Arc::default()).expect("created");
+            for _ in 0..batches {
+                log.append_as_leader(&mut record(NOW, bytes), 0, AppendOrigin::Client, NOW).expect("appended");
+            }
+            log
+        });
+        time::sleep(std::time::Duration::from_secs(5)).await;
+        manager.visit_flushers();
+        assert_eq!(logs.map(|log| log.flushed_offset()), [9, 1_000, 0]);
+    });
+}
+
+#[test]
 fn a_roll_keeps_the_producer_snapshot_that_recovery_needs() {
     Sim::new(1).run(async {
         formatted();
