@@ -17,7 +17,7 @@ fn a_future_log_has_no_gap_that_its_log_lacks() {
     Sim::new(1).run(async { move_on_with_a_lost_segment() });
 }
 
-fn move_on_with_a_lost_segment() {
+pub(crate) fn move_on_with_a_lost_segment() {
     format("/data", 1);
     format("/other", 2);
     let cleanup_policy = CleanupPolicy { compact: true, delete: false };

@@ -15,7 +15,7 @@ use crate::operations::Operation::{
     Fetch, FillDisk, Flush, LookUp, MoveOverPowerCut, Refuse, Repeat, Replicate, Restart, Retention, Rot, Truncate,
     VisitCheckpoints,
 };
-use crate::{key_stories, run, syncs};
+use crate::{copy_stories, key_stories, run, syncs};
 
 /// Number of seeds. Most bugs are noticed within the first ten.
 const SEEDS_MAX: u64 = 300;
@@ -108,6 +108,7 @@ const BUGS: &[(&str, &[Operation])] = &[
 
 /// Bugs that random runs meet too rarely, with the story that notices each.
 const STORIES: &[(&str, fn())] = &[
+    ("a future log keeps records that a power failure took", copy_stories::move_on_with_a_lost_segment),
     ("a merge of the key index keeps one record of a key", key_stories::files_are_merged),
     ("a look-up by key reads records of an earlier process unverified", key_stories::a_damaged_record_is_not_returned),
 ];
