@@ -48,6 +48,8 @@ pub(crate) struct EntryFile<const N: usize> {
     /// name.
     name: RwLock<String>,
     tail: Mutex<Tail<N>>,
+    /// Whether a sync has failed. Locked during a sync, so that a concurrent caller waits for its result.
+    sync_failed: Mutex<bool>,
 }
 
 #[derive(Debug)]
@@ -117,6 +119,7 @@ impl<const N: usize> EntryFile<N> {
         Self {
             folder,
             name: RwLock::new(name),
+            sync_failed: Mutex::new(false),
             tail: Mutex::new(Tail {
                 on_disk: entries,
                 pending: Vec::new(),
@@ -211,6 +214,7 @@ impl<const N: usize> EntryFile<N> {
     /// Waits until the changes that this process wrote are on the device. Pending entries stay in memory, so this
     /// needs no disk space.
     pub(crate) fn sync_written(&self) -> Result<(), StorageError> {
+        let mut failed = self.sync_failed.lock();
         let mut tail = self.tail.lock();
         if !tail.unsynced {
             return Ok(());
@@ -219,10 +223,10 @@ impl<const N: usize> EntryFile<N> {
         let (written, end, cuts) = (std::mem::take(&mut tail.written), tail.on_disk * N as u64, tail.cuts);
         drop(tail);
         let synced = self.create().and_then(|file| {
-            file.sync_data()?;
-            let is_lost = !written.is_before(end, &file)? && self.tail.lock().cuts == cuts;
+            file.sync_data().inspect_err(|_| *failed = true)?;
+            *failed |= !written.is_before(end, &file)? && self.tail.lock().cuts == cuts;
             let lost = || std::io::Error::other(format!("{} was not written to disk", file.path().display()));
-            if is_lost { Err(lost().into()) } else { Ok(()) }
+            if *failed { Err(lost().into()) } else { Ok(()) }
         });
         synced.inspect_err(|_| self.tail.lock().unsynced = true)
     }
@@ -550,5 +554,20 @@ pub(crate) mod tests {
         index.push(100u64.to_be_bytes()).expect("pushed");
         index.sync().expect("synced");
         assert_eq!(index.all().expect("read").len(), 101);
+    }
+
+    #[test]
+    fn a_failed_sync_fails_all_later_ones() {
+        let temp = tempfile::tempdir().expect("a directory");
+        let folder = folder(temp.path());
+        let path = folder.file("entries");
+        // This device cannot be synced.
+        std::os::unix::fs::symlink("/dev/null", &path).expect("linked");
+        let file = EntryFile::<8>::new(folder, "entries".to_owned(), 0);
+        file.truncate(0).expect("changed");
+        file.sync().expect_err("the first sync fails");
+        fs::remove_file(&path).expect("removed");
+        let error = file.sync().expect_err("entries may be lost");
+        assert!(error.to_string().contains("was not written"), "{error}");
     }
 }

@@ -82,6 +82,8 @@ pub struct LogDir {
     synced_together: AtomicU64,
     /// When the next such sync may happen, by the monotonic clock.
     together_due_ms: AtomicI64,
+    /// Whether such a sync has failed. The next one does not report the same failure again.
+    together_failed: AtomicBool,
     /// The flusher syncs when more unflushed bytes than this are not covered.
     flush_behind_bytes: AtomicU64,
     /// Bytes that were flushed since the last checkpoint of busy logs, and its time by the monotonic clock.
@@ -169,6 +171,7 @@ impl LogDir {
             unflushed_bytes: Counter::default(),
             synced_together: AtomicU64::new(0),
             together_due_ms: AtomicI64::new(0),
+            together_failed: AtomicBool::new(false),
             flush_behind_bytes: AtomicU64::new(FLUSH_BEHIND_BYTES),
             flushed_bytes: AtomicU64::new(0),
             busy_checkpoint_ms: AtomicI64::new(time::monotonic_ms()),
@@ -455,9 +458,15 @@ impl LogDir {
         if error.kind() == std::io::ErrorKind::Unsupported || fs::is_refusal(&error) {
             return Ok(());
         }
+        self.together_failed.store(true, Ordering::Release);
         tracing::warn!(event = "file_system_sync_failed", dir = %self.path.display(), %error,
             "could not sync the file system; flushing each log instead");
         Err(error.into())
+    }
+
+    /// Whether [`Self::sync_file_system`] has failed since the directory was opened.
+    pub(crate) fn has_file_system_sync_failed(&self) -> bool {
+        self.together_failed.load(Ordering::Acquire)
     }
 
     /// Syncs the file system through the lock file, which was opened before any write.

@@ -150,6 +150,8 @@ pub struct LogFile {
     is_written: AtomicBool,
     /// Whether a sync has failed. Locked during a sync.
     sync_failed: Mutex<bool>,
+    /// Whether this is output of the cleaner that has not replaced a segment yet.
+    is_disposable: AtomicBool,
     /// The position at which the last reader that needed the disk will continue; `u64::MAX` if there is none.
     cold_position: AtomicU64,
 }
@@ -173,6 +175,7 @@ impl LogFile {
             is_unsynced: AtomicBool::new(false),
             is_written: AtomicBool::new(false),
             sync_failed: Mutex::new(false),
+            is_disposable: AtomicBool::new(false),
             cold_position: AtomicU64::new(u64::MAX),
         })
     }
@@ -265,8 +268,9 @@ impl LogFile {
         self.folder.file(&(offset_file(self.base_offset, LOG) + &handle.suffix))
     }
 
-    /// Sets the suffix before the file exists.
+    /// Sets a temporary suffix before the file exists. Until it is renamed, a failed sync leaves the directory online.
     pub(crate) fn set_suffix(&self, suffix: &str) {
+        self.is_disposable.store(true, Ordering::Release);
         suffix.clone_into(&mut self.handle.lock().suffix);
     }
 
@@ -278,6 +282,7 @@ impl LogFile {
             return Ok(None);
         }
         let to = self.folder.file(&(offset_file(self.base_offset, LOG) + suffix));
+        self.is_disposable.store(false, Ordering::Release);
         fs::rename(&from, &to)?;
         // Change it under the lock: a file created under the old name later is another one.
         suffix.clone_into(&mut handle.suffix);
@@ -303,7 +308,9 @@ impl LogFile {
         }
         file.sync_data().inspect_err(|error| {
             *failed = true;
-            self.folder.dir.set_offline(&error.to_string());
+            if !self.is_disposable.load(Ordering::Acquire) {
+                self.folder.dir.set_offline(&error.to_string());
+            }
         })
     }
 
@@ -313,7 +320,7 @@ impl LogFile {
     }
 
     /// Whether a write is in progress, or has bytes that no sync has covered.
-    fn is_unsynced(&self) -> bool {
+    pub(crate) fn is_unsynced(&self) -> bool {
         // A write sets the second mark before it clears the first.
         self.is_written.load(Ordering::Acquire) || self.is_unsynced.load(Ordering::Acquire)
     }
@@ -402,6 +409,21 @@ mod tests {
         assert!(file.close() && file.dir().check_online().is_err());
         let error = file.sync(&file.open().expect("opened")).expect_err("the records may be lost");
         assert!(error.to_string().contains("an earlier sync"), "{error}");
+    }
+
+    #[test]
+    fn a_failed_sync_of_cleaner_output_leaves_the_directory_online() {
+        for is_renamed in [false, true] {
+            let temp = tempfile::tempdir().expect("a directory");
+            let file = LogFile::new(folder(temp.path()), 0);
+            file.set_suffix(".cleaned");
+            fs::write_atomically(file.path(), "").expect("created");
+            if is_renamed {
+                file.rename("").expect("renamed");
+            }
+            file.sync(&File::open_rw("/dev/null").expect("opened")).expect_err("this device cannot be synced");
+            assert_eq!(file.dir().check_online().is_err(), is_renamed);
+        }
     }
 
     #[test]

@@ -108,3 +108,22 @@ fn the_first_flush_of_a_busy_log_syncs_its_names_before_its_records() {
         assert!(error.to_string().contains("partition.metadata"), "{error}");
     });
 }
+
+/// syncfs can succeed although a write has failed.
+#[test]
+fn a_shutdown_is_not_clean_if_only_the_sync_of_a_segment_fails() {
+    Sim::new(1).run(async {
+        fs::create_dir_all("/data").expect("made");
+        format(Path::new("/data"));
+        let before = manager();
+        for log in before.create_all(wanted()).iter().flatten() {
+            append(log, batch(1, "a record"));
+        }
+        host("main").fail_disk_at(DiskOperation::Sync, 20);
+        let error = before.stop(7).expect_err("records may be lost");
+        assert!(error.to_string().contains("00.log"), "{error}");
+        drop(before);
+        ottla_env::sim::kill();
+        assert_eq!(manager().previous_broker_epoch(), None);
+    });
+}

@@ -384,13 +384,21 @@ impl Log {
     }
 
     /// Records that everything below `end` was written before a sync of the whole file system, and closes the files.
-    pub(crate) fn mark_flushed(&self, end: i64) {
-        self.flushed_offset.fetch_max(end, Ordering::AcqRel);
-        self.epochs_dirty.store(false, Ordering::Release);
-        for segment in self.segments.read().iter() {
-            segment.log_file().mark_synced();
+    ///
+    /// # Errors
+    /// When records were not written. Their own files are asked, because syncfs(2) can miss a failure on overlayfs and
+    /// before Linux 5.17.
+    pub(crate) fn mark_flushed(&self, end: i64) -> Result<(), StorageError> {
+        let segments: Vec<_> = self.segments.read().iter().cloned().collect();
+        for segment in segments {
+            if segment.log_file().is_unsynced() {
+                self.or_offline(segment.sync())?;
+            }
             segment.close();
         }
+        self.flushed_offset.fetch_max(end, Ordering::AcqRel);
+        self.epochs_dirty.store(false, Ordering::Release);
+        Ok(())
     }
 }
 

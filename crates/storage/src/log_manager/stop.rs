@@ -1,7 +1,7 @@
 //! Clean shutdown: flushes every log, checkpoints all offsets and writes the clean shutdown file.
 //!
 //! A few changed logs are flushed one by one. For many, all files are written first and the file system is synced once:
-//! ten thousand logs would need sixty thousand syncs.
+//! each log then needs at most one sync, with nothing left to write, instead of six.
 
 use std::sync::Arc;
 
@@ -90,7 +90,8 @@ impl LogManager {
     /// Closes all logs of a directory. Continues after a failure and returns the first one.
     fn close_logs(&self, dir: &Arc<LogDir>) -> Result<(), StorageError> {
         let (changed, unchanged): (Vec<_>, Vec<_>) = self.logs_in(dir).into_iter().partition(|log| log.is_dirty());
-        let closed = if changed.len() > FEW { self.close_together(dir, changed) } else { self.close_each(changed) };
+        let is_together = changed.len() > FEW && !dir.has_file_system_sync_failed();
+        let closed = if is_together { self.close_together(dir, changed) } else { self.close_each(changed) };
         unchanged.iter().for_each(|log| log.close_files());
         closed
     }
@@ -111,7 +112,10 @@ impl LogManager {
             }
         }
         match dir.sync_all_files() {
-            Ok(()) => written.iter().for_each(|(log, end)| log.mark_flushed(*end)),
+            Ok(()) => {
+                let confirmed = parallel::run(threads, written, |(log, end): (Arc<Log>, i64)| log.mark_flushed(end));
+                confirmed.into_iter().collect::<Result<(), _>>()?;
+            }
             // The system cannot do it, or the error concerns a file of another program. The logs' own syncs decide.
             Err(error) => {
                 tracing::debug!(dir = %dir.path().display(), %error, "syncing and closing each log individually");
