@@ -8,6 +8,7 @@
 //!
 //! No lock is held between a read and the acquisition. If another member was faster, the records are read again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,17 +97,19 @@ pub(crate) async fn fetch(
     if let Some(remote_log) = remote_log {
         leaders.dead_letter_topics.remote_log.get_or_init(|| remote_log.clone());
     }
+    let mut loading = BTreeSet::new();
     loop {
         let mut results: Vec<SharedRecords> = Vec::new();
         results.resize_with(partitions.len(), SharedRecords::default);
         let mut subscriptions = Vec::new();
-        let readable = find_readable(leaders, fetch, partitions, &waiter, &mut results, &mut subscriptions);
+        let readable =
+            find_readable(leaders, fetch, partitions, &waiter, &mut results, &mut subscriptions, &mut loading);
         let left = fetch.deadline.saturating_duration_since(Instant::now());
         let has_error = results.iter().any(|result| !result.error.is_none());
         let read = read(leaders, remote_log, fetch, readable).await;
         let bytes: usize = read.iter().flat_map(|(_, fetched)| fetched).map(|f| f.slice.size_bytes() as usize).sum();
         let is_enough = bytes >= usize::try_from(fetch.min_bytes).unwrap_or(0) || has_error || left.is_zero();
-        let was_overtaken = is_enough && acquire(leaders, fetch, read, &mut results).await;
+        let was_overtaken = is_enough && acquire(leaders, fetch, read, &loading, &mut results).await;
         let has_result = results.iter().any(|result| !result.error.is_none() || !result.acquired.is_empty());
         if has_result || left.is_zero() {
             return Some(results);
@@ -122,7 +125,8 @@ pub(crate) async fn fetch(
     }
 }
 
-/// Finds the partitions whose next records are in the log, and subscribes to all.
+/// Finds the partitions whose next records are in the log, and subscribes to all. Adds the indexes of those whose state
+/// is not loaded yet to `loading`.
 fn find_readable(
     leaders: &Arc<ShareLeaders>,
     fetch: &ShareFetch,
@@ -130,6 +134,7 @@ fn find_readable(
     waiter: &Arc<Waiter>,
     results: &mut [SharedRecords],
     subscriptions: &mut Vec<Subscription>,
+    loading: &mut BTreeSet<usize>,
 ) -> Vec<Readable> {
     let mut readable = Vec::new();
     for (index, (partition, result)) in partitions.iter().zip(results).enumerate() {
@@ -141,6 +146,9 @@ fn find_readable(
                 continue;
             }
         };
+        if leader.is_loading() {
+            loading.insert(index);
+        }
         subscriptions.push(leader.subscribe(waiter));
         match leader.fetch_range(leaders, fetch.max_records) {
             Ok(None) => {}
@@ -256,10 +264,14 @@ fn fetched_batches(
 }
 
 /// Acquires what was read. Returns whether another member was faster on a partition.
+///
+/// `loading` are the partitions whose state this fetch had to wait for. As in Apache Kafka, they do not join a response
+/// that already has enough records; the next fetch reads them.
 async fn acquire(
     leaders: &Arc<ShareLeaders>,
     fetch: &ShareFetch,
     read: Vec<(Readable, Result<Fetched, Unread>)>,
+    loading: &BTreeSet<usize>,
     results: &mut [SharedRecords],
 ) -> bool {
     let group = &fetch.key.0;
@@ -269,6 +281,9 @@ async fn acquire(
     let mut copy_bytes = if limits.backoff.is_some() { MAX_COPY_BYTES } else { 0 };
     let mut was_overtaken = false;
     for (Readable { index, leader, fetch_offset, .. }, fetched) in read {
+        if left < i64::from(fetch.max_records) && fetch.min_bytes <= 1 && loading.contains(&index) {
+            continue;
+        }
         let Some(result) = results.get_mut(index) else { continue };
         let fetched = match fetched {
             Ok(fetched) => fetched,

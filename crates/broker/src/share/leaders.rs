@@ -244,6 +244,11 @@ impl ShareLeader {
         }
     }
 
+    /// Whether the share coordinator has yet to provide the state.
+    pub(crate) fn is_loading(&self) -> bool {
+        matches!(*self.state.lock(), State::Loading)
+    }
+
     /// Whether other brokers have the records too.
     pub(crate) fn has_other_replicas(&self, leaders: &ShareLeaders) -> bool {
         let image = leaders.context.image();
