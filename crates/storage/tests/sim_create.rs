@@ -119,7 +119,7 @@ fn a_shutdown_is_not_clean_if_only_the_sync_of_a_segment_fails() {
         for log in before.create_all(wanted()).iter().flatten() {
             append(log, batch(1, "a record"));
         }
-        host("main").fail_disk_at(DiskOperation::Sync, 20);
+        host("main").fail_disk_at(DiskOperation::Sync, 2);
         let error = before.stop(7).expect_err("records may be lost");
         assert!(error.to_string().contains("00.log"), "{error}");
         drop(before);
