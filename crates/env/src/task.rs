@@ -3,6 +3,7 @@
 //! Tasks share the workers of a [`Runtime`] and must not block. Use [`blocking`], a small pool, for short blocking
 //! work, and a [`thread`] for long-running work. `docs/develop/design/threads.md` lists all of them.
 
+use std::any::Any;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -117,7 +118,21 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    // Boxed, so that the runtime's code for a task is compiled for each result type instead of each future.
+    let future: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(future);
     JoinHandle(platform::spawn(name, future))
+}
+
+/// The result of blocking work, without its type.
+type AnyResult = Box<dyn Any + Send>;
+
+/// Hides the types of blocking work, so that the runtime's code for it is compiled once instead of for each caller.
+fn erased<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Box<dyn FnOnce() -> AnyResult + Send> {
+    Box::new(|| Box::new(work()))
+}
+
+fn typed<T: 'static>(result: AnyResult) -> T {
+    *result.downcast().expect("the result has the type that the work returns")
 }
 
 /// Runs blocking work on the pool: [`MAX_BLOCKING`] at a time, or as many as the [`Share`](crate::share::Share) of the
@@ -126,7 +141,7 @@ where
 /// # Panics
 /// If `work` panics.
 pub async fn blocking<T: Send + 'static>(name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
-    platform::blocking(name, work).await
+    typed(platform::blocking(name, erased(work)).await)
 }
 
 /// Runs blocking work that the whole node waits for, such as a sync of the metadata log. It has places of its own
@@ -135,7 +150,7 @@ pub async fn blocking<T: Send + 'static>(name: &'static str, work: impl FnOnce()
 /// # Panics
 /// If `work` panics.
 pub async fn blocking_first<T: Send + 'static>(name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
-    platform::blocking_first(name, work).await
+    typed(platform::blocking_first(name, erased(work)).await)
 }
 
 /// A separate limit of [`MAX_BLOCKING`] tasks for one disk, so that a slow disk does not delay the work on others.
@@ -158,7 +173,7 @@ impl BlockingPool {
 
     /// As [`blocking`].
     pub async fn run<T: Send + 'static>(&self, name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
-        platform::blocking_at(Arc::clone(&self.0), name, work).await
+        typed(platform::blocking_at(Arc::clone(&self.0), name, erased(work)).await)
     }
 }
 
@@ -198,7 +213,10 @@ impl Thread {
 /// # Errors
 /// If the system cannot create a thread, or the share has no place for one.
 pub fn thread(name: &'static str, body: impl FnOnce() + Send + 'static) -> io::Result<Thread> {
-    platform::thread(name, body).map(Thread)
+    fn start(name: &'static str, body: Box<dyn FnOnce() + Send>) -> io::Result<Thread> {
+        platform::thread(name, body).map(Thread)
+    }
+    start(name, Box::new(body))
 }
 
 /// Yields to other tasks.
@@ -226,7 +244,7 @@ pub mod signal {
 /// Extracts the message of a panic for [`JoinError::Panicked`].
 #[doc(hidden)]
 #[must_use]
-pub fn panic_message(payload: &(dyn std::any::Any + Send)) -> String {
+pub fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<&str>().copied();
     text.or_else(|| payload.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message").to_owned()
 }
