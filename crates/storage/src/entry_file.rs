@@ -215,20 +215,23 @@ impl<const N: usize> EntryFile<N> {
     /// needs no disk space.
     pub(crate) fn sync_written(&self) -> Result<(), StorageError> {
         let mut failed = self.sync_failed.lock();
-        let mut tail = self.tail.lock();
-        if !tail.unsynced {
+        if !self.tail.lock().unsynced {
             return Ok(());
         }
+        // Open it first: after a lack of descriptors, the next attempt must still check the written entries.
+        let file = self.create()?;
+        let mut tail = self.tail.lock();
         tail.unsynced = false;
         let (written, end, cuts) = (std::mem::take(&mut tail.written), tail.on_disk * N as u64, tail.cuts);
         drop(tail);
-        let synced = self.create().and_then(|file| {
-            file.sync_data().inspect_err(|_| *failed = true)?;
-            *failed |= !written.is_before(end, &file)? && self.tail.lock().cuts == cuts;
-            let lost = || std::io::Error::other(format!("{} was not written to disk", file.path().display()));
-            if *failed { Err(lost().into()) } else { Ok(()) }
-        });
-        synced.inspect_err(|_| self.tail.lock().unsynced = true)
+        let synced = file.sync_data().and_then(|()| written.is_before(end, &file));
+        *failed |= !synced.as_ref().is_ok_and(|is_intact| *is_intact || self.tail.lock().cuts != cuts);
+        if *failed {
+            self.tail.lock().unsynced = true;
+            synced?;
+            return Err(std::io::Error::other(format!("{} was not written to disk", file.path().display())).into());
+        }
+        Ok(())
     }
 
     /// Keeps the first `entries` entries.
@@ -511,6 +514,21 @@ pub(crate) mod tests {
         assert_eq!((last(&index), last(&next)), (Some(8), Some(8)));
         next.push(9u64.to_be_bytes()).expect("pushed");
         assert_eq!(last(&next), Some(9));
+    }
+
+    #[test]
+    fn a_sync_notices_lost_entries_after_an_attempt_that_could_not_open_the_file() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let index = EntryFile::<8>::new(folder(dir.path()), "x.index".to_owned(), 0);
+        index.push([7; 8]).expect("pushed");
+        index.write_pending().expect("written");
+        let (partition, away) = (dir.path().join("t-0"), dir.path().join("away"));
+        fs::rename(&partition, &away).expect("renamed");
+        assert!(matches!(index.sync(), Err(StorageError::Open(_))));
+        fs::rename(&away, &partition).expect("renamed");
+        File::create(index.path()).expect("opened").write_all_at(&[0; 8], 0).expect("written");
+        let error = index.sync().expect_err("the entry is lost");
+        assert!(error.to_string().contains("x.index was not written to disk"), "{error}");
     }
 
     #[test]

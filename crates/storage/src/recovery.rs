@@ -46,6 +46,11 @@ pub(crate) fn recover(
         if segment.next_offset() < scope.from && n + 1 < all.len() {
             continue;
         }
+        if !plan.clean_shutdown && !plan.is_written {
+            // The last process may have exited after a failed sync. Its batches would still be valid in the page cache,
+            // and no later sync would write them.
+            segment.file()?.evict()?;
+        }
         let next = all.get(n + 1);
         let whole = scan(plan, segment, next, scope, (&known, &mut *epochs), &mut last_epoch, report)?;
         let is_followed = match next {

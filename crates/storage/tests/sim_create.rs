@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::support::*;
-use ottla_env::sim::{DiskOperation, Sim, crash, host, seeds};
+use ottla_env::sim::{DiskOperation, Sim, crash, host, kill, seeds};
 use ottla_env::{fs, random};
 use ottla_storage::{LogManager, Placement, WantedLog};
 
@@ -109,21 +109,63 @@ fn the_first_flush_of_a_busy_log_syncs_its_names_before_its_records() {
     });
 }
 
-/// syncfs can succeed although a write has failed.
+/// syncfs can succeed although a write has failed, also one of a killed process.
 #[test]
 fn a_shutdown_is_not_clean_if_only_the_sync_of_a_segment_fails() {
-    Sim::new(1).run(async {
-        fs::create_dir_all("/data").expect("made");
-        format(Path::new("/data"));
-        let before = manager();
-        for log in before.create_all(wanted()).iter().flatten() {
-            append(log, batch(1, "a record"));
-        }
-        host("main").fail_disk_at(DiskOperation::Sync, 2);
-        let error = before.stop(7).expect_err("records may be lost");
-        assert!(error.to_string().contains("00.log"), "{error}");
-        drop(before);
-        ottla_env::sim::kill();
-        assert_eq!(manager().previous_broker_epoch(), None);
-    });
+    for is_killed in [false, true] {
+        Sim::new(1).run(async {
+            fs::create_dir_all("/data").expect("made");
+            format(Path::new("/data"));
+            let mut before = manager();
+            for log in before.create_all(wanted()).iter().flatten() {
+                append(log, batch(1, "a record"));
+            }
+            if is_killed {
+                drop(before);
+                kill();
+                before = manager();
+            }
+            host("main").fail_disk_at(DiskOperation::Sync, 2);
+            let error = before.stop(7).expect_err("records may be lost");
+            assert!(error.to_string().contains("00.log"), "{error}");
+            drop(before);
+            kill();
+            assert_eq!(manager().previous_broker_epoch(), None);
+        });
+    }
+}
+
+/// After a failed sync, the page cache has records that the device lacks, until the next reboot.
+#[test]
+fn a_restart_after_a_failed_sync_loses_no_record_that_is_flushed_later() {
+    for seed in seeds(20) {
+        Sim::new(seed).run(async {
+            fs::create_dir_all("/data").expect("made");
+            format(Path::new("/data"));
+            fs::sync_dir("/").expect("synced");
+            let first = manager();
+            let log = first.create(TOPIC, 0, topic_id(), Arc::default()).expect("created");
+            append(&log, batch(1, "flushed"));
+            log.flush().expect("flushed");
+            for _ in 0..3 {
+                append(&log, batch(1, "perhaps lost"));
+            }
+            host("main").fail_disk_at(DiskOperation::Sync, 1);
+            log.flush().expect_err("the sync fails");
+            drop((log, first));
+            kill();
+
+            let second = manager();
+            let log = second.get(TOPIC, 0).expect("recovered");
+            append(&log, batch(1, "flushed after the restart"));
+            log.flush().expect("flushed");
+            let flushed = read_all(&log, 0, || u32::MAX);
+            drop((log, second));
+            crash();
+
+            let log = manager().get(TOPIC, 0).expect("recovered");
+            log.set_high_watermark(log.log_end_offset());
+            assert!(read_all(&log, 0, || u32::MAX) == flushed, "seed {seed}");
+        });
+    }
 }

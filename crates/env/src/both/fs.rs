@@ -81,6 +81,8 @@ on_value! { File:
     fn sync_all(&self) -> io::Result<()>;
     fn reserve(&self, offset: u64, len: u64) -> io::Result<()>;
     fn will_need(&self, offset: u64, len: u64);
+    #[doc(hidden)]
+    fn evict(&self) -> io::Result<()>;
     fn load(&self, offset: u64, len: u64) -> io::Result<()>;
     #[must_use]
     fn is_cached(&self, offset: u64, len: u64) -> bool;

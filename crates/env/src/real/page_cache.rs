@@ -18,6 +18,29 @@ impl File {
         let _ = (offset, len);
     }
 
+    /// Drops the file from the page cache, so that reads return what the device has. After a failed write, Linux keeps
+    /// the pages as if they had been written.
+    ///
+    /// # Errors
+    /// Errors of posix_fadvise(2) and fdatasync(2).
+    #[doc(hidden)]
+    pub fn evict(&self) -> io::Result<()> {
+        #[cfg(target_os = "linux")]
+        {
+            let drop_pages = || {
+                let advised = rustix::fs::fadvise(self, 0, None, rustix::fs::Advice::DontNeed);
+                advised.map_err(|error| named("evict", self.path(), error.into()))
+            };
+            drop_pages()?;
+            // Dirty pages stay, and one of them can also hold the end of a failed write.
+            if self.len()?.checked_sub(1).is_some_and(|last| self.byte_is_cached(last)) {
+                self.sync_data()?;
+                drop_pages()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until a range is in the page cache. The range may end after the file.
     ///
     /// # Errors

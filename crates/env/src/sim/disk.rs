@@ -201,6 +201,14 @@ impl FileNode {
         is_lost
     }
 
+    /// Replaces the cached content with that of the medium and the pending changes.
+    pub(super) fn evict(&mut self) {
+        let len = self.current.len();
+        self.current.clone_from(&self.synced);
+        self.pending.iter().for_each(|change| change.apply(&mut self.current));
+        self.current.resize(len);
+    }
+
     fn power_cut(&mut self, rng: &mut Rng) {
         let fate = rng.below(4);
         for change in std::mem::take(&mut self.pending) {

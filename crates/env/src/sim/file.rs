@@ -314,6 +314,15 @@ impl File {
     /// No effect: there is no cache to fill.
     pub fn will_need(&self, _offset: u64, _len: u64) {}
 
+    /// Makes the writes that a failed sync has lost disappear from reads.
+    ///
+    /// # Errors
+    /// EIO after a crash.
+    #[doc(hidden)]
+    pub fn evict(&self) -> io::Result<()> {
+        self.act("evict", |disk, _, _| self.file(disk).map(FileNode::evict))
+    }
+
     /// Reads a range, so that faults of the disk apply.
     ///
     /// # Errors

@@ -391,7 +391,8 @@ impl Log {
     pub(crate) fn mark_flushed(&self, end: i64) -> Result<(), StorageError> {
         let segments: Vec<_> = self.segments.read().iter().cloned().collect();
         for segment in segments {
-            if segment.log_file().is_unsynced() {
+            // A recovered segment has unsynced records that this process did not write.
+            if segment.log_file().is_unsynced() || segment.next_offset() > self.flushed_offset() {
                 self.or_offline(segment.sync())?;
             }
             segment.close();

@@ -124,8 +124,8 @@ impl FollowedPartitions {
         self.changed.push(id);
     }
 
-    /// Checks the next few partitions for local retention and for a change of `flush.messages`. Neither is urgent:
-    /// new records and a new log start offset of the leader put the partition in a response, which refreshes it.
+    /// Checks the next few partitions for local retention. That is not urgent: new records and a new log start offset
+    /// of the leader put the partition in a response, which refreshes it.
     fn poll(&mut self, parts: &Parts) {
         let from = self.next_polled.map_or(Bound::Unbounded, Bound::Included);
         let mut rest = self.all.range((from, Bound::Unbounded));
