@@ -1,5 +1,5 @@
-//! DescribeProducers (61), version 0: idempotent and transactional producers with state on a partition (KIP-664). Only
-//! the leader returns them.
+//! DescribeProducers (61), version 0: idempotent and transactional producers with state on a partition (KIP-664). Every
+//! replica returns its own state, because a transaction can hang on a follower alone.
 //!
 //! Read on the topic: else TOPIC_AUTHORIZATION_FAILED.
 
@@ -45,7 +45,6 @@ fn active_producers(cx: &BrokerRequest, topic: &str, index: i32) -> Result<Vec<A
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
     let partition = cx.broker.replicas.find(topic, index).map_err(partition_errors::missing)?;
-    partition.check_leader(-1).map_err(partition_errors::not_leader)?;
     Ok(partition.log().active_producers())
 }
 
