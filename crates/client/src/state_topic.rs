@@ -27,6 +27,16 @@ pub enum ReadError {
     TimedOut { unread: Vec<TopicPartition>, after: Duration },
 }
 
+impl ReadError {
+    /// `source` names what was read.
+    pub fn into_client_error(self, source: impl std::fmt::Display) -> Error {
+        match self {
+            Self::Client(error) => error,
+            Self::TimedOut { after, .. } => Error::Timeout { what: format!("reading {source}"), after, last: None },
+        }
+    }
+}
+
 /// Looks up an offset of one partition.
 pub async fn offset(admin: &Admin, partition: &TopicPartition, spec: OffsetSpec) -> Result<i64, Error> {
     let mut found = admin.list_offsets(&[(partition.clone(), spec)].into()).await?;

@@ -241,7 +241,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 }
 
 /// Runs a scenario on both brokers, each with groups that start at once.
-fn on_both<F: Future<Output = ()>>(what: &str, scenario: impl Fn(Node) -> F) {
+pub(crate) fn on_both<F: Future<Output = ()>>(what: &str, scenario: impl Fn(Node) -> F) {
     let share =
         [("share.coordinator.state.topic.replication.factor", "1"), ("share.coordinator.state.topic.min.isr", "1")];
     let properties = [kafka::ONE_NODE, &share, &[("group.initial.rebalance.delay.ms", "0")]].concat();

@@ -7,10 +7,12 @@
 use std::cell::RefCell;
 
 use ottla_client::ProducerRecord;
+use ottla_client::admin::ScramMechanism::{Sha256, Sha512};
 
 use crate::kafka::{Session, Tools};
+use crate::kafka_groups_peer::on_both;
 use crate::kafka_tools::ONE_NODE;
-use crate::support::{Node, Ran, ottla, with_node};
+use crate::support::{Node, Ran, eventually, ottla, with_node};
 
 /// Runs both tools on one node.
 pub(crate) struct Peers {
@@ -181,5 +183,19 @@ fn client_metrics() {
         ] {
             peers.compare(class, tool, words);
         }
+    });
+}
+
+/// Apache Kafka rejects a request that changes two credentials of one user.
+#[test]
+#[ignore = "deep: starts Apache Kafka"]
+fn both_credentials_of_a_user_are_set_and_removed() {
+    on_both("SCRAM credentials", |node| async move {
+        let admin = node.admin().await;
+        let credentials = async || admin.scram_users().await.unwrap().get("ann").map_or(0, Vec::len);
+        admin.set_password("ann", &"secret".into(), &[Sha256, Sha512], 4096).await.unwrap();
+        eventually("both credentials exist", async || credentials().await == 2).await;
+        ottla_admin::security::remove_user(&admin, "ann").await.unwrap();
+        eventually("both credentials are removed", async || credentials().await == 0).await;
     });
 }

@@ -6,7 +6,7 @@ use ottla_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAcls
 use ottla_protocol::messages::describe_acls_request::DescribeAclsRequest;
 
 use super::split::within_limit;
-use super::{Admin, check_controller};
+use super::{Admin, check_controller, check_results};
 use crate::error::{Error, check};
 
 impl Admin {
@@ -73,6 +73,7 @@ impl Admin {
             })
             .await?;
         let decoded = response.decode()?;
+        check_results(decoded.results.len(), acls.len(), "ACLs")?;
         let outcomes = acls.iter().zip(&decoded.results);
         Ok(outcomes.map(|(acl, r)| check(r.error_code, || format!("ACL `{acl}`"), r.error_message)).collect())
     }
@@ -101,7 +102,9 @@ impl Admin {
             })
             .await?;
         let mut deleted = Vec::new();
-        for result in &response.decode()?.filter_results {
+        let results = response.decode()?.filter_results;
+        check_results(results.len(), 1, "ACLs")?;
+        for result in &results {
             check(result.error_code, || "the ACLs".to_owned(), result.error_message)?;
             for acl in &result.matching_acls {
                 check(acl.error_code, || "an ACL".to_owned(), acl.error_message)?;

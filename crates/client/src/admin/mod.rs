@@ -151,6 +151,14 @@ impl Admin {
     }
 }
 
+/// Fails unless a response has the expected number of results, so that a missing one does not count as a success.
+fn check_results(found: usize, expected: usize, of: &str) -> Result<(), Error> {
+    match found == expected {
+        true => Ok(()),
+        false => Err(Error::IllegalState(format!("the response has {found} results for {of}, not {expected}"))),
+    }
+}
+
 /// Fails if the broker is not the controller. `codes` are all error codes of a response to a change.
 fn check_controller(mut codes: impl Iterator<Item = i16>) -> Result<(), Error> {
     match codes.any(|code| code == ErrorCode::NotController.code()) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_protocol::messages::alter_client_quotas_request::{self as alter, AlterClientQuotasRequest};
 use ottla_protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
 
-use super::{Admin, check_controller};
+use super::{Admin, check_controller, check_results};
 use crate::error::{Error, check};
 
 /// A quota entity: names by entity type (`user`, `client-id`, `ip`); `None` is the default of the type.
@@ -68,9 +68,8 @@ impl Admin {
                 Ok(response)
             })
             .await?;
-        for entry in &response.decode()?.entries {
-            check(entry.error_code, || "the client quotas".to_owned(), entry.error_message)?;
-        }
-        Ok(())
+        let entries = response.decode()?.entries;
+        check_results(entries.len(), 1, "client quotas")?;
+        entries.iter().try_for_each(|e| check(e.error_code, || "the client quotas".to_owned(), e.error_message))
     }
 }

@@ -10,7 +10,7 @@ use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
-use super::Admin;
+use super::{Admin, check_results};
 use crate::TopicPartition;
 use crate::cluster::Topics;
 use crate::coordinator::Coordinator;
@@ -131,22 +131,40 @@ impl Admin {
     /// # Errors
     /// When the topic does not exist, or a leader cannot be reached or refuses.
     pub async fn describe_producers(&self, topic: &str) -> Result<BTreeMap<i32, Vec<ActiveProducer>>, Error> {
-        self.retrying("describing producers", || self.try_describe_producers(topic)).await
+        self.retrying("describing producers", || self.try_describe_producers(topic, None, None)).await
     }
 
-    async fn try_describe_producers(&self, topic: &str) -> Result<BTreeMap<i32, Vec<ActiveProducer>>, Error> {
+    /// As [`Self::describe_producers`], for those of `partitions` that exist. `broker` names a replica to ask instead
+    /// of the leaders.
+    #[doc(hidden)]
+    pub async fn describe_producers_in(
+        &self,
+        topic: &str,
+        partitions: &[i32],
+        broker: Option<i32>,
+    ) -> Result<BTreeMap<i32, Vec<ActiveProducer>>, Error> {
+        self.retrying("describing producers", || self.try_describe_producers(topic, Some(partitions), broker)).await
+    }
+
+    async fn try_describe_producers(
+        &self,
+        topic: &str,
+        only: Option<&[i32]>,
+        broker: Option<i32>,
+    ) -> Result<BTreeMap<i32, Vec<ActiveProducer>>, Error> {
         let view = self.metadata(Some(&[topic.to_owned()])).await?;
         let found = view.topics.get(topic).ok_or_else(|| unknown(topic))?;
         check(found.error.code(), || format!("topic {topic}"), None)?;
-        let mut by_leader: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
-        for partition in &found.partitions {
-            by_leader.entry(partition.leader).or_default().push(partition.partition);
+        let mut by_broker: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
+        for partition in found.partitions.iter().filter(|p| only.is_none_or(|only| only.contains(&p.partition))) {
+            by_broker.entry(broker.unwrap_or(partition.leader)).or_default().push(partition.partition);
         }
         let mut producers = BTreeMap::new();
-        for (leader, partition_indexes) in by_leader {
+        for (broker, partition_indexes) in by_broker {
+            let expected = producers.len() + partition_indexes.len();
             let topics = vec![TopicRequest { name: topic, partition_indexes, ..Default::default() }];
             let request = DescribeProducersRequest { topics, ..Default::default() };
-            let response = self.broker(leader).await?.send(&request).await?;
+            let response = self.broker(broker).await?.send(&request).await?;
             for partition in response.decode()?.topics.iter().flat_map(|topic| &topic.partitions) {
                 let index = partition.partition_index;
                 check(partition.error_code, || format!("{topic}-{index}"), partition.error_message)?;
@@ -160,6 +178,7 @@ impl Admin {
                 });
                 producers.insert(index, active.collect());
             }
+            check_results(producers.len(), expected, "producers")?;
         }
         Ok(producers)
     }
@@ -201,6 +220,7 @@ impl Admin {
         let response = self.broker(leader).await?.send(&request).await?;
         let decoded = response.decode()?;
         let partitions = decoded.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions);
+        check_results(partitions.clone().count(), 1, "the transaction marker")?;
         partitions.map(|p| p.error_code).try_for_each(|code| check(code, || tp.to_string(), None))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use ottla_env::random;
+use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -11,7 +12,7 @@ use ottla_protocol::messages::describe_user_scram_credentials_request::DescribeU
 use ottla_security::Secret;
 use ottla_security::sasl::scram::{SALT_BYTES, ScramMechanism};
 
-use super::Admin;
+use super::{Admin, check_results};
 use crate::error::{Error, check};
 
 /// Mechanisms and iterations of a user's credentials.
@@ -51,23 +52,8 @@ impl Admin {
         mechanisms: &[ScramMechanism],
         iterations: i32,
     ) -> Result<(), Error> {
-        let rounds = u32::try_from(iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
-        let salted = mechanisms.iter().map(|mechanism| {
-            let mut salt = [0; SALT_BYTES];
-            random::fill(&mut salt);
-            (mechanism.code(), salt, mechanism.salt(password, &salt, rounds))
-        });
-        let salted: Vec<(i8, [u8; SALT_BYTES], Vec<u8>)> = salted.collect();
-        let upsertions = salted.iter().map(|(mechanism, salt, salted_password)| ScramCredentialUpsertion {
-            name: user,
-            mechanism: *mechanism,
-            iterations,
-            salt,
-            salted_password,
-            ..Default::default()
-        });
-        let request = AlterUserScramCredentialsRequest { upsertions: upsertions.collect(), ..Default::default() };
-        self.alter_users(&request).await
+        let set: Vec<_> = mechanisms.iter().map(|mechanism| (*mechanism, iterations, password.clone())).collect();
+        self.alter_credentials(user, &set, &[]).await
     }
 
     /// Removes credentials of a user.
@@ -76,20 +62,66 @@ impl Admin {
     /// RESOURCE_NOT_FOUND when the user has no credential for one of the mechanisms; otherwise as
     /// [`Self::set_password`].
     pub async fn remove_credentials(&self, user: &str, mechanisms: &[ScramMechanism]) -> Result<(), Error> {
-        let deletion = |mechanism: &ScramMechanism| ScramCredentialDeletion {
-            name: user,
-            mechanism: mechanism.code(),
-            ..Default::default()
-        };
-        let deletions = mechanisms.iter().map(deletion).collect();
-        self.alter_users(&AlterUserScramCredentialsRequest { deletions, ..Default::default() }).await
+        self.alter_credentials(user, &[], mechanisms).await
     }
 
-    async fn alter_users(&self, request: &AlterUserScramCredentialsRequest<'_>) -> Result<(), Error> {
-        let response = self.controller().await?.send(request).await?;
-        for result in &response.decode()?.results {
-            check(result.error_code, || format!("user {}", result.user), result.error_message)?;
+    /// Sets credentials, each with its iterations and password, and removes others.
+    ///
+    /// Ottla applies all changes or none. Apache Kafka accepts only one change for a user in a request, so it gets
+    /// them one by one, the removals last.
+    #[doc(hidden)]
+    pub async fn alter_credentials(
+        &self,
+        user: &str,
+        set: &[(ScramMechanism, i32, Secret)],
+        remove: &[ScramMechanism],
+    ) -> Result<(), Error> {
+        let what = format!("user {user}");
+        match self.send_credentials(&what, user, set, remove).await {
+            Err(error) if error.code() == Some(ErrorCode::DuplicateResource) => {}
+            outcome => return outcome,
+        }
+        let (mut what, total) = (what, set.len() + remove.len());
+        let changes = set.chunks(1).map(|one| (one, &[][..])).chain(remove.chunks(1).map(|one| (&[][..], one)));
+        for (done, (set, remove)) in (1..).zip(changes) {
+            self.send_credentials(&what, user, set, remove).await.map_err(|error| match error.code() {
+                None if done > 1 => Error::IllegalState(format!("{what}: {error}")),
+                _ => error,
+            })?;
+            what = format!("user {user}, after {done} of {total} credentials were changed");
         }
         Ok(())
+    }
+
+    async fn send_credentials(
+        &self,
+        what: &str,
+        name: &str,
+        set: &[(ScramMechanism, i32, Secret)],
+        remove: &[ScramMechanism],
+    ) -> Result<(), Error> {
+        let salted = set.iter().map(|(mechanism, iterations, password)| {
+            let rounds = u32::try_from(*iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
+            let mut salt = [0; SALT_BYTES];
+            random::fill(&mut salt);
+            (mechanism.code(), *iterations, salt, mechanism.salt(password, &salt, rounds))
+        });
+        let salted: Vec<_> = salted.collect();
+        let upsertions = salted.iter().map(|(mechanism, iterations, salt, salted_password)| ScramCredentialUpsertion {
+            name,
+            mechanism: *mechanism,
+            iterations: *iterations,
+            salt,
+            salted_password,
+            ..Default::default()
+        });
+        let deletions =
+            remove.iter().map(|m| ScramCredentialDeletion { name, mechanism: m.code(), ..Default::default() });
+        let (upsertions, deletions) = (upsertions.collect(), deletions.collect());
+        let request = AlterUserScramCredentialsRequest { upsertions, deletions, ..Default::default() };
+        let response = self.controller().await?.send(&request).await?;
+        let results = response.decode()?.results;
+        check_results(results.len(), (set.len() + remove.len()).min(1), "credentials")?;
+        results.iter().try_for_each(|result| check(result.error_code, || what.to_owned(), result.error_message))
     }
 }

@@ -41,7 +41,7 @@ impl Connection {
                 }
             }
         });
-        *self.inner.authenticating.lock() = Some(renewing);
+        *self.inner.authenticating.lock() = Some(renewing.abort_on_drop());
         Ok(())
     }
 

@@ -28,7 +28,8 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use ottla_env::{task, time};
+use ottla_env::task::{self, AbortOnDrop};
+use ottla_env::time;
 use ottla_protocol::writer::Writer;
 use ottla_security::{ClientSecurity, Transport};
 use parking_lot::Mutex;
@@ -94,18 +95,15 @@ pub struct Connection {
 /// Ends the tasks when the last handle is dropped.
 struct Inner {
     shared: Arc<Shared>,
-    tasks: [task::JoinHandle<()>; 2],
+    tasks: [AbortOnDrop; 2],
     /// Weak, so that the socket closes when the tasks end.
     transport: Weak<Transport>,
     /// Authenticates again before the session ends.
-    authenticating: Mutex<Option<task::JoinHandle<()>>>,
+    authenticating: Mutex<Option<AbortOnDrop>>,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        for task in self.tasks.iter().chain(&*self.authenticating.lock()) {
-            task.abort();
-        }
         self.shared.close("closed by this client", Ended::ByClient);
     }
 }
@@ -134,8 +132,8 @@ impl Connection {
         });
         let transport = Arc::new(transport);
         let tasks = [
-            task::spawn("client-reader", read_loop(Arc::clone(&transport), Arc::clone(&shared))),
-            task::spawn("client-writer", write_loop(Arc::clone(&transport), Arc::clone(&shared))),
+            task::spawn("client-reader", read_loop(Arc::clone(&transport), Arc::clone(&shared))).abort_on_drop(),
+            task::spawn("client-writer", write_loop(Arc::clone(&transport), Arc::clone(&shared))).abort_on_drop(),
         ];
         let transport = Arc::downgrade(&transport);
         Self { inner: Arc::new(Inner { shared, tasks, transport, authenticating: Mutex::new(None) }) }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_client::admin::{NewTopic, OffsetSpec};
-use ottla_client::state_topic::{self, CatchUp, ReadError, Timeout};
+use ottla_client::state_topic::{self, CatchUp, Timeout};
 use ottla_client::{
     Admin, Cluster, Consumer, ConsumerConfig, Error, ErrorCode, Producer, ProducerRecord, TopicPartition,
 };
@@ -73,12 +73,7 @@ impl KeptHistory {
         let read = catch_up.read(&mut consumer, STEP, |records| {
             records.iter().filter_map(|record| record.value.as_deref()).for_each(&mut *take);
         });
-        read.await.map_err(|error| match error {
-            ReadError::Client(error) => error,
-            ReadError::TimedOut { after, .. } => {
-                Error::Timeout { what: format!("reading {partition}"), after, last: None }
-            }
-        })
+        read.await.map_err(|error| error.into_client_error(partition))
     }
 
     async fn write(&self, texts: Vec<String>) -> Result<(), Error> {

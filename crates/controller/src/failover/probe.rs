@@ -1,7 +1,10 @@
 //! Connects to the listener of another node, to tell the exit of its process from a broken connection.
 
+use std::time::Duration;
+
 use ottla_client::connection::Address;
 use ottla_client::error::has_no_process;
+use ottla_env::backoff::Backoff;
 use ottla_env::net::{self, TcpStream};
 use ottla_env::time::{self, Instant};
 use ottla_metadata::config::failover::FailoverTiming;
@@ -29,13 +32,12 @@ pub(super) async fn has_closed(listener: Reached, timing: FailoverTiming) -> boo
         matches!(connected, Ok(Err(error)) if has_no_process(&error))
     };
     // An exiting process closes its connections some milliseconds before its listeners.
-    let mut pause = timing.propagation() / 8;
+    let mut pause = Backoff::new(timing.propagation() / 8, Duration::MAX);
     while !is_refused().await {
-        if pause > timing.interval() {
+        if pause.delay() > timing.interval() {
             return false;
         }
-        time::sleep(pause).await;
-        pause *= 2;
+        time::sleep(pause.advance()).await;
     }
     // A running process uses this time to connect again.
     time::sleep(timing.propagation()).await;
