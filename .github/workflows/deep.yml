@@ -39,7 +39,8 @@ jobs:
         with:
           node-version: 22
       - name: Download the data of earlier releases
-        if: vars.RELEASED_DATA_URL != ''
+        # A release must not skip this test.
+        if: vars.RELEASED_DATA_URL != '' || github.ref_type == 'tag'
         env:
           URL: ${{ vars.RELEASED_DATA_URL }}
         shell: bash
