@@ -6,6 +6,8 @@
 pub mod acls;
 #[doc(hidden)]
 pub mod configs;
+#[doc(hidden)]
+pub mod coordinators;
 pub mod date_time;
 #[doc(hidden)]
 pub mod doctor;

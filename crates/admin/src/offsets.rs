@@ -83,6 +83,17 @@ impl Plan {
         commit(admin, group, self.is_share, &offsets.collect()).await
     }
 
+    /// A warning if a shift has no committed offset to start from. Kafka's tool refuses such a shift.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warning(&self, position: Position) -> Option<String> {
+        let uncommitted = self.moves.iter().filter(|m| m.from.is_none()).count();
+        (matches!(position, Position::Shift(_)) && uncommitted > 0).then(|| {
+            let partitions = crate::units::count(uncommitted, "partition");
+            format!("the group has no committed offset in {partitions}, where the shift begins at the log start offset")
+        })
+    }
+
     /// The id of the plan. It changes with the position, the committed offsets and the process, but not with the log
     /// end offsets.
     #[must_use]

@@ -1,14 +1,25 @@
 //! Changes ACLs, SCRAM users and quotas.
 
+use std::collections::BTreeMap;
+
 use ottla_client::admin::QuotaEntity;
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType};
 use ottla_client::{Admin, Error};
+use ottla_metadata::quota;
 
 use crate::AdminError;
 use crate::acls::{self, Resource};
 
 /// The name of the entity for users, clients and addresses without a quota of their own.
 pub const DEFAULT_ENTITY: &str = "<default>";
+
+const QUOTAS: [&str; 5] = [
+    quota::PRODUCER_BYTE_RATE,
+    quota::CONSUMER_BYTE_RATE,
+    quota::REQUEST_PERCENTAGE,
+    quota::CONTROLLER_MUTATION_RATE,
+    quota::CONNECTION_CREATION_RATE,
+];
 
 /// Allows or denies operations on a resource.
 #[derive(Debug)]
@@ -68,4 +79,17 @@ pub fn quota_entity(user: Option<String>, client_id: Option<String>, ip: Option<
     let parts = [("user", user), ("client-id", client_id), ("ip", ip)].into_iter();
     let named = parts.filter_map(|(kind, name)| Some((kind.to_owned(), Some(name?).filter(|n| n != DEFAULT_ENTITY))));
     Some(named.collect::<QuotaEntity>()).filter(|entity| !entity.is_empty())
+}
+
+/// Sets quotas, and removes those without a value. Brokers accept the removal of any name, so a mistyped one would
+/// leave its quota in force without an error.
+pub async fn alter_quotas(
+    admin: &Admin,
+    entity: &QuotaEntity,
+    changes: &BTreeMap<String, Option<f64>>,
+) -> Result<(), AdminError> {
+    match changes.iter().find(|(name, value)| value.is_none() && !QUOTAS.contains(&name.as_str())) {
+        Some((name, _)) => Err(AdminError::Invalid(format!("unknown quota {name}; expected {}", QUOTAS.join(", ")))),
+        None => Ok(admin.alter_client_quotas(entity, changes).await?),
+    }
 }

@@ -7,12 +7,13 @@ mod scan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_client::admin::{ActiveProducer, DescribedTransaction};
+use ottla_client::admin::{ActiveProducer, DescribedTransaction, ListedTransaction};
 use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
 
+use crate::coordinators::{check_transactions, check_transactions_visible};
 use crate::units::duration;
 pub use hanging::{Hanging, hanging};
 use past::{Past, past};
@@ -20,11 +21,14 @@ use past::{Past, past};
 /// The default of `transaction.max.timeout.ms`.
 const MAX_TIMEOUT_MS: i64 = 15 * 60_000;
 
-/// Whether a producer that no coordinator lists may still be running. Coordinators omit the transactional IDs that
-/// the user may not describe.
+/// Whether a producer that no coordinator lists may still be running. An authorizer that does not use ACLs can hide
+/// its transactional ID without a sign.
 pub fn may_be_running(producer: &ActiveProducer, now_ms: i64) -> bool {
     now_ms.saturating_sub(producer.last_timestamp_ms) <= MAX_TIMEOUT_MS
 }
+
+/// Partition numbers by topic.
+pub type Partitions = BTreeMap<String, Vec<i32>>;
 
 /// A transaction that is open in a partition.
 #[derive(Debug)]
@@ -85,11 +89,14 @@ pub async fn find(admin: &Admin, names: &[String]) -> Result<Search, Error> {
 /// As [`find`], for topics whose metadata is known already.
 pub async fn find_in(admin: &Admin, listed: Vec<Arc<TopicView>>, are_named: bool) -> Result<Search, Error> {
     let (total, scanned) = Box::pin(scan::topics(admin, listed, are_named)).await?;
-    let (mut topics, mut not_checked) = (Vec::new(), BTreeMap::new());
+    let (mut partitions, mut not_checked) = (Partitions::new(), BTreeMap::new());
     for (topic, outcome) in scanned {
-        let Err(error) = outcome else {
-            topics.push(topic);
-            continue;
+        let error = match outcome {
+            Ok(indexes) => {
+                partitions.insert(topic, indexes);
+                continue;
+            }
+            Err(error) => error,
         };
         let is_invalid = matches!(
             error.code(),
@@ -104,26 +111,34 @@ pub async fn find_in(admin: &Admin, listed: Vec<Arc<TopicView>>, are_named: bool
         }
         not_checked.insert(topic, error);
     }
-    let mut open = with_owners(admin, in_partitions(admin, &topics).await?).await?;
-    // Nobody lists the transactions of an offline coordinator, so they would appear to be hanging.
-    if open.iter().any(|t| t.owner.is_none()) && is_coordinator_offline(admin).await? {
-        let error = Error::broker("an open transaction", ErrorCode::CoordinatorNotAvailable.code(), None);
+    let mut open = in_partitions(admin, &partitions, None).await?;
+    if let Some(error) = add_owners(admin, &mut open, None).await? {
         not_checked.extend(open.iter().filter(|t| t.owner.is_none()).map(|t| (t.tp.topic.to_string(), error.clone())));
         open.retain(|t| t.owner.is_some());
     }
     Ok(Search { open, checked: total.saturating_sub(not_checked.len()), not_checked })
 }
 
-async fn is_coordinator_offline(admin: &Admin) -> Result<bool, Error> {
-    let described = admin.describe_topics(&["__transaction_state".to_owned()]).await?;
-    Ok(described.iter().flat_map(|topic| &topic.partitions).any(|p| p.leader < 0))
+/// The transactional IDs of all coordinators. If one of `producers` is not among them, also returns why the list may be
+/// incomplete, because that producer would appear to be hanging.
+async fn list(admin: &Admin, producers: &BTreeSet<i64>) -> Result<(Vec<ListedTransaction>, Option<Error>), Error> {
+    let (before, listed) = (check_transactions(admin).await, admin.list_transactions().await?);
+    if producers.iter().all(|id| listed.iter().any(|owner| owner.producer_id == *id)) {
+        return Ok((listed, None));
+    }
+    let complete = before.and(check_transactions(admin).await).and(check_transactions_visible(admin).await);
+    Ok((listed, complete.err()))
 }
 
-/// The open transactions according to the partition leaders, without their owners.
-pub async fn in_partitions(admin: &Admin, topics: &[String]) -> Result<Vec<Transaction>, Error> {
+/// The open transactions without their owners, according to the partition leaders or to the replicas on `broker`.
+pub async fn in_partitions(
+    admin: &Admin,
+    partitions: &Partitions,
+    broker: Option<i32>,
+) -> Result<Vec<Transaction>, Error> {
     let mut open = Vec::new();
-    for topic in topics {
-        for (partition, producers) in admin.describe_producers(topic).await? {
+    for (topic, indexes) in partitions {
+        for (partition, producers) in admin.describe_producers_in(topic, indexes, broker).await? {
             let tp = TopicPartition::new(topic.as_str(), partition);
             for producer in producers {
                 let Some(first_offset) = producer.transaction_start else { continue };
@@ -134,10 +149,18 @@ pub async fn in_partitions(admin: &Admin, topics: &[String]) -> Result<Vec<Trans
     Ok(open)
 }
 
-/// Asks the coordinators for the owners of transactions.
-pub async fn with_owners(admin: &Admin, mut open: Vec<Transaction>) -> Result<Vec<Transaction>, Error> {
+/// Asks the coordinators for the owners of the transactions that [`in_partitions`] has found on `broker`.
+/// Returns an error value if transactions without an owner may have one that was not listed.
+pub async fn add_owners(
+    admin: &Admin,
+    open: &mut Vec<Transaction>,
+    broker: Option<i32>,
+) -> Result<Option<Error>, Error> {
+    if open.is_empty() {
+        return Ok(None);
+    }
     let producers: BTreeSet<i64> = open.iter().map(|found| found.producer.producer_id).collect();
-    let mut listed = if open.is_empty() { Vec::new() } else { admin.list_transactions().await? };
+    let (mut listed, incomplete) = list(admin, &producers).await?;
     listed.retain(|owner| producers.contains(&owner.producer_id));
     let mut owners = BTreeMap::new();
     for owner in listed {
@@ -150,10 +173,13 @@ pub async fn with_owners(admin: &Admin, mut open: Vec<Transaction>) -> Result<Ve
     }
     open.iter_mut().for_each(|found| found.owner = owners.get(&found.producer.producer_id).cloned());
     // A transaction that ended normally between the requests would also appear to be hanging.
-    let topics: BTreeSet<String> = open.iter().filter(|t| t.is_hanging()).map(|t| t.tp.topic.to_string()).collect();
-    let current = in_partitions(admin, &Vec::from_iter(topics)).await?;
+    let mut suspects = Partitions::new();
+    for Transaction { tp, .. } in open.iter().filter(|t| t.is_hanging()) {
+        suspects.entry(tp.topic.to_string()).or_default().push(tp.partition);
+    }
+    let current = in_partitions(admin, &suspects, broker).await?;
     open.retain(|t| !t.is_hanging() || current.iter().any(|now| now.first_offset == t.first_offset && now.tp == t.tp));
-    Ok(open)
+    Ok(incomplete.filter(|_| open.iter().any(|t| t.owner.is_none())))
 }
 
 /// An open transaction with its explanation.

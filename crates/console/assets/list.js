@@ -24,7 +24,10 @@ export function list(columns, { address, rows, noun, later, extra = () => ({}), 
   const pager = h("div", { class: "bar pager" }, state, back, next);
 
   const hint = h("div", { hidden: true }, start);
+  const warning = h("p", { class: "notice warn", hidden: true });
   const draw = (found) => {
+    warning.hidden = !found.warning;
+    warning.textContent = found.warning ?? "";
     hint.hidden = found.total > 0 || filter.value !== "";
     const shown = found[rows];
     body.replaceChildren(...shown.map((row) => h("tr", {}, columns.map((column) => h("td", { class: classes(column), "data-name": column.name }, column.cell(row) ?? "–")))));
@@ -56,5 +59,5 @@ export function list(columns, { address, rows, noun, later, extra = () => ({}), 
   let typing;
   filter.addEventListener("input", () => { clearTimeout(typing); typing = setTimeout(() => { skip = 0; load(); }, 150); });
   const ready = load();
-  return { ready, load: () => { skip = 0; return load(); }, element: h("div", {}, h("div", { class: "bar" }, filter, controls), h("div", { class: "scroll" }, h("table", { class: "blocks" }, h("thead", {}, h("tr", {}, heads)), body)), hint, pager) };
+  return { ready, load: () => { skip = 0; return load(); }, element: h("div", {}, h("div", { class: "bar" }, filter, controls), warning, h("div", { class: "scroll" }, h("table", { class: "blocks" }, h("thead", {}, h("tr", {}, heads)), body)), hint, pager) };
 }

@@ -108,6 +108,42 @@ fn acls_and_passwords_are_set_as_with_kafkas_tools() {
         let expected = "Quota configs for user-principal 'ann' are producer_byte_rate=1000.0\n\
             SCRAM credential configs for user-principal 'ann' are SCRAM-SHA-256=iterations=4096\n";
         assert_eq!(tool(&node, "kafka-configs --describe --user ann"), expected);
+
+        let mistyped =
+            "kafka-configs --alter --user ann --add-config producer_byte_rate=5 --delete-config SCRAM-SHA256";
+        assert_eq!(tool(&node, mistyped), "exit code 1");
+        for invalid in [
+            ",producer_byte_rate",
+            " --add-config SCRAM-SHA-512=[iterations=100,password=x]",
+            " --add-config SCRAM-SHA-512=[iterations=100000,password=x]",
+        ] {
+            let alter = format!("kafka-configs --alter --user ann --delete-config SCRAM-SHA-256{invalid}");
+            assert_eq!(tool(&node, &alter), "exit code 1");
+            assert_eq!(tool(&node, "kafka-configs --describe --user ann"), expected, "{invalid} changes nothing");
+        }
+    });
+}
+
+#[test]
+fn a_reset_of_an_unknown_streams_group_deletes_no_topic() {
+    with_node(&[], |node| async move {
+        node.create("in", &[]).await;
+        node.create("app-s-changelog", &[]).await;
+        let reset = "kafka-streams-groups --reset-offsets --group typo --input-topic in --to-earliest --execute \
+                     --delete-internal-topic app-s-changelog";
+        assert!(tool(&node, reset).contains("not part of the group 'typo'"));
+        assert!(tool(&node, "kafka-topics --list").contains("app-s-changelog"));
+    });
+}
+
+#[test]
+fn a_shift_without_a_committed_offset_causes_a_warning() {
+    with_node(&[], |node| async move {
+        node.create("t", &[]).await;
+        let server = node.server.address().to_string();
+        let shift = || ottla("group reset-offsets g --topic t --shift-by 1 --execute -b".split(' ').chain([&*server]));
+        let warned = [(); 2].map(|()| shift().stderr.contains("no committed offset in 1 partition"));
+        assert_eq!(warned, [true, false]);
     });
 }
 

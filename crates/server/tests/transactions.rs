@@ -211,6 +211,24 @@ fn the_search_for_transactions_reports_topics_that_the_user_may_not_read() {
 }
 
 #[test]
+fn a_transaction_whose_id_the_user_may_not_describe_is_not_aborted() {
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    for pattern in ["literal", "prefixed"] {
+        with_node(&[authorizer, ("allow.everyone.if.no.acl.found", "true")], |node| async move {
+            let _producer = open_transaction(&node).await;
+            let server = node.server.address().to_string();
+            let run = |command: &str| ottla(command.split(' ').chain(["--bootstrap-server", &server]));
+            let acl = "--allow-principal User:other --operation Write --transactional-id x --resource-pattern-type";
+            assert_eq!(run(&format!("kafka-acls --add {acl} {pattern}")).code, Some(0));
+            expect_search(&node, &[], &["t"]).await;
+            let ran = run("txn abort t 0 --yes");
+            assert!(ran.code == Some(1) && ran.stderr.contains("lacks Describe"), "{}", ran.stderr);
+            assert_eq!(node.admin().await.describe_producers("t").await.unwrap()[&0][0].transaction_start, Some(0));
+        });
+    }
+}
+
+#[test]
 fn the_search_for_transactions_reports_an_offline_topic_as_not_checked() {
     with_node(&[("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "3000")], |node| async move {
         let admin = node.admin().await;
@@ -239,6 +257,62 @@ fn the_search_for_transactions_reports_an_offline_topic_as_not_checked() {
             assert!(ran.stdout.contains(stdout) && ran.stderr.contains(stderr), "{}{}", ran.stdout, ran.stderr);
             assert_eq!(ran.code != Some(0), fails, "{command}");
         }
+    });
+}
+
+#[test]
+fn a_transaction_does_not_count_as_hanging_while_its_coordinator_is_offline() {
+    with_node(&[("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "3000")], |node| async move {
+        let admin = node.admin().await;
+        let (_data, second) = second_broker(&node).await;
+        for (name, replicas) in [
+            ("__transaction_state", vec![vec![2]]),
+            ("__consumer_offsets", vec![vec![2]]),
+            ("t", vec![vec![1, 2], vec![2]]),
+        ] {
+            let topic =
+                NewTopic { name: name.to_owned(), assignments: (0..).zip(replicas).collect(), ..NewTopic::default() };
+            admin
+                .create_topics(&[topic], false)
+                .await
+                .unwrap()
+                .into_values()
+                .for_each(|created| drop(created.unwrap()));
+        }
+        let producer = node.producer(&[("transactional.id", "x"), ("transaction.timeout.ms", "600000")]).await;
+        producer.init_transactions().await.unwrap();
+        producer.begin_transaction().unwrap();
+        let mut record = ProducerRecord::new("t", b"a");
+        record.partition = Some(0);
+        producer.send(record).await.unwrap().wait().await.unwrap();
+        let on_follower = admin.describe_producers_in("t", &[0], Some(2)).await.unwrap();
+        assert_eq!(on_follower[&0][0].transaction_start, Some(0));
+
+        let server = node.server.address().to_string();
+        let run = |command: &str| ottla(command.split(' ').chain(["--bootstrap-server", &server]));
+        let find = "kafka-transactions --bootstrap-server SERVER find-hanging --max-transaction-timeout 0 --topic t";
+        let find = |flags: &str| ottla(format!("{} {flags}", find.replace("SERVER", &server)).split(' '));
+        let found = find("--broker-id 2");
+        assert_eq!((found.code, found.stdout.lines().count()), (Some(0), 1), "{}", found.stderr);
+        assert_eq!(find("--partition 99").code, Some(1));
+
+        drop(second);
+        eventually("the coordinator has no leader", async || {
+            admin.describe_topics(&["__transaction_state".to_owned()]).await.unwrap()[0].partitions[0].leader < 0
+        })
+        .await;
+        for command in ["txn abort t 0 --yes", "txn finish t 0 --yes", "txn list"] {
+            let ran = run(command);
+            assert!(
+                ran.code == Some(1) && ran.stderr.contains("the list of transactions is incomplete"),
+                "{}",
+                ran.stderr
+            );
+        }
+        let groups = run("group list");
+        assert!(groups.code == Some(1) && groups.stderr.contains("groups is incomplete"), "{}", groups.stderr);
+        let found = find("--partition 0");
+        assert_eq!((found.code, &*found.stdout), (Some(1), ""), "{}", found.stderr);
     });
 }
 

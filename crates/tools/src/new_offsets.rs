@@ -203,6 +203,15 @@ fn shifted(partitions: Vec<TopicPartition>, committed: &Offsets, by: i64) -> any
     partitions.into_iter().map(offset).collect()
 }
 
+/// Whether a group is inactive or does not exist. Prints an error otherwise.
+pub(crate) fn may_reset(group: &str, state: Option<&str>) -> anyhow::Result<bool> {
+    let Some(state) = state.filter(|state| !["Empty", "Dead"].contains(state)) else { return Ok(true) };
+    print(&format!(
+        "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}.\n"
+    ))?;
+    Ok(false)
+}
+
 /// The offsets of the first records from a time on. After the last record, the end.
 pub(crate) async fn offsets_since(admin: &Admin, partitions: &[TopicPartition], ms: i64) -> anyhow::Result<Offsets> {
     let ends = offsets_at(admin, partitions, OffsetSpec::Latest).await?;

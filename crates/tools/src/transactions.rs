@@ -4,6 +4,7 @@ mod hanging;
 
 use std::ffi::OsString;
 
+use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use ottla_client::{Admin, TopicPartition};
 use ottla_env::time::wall_clock_ms;
@@ -47,6 +48,9 @@ enum Verb {
         /// Partition
         #[arg(long)]
         partition: i32,
+        /// Ask the replica on this broker instead of the leader
+        #[arg(long)]
+        broker_id: Option<i32>,
     },
     /// Abort a hanging transaction
     Abort(hanging::Abort),
@@ -62,7 +66,9 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
             list(&admin, *duration_filter, transactional_id_pattern.as_deref()).await
         }
         Verb::Describe { transactional_id } => describe(&admin, transactional_id).await,
-        Verb::DescribeProducers { topic, partition } => describe_producers(&admin, topic, *partition).await,
+        Verb::DescribeProducers { topic, partition, broker_id } => {
+            describe_producers(&admin, topic, *partition, *broker_id).await
+        }
         Verb::Abort(abort) => hanging::abort(&admin, abort).await,
         Verb::FindHanging(find) => hanging::find(&admin, find).await,
     }
@@ -121,13 +127,14 @@ async fn describe(admin: &Admin, transactional_id: &str) -> anyhow::Result<()> {
     print(&tabbed(&head, &[row]))
 }
 
-async fn describe_producers(admin: &Admin, topic: &str, partition: i32) -> anyhow::Result<()> {
+async fn describe_producers(admin: &Admin, topic: &str, partition: i32, broker: Option<i32>) -> anyhow::Result<()> {
     let tp = TopicPartition::new(topic, partition);
-    let producers = admin.describe_producers(topic).await.map_err(|error| {
+    let producers = admin.describe_producers_in(topic, &[partition], broker).await.map_err(|error| {
         eprintln!("Failed to describe producers for partition {tp}: {}", words(&error.into()));
         Exit(1)
     })?;
-    let rows = producers.get(&partition).into_iter().flatten().map(|producer| {
+    let producers = producers.get(&partition).with_context(|| format!("Partition {tp} does not exist"))?;
+    let rows = producers.iter().map(|producer| {
         vec![
             producer.producer_id.to_string(),
             producer.producer_epoch.to_string(),

@@ -15,15 +15,19 @@ pub struct Hanging {
     pub transactional_id: Option<String>,
 }
 
-/// The open transactions of a partition. Fails if there is none, or if one of them is ongoing.
+/// The open transactions of a partition. Fails if there is none, or if one of them is or may be ongoing.
 pub async fn hanging(admin: &Admin, tp: &TopicPartition) -> Result<Vec<Hanging>, AdminError> {
-    let producers = admin.describe_producers(&tp.topic).await?.remove(&tp.partition);
+    let producers = admin.describe_producers_in(&tp.topic, &[tp.partition], None).await?.remove(&tp.partition);
     let producers =
         producers.ok_or_else(|| Invalid(format!("topic {} has no partition {}", tp.topic, tp.partition)))?;
+    let open = Vec::from_iter(producers.into_iter().filter(|producer| producer.transaction_start.is_some()));
     // Listed second, so that the list includes a transaction that has just begun.
-    let listed = admin.list_transactions().await?;
+    let (listed, incomplete) = super::list(admin, &open.iter().map(|producer| producer.producer_id).collect()).await?;
+    if let Some(error) = incomplete {
+        return Err(Invalid(format!("{tp}: an open transaction may be running or committed: {error}")));
+    }
     let mut hanging = Vec::new();
-    for producer in producers.into_iter().filter(|producer| producer.transaction_start.is_some()) {
+    for producer in open {
         let owner = listed.iter().find(|owner| owner.producer_id == producer.producer_id);
         if let Some(id) = owner.filter(|owner| owner.state == "Ongoing").map(|owner| &owner.transactional_id) {
             let next = match admin.describe_transaction(id).await?.partitions.contains(tp) {

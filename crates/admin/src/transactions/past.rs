@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{ActiveProducer, OffsetSpec};
+use ottla_client::state_topic::{CatchUp, Timeout};
 use ottla_client::{Admin, Consumer, ConsumerConfig, TopicPartition};
 use ottla_coordinator::CoordinatorShard as _;
 use ottla_coordinator::transaction::{TransactionShard, TransactionState};
@@ -89,21 +90,22 @@ async fn replayed(admin: &Admin, id: &str) -> Result<TransactionShard, AdminErro
     let view = described.first().ok_or_else(|| AdminError::NotFound(format!("topic {topic} does not exist")))?;
     let all: Vec<TopicPartition> = view.partitions.iter().map(|p| TopicPartition::new(topic, p.partition)).collect();
     let starts = offsets(admin, &all, OffsetSpec::Earliest).await?;
-    let ends = offsets(admin, &all, OffsetSpec::Latest).await?;
+    let catch_up =
+        CatchUp::start(admin, all.clone(), Timeout::Idle(admin.cluster().config().default_api_timeout)).await?;
     let mut consumer = Consumer::with_cluster(ConsumerConfig::default(), admin.cluster().clone());
     consumer.assign(all);
     for (tp, start) in starts {
         consumer.seek(&tp, start)?;
     }
-    let mut shard = TransactionShard::default();
-    while ends.iter().any(|(tp, end)| consumer.position(tp).is_none_or(|position| position < *end)) {
-        for record in consumer.poll(Duration::from_millis(200)).await? {
-            // A key is its version, then the id.
-            if record.key.as_deref().is_some_and(|key| key.ends_with(id.as_bytes())) {
-                let replayed = shard.replay(None, record.key.as_deref(), record.value.as_deref());
-                replayed.map_err(|error| AdminError::Response(error.to_string()))?;
+    let (mut shard, mut invalid) = (TransactionShard::default(), None);
+    let read = catch_up.read(&mut consumer, Duration::from_millis(200), |records| {
+        // A key is its version, then the id.
+        for record in records.iter().filter(|r| r.key.as_deref().is_some_and(|key| key.ends_with(id.as_bytes()))) {
+            if let Err(error) = shard.replay(None, record.key.as_deref(), record.value.as_deref()) {
+                invalid = Some(AdminError::Response(error.to_string()));
             }
         }
-    }
-    Ok(shard)
+    });
+    read.await.map_err(|error| error.into_client_error(topic))?;
+    invalid.map_or(Ok(shard), Err)
 }

@@ -13,8 +13,8 @@ const TOPICS_PER_REQUEST: usize = 200;
 const RETRIES: usize = 8;
 const BACKOFF: Duration = Duration::from_millis(250);
 
-/// The topics that have an open transaction, and those with a partition that could not be checked.
-type Topics = BTreeMap<String, Result<(), Error>>;
+/// For each topic, the partitions that have an open transaction, or why one of its partitions could not be checked.
+type Topics = BTreeMap<String, Result<Vec<i32>, Error>>;
 
 /// Scans the topics, and also returns their number. It waits briefly for a leader that is changing, but not for an
 /// offline partition. A topic that was deleted meanwhile does not count, unless the user named it.
@@ -81,8 +81,10 @@ async fn on_leader(admin: &Admin, leader: i32, topics: &[(String, Vec<i32>)], fo
                 if p.error_code != ErrorCode::None.code() {
                     let error = Error::broker(format!("{}-{}", topic.name, p.partition_index), p.error_code, None);
                     found.insert(topic.name.to_owned(), Err(error));
-                } else if p.active_producers.iter().any(|producer| producer.current_txn_start_offset >= 0) {
-                    found.entry(topic.name.to_owned()).or_insert(Ok(()));
+                } else if p.active_producers.iter().any(|producer| producer.current_txn_start_offset >= 0)
+                    && let Ok(partitions) = found.entry(topic.name.to_owned()).or_insert(Ok(Vec::new()))
+                {
+                    partitions.push(p.partition_index);
                 }
             }
         }

@@ -141,7 +141,9 @@ pub(super) const ACTIONS: &[Action] = &[
 
 async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let admin = scope.admin()?;
+    let complete = ottla_admin::coordinators::check_groups(&admin).await;
     if arguments.number(LIMIT.name()).is_none() {
+        complete?;
         return Ok(json!(report::groups(&admin, |_| true).await?));
     }
     let page = GroupPage {
@@ -153,7 +155,7 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
         lag: arguments.flag("lag"),
     };
     let (total, groups) = page.read(&admin).await?;
-    Ok(json!({ "total": total, "groups": groups }))
+    Ok(json!({ "total": total, "groups": groups, "warning": complete.err().map(|error| error.to_string()) }))
 }
 
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -207,7 +209,8 @@ async fn reset(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
         }
         plan.execute(&admin, &id).await?;
     }
-    Ok(json!({ "group": id, "moves": plan.moves, "plan": name, "executed": given.is_some() }))
+    let warning = plan.warning(position);
+    Ok(json!({ "group": id, "moves": plan.moves, "plan": name, "executed": given.is_some(), "warning": warning }))
 }
 
 async fn delete_offsets(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

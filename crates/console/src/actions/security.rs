@@ -240,13 +240,13 @@ async fn set_quotas(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fa
             value.trim().parse::<f64>().map_err(|_| Fault::invalid(format!("{name}: {value} is not a number")))?;
         quotas.insert(name, Some(number));
     }
-    scope.admin()?.alter_client_quotas(&entity, &quotas).await?;
+    ottla_admin::security::alter_quotas(&scope.admin()?, &entity, &quotas).await?;
     Ok(json!({ "entity": entity, "quotas": quotas }))
 }
 
 async fn remove_quotas(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (entity, names) = (entity(&arguments)?, arguments.texts("names"));
     let quotas = names.iter().map(|name| (name.clone(), None)).collect();
-    scope.admin()?.alter_client_quotas(&entity, &quotas).await?;
+    ottla_admin::security::alter_quotas(&scope.admin()?, &entity, &quotas).await?;
     Ok(json!({ "entity": entity, "removed": names }))
 }

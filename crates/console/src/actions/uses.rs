@@ -49,6 +49,9 @@ async fn uses(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let connectors = known("connectors", of_connectors(&scope, &name).await);
     let queries = known("queries", of_queries(&scope, &admin, &name).await);
     let schemas = known("schemas", of_schemas(&scope, &name).await);
+    if let Err(error) = ottla_admin::coordinators::check_groups(&admin).await {
+        unknown.push(format!("groups: {error}"));
+    }
     if looked < all {
         unknown.push(format!("groups: {looked} of {all} were checked"));
     }

@@ -143,7 +143,8 @@ async fn change(
     output: &OutputArgs,
 ) -> anyhow::Result<()> {
     let entity = entity.resolve()?;
-    connect.admin().await?.alter_client_quotas(&entity, &quotas).await?;
+    let admin = connect.admin().await?;
+    ottla_admin::security::alter_quotas(&admin, &entity, &quotas).await?;
     let changes = quotas.iter().map(|(key, value)| match value {
         Some(value) => format!("{key}={value}"),
         None => format!("no {key}"),

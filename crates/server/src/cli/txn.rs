@@ -106,7 +106,8 @@ struct Listed {
 }
 
 async fn list(args: ListArgs) -> anyhow::Result<()> {
-    let listed = args.connect.admin().await?.list_transactions().await?.into_iter().map(|t| Listed {
+    let admin = args.connect.admin().await?;
+    let listed = admin.list_transactions().await?.into_iter().map(|t| Listed {
         transactional_id: t.transactional_id,
         coordinator: t.coordinator,
         producer_id: t.producer_id,
@@ -124,7 +125,8 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
             ]);
         }
         vec![table]
-    })
+    })?;
+    Ok(ottla_admin::coordinators::check_transactions(&admin).await?)
 }
 
 async fn explain(args: ExplainArgs) -> anyhow::Result<()> {

@@ -140,6 +140,10 @@ async fn add(args: AddArgs) -> anyhow::Result<ExitCode> {
     let mechanisms: Vec<ScramMechanism> = mechanisms.into_iter().map(ScramMechanism::from).collect();
     let admin = args.connect.admin().await?;
     admin.set_password(&args.user, &password, &mechanisms, args.iterations).await?;
+    let kept = admin.scram_users().await.ok().and_then(|mut users| users.remove(&args.user)).unwrap_or_default();
+    for (mechanism, _) in kept.iter().filter(|(mechanism, _)| !mechanisms.contains(mechanism)) {
+        crate::output::note(&format!("warning: the previous password remains valid for {}", mechanism.name()));
+    }
     let sentence = format!("set the password for user {}", args.user);
     args.output.done(&Changed { name: args.user }, &sentence)?;
     Ok(ExitCode::SUCCESS)

@@ -1,9 +1,10 @@
 //! Quotas of users, client ids and addresses.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, ensure};
 use ottla_client::{Admin, Error, ErrorCode};
 use ottla_protocol::java;
-use ottla_protocol::messages::alter_client_quotas_request::{AlterClientQuotasRequest, EntityData, EntryData, OpData};
 use ottla_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
 
 use super::entities::{Entity, EntityType};
@@ -69,19 +70,12 @@ pub(super) async fn alter(
     added: &[(String, String)],
     deleted: &[String],
 ) -> anyhow::Result<()> {
-    let entity = entities.iter().map(|entity| EntityData {
-        entity_type: names(entity.kind).0,
-        entity_name: entity.name.as_deref().filter(|name| !name.is_empty()),
-        ..Default::default()
-    });
-    let mut ops = Vec::new();
+    let part = |entity: &Entity| (names(entity.kind).0.to_owned(), entity.name.clone().filter(|name| !name.is_empty()));
+    let mut changes: BTreeMap<_, _> = deleted.iter().map(|key| (key.clone(), None)).collect();
     for (key, value) in added {
-        let wrong = || format!("Cannot parse quota configuration value for {key}: {value}");
-        ops.push(OpData { key, value: value.parse().with_context(wrong)?, remove: false, ..Default::default() });
+        let value =
+            value.parse().with_context(|| format!("Cannot parse quota configuration value for {key}: {value}"))?;
+        ensure!(changes.insert(key.clone(), Some(value)).is_none(), "Duplicate quota key {key}");
     }
-    ops.extend(deleted.iter().map(|key| OpData { key, remove: true, ..Default::default() }));
-    let entries = vec![EntryData { entity: entity.collect(), ops, ..Default::default() }];
-    let request = AlterClientQuotasRequest { entries, ..Default::default() };
-    let response = admin.cluster().any_broker().await?.send(&request).await?;
-    response.decode()?.entries.iter().try_for_each(|entry| check(entry.error_code, entry.error_message))
+    Ok(ottla_admin::security::alter_quotas(admin, &entities.iter().map(part).collect(), &changes).await?)
 }

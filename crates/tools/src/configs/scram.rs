@@ -38,12 +38,11 @@ pub(super) async fn alter(
         !user.is_empty(),
         "The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials"
     );
-    let removed: Vec<ScramMechanism> = deleted.iter().filter_map(|name| mechanism(name)).collect();
-    if !removed.is_empty() {
-        admin.remove_credentials(user, &removed).await?;
-    }
+    let known = |name: &str| mechanism(name).with_context(|| format!("{name} is not a SCRAM mechanism"));
+    let mut removed = deleted.iter().map(|name| known(name)).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut set = Vec::new();
     for (name, value) in added {
-        let mechanism = mechanism(name).with_context(|| format!("{name} is not a SCRAM mechanism"))?;
+        let mechanism = known(name)?;
         // The message must not show the password.
         let (iterations, password) =
             credential(value).with_context(|| format!("Invalid credential property {name}"))?;
@@ -51,9 +50,10 @@ pub(super) async fn alter(
             iterations >= ITERATIONS,
             "Iterations {iterations} is less than the minimum {ITERATIONS} required for {name}"
         );
-        admin.set_password(user, &password, &[mechanism], iterations).await?;
+        removed.retain(|other| *other != mechanism);
+        set.push((mechanism, iterations, password));
     }
-    Ok(())
+    Ok(admin.alter_credentials(user, &set, &removed).await?)
 }
 
 /// Parses `iterations=8192,password=secret`; the password may have commas.

@@ -7,8 +7,7 @@ use ottla_admin::offsets::{commit, committed};
 use ottla_client::Admin;
 
 use super::Options;
-use crate::new_offsets::{Offsets, Scope, partitions};
-use crate::text::print;
+use crate::new_offsets::{Offsets, Scope, may_reset, partitions};
 
 /// The least widths of the columns.
 const WIDTHS: [usize; 3] = [15, 15, 10];
@@ -21,13 +20,10 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
     let mut reset = BTreeMap::new();
     for group in super::groups(options, admin).await? {
         let state = match admin.describe_group(&group).await {
-            Err(error) if error.is_absent_group() => "Dead".to_owned(),
-            described => described?.state,
+            Err(error) if error.is_absent_group() => None,
+            described => Some(described?.state),
         };
-        if !["Empty", "Dead"].contains(&state.as_str()) {
-            print(&format!(
-                "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}.\n"
-            ))?;
+        if !may_reset(&group, state.as_deref())? {
             reset.insert(group, Offsets::new());
             continue;
         }

@@ -10,7 +10,7 @@ use super::delete::{input_partitions, internal_topics_of};
 use super::{Options, STREAMS};
 use crate::exceptions::message;
 use crate::internal_topics;
-use crate::new_offsets::{Offsets, Scope, partitions};
+use crate::new_offsets::{Offsets, Scope, may_reset, partitions};
 use crate::text::print;
 
 /// The least widths of the columns.
@@ -21,13 +21,10 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
     let mut reset = BTreeMap::new();
     for group in STREAMS.ids(admin, options.all_groups, &options.group).await? {
         let state = match admin.describe_streams_group(&group).await {
-            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => "Dead".to_owned(),
-            described => described?.state,
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => None,
+            described => Some(described?.state),
         };
-        if !["Empty", "Dead"].contains(&state.as_str()) {
-            print(&format!(
-                "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}.\n"
-            ))?;
+        if !may_reset(&group, state.as_deref())? {
             reset.insert(group, Offsets::new());
             continue;
         }
@@ -35,7 +32,10 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
         let offsets = target.offsets(admin, scope).await?;
         if target.execute {
             commit(admin, &group, false, &offsets).await?;
-            delete_internal_topics(options, admin, &group).await?;
+            // With a mistyped group, the topics belong to another application, which may be running.
+            if state.is_some() {
+                delete_internal_topics(options, admin, &group).await?;
+            }
         }
         reset.insert(group, offsets);
     }

@@ -1,10 +1,8 @@
 //! `kafka-transactions find-hanging | abort`: open transactions that no coordinator ends any more.
 
-use std::collections::BTreeMap;
-
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use ottla_admin::transactions::{self, Transaction};
+use ottla_admin::transactions::{self, Partitions, Transaction};
 use ottla_client::admin::ActiveProducer;
 use ottla_client::{Admin, TopicPartition};
 use ottla_env::time::wall_clock_ms;
@@ -28,7 +26,7 @@ pub(super) struct Abort {
 /// Flags of `find-hanging`.
 #[derive(Debug, Args)]
 pub(super) struct Find {
-    /// Only partitions that this broker leads
+    /// Only the replicas on this broker
     #[arg(long)]
     broker_id: Option<i32>,
     /// Maximum transaction timeout in minutes; use the brokers' transaction.max.timeout.ms
@@ -44,7 +42,7 @@ pub(super) struct Find {
 
 pub(super) async fn abort(admin: &Admin, options: &Abort) -> anyhow::Result<()> {
     let tp = TopicPartition::new(options.topic.as_str(), options.partition);
-    let producers = admin.describe_producers(&options.topic).await?;
+    let producers = admin.describe_producers_in(&options.topic, &[options.partition], None).await?;
     let is_it = |producer: &&ActiveProducer| producer.transaction_start == Some(options.start_offset);
     let producer = producers.get(&options.partition).into_iter().flatten().find(is_it);
     let producer = producer.with_context(|| {
@@ -91,22 +89,23 @@ async fn old_transactions(admin: &Admin, options: &Find, now_ms: i64) -> anyhow:
     if let Some(topic) = &options.topic {
         ottla_admin::report::view(admin, topic).await?;
     }
-    let mut wanted: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    let mut wanted = Partitions::new();
     for topic in admin.list_topics().await? {
         for p in &topic.partitions {
             if options.topic.as_deref().is_none_or(|name| name == &*topic.name)
                 && options.partition.is_none_or(|partition| partition == p.partition)
-                && options.broker_id.is_none_or(|broker| broker == p.leader)
+                && options.broker_id.is_none_or(|broker| p.replicas.contains(&broker))
             {
                 wanted.entry(topic.name.to_string()).or_default().push(p.partition);
             }
         }
     }
-    let topics: Vec<String> = wanted.keys().cloned().collect();
-    let mut found = transactions::in_partitions(admin, &topics).await?;
-    found.retain(|Transaction { tp, producer, .. }| {
-        wanted.get(&*tp.topic).is_some_and(|partitions| partitions.contains(&tp.partition))
-            && now_ms - producer.last_timestamp_ms > options.max_transaction_timeout.saturating_mul(60_000)
-    });
-    Ok(transactions::with_owners(admin, found).await?)
+    if let (Some(topic), Some(partition)) = (&options.topic, options.partition) {
+        let place = options.broker_id.map_or_else(String::new, |broker| format!(" on broker {broker}"));
+        ensure!(!wanted.is_empty(), "Partition {topic}-{partition} does not exist{place}");
+    }
+    let mut found = transactions::in_partitions(admin, &wanted, options.broker_id).await?;
+    found.retain(|t| now_ms - t.producer.last_timestamp_ms > options.max_transaction_timeout.saturating_mul(60_000));
+    let incomplete = transactions::add_owners(admin, &mut found, options.broker_id).await?;
+    incomplete.map_or(Ok(found), |error| Err(error.into()))
 }

@@ -27,7 +27,8 @@ struct Listed {
 }
 
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<ExitCode> {
-    let groups = args.connect.admin().await?.list_groups().await?;
+    let admin = args.connect.admin().await?;
+    let groups = admin.list_groups().await?;
     let listed: Vec<Listed> = groups
         .into_iter()
         .map(|g| Listed { group: g.id, state: g.state, group_type: g.group_type, protocol_type: g.protocol_type })
@@ -40,5 +41,6 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<ExitCode> {
         }
         vec![table]
     })?;
+    ottla_admin::coordinators::check_groups(&admin).await?;
     Ok(ExitCode::SUCCESS)
 }

@@ -48,7 +48,7 @@ struct Target {
     /// Reset to the first record at or after this time: Unix time in milliseconds or a UTC date, such as 2026-01-31
     #[arg(long, value_name = "TIME", value_parser = units::timestamp)]
     to_timestamp: Option<i64>,
-    /// Shift forward by N records, or backward if N is negative
+    /// Shift forward by N records, or backward if N is negative; from the log start if nothing is committed
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
 }
@@ -71,6 +71,9 @@ pub(super) async fn run(args: ResetOffsetsArgs) -> anyhow::Result<ExitCode> {
     let plan = Plan::new(&admin, &args.group, &args.topics, args.target.position()).await?;
     if let Some(purpose) = group_purpose(&args.group) {
         output::note(&purpose);
+    }
+    if let Some(warning) = plan.warning(args.target.position()) {
+        output::note(&format!("warning: {warning}"));
     }
     if args.execute {
         let partitions = units::count(plan.moves.len(), "partition");

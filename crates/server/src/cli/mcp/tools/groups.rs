@@ -39,6 +39,8 @@ async fn list(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Ans
         0 => answer,
         _ => answer.note(format!("The lag of {unknown} is unavailable; try describe_group.")),
     };
+    let incomplete = ottla_admin::coordinators::check_groups(&context.admin).await.err();
+    let answer = incomplete.iter().map(ToString::to_string).fold(answer, Answer::note);
     Ok(answer.list("groups", &groups, &arguments))
 }
 

@@ -66,6 +66,7 @@ async fn reset(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<An
             Answer::new("The offsets were changed.")
         }
     };
+    let answer = plan.warning(position).into_iter().fold(answer, Answer::note);
     let is_done = arguments.text("plan").is_some();
     Ok(answer.with("executed", is_done).list("moves", &plan.moves, &arguments))
 }

@@ -1,0 +1,61 @@
+//! Tells when the lists of groups and transactions are incomplete. Each broker lists what it coordinates and the user
+//! may describe, and omits the rest without an error.
+
+use std::collections::BTreeSet;
+
+use ottla_client::admin::acl::{AclFilter, PatternType, ResourceType};
+use ottla_client::{Admin, Error, ErrorCode};
+use ottla_env::random;
+use ottla_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
+
+use crate::units::count;
+
+/// Fails if a group coordinator is offline.
+pub async fn check_groups(admin: &Admin) -> Result<(), Error> {
+    check_online(admin, "__consumer_offsets", "groups").await
+}
+
+/// Fails if a transaction coordinator is offline.
+pub async fn check_transactions(admin: &Admin) -> Result<(), Error> {
+    check_online(admin, "__transaction_state", "transactions").await
+}
+
+async fn check_online(admin: &Admin, topic: &str, listed: &str) -> Result<(), Error> {
+    let described = admin.describe_topics(&[topic.to_owned()]).await?;
+    match described.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count() {
+        0 => Ok(()),
+        offline => {
+            let cause = format!("{topic} has {} without a leader", count(offline, "partition"));
+            Err(incomplete(listed, ErrorCode::CoordinatorNotAvailable, &cause))
+        }
+    }
+}
+
+/// Fails unless the user may describe every transactional ID. It tries an ID for each pattern that has an ACL, and one
+/// that only a wildcard matches.
+pub(crate) async fn check_transactions_visible(admin: &Admin) -> Result<(), Error> {
+    let filter = AclFilter { resource_type: ResourceType::TransactionalId.code(), ..AclFilter::ALL };
+    let acls = match admin.describe_acls(&filter).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(()),
+        acls => acls?,
+    };
+    let unused = format!("{:016x}", random::next_u64());
+    let mut ids = BTreeSet::from([unused.clone()]);
+    for acl in acls {
+        let is_prefix = acl.pattern_type == PatternType::Prefixed.code();
+        ids.insert(if is_prefix { acl.resource_name + &unused } else { acl.resource_name });
+    }
+    let transactional_ids = ids.iter().map(String::as_str).collect();
+    let request = DescribeTransactionsRequest { transactional_ids, ..Default::default() };
+    // A broker checks the permission before it checks whether it is the coordinator.
+    let response = admin.cluster().any_broker().await?.send(&request).await?;
+    let denied = ErrorCode::TransactionalIdAuthorizationFailed;
+    match response.decode()?.transaction_states.iter().any(|state| state.error_code == denied.code()) {
+        true => Err(incomplete("transactions", denied, "this user lacks Describe on some transactional IDs")),
+        false => Ok(()),
+    }
+}
+
+fn incomplete(listed: &str, code: ErrorCode, cause: &str) -> Error {
+    Error::broker(format!("the list of {listed} is incomplete"), code.code(), Some(cause))
+}
