@@ -162,7 +162,14 @@ fn read_extent(folder: &Path, needed: i64) -> Result<Extent, ControllerError> {
     if !fs::exists(folder) {
         return Ok(Extent::default());
     }
-    extent(folder, needed).map_err(|source| ControllerError::Io { path: folder.to_owned(), source })
+    let found = evict_segments(folder).and_then(|()| extent(folder, needed));
+    found.map_err(|source| ControllerError::Io { path: folder.to_owned(), source })
+}
+
+/// Makes the check read from the device, as recovery does. After a failed sync, the page cache has more records.
+fn evict_segments(folder: &Path) -> std::io::Result<()> {
+    let mut segments = fs::read_dir(folder)?.into_iter().filter(|entry| entry.name.ends_with(".log"));
+    segments.try_for_each(|segment| fs::File::open(folder.join(segment.name))?.evict())
 }
 
 fn judge(expected: &Expected, found: &Extent) -> Result<CheckedLog, Loss> {

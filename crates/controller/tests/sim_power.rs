@@ -10,11 +10,12 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::time::Duration;
 
 use crate::support::{Node, format_dir, standalone};
 use ottla_controller::raft::VoterSet;
-use ottla_env::random;
-use ottla_env::sim::{Sim, host, seeds};
+use ottla_env::sim::{DiskOperation, Sim, host, seeds};
+use ottla_env::{random, time};
 
 const SOURCES: &str = "crates/controller/src/";
 /// The vote of a lone voter is its own, and the log tells its epoch.
@@ -51,6 +52,39 @@ async fn scenario() {
 fn what_was_answered_outlives_the_power() {
     for seed in seeds(100) {
         Sim::new(seed).run(scenario());
+    }
+}
+
+/// After a failed sync, the page cache has records that the device lacks, until the next reboot.
+#[test]
+fn a_controller_restarts_after_a_failed_sync_and_keeps_later_changes() {
+    let start = || Node::start(Path::new("/srv/data"), VoterSet::default()).expect("starts");
+    for seed in seeds(10) {
+        Sim::new(seed).run(async {
+            let machine = host("node");
+            let first = machine.spawn("fails to sync", async move {
+                format_dir(Path::new("/srv"), standalone());
+                let node = start();
+                node.register_broker(-1).await;
+                host("node").fail_disk_at(DiskOperation::Sync, 1);
+                node.create_topic("unacknowledged", 1, &[]).await
+            });
+            assert_ne!(time::timeout(Duration::from_secs(5), first).await, Ok(Ok(0)));
+            machine.kill();
+            let second = machine.spawn("creates a topic", async move {
+                let node = start();
+                node.register_broker(-1).await;
+                node.create_topic("kept", 1, &[]).await
+            });
+            assert_eq!(second.await, Ok(0));
+            machine.power_cut();
+            let third = machine.spawn("finds the topic", async move {
+                let node = start();
+                node.register_broker(-1).await;
+                node.loader.current().topics.by_name("kept").is_some()
+            });
+            assert_eq!(third.await, Ok(true));
+        });
     }
 }
 
