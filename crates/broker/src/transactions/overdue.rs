@@ -71,14 +71,16 @@ pub(super) async fn settle(
     coordinator_epoch: i32,
 ) -> Result<(), Obstacle> {
     let Some(last) = decisions.last() else { return Ok(()) };
-    let Some(leader) = channels.context.image().topics.partition(topic, *index).map(|registration| registration.leader)
-    else {
-        return Ok(());
-    };
+    let leadership = channels.context.image().topics.partition(topic, *index).map(|p| (p.leader, p.leader_epoch));
+    let Some((leader, leader_epoch)) = leadership else { return Ok(()) };
     if leader == NO_LEADER {
         return Err(Obstacle::NoAnswer("the partition has no leader".to_owned()));
     }
-    let Some(open) = open_transaction(channels, leader, topic, *index, last.producer.id).await? else { return Ok(()) };
+    // A follower answers DescribeProducers too, from a log that may differ. Only the leader answers ListOffsets.
+    log_start_offset(channels, leader, leader_epoch, topic, *index).await?;
+    let open = open_transaction(channels, leader, topic, *index, last.producer.id).await?;
+    log_start_offset(channels, leader, leader_epoch, topic, *index).await?;
+    let Some(open) = open else { return Ok(()) };
     let commit = match outcome(channels, leader, topic, *index, open, decisions).await? {
         Outcome::Commit => true,
         Outcome::Abort => false,
@@ -157,7 +159,7 @@ async fn outcome(
         let before = offset;
         if partition.error_code == ErrorCode::OffsetOutOfRange.code() {
             // Retention has deleted the first records of the transaction.
-            offset = log_start_offset(channels, leader, topic, index).await?.max(offset);
+            offset = log_start_offset(channels, leader, -1, topic, index).await?.max(offset);
             if offset > before {
                 continue;
             }
@@ -184,10 +186,16 @@ async fn outcome(
     }
 }
 
-async fn log_start_offset(channels: &MarkerChannels, leader: i32, topic: &str, index: i32) -> Result<i64, Obstacle> {
+async fn log_start_offset(
+    channels: &MarkerChannels,
+    leader: i32,
+    current_leader_epoch: i32,
+    topic: &str,
+    index: i32,
+) -> Result<i64, Obstacle> {
     let partition = ListOffsetsPartition {
         partition_index: index,
-        current_leader_epoch: -1,
+        current_leader_epoch,
         timestamp: EARLIEST,
         ..ListOffsetsPartition::default()
     };
