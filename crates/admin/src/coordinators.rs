@@ -10,6 +10,8 @@ use ottla_protocol::messages::describe_transactions_request::DescribeTransaction
 
 use crate::units::count;
 
+const TRANSACTIONS: &str = "__transaction_state";
+
 /// Fails if a group coordinator is offline.
 pub async fn check_groups(admin: &Admin) -> Result<(), Error> {
     check_online(admin, "__consumer_offsets", "groups").await
@@ -17,7 +19,7 @@ pub async fn check_groups(admin: &Admin) -> Result<(), Error> {
 
 /// Fails if a transaction coordinator is offline.
 pub async fn check_transactions(admin: &Admin) -> Result<(), Error> {
-    check_online(admin, "__transaction_state", "transactions").await
+    check_online(admin, TRANSACTIONS, "transactions").await
 }
 
 async fn check_online(admin: &Admin, topic: &str, listed: &str) -> Result<(), Error> {
@@ -31,12 +33,21 @@ async fn check_online(admin: &Admin, topic: &str, listed: &str) -> Result<(), Er
     }
 }
 
-/// Fails unless the user may describe every transactional ID. It tries an ID for each pattern that has an ACL, and one
-/// that only a wildcard matches.
+/// Fails unless the user may describe the coordinators and every transactional ID. It tries an ID for each pattern that
+/// has an ACL, and one that only a wildcard matches.
 pub(crate) async fn check_transactions_visible(admin: &Admin) -> Result<(), Error> {
+    let described = admin.describe_topics(&[TRANSACTIONS.to_owned()]).await?;
+    if described.iter().any(|topic| topic.error == ErrorCode::TopicAuthorizationFailed) {
+        let cause = format!("this user lacks Describe on {TRANSACTIONS}, which shows whether a coordinator is offline");
+        return Err(incomplete("transactions", ErrorCode::TopicAuthorizationFailed, &cause));
+    }
     let filter = AclFilter { resource_type: ResourceType::TransactionalId.code(), ..AclFilter::ALL };
     let acls = match admin.describe_acls(&filter).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(()),
+        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+            let cause = "this user lacks Describe on the cluster, whose ACLs show whether transactional IDs are hidden";
+            return Err(incomplete("transactions", ErrorCode::ClusterAuthorizationFailed, cause));
+        }
         acls => acls?,
     };
     let unused = format!("{:016x}", random::next_u64());
@@ -57,5 +68,5 @@ pub(crate) async fn check_transactions_visible(admin: &Admin) -> Result<(), Erro
 }
 
 fn incomplete(listed: &str, code: ErrorCode, cause: &str) -> Error {
-    Error::broker(format!("the list of {listed} is incomplete"), code.code(), Some(cause))
+    Error::broker(format!("the list of {listed} may be incomplete"), code.code(), Some(cause))
 }

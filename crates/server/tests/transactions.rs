@@ -221,8 +221,13 @@ fn a_transaction_whose_id_the_user_may_not_describe_is_not_aborted() {
             let acl = "--allow-principal User:other --operation Write --transactional-id x --resource-pattern-type";
             assert_eq!(run(&format!("kafka-acls --add {acl} {pattern}")).code, Some(0));
             expect_search(&node, &[], &["t"]).await;
-            let ran = run("txn abort t 0 --yes");
-            assert!(ran.code == Some(1) && ran.stderr.contains("lacks Describe"), "{}", ran.stderr);
+            let is_refused = |lacking: &str| {
+                let ran = run("txn abort t 0 --yes");
+                ran.code == Some(1) && ran.stderr.contains(&format!("lacks Describe on {lacking}"))
+            };
+            assert!(is_refused("some transactional IDs"));
+            assert_eq!(run("acl add other describe __transaction_state").code, Some(0));
+            eventually("the coordinators are hidden", async || is_refused("__transaction_state")).await;
             assert_eq!(node.admin().await.describe_producers("t").await.unwrap()[&0][0].transaction_start, Some(0));
         });
     }
@@ -265,19 +270,12 @@ fn a_transaction_does_not_count_as_hanging_while_its_coordinator_is_offline() {
     with_node(&[("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "3000")], |node| async move {
         let admin = node.admin().await;
         let (_data, second) = second_broker(&node).await;
-        for (name, replicas) in [
-            ("__transaction_state", vec![vec![2]]),
-            ("__consumer_offsets", vec![vec![2]]),
-            ("t", vec![vec![1, 2], vec![2]]),
-        ] {
+        for (name, replicas) in
+            [("__transaction_state", vec![vec![2]]), ("__consumer_offsets", vec![vec![2]]), ("t", vec![vec![1, 2]])]
+        {
             let topic =
                 NewTopic { name: name.to_owned(), assignments: (0..).zip(replicas).collect(), ..NewTopic::default() };
-            admin
-                .create_topics(&[topic], false)
-                .await
-                .unwrap()
-                .into_values()
-                .for_each(|created| drop(created.unwrap()));
+            admin.create_topics(&[topic], false).await.unwrap().remove(name).unwrap().unwrap();
         }
         let producer = node.producer(&[("transactional.id", "x"), ("transaction.timeout.ms", "600000")]).await;
         producer.init_transactions().await.unwrap();
@@ -304,15 +302,15 @@ fn a_transaction_does_not_count_as_hanging_while_its_coordinator_is_offline() {
         for command in ["txn abort t 0 --yes", "txn finish t 0 --yes", "txn list"] {
             let ran = run(command);
             assert!(
-                ran.code == Some(1) && ran.stderr.contains("the list of transactions is incomplete"),
+                ran.code == Some(1) && ran.stderr.contains("the list of transactions may be incomplete"),
                 "{}",
                 ran.stderr
             );
         }
         let groups = run("group list");
-        assert!(groups.code == Some(1) && groups.stderr.contains("groups is incomplete"), "{}", groups.stderr);
+        assert!(groups.code == Some(1) && groups.stderr.contains("groups may be incomplete"), "{}", groups.stderr);
         let found = find("--partition 0");
-        assert_eq!((found.code, &*found.stdout), (Some(1), ""), "{}", found.stderr);
+        assert!(found.stdout.lines().count() == 2 && found.stderr.contains("may be running"), "{}", found.stderr);
     });
 }
 

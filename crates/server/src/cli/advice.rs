@@ -112,7 +112,7 @@ fn for_code(code: ErrorCode, message: &str) -> Option<&'static str> {
             "the partition has no leader: its brokers are down, or it is still being created"
         }
         ErrorCode::CoordinatorNotAvailable => {
-            "the group coordinator is not ready; with one broker set offsets.topic.replication.factor=1"
+            "a coordinator is offline or not ready; see `ottla doctor`. With one broker, set offsets.topic.replication.factor=1"
         }
         ErrorCode::NotEnoughReplicas | ErrorCode::NotEnoughReplicasAfterAppend => {
             "fewer replicas are in sync than min.insync.replicas requires; see `ottla topic describe`"

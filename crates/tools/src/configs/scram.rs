@@ -40,6 +40,7 @@ pub(super) async fn alter(
     );
     let known = |name: &str| mechanism(name).with_context(|| format!("{name} is not a SCRAM mechanism"));
     let mut removed = deleted.iter().map(|name| known(name)).collect::<anyhow::Result<Vec<_>>>()?;
+    removed = MECHANISMS.into_iter().filter(|mechanism| removed.contains(mechanism)).collect();
     let mut set = Vec::new();
     for (name, value) in added {
         let mechanism = known(name)?;

@@ -106,6 +106,8 @@ async fn old_transactions(admin: &Admin, options: &Find, now_ms: i64) -> anyhow:
     }
     let mut found = transactions::in_partitions(admin, &wanted, options.broker_id).await?;
     found.retain(|t| now_ms - t.producer.last_timestamp_ms > options.max_transaction_timeout.saturating_mul(60_000));
-    let incomplete = transactions::add_owners(admin, &mut found, options.broker_id).await?;
-    incomplete.map_or(Ok(found), |error| Err(error.into()))
+    if let Some(error) = transactions::add_owners(admin, &mut found, options.broker_id).await? {
+        eprintln!("WARN: Some of these transactions may be running or committed, because {error}");
+    }
+    Ok(found)
 }
