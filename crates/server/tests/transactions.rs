@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ottla_admin::transactions::{find, find_in, may_be_running};
 use ottla_client::admin::NewTopic;
+use ottla_client::cluster::Topics;
 use ottla_client::{ConsumerGroupMetadata, OffsetAndMetadata, Producer, ProducerRecord, TopicPartition};
 use ottla_protocol::ErrorCode;
 use ottla_testkit::process::free_port_and_next;
@@ -295,8 +296,8 @@ fn a_transaction_does_not_count_as_hanging_while_its_coordinator_is_offline() {
         assert_eq!(find("--partition 99").code, Some(1));
 
         drop(second);
-        eventually("the coordinator has no leader", async || {
-            admin.describe_topics(&["__transaction_state".to_owned()]).await.unwrap()[0].partitions[0].leader < 0
+        eventually("the metadata omits the coordinator's broker", async || {
+            !admin.cluster().refresh(Topics::Used, false).await.unwrap().brokers.contains_key(&2)
         })
         .await;
         for command in ["txn abort t 0 --yes", "txn finish t 0 --yes", "txn list"] {
