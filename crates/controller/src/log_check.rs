@@ -147,7 +147,7 @@ impl Remedy {
 
 /// Checks every batch after the snapshot.
 pub(crate) fn check(expected: &Expected) -> Result<CheckedLog, ControllerError> {
-    let found = read_extent(&expected.folder, expected.loaded)?;
+    let found = read_extent(expected)?;
     let checked = judge(expected, &found)?;
     if let Some(fault) = &found.fault {
         tracing::warn!(
@@ -158,15 +158,19 @@ pub(crate) fn check(expected: &Expected) -> Result<CheckedLog, ControllerError> 
     Ok(checked)
 }
 
-fn read_extent(folder: &Path, needed: i64) -> Result<Extent, ControllerError> {
+fn read_extent(expected: &Expected) -> Result<Extent, ControllerError> {
+    let (folder, needed) = (&expected.folder, expected.loaded);
     if !fs::exists(folder) {
         return Ok(Extent::default());
     }
-    let found = evict_segments(folder).and_then(|()| extent(folder, needed));
+    let found = extent(folder, needed).and_then(|cached| {
+        let is_synced = cached.fault.is_none() && expected.recovery_point == Some(cached.end_offset);
+        if is_synced { Ok(cached) } else { evict_segments(folder).and_then(|()| extent(folder, needed)) }
+    });
     found.map_err(|source| ControllerError::Io { path: folder.to_owned(), source })
 }
 
-/// Makes the check read from the device, as recovery does. After a failed sync, the page cache has more records.
+/// Makes the check and recovery read from the device. After a failed sync, the page cache has more records.
 fn evict_segments(folder: &Path) -> std::io::Result<()> {
     let mut segments = fs::read_dir(folder)?.into_iter().filter(|entry| entry.name.ends_with(".log"));
     segments.try_for_each(|segment| fs::File::open(folder.join(segment.name))?.evict())

@@ -67,6 +67,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) clean_shutdown: bool,
     /// See [`crate::OpenOptions::is_written`].
     pub(crate) is_written: bool,
+    /// Whether the page cache may have batches that a failed sync did not write.
+    pub(crate) may_have_stale_cache: bool,
     pub(crate) now_ms: i64,
 }
 

@@ -204,6 +204,7 @@ impl Log {
         let dir = &folder.dir;
         dir.check_online()?;
         let cleaned_to = dir.cleaned.get(topic, partition).unwrap_or(0);
+        let may_lack_records = !options.clean_shutdown && !options.is_written;
         let plan = Plan {
             folder: &folder,
             config: &config,
@@ -213,6 +214,8 @@ impl Log {
             log_start_offset: options.log_start_offset,
             clean_shutdown: options.clean_shutdown,
             is_written: options.is_written,
+            // The controller evicts the metadata log itself, because it checks the log before it opens it.
+            may_have_stale_cache: may_lack_records && topic_id != Uuid::METADATA_TOPIC,
             now_ms: time::wall_clock_ms(),
         };
         let loaded = there.map_or_else(|| loader::load(&plan), |entry| entry.load(&plan))?;
@@ -230,7 +233,6 @@ impl Log {
                 "log end offset is below the high watermark: records visible to consumers were lost"
             );
         }
-        let may_lack_records = !options.clean_shutdown && !options.is_written;
         let hole = loaded.end_before_hole().filter(|_| may_lack_records).map(|end| (end, loaded.log_end_offset));
         let high_watermark = options.high_watermark.clamp(loaded.log_start_offset, loaded.log_end_offset);
         // Remote storage has committed records only, so all below the first local segment are.

@@ -46,7 +46,7 @@ pub(crate) fn recover(
         if segment.next_offset() < scope.from && n + 1 < all.len() {
             continue;
         }
-        if !plan.clean_shutdown && !plan.is_written {
+        if plan.may_have_stale_cache {
             // The last process may have exited after a failed sync. Its batches would still be valid in the page cache,
             // and no later sync would write them.
             segment.file()?.evict()?;
