@@ -1,8 +1,9 @@
 //! An admin client whose cluster changes.
 
-use ottla_client::admin::NewTopic;
+use ottla_client::admin::ScramMechanism::{Sha256, Sha512};
+use ottla_client::admin::{NewTopic, Secret};
 use ottla_client::cluster::{Lane, Topics};
-use ottla_client::{Admin, Cluster};
+use ottla_client::{Admin, Cluster, ErrorCode};
 
 use crate::consumer::{config, run};
 
@@ -38,4 +39,27 @@ fn a_client_returns_to_the_bootstrap_servers_when_a_broker_demands_it() {
         mock.with(|s| s.rebootstrap = [2].into());
         cluster.refresh(Topics::Used, false).await.expect("the bootstrap server answers");
     });
+}
+
+#[test]
+fn credentials_change_one_by_one_in_apache_kafka_and_an_error_says_how_many_did() {
+    for (results, expected) in [
+        (vec![ErrorCode::None; 2], None),
+        (vec![ErrorCode::None, ErrorCode::ResourceNotFound], Some("RESOURCE_NOT_FOUND")),
+        (vec![ErrorCode::None], Some("0 results for credentials, not 1")),
+    ] {
+        run(1, |mock| async move {
+            mock.with(|s| s.credential_results = results);
+            let admin = Admin::connect(&config(&mock, &[]).client).await.expect("it connects");
+            let set = [(Sha512, 4096, Secret::from("a")), (Sha512, 4096, Secret::from("b"))];
+            let outcome = admin.alter_credentials("u", &set, &[Sha256, Sha512, Sha256]).await;
+            let sent = mock.with(|s| s.credential_changes.clone());
+            assert_eq!(sent, [vec!["set 2", "remove 1"], vec!["set 2"], vec!["remove 1"]]);
+            let error = outcome.err().map(|error| error.to_string());
+            assert_eq!(error.is_some(), expected.is_some(), "{error:?}");
+            if let Some((error, cause)) = error.zip(expected) {
+                assert!(error.contains("after 1 of 2 credentials were changed") && error.contains(cause), "{error}");
+            }
+        });
+    }
 }

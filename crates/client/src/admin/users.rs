@@ -65,7 +65,8 @@ impl Admin {
         self.alter_credentials(user, &[], mechanisms).await
     }
 
-    /// Sets credentials, each with its iterations and password, and removes others.
+    /// Sets credentials, each with its iterations and password, and removes others. If a mechanism is named more than
+    /// once, its last password applies, and it is not removed.
     ///
     /// Ottla applies all changes or none. Apache Kafka accepts only one change for a user in a request, so it gets
     /// them one by one, the removals last.
@@ -76,52 +77,66 @@ impl Admin {
         set: &[(ScramMechanism, i32, Secret)],
         remove: &[ScramMechanism],
     ) -> Result<(), Error> {
-        let what = format!("user {user}");
-        match self.send_credentials(&what, user, set, remove).await {
+        let changes = changes(set, remove);
+        let mut what = format!("user {user}");
+        match self.send_credentials(&what, user, &changes).await {
             Err(error) if error.code() == Some(ErrorCode::DuplicateResource) => {}
             outcome => return outcome,
         }
-        let (mut what, total) = (what, set.len() + remove.len());
-        let changes = set.chunks(1).map(|one| (one, &[][..])).chain(remove.chunks(1).map(|one| (&[][..], one)));
-        for (done, (set, remove)) in (1..).zip(changes) {
-            self.send_credentials(&what, user, set, remove).await.map_err(|error| match error.code() {
+        for (done, one) in (1..).zip(changes.chunks(1)) {
+            self.send_credentials(&what, user, one).await.map_err(|error| match error.code() {
                 None if done > 1 => Error::IllegalState(format!("{what}: {error}")),
                 _ => error,
             })?;
-            what = format!("user {user}, after {done} of {total} credentials were changed");
+            what = format!("user {user}, after {done} of {} credentials were changed", changes.len());
         }
         Ok(())
     }
 
-    async fn send_credentials(
-        &self,
-        what: &str,
-        name: &str,
-        set: &[(ScramMechanism, i32, Secret)],
-        remove: &[ScramMechanism],
-    ) -> Result<(), Error> {
-        let salted = set.iter().map(|(mechanism, iterations, password)| {
-            let rounds = u32::try_from(*iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
-            let mut salt = [0; SALT_BYTES];
-            random::fill(&mut salt);
-            (mechanism.code(), *iterations, salt, mechanism.salt(password, &salt, rounds))
-        });
-        let salted: Vec<_> = salted.collect();
-        let upsertions = salted.iter().map(|(mechanism, iterations, salt, salted_password)| ScramCredentialUpsertion {
-            name,
-            mechanism: *mechanism,
-            iterations: *iterations,
-            salt,
-            salted_password,
-            ..Default::default()
-        });
-        let deletions =
-            remove.iter().map(|m| ScramCredentialDeletion { name, mechanism: m.code(), ..Default::default() });
-        let (upsertions, deletions) = (upsertions.collect(), deletions.collect());
-        let request = AlterUserScramCredentialsRequest { upsertions, deletions, ..Default::default() };
+    async fn send_credentials(&self, what: &str, name: &str, changes: &[Change]) -> Result<(), Error> {
+        let mut request = AlterUserScramCredentialsRequest::default();
+        for change in changes {
+            match change {
+                Change::Set { mechanism, iterations, salt, salted_password } => {
+                    request.upsertions.push(ScramCredentialUpsertion {
+                        name,
+                        mechanism: mechanism.code(),
+                        iterations: *iterations,
+                        salt,
+                        salted_password,
+                        ..Default::default()
+                    });
+                }
+                Change::Remove(mechanism) => {
+                    let mechanism = mechanism.code();
+                    request.deletions.push(ScramCredentialDeletion { name, mechanism, ..Default::default() });
+                }
+            }
+        }
         let response = self.controller().await?.send(&request).await?;
         let results = response.decode()?.results;
-        check_results(results.len(), (set.len() + remove.len()).min(1), "credentials")?;
+        check_results(results.len(), changes.len().min(1), "credentials")?;
         results.iter().try_for_each(|result| check(result.error_code, || what.to_owned(), result.error_message))
     }
+}
+
+/// A change of one credential. It has no `Debug`, because a salted password is enough to log in.
+enum Change {
+    Set { mechanism: ScramMechanism, iterations: i32, salt: [u8; SALT_BYTES], salted_password: Vec<u8> },
+    Remove(ScramMechanism),
+}
+
+/// At most one change for each mechanism, the removals last.
+fn changes(set: &[(ScramMechanism, i32, Secret)], remove: &[ScramMechanism]) -> Vec<Change> {
+    let set: BTreeMap<i8, _> = set.iter().map(|credential| (credential.0.code(), credential)).collect();
+    let mut remove: BTreeMap<i8, _> = remove.iter().map(|mechanism| (mechanism.code(), *mechanism)).collect();
+    remove.retain(|code, _| !set.contains_key(code));
+    let set = set.into_values().map(|(mechanism, iterations, password)| {
+        let rounds = u32::try_from(*iterations).ok().and_then(NonZeroU32::new).unwrap_or(NonZeroU32::MIN);
+        let mut salt = [0; SALT_BYTES];
+        random::fill(&mut salt);
+        let salted_password = mechanism.salt(password, &salt, rounds);
+        Change::Set { mechanism: *mechanism, iterations: *iterations, salt, salted_password }
+    });
+    set.chain(remove.into_values().map(Change::Remove)).collect()
 }

@@ -89,6 +89,10 @@ pub struct State {
     pub commit_errors: Vec<ErrorCode>,
     /// Errors of the next requests to leave a group.
     pub leave_errors: Vec<ErrorCode>,
+    /// Results of the next single changes of SCRAM credentials. Further responses have no result.
+    pub credential_results: Vec<ErrorCode>,
+    /// The changes of each such request, such as `set 1` and `remove 2`, with the code of the mechanism.
+    pub credential_changes: Vec<Vec<String>>,
 }
 
 impl State {
@@ -179,6 +183,8 @@ impl Mock {
             streams: StreamsCoordinator::default(),
             commit_errors: Vec::new(),
             leave_errors: Vec::new(),
+            credential_results: Vec::new(),
+            credential_changes: Vec::new(),
         };
         let mock = Arc::new(Self { state: Arc::new(Mutex::new(state)), changes: watch::Sender::new(0) });
         for (id, listener) in (1..).zip(listeners) {
@@ -250,6 +256,7 @@ impl Mock {
                 | ApiKey::EndTxn
                 | ApiKey::TxnOffsetCommit => self.transaction(&peer, &head, api, body).await,
                 ApiKey::ListGroups | ApiKey::CreateTopics => self.admin(broker, &peer, &head, api).await,
+                ApiKey::AlterUserScramCredentials => self.alter_credentials(&peer, &head, body).await,
                 _ => self.quick(&peer, &head, api, body).await,
             }
         }

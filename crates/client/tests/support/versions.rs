@@ -7,7 +7,7 @@ use ottla_protocol::messages as m;
 use super::Peer;
 
 /// The APIs with their last version.
-const VERSIONS: [(ApiKey, i16); 23] = [
+const VERSIONS: [(ApiKey, i16); 24] = [
     (ApiKey::Produce, 12),
     (ApiKey::Fetch, 12),
     (ApiKey::ListOffsets, 6),
@@ -29,6 +29,7 @@ const VERSIONS: [(ApiKey, i16); 23] = [
     (ApiKey::EndTxn, 5),
     (ApiKey::TxnOffsetCommit, 5),
     (ApiKey::CreatePartitions, 3),
+    (ApiKey::AlterUserScramCredentials, 0),
     (ApiKey::ConsumerGroupHeartbeat, 1),
     (ApiKey::StreamsGroupHeartbeat, 1),
 ];

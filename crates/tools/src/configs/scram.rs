@@ -39,8 +39,7 @@ pub(super) async fn alter(
         "The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials"
     );
     let known = |name: &str| mechanism(name).with_context(|| format!("{name} is not a SCRAM mechanism"));
-    let mut removed = deleted.iter().map(|name| known(name)).collect::<anyhow::Result<Vec<_>>>()?;
-    removed = MECHANISMS.into_iter().filter(|mechanism| removed.contains(mechanism)).collect();
+    let removed = deleted.iter().map(|name| known(name)).collect::<anyhow::Result<Vec<_>>>()?;
     let mut set = Vec::new();
     for (name, value) in added {
         let mechanism = known(name)?;
@@ -51,7 +50,6 @@ pub(super) async fn alter(
             iterations >= ITERATIONS,
             "Iterations {iterations} is less than the minimum {ITERATIONS} required for {name}"
         );
-        removed.retain(|other| *other != mechanism);
         set.push((mechanism, iterations, password));
     }
     Ok(admin.alter_credentials(user, &set, &removed).await?)
