@@ -3,6 +3,7 @@
 mod hanging;
 mod past;
 mod scan;
+mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +14,6 @@ use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
 
-use crate::coordinators::{check_transactions, check_transactions_visible};
 use crate::units::duration;
 pub use hanging::{Hanging, hanging};
 use past::{Past, past};
@@ -122,12 +122,12 @@ pub async fn find_in(admin: &Admin, listed: Vec<Arc<TopicView>>, are_named: bool
 /// The transactional IDs of all coordinators. If one of `producers` is not among them, also returns why the list may be
 /// incomplete, because that producer would appear to be hanging.
 async fn list(admin: &Admin, producers: &BTreeSet<i64>) -> Result<(Vec<ListedTransaction>, Option<Error>), Error> {
-    let (before, listed) = (check_transactions(admin).await, admin.list_transactions().await?);
-    if producers.iter().all(|id| listed.iter().any(|owner| owner.producer_id == *id)) {
-        return Ok((listed, None));
+    let listing = admin.transaction_listing().await?;
+    if producers.iter().all(|id| listing.items.iter().any(|owner| owner.producer_id == *id)) {
+        return Ok((listing.items, None));
     }
-    let complete = before.and(check_transactions(admin).await).and(check_transactions_visible(admin).await);
-    Ok((listed, complete.err()))
+    let incomplete = listing.check().and(visibility::check(admin).await).err();
+    Ok((listing.items, incomplete))
 }
 
 /// The open transactions without their owners, according to the partition leaders or to the replicas on `broker`.

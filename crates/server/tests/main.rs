@@ -74,6 +74,7 @@ mod mirror_topics;
 mod moved_items;
 mod moves;
 mod multiplied;
+mod offline_coordinator;
 mod operator;
 mod overdue_markers;
 mod permissions;

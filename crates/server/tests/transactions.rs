@@ -271,9 +271,7 @@ fn a_transaction_does_not_count_as_hanging_while_its_coordinator_is_offline() {
     with_node(&[("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "3000")], |node| async move {
         let admin = node.admin().await;
         let (_data, second) = second_broker(&node).await;
-        for (name, replicas) in
-            [("__transaction_state", vec![vec![2]]), ("__consumer_offsets", vec![vec![2]]), ("t", vec![vec![1, 2]])]
-        {
+        for (name, replicas) in [("__transaction_state", vec![vec![2]]), ("t", vec![vec![1, 2]])] {
             let topic =
                 NewTopic { name: name.to_owned(), assignments: (0..).zip(replicas).collect(), ..NewTopic::default() };
             admin.create_topics(&[topic], false).await.unwrap().remove(name).unwrap().unwrap();
@@ -308,15 +306,13 @@ fn a_transaction_does_not_count_as_hanging_while_its_coordinator_is_offline() {
                 ran.stderr
             );
         }
-        let groups = run("group list");
-        assert!(groups.code == Some(1) && groups.stderr.contains("groups may be incomplete"), "{}", groups.stderr);
         let found = find("--partition 0");
         assert!(found.stdout.lines().count() == 2 && found.stderr.contains("may be running"), "{}", found.stderr);
     });
 }
 
 /// Starts broker 2, and returns it with its directory.
-async fn second_broker(node: &Node) -> (tempfile::TempDir, Running) {
+pub(crate) async fn second_broker(node: &Node) -> (tempfile::TempDir, Running) {
     let admin = node.admin().await;
     let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
     let (data, port) = (tempfile::tempdir().unwrap(), free_port_and_next().await.unwrap());

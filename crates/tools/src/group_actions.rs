@@ -10,7 +10,7 @@ use ottla_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 
 use crate::exceptions::{Failure, exception};
 use crate::options::{Exit, check_one_action};
-use crate::text::{join, padded, print};
+use crate::text::{join, listed, padded, print};
 
 /// Flags of the actions.
 #[derive(Debug, Args)]
@@ -125,7 +125,7 @@ pub(crate) struct GroupType {
 impl GroupType {
     /// All groups of the type.
     pub(crate) async fn groups(&self, admin: &Admin) -> anyhow::Result<Vec<ListedGroup>> {
-        let mut groups = admin.list_groups().await?;
+        let mut groups = listed(admin.group_listing().await?);
         groups.retain(|group| group.group_type.eq_ignore_ascii_case(self.name));
         Ok(groups)
     }

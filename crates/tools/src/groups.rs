@@ -7,7 +7,7 @@ use ottla_client::admin::ListedGroup;
 
 use crate::connect::Connect;
 use crate::options::parse;
-use crate::text::{padded, print};
+use crate::text::{listed, padded, print};
 
 /// Types of groups.
 const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
@@ -40,7 +40,7 @@ struct Options {
 
 pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
     let options: Options = parse(arguments)?;
-    let mut groups = options.connect.admin().await?.list_groups().await?;
+    let mut groups = listed(options.connect.admin().await?.group_listing().await?);
     groups.retain(|group| is_wanted(&options, group));
     // The longest id makes all columns wider.
     let width = groups.iter().map(|group| group.id.chars().count()).chain([20]).max().unwrap_or_default();

@@ -3,11 +3,21 @@
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
+use ottla_client::admin::Listing;
+
 /// Prints a whole result at once.
 pub(crate) fn print(text: &str) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     Ok(out.flush()?)
+}
+
+/// The items of a list. A warning goes to standard error and leaves the exit status 0, as with Kafka's tools.
+pub(crate) fn listed<T>(listing: Listing<T>) -> Vec<T> {
+    if let Some(warning) = listing.warning {
+        eprintln!("WARN: {warning}");
+    }
+    listing.items
 }
 
 /// Joins values with a separator.

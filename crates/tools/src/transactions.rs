@@ -11,7 +11,7 @@ use ottla_env::time::wall_clock_ms;
 
 use crate::connect::Connect;
 use crate::options::{Exit, parse, words};
-use crate::text::{join, print, tabbed};
+use crate::text::{join, listed, print, tabbed};
 
 /// Describe transactions, abort hanging ones
 #[derive(Debug, Parser)]
@@ -77,7 +77,7 @@ pub(crate) async fn run(arguments: &[OsString]) -> anyhow::Result<()> {
 async fn list(admin: &Admin, duration_ms: Option<i64>, pattern: Option<&str>) -> anyhow::Result<()> {
     let pattern = pattern.map(ottla_pattern::matcher).transpose()?;
     let mut rows = Vec::new();
-    for found in admin.list_transactions().await? {
+    for found in listed(admin.transaction_listing().await?) {
         if pattern.as_ref().is_some_and(|pattern| !pattern.is_match(&found.transactional_id)) {
             continue;
         }
@@ -99,7 +99,7 @@ async fn describe(admin: &Admin, transactional_id: &str) -> anyhow::Result<()> {
         eprintln!("Failed to describe transaction state of transactional-id `{transactional_id}`: {why}");
         Exit(1)
     })?;
-    let listed = admin.list_transactions().await?;
+    let listed = admin.transaction_listing().await?.items;
     let coordinator = listed.iter().find(|listed| listed.transactional_id == transactional_id);
     let or_none = |ms: Option<i64>| ms.map_or_else(|| "None".to_owned(), |ms| ms.to_string());
     let row = vec![

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_client::admin::{DescribedMember, ListedGroup as Found};
+use ottla_client::admin::{DescribedMember, ListedGroup as Found, Listing};
 use ottla_client::{Admin, Error};
 use ottla_env::time::Instant;
 use serde::Serialize;
@@ -41,11 +41,17 @@ pub struct ListedGroup {
 /// Lists the groups that the client may describe, and whose ids are wanted.
 ///
 /// # Errors
-/// When no broker answers.
+/// When no broker answers, or a coordinator is offline.
 pub async fn groups(admin: &Admin, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<ListedGroup>, Error> {
-    let mut groups = admin.list_groups().await?;
-    groups.retain(|group| is_wanted(&group.id));
-    with_lag(admin, groups, MAX_WITH_LAG).await
+    group_listing(admin, is_wanted).await?.checked()
+}
+
+/// As [`groups`], but an offline coordinator is only a warning.
+#[doc(hidden)]
+pub async fn group_listing(admin: &Admin, is_wanted: impl Fn(&str) -> bool) -> Result<Listing<ListedGroup>, Error> {
+    let Listing { mut items, warning } = admin.group_listing().await?;
+    items.retain(|group| is_wanted(&group.id));
+    Ok(Listing { items: with_lag(admin, items, MAX_WITH_LAG).await?, warning })
 }
 
 /// Adds topics and lag to the groups of the page.
@@ -97,21 +103,21 @@ pub struct GroupPage {
 
 impl GroupPage {
     /// Reads the page. Returns the number of all groups that match, and those of the page.
-    pub async fn read(&self, admin: &Admin) -> Result<(usize, Vec<ListedGroup>), Error> {
+    pub async fn read(&self, admin: &Admin) -> Result<(usize, Listing<ListedGroup>), Error> {
         let part = self.contains.as_deref().map(str::to_lowercase);
-        let mut groups = admin.list_groups().await?;
+        let Listing { items: mut groups, warning } = admin.group_listing().await?;
         groups.retain(|group| part.as_deref().is_none_or(|part| group.id.to_lowercase().contains(part)));
         let total = groups.len();
-        if self.by_lag {
+        let items = if self.by_lag {
             let mut groups = with_lag(admin, groups, MAX_SORTED).await?;
             groups.sort_by_key(|group| group.total_lag);
-            return Ok((total, self.cut(groups)));
-        }
-        let groups = self.cut(groups);
-        if self.lag {
-            return Ok((total, with_lag(admin, groups, self.limit).await?));
-        }
-        Ok((total, groups.into_iter().map(|group| listed(group, None, None)).collect()))
+            self.cut(groups)
+        } else if self.lag {
+            with_lag(admin, self.cut(groups), self.limit).await?
+        } else {
+            self.cut(groups).into_iter().map(|group| listed(group, None, None)).collect()
+        };
+        Ok((total, Listing { items, warning }))
     }
 
     fn cut<T>(&self, mut groups: Vec<T>) -> Vec<T> {
@@ -141,8 +147,8 @@ pub struct Reader {
 /// # Errors
 /// When no broker answers.
 #[doc(hidden)]
-pub async fn readers(admin: &Admin, topic: &str, budget: Duration) -> Result<(Vec<Reader>, usize, usize), Error> {
-    let groups = admin.list_groups().await?;
+pub async fn readers(admin: &Admin, topic: &str, budget: Duration) -> Result<(Listing<Reader>, usize, usize), Error> {
+    let Listing { items: groups, warning } = admin.group_listing().await?;
     let (began, mut looked, mut readers) = (Instant::now(), 0, Vec::new());
     for some in groups.chunks(AT_ONCE) {
         if began.elapsed() > budget {
@@ -152,7 +158,7 @@ pub async fn readers(admin: &Admin, topic: &str, budget: Duration) -> Result<(Ve
         readers.extend(found.await.into_iter().flatten());
         looked += some.len();
     }
-    Ok((readers, looked, groups.len()))
+    Ok((Listing { items: readers, warning }, looked, groups.len()))
 }
 
 /// The group as a reader of the topic. `None` if the user may not describe the group.

@@ -15,7 +15,7 @@ pub struct Hanging {
     pub transactional_id: Option<String>,
 }
 
-/// The open transactions of a partition. Fails if there is none, or if one of them is or may be ongoing.
+/// The open transactions of a partition. Fails if there are none, or if any of them may still be running.
 pub async fn hanging(admin: &Admin, tp: &TopicPartition) -> Result<Vec<Hanging>, AdminError> {
     let producers = admin.describe_producers_in(&tp.topic, &[tp.partition], None).await?.remove(&tp.partition);
     let producers =

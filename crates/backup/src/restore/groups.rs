@@ -16,7 +16,7 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
     if scope.groups.is_empty() {
         return Ok(Vec::new());
     }
-    let listed = admin.list_groups().await?;
+    let listed = admin.list_groups().await.context("cannot list the groups; --no-groups omits all groups")?;
     let states: BTreeMap<&str, &str> = listed.iter().map(|group| (group.id.as_str(), group.state.as_str())).collect();
     let is_renamed = |offset: &GroupOffset| {
         scope.topics.get(&offset.topic).is_some_and(|saved| saved.definition.name != offset.topic)

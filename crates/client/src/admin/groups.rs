@@ -13,6 +13,7 @@ use ottla_protocol::messages::offset_delete_request::{
 };
 
 use super::Admin;
+use super::listing::{Coordinators, Listing};
 use crate::TopicPartition;
 use crate::cluster::{Broker, Topics};
 use crate::consumer::{OffsetAndMetadata, decode_assignment};
@@ -71,17 +72,26 @@ impl Admin {
     /// All groups. Sends ListGroups to every broker, because each lists only the groups that it coordinates.
     ///
     /// # Errors
-    /// When a broker cannot be reached: the list would be incomplete.
+    /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second is
+    /// detected only if the user may describe `__consumer_offsets`.
     pub async fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        self.group_listing().await?.checked()
+    }
+
+    /// As [`Self::list_groups`], but an offline coordinator is only a warning.
+    #[doc(hidden)]
+    pub async fn group_listing(&self) -> Result<Listing<ListedGroup>, Error> {
+        let coordinators = Coordinators { topic: "__consumer_offsets", of: "groups" };
+        let before = coordinators.warning(self).await?;
         let view = self.cluster.refresh(Topics::Used, false).await?;
         let brokers: Vec<i32> = view.brokers.keys().copied().collect();
-        let mut groups = Vec::new();
+        let mut items = Vec::new();
         for broker in brokers {
-            groups.extend(self.list_groups_of(broker).await?);
+            items.extend(self.list_groups_of(broker).await?);
         }
-        groups.sort();
-        groups.dedup();
-        Ok(groups)
+        items.sort();
+        items.dedup();
+        Ok(Listing { items, warning: coordinators.warning(self).await?.or(before) })
     }
 
     /// The groups that one broker coordinates.

@@ -13,6 +13,7 @@ mod configs;
 mod consumer_groups;
 mod delegation_tokens;
 mod groups;
+mod listing;
 mod log_dirs;
 mod offsets;
 mod partitions;
@@ -43,6 +44,8 @@ pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use consumer_groups::{ConsumerGroupDescription, ConsumerMemberDescription};
 pub use delegation_tokens::{DelegationToken, TokenHmac};
 pub use groups::{DescribedGroup, DescribedMember, ListedGroup};
+#[doc(hidden)]
+pub use listing::Listing;
 pub use log_dirs::{LogDirDescription, LogDirSpace, ReplicaInfo};
 pub use offsets::OffsetSpec;
 pub use partitions::{ElectionType, PartitionReassignment};

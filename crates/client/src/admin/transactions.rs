@@ -10,6 +10,7 @@ use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
+use super::listing::{Coordinators, Listing};
 use super::{Admin, check_results};
 use crate::TopicPartition;
 use crate::cluster::Topics;
@@ -71,15 +72,24 @@ impl Admin {
     /// coordinates.
     ///
     /// # Errors
-    /// When a broker cannot be reached: the list would be incomplete.
+    /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second is
+    /// detected only if the user may describe `__transaction_state`.
     pub async fn list_transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
+        self.transaction_listing().await?.checked()
+    }
+
+    /// As [`Self::list_transactions`], but an offline coordinator is only a warning.
+    #[doc(hidden)]
+    pub async fn transaction_listing(&self) -> Result<Listing<ListedTransaction>, Error> {
+        let coordinators = Coordinators { topic: "__transaction_state", of: "transactions" };
+        let before = coordinators.warning(self).await?;
         let view = self.cluster.refresh(Topics::Used, false).await?;
-        let mut listed = Vec::new();
+        let mut items = Vec::new();
         for coordinator in view.brokers.keys().copied() {
-            listed.extend(self.retrying("listing transactions", || self.list_transactions_of(coordinator)).await?);
+            items.extend(self.retrying("listing transactions", || self.list_transactions_of(coordinator)).await?);
         }
-        listed.sort();
-        Ok(listed)
+        items.sort();
+        Ok(Listing { items, warning: coordinators.warning(self).await?.or(before) })
     }
 
     async fn list_transactions_of(&self, coordinator: i32) -> Result<Vec<ListedTransaction>, Error> {

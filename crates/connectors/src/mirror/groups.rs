@@ -65,8 +65,12 @@ impl CheckpointConnector {
     /// Looks for new groups; `true` if the tasks must be divided again.
     async fn refresh_groups(&mut self) -> Result<bool, Failure> {
         let source = self.source().await?;
+        let listing = source.group_listing().await.map_err(|e| Failure::of(Side::Source, &e))?;
         let mut wanted = BTreeSet::new();
-        for group in source.list_groups().await.map_err(|e| Failure::of(Side::Source, &e))? {
+        if let Some(error) = listing.warning {
+            tracing::warn!(source = self.settings.source, %error, "some groups may not be discovered");
+        }
+        for group in listing.items {
             // A group that only has offsets has no protocol type.
             let is_consumers = matches!(group.protocol_type.as_str(), "consumer" | "");
             if !is_consumers || !self.groups.selects(&group.id)? {

@@ -141,9 +141,7 @@ pub(super) const ACTIONS: &[Action] = &[
 
 async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let admin = scope.admin()?;
-    let complete = ottla_admin::coordinators::check_groups(&admin).await;
     if arguments.number(LIMIT.name()).is_none() {
-        complete?;
         return Ok(json!(report::groups(&admin, |_| true).await?));
     }
     let page = GroupPage {
@@ -155,7 +153,7 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
         lag: arguments.flag("lag"),
     };
     let (total, groups) = page.read(&admin).await?;
-    Ok(json!({ "total": total, "groups": groups, "warning": complete.err().map(|error| error.to_string()) }))
+    Ok(json!({ "total": total, "groups": groups.items, "warning": groups.warning.map(|error| error.to_string()) }))
 }
 
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

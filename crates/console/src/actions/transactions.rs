@@ -59,7 +59,6 @@ pub(super) const ACTIONS: &[Action] = &[
 
 async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
     let admin = scope.admin()?;
-    ottla_admin::coordinators::check_transactions(&admin).await?;
     let transactions = admin.list_transactions().await?;
     let mut listed = Vec::with_capacity(transactions.len());
     for (i, transaction) in transactions.iter().enumerate() {

@@ -49,16 +49,14 @@ async fn uses(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let connectors = known("connectors", of_connectors(&scope, &name).await);
     let queries = known("queries", of_queries(&scope, &admin, &name).await);
     let schemas = known("schemas", of_schemas(&scope, &name).await);
-    if let Err(error) = ottla_admin::coordinators::check_groups(&admin).await {
-        unknown.push(format!("groups: {error}"));
-    }
+    unknown.extend(groups.warning.map(|warning| format!("groups: {warning}")));
     if looked < all {
         unknown.push(format!("groups: {looked} of {all} were checked"));
     }
     Ok(json!({
         "topic": name,
         "producers": producers,
-        "groups": groups,
+        "groups": groups.items,
         "connectors": connectors,
         "queries": queries,
         "schemas": schemas,
@@ -68,7 +66,7 @@ async fn uses(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 
 /// Producers with state in the partitions: idempotent ones that have written in the last hours, and transactional ones.
 async fn producers(admin: &Admin, topic: &str) -> Result<Value, Error> {
-    let transactions = admin.list_transactions().await.unwrap_or_default();
+    let transactions = admin.transaction_listing().await.map(|listing| listing.items).unwrap_or_default();
     let ids: BTreeMap<i64, &str> = transactions.iter().map(|t| (t.producer_id, t.transactional_id.as_str())).collect();
     let mut producers: BTreeMap<i64, (Vec<i32>, i64, Option<i64>)> = BTreeMap::new();
     for (partition, active) in admin.describe_producers(topic).await? {

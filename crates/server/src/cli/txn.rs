@@ -9,7 +9,7 @@ use ottla_client::TopicPartition;
 use serde::Serialize;
 
 use super::connect::ConnectArgs;
-use crate::output::{OutputArgs, Table};
+use crate::output::{OutputArgs, Table, check_listing};
 
 /// A command for transactions.
 #[derive(Debug, Subcommand)]
@@ -107,7 +107,8 @@ struct Listed {
 
 async fn list(args: ListArgs) -> anyhow::Result<()> {
     let admin = args.connect.admin().await?;
-    let listed = admin.list_transactions().await?.into_iter().map(|t| Listed {
+    let transactions = admin.transaction_listing().await?;
+    let listed = transactions.items.iter().cloned().map(|t| Listed {
         transactional_id: t.transactional_id,
         coordinator: t.coordinator,
         producer_id: t.producer_id,
@@ -126,7 +127,7 @@ async fn list(args: ListArgs) -> anyhow::Result<()> {
         }
         vec![table]
     })?;
-    Ok(ottla_admin::coordinators::check_transactions(&admin).await?)
+    check_listing(&transactions)
 }
 
 async fn explain(args: ExplainArgs) -> anyhow::Result<()> {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
+use ottla_client::admin::Listing;
 use ottla_security::Secret;
 use rustix::fs::{Mode, OFlags};
 use rustix::termios;
@@ -114,6 +115,13 @@ pub(crate) fn error(error: &anyhow::Error, hint: Option<&str>) {
 /// Prints a remark on stderr.
 pub(crate) fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", visible(text));
+}
+
+/// Fails if a printed list is known to be incomplete, and prints a warning if it may be.
+pub(crate) fn check_listing<T>(listing: &Listing<T>) -> anyhow::Result<()> {
+    listing.check()?;
+    listing.warning.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    Ok(())
 }
 
 /// Whether a question can be asked and answered.

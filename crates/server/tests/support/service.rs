@@ -45,5 +45,6 @@ pub async fn rest_group_status(node: &super::Node, path: &str) -> u16 {
     let flags = "--set listeners=http://127.0.0.1:0 --set client.default.api.timeout.ms=2000";
     let (_proxy, address) = Service::start(&format!("rest-proxy -b {} {flags}", node.server.address())).await;
     let cluster = node.admin().await.describe_cluster().await.unwrap().cluster_id;
-    super::http::get(address, &format!("/v3/clusters/{cluster}/consumer-groups/{path}")).await.status
+    let path = format!("/v3/clusters/{cluster}/consumer-groups/{path}");
+    super::http::get(address, path.trim_end_matches('/')).await.status
 }

@@ -12,7 +12,7 @@ use ottla_protocol::messages::incremental_alter_configs_request::{
 use ottla_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 
 use super::entities::{Entity, EntityType};
-use crate::text::{join, print};
+use crate::text::{join, listed, print};
 
 /// Operations of IncrementalAlterConfigs.
 const SET: i8 = 0;
@@ -59,7 +59,7 @@ async fn all_names(admin: &Admin, kind: EntityType) -> anyhow::Result<Vec<String
             admin.describe_cluster().await?.brokers.iter().map(|broker| broker.id.to_string()).collect()
         }
         EntityType::ClientMetrics => client_metrics_names(admin).await?,
-        _ => admin.list_groups().await?.into_iter().map(|group| group.id).collect(),
+        _ => listed(admin.group_listing().await?).into_iter().map(|group| group.id).collect(),
     })
 }
 

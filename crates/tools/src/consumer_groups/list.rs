@@ -6,7 +6,7 @@ use ottla_client::admin::ListedGroup;
 use super::Options;
 use crate::group_actions::chosen;
 use crate::groups::capital;
-use crate::text::{padded, print};
+use crate::text::{listed, padded, print};
 
 /// States of groups, as brokers name them.
 const STATES: [&str; 7] =
@@ -16,7 +16,7 @@ const TYPES: [&str; 2] = ["Consumer", "Classic"];
 
 /// Groups of consumers, of the classic and the consumer protocol.
 pub(super) async fn consumer_groups(admin: &Admin) -> anyhow::Result<Vec<ListedGroup>> {
-    let mut groups = admin.list_groups().await?;
+    let mut groups = listed(admin.group_listing().await?);
     groups.retain(|group| ["consumer", ""].contains(&group.protocol_type.as_str()));
     Ok(groups)
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::cli::connect::ConnectArgs;
-use crate::output::{OutputArgs, Table};
+use crate::output::{OutputArgs, Table, check_listing};
 
 /// Flags of `list`.
 #[derive(Debug, Args)]
@@ -28,9 +28,11 @@ struct Listed {
 
 pub(super) async fn run(args: ListArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
-    let groups = admin.list_groups().await?;
+    let groups = admin.group_listing().await?;
     let listed: Vec<Listed> = groups
-        .into_iter()
+        .items
+        .iter()
+        .cloned()
         .map(|g| Listed { group: g.id, state: g.state, group_type: g.group_type, protocol_type: g.protocol_type })
         .collect();
     args.output.show(&listed, || {
@@ -41,6 +43,6 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<ExitCode> {
         }
         vec![table]
     })?;
-    ottla_admin::coordinators::check_groups(&admin).await?;
+    check_listing(&groups)?;
     Ok(ExitCode::SUCCESS)
 }

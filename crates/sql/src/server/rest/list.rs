@@ -113,8 +113,11 @@ async fn topics(engine: &Engine, actor: &Actor, parsed: &Parsed, all: bool, is_e
     views.retain(|view| actor.sees(Operation::Describe, &view.name));
     let is_shown = |name: &str| all || !engine.policy.is_hidden(name);
     let mut groups: BTreeMap<String, usize> = BTreeMap::new();
+    let mut warnings = Vec::new();
     if is_extended {
-        let listed = engine.admin.list_groups().await?.into_iter();
+        let listing = engine.admin.group_listing().await?;
+        warnings.extend(listing.warning.map(|warning| json!({ "message": warning.to_string() })));
+        let listed = listing.items.into_iter();
         let asked = stream::iter(listed.map(|group| topics_of_group(&engine.admin, group.id)));
         let mut answers = asked.buffer_unordered(GROUPS_AT_ONCE);
         while let Some(topics) = answers.next().await {
@@ -133,7 +136,7 @@ async fn topics(engine: &Engine, actor: &Actor, parsed: &Parsed, all: bool, is_e
     };
     let list: Vec<Json> = views.iter().filter(|view| is_shown(&view.name)).map(topic).collect();
     let kind = if is_extended { "kafka_topics_extended" } else { "kafka_topics" };
-    Ok(entity(kind, parsed, json!({ "topics": list })))
+    Ok(entity(kind, parsed, json!({ "topics": list, "warnings": warnings })))
 }
 
 fn properties(engine: &Engine, parsed: &Parsed, request: &Request) -> Json {

@@ -32,15 +32,15 @@ pub(super) const TOOLS: &[Tool] = &[
 
 async fn list(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let part = arguments.text("contains");
-    let groups = report::groups(&context.admin, |group| contains(group, part.as_deref())).await?;
+    let listing = report::group_listing(&context.admin, |group| contains(group, part.as_deref())).await?;
+    let groups = listing.items;
     let unknown = groups.iter().filter(|group| group.total_lag.is_none()).count();
     let answer = Answer::new(format!("Found {}.", count(groups.len(), "group")));
     let answer = match unknown {
         0 => answer,
         _ => answer.note(format!("The lag of {unknown} is unavailable; try describe_group.")),
     };
-    let incomplete = ottla_admin::coordinators::check_groups(&context.admin).await.err();
-    let answer = incomplete.iter().map(ToString::to_string).fold(answer, Answer::note);
+    let answer = listing.warning.iter().map(ToString::to_string).fold(answer, Answer::note);
     Ok(answer.list("groups", &groups, &arguments))
 }
 

@@ -1,5 +1,4 @@
-//! Tells when the lists of groups and transactions are incomplete. Each broker lists what it coordinates and the user
-//! may describe, and omits the rest without an error.
+//! Checks whether ACLs hide transactions from the user. Coordinators omit such transactions without an error.
 
 use std::collections::BTreeSet;
 
@@ -8,45 +7,22 @@ use ottla_client::{Admin, Error, ErrorCode};
 use ottla_env::random;
 use ottla_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 
-use crate::units::count;
-
 const TRANSACTIONS: &str = "__transaction_state";
-
-/// Fails if a group coordinator is offline.
-pub async fn check_groups(admin: &Admin) -> Result<(), Error> {
-    check_online(admin, "__consumer_offsets", "groups").await
-}
-
-/// Fails if a transaction coordinator is offline.
-pub async fn check_transactions(admin: &Admin) -> Result<(), Error> {
-    check_online(admin, TRANSACTIONS, "transactions").await
-}
-
-async fn check_online(admin: &Admin, topic: &str, listed: &str) -> Result<(), Error> {
-    let described = admin.describe_topics(&[topic.to_owned()]).await?;
-    match described.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader < 0).count() {
-        0 => Ok(()),
-        offline => {
-            let cause = format!("{topic} has {} without a leader", count(offline, "partition"));
-            Err(incomplete(listed, ErrorCode::CoordinatorNotAvailable, &cause))
-        }
-    }
-}
 
 /// Fails unless the user may describe the coordinators and every transactional ID. It tries an ID for each pattern that
 /// has an ACL, and one that only a wildcard matches.
-pub(crate) async fn check_transactions_visible(admin: &Admin) -> Result<(), Error> {
+pub(super) async fn check(admin: &Admin) -> Result<(), Error> {
     let described = admin.describe_topics(&[TRANSACTIONS.to_owned()]).await?;
     if described.iter().any(|topic| topic.error == ErrorCode::TopicAuthorizationFailed) {
         let cause = format!("this user lacks Describe on {TRANSACTIONS}, which shows whether a coordinator is offline");
-        return Err(incomplete("transactions", ErrorCode::TopicAuthorizationFailed, &cause));
+        return Err(incomplete(ErrorCode::TopicAuthorizationFailed, &cause));
     }
     let filter = AclFilter { resource_type: ResourceType::TransactionalId.code(), ..AclFilter::ALL };
     let acls = match admin.describe_acls(&filter).await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Ok(()),
         Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
             let cause = "this user lacks Describe on the cluster, whose ACLs show whether transactional IDs are hidden";
-            return Err(incomplete("transactions", ErrorCode::ClusterAuthorizationFailed, cause));
+            return Err(incomplete(ErrorCode::ClusterAuthorizationFailed, cause));
         }
         acls => acls?,
     };
@@ -62,11 +38,11 @@ pub(crate) async fn check_transactions_visible(admin: &Admin) -> Result<(), Erro
     let response = admin.cluster().any_broker().await?.send(&request).await?;
     let denied = ErrorCode::TransactionalIdAuthorizationFailed;
     match response.decode()?.transaction_states.iter().any(|state| state.error_code == denied.code()) {
-        true => Err(incomplete("transactions", denied, "this user lacks Describe on some transactional IDs")),
+        true => Err(incomplete(denied, "this user lacks Describe on some transactional IDs")),
         false => Ok(()),
     }
 }
 
-fn incomplete(listed: &str, code: ErrorCode, cause: &str) -> Error {
-    Error::broker(format!("the list of {listed} may be incomplete"), code.code(), Some(cause))
+fn incomplete(code: ErrorCode, cause: &str) -> Error {
+    Error::broker("the list of transactions may be incomplete", code.code(), Some(cause))
 }
