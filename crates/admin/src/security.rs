@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::admin::QuotaEntity;
-use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType};
+use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, WILDCARD};
+use ottla_client::admin::{QuotaEntity, ScramMechanism, Secret};
 use ottla_client::{Admin, Error};
+use ottla_metadata::acl_hosts::{HostRange, host_address};
 use ottla_metadata::quota;
 
 use crate::AdminError;
@@ -12,6 +13,8 @@ use crate::acls::{self, Resource};
 
 /// The name of the entity for users, clients and addresses without a quota of their own.
 pub const DEFAULT_ENTITY: &str = "<default>";
+
+const MECHANISMS: [ScramMechanism; 2] = [ScramMechanism::Sha256, ScramMechanism::Sha512];
 
 const QUOTAS: [&str; 5] = [
     quota::PRODUCER_BYTE_RATE,
@@ -47,6 +50,25 @@ impl Rule {
     }
 }
 
+/// A warning if brokers accept the ACL, but it probably matches no request.
+pub fn acl_warning(acl: &AclBinding) -> Option<String> {
+    let (host, name) = (acl.host.as_str(), acl.resource_name.as_str());
+    let (kind, user) = acl.principal.split_once(':').unwrap_or_default();
+    let is_wildcard = name == WILDCARD && acl.pattern_type == PatternType::Literal.code();
+    if host != WILDCARD && HostRange::of_acl(host).is_none() {
+        Some(match host.parse().map(host_address) {
+            Ok(address) => format!("host {host} matches no client; write it as {address}"),
+            Err(_) => format!("host {host} matches no client; use an IP address or a range"),
+        })
+    } else if kind != "User" && kind.eq_ignore_ascii_case("User") {
+        Some(format!("principal types are case-sensitive; the principal of a user is User:{user}"))
+    } else if name.contains(WILDCARD) && !is_wildcard {
+        Some(format!("`*` is a wildcard only as a whole literal name, so `{name}` matches only names that contain `*`"))
+    } else {
+        None
+    }
+}
+
 /// Adds ACLs, denials first: many ACLs take several requests, and no state between them may allow too much.
 pub async fn add_acls(admin: &Admin, mut acls: Vec<AclBinding>) -> Result<(), Error> {
     acls.sort_by_key(|acl| acl.permission_type != PermissionType::Deny.code());
@@ -64,6 +86,29 @@ pub async fn remove_acls(
         removed.extend(admin.delete_acls(&acl.to_filter()).await?);
     }
     Ok(acls.iter().filter(|&acl| !removed.contains(acl)).cloned().collect())
+}
+
+/// Sets the password of a user for the mechanisms, or for all if none is given. Returns a warning if a previous
+/// password may remain valid for another mechanism.
+pub async fn set_password(
+    admin: &Admin,
+    user: &str,
+    password: &Secret,
+    mechanisms: &[ScramMechanism],
+    iterations: i32,
+) -> Result<Option<String>, AdminError> {
+    if password.reveal().is_empty() {
+        return Err(AdminError::Invalid("the password is empty".to_owned()));
+    }
+    let mechanisms = if mechanisms.is_empty() { &MECHANISMS } else { mechanisms };
+    admin.set_password(user, password, mechanisms, iterations).await?;
+    let Some(other) = MECHANISMS.into_iter().find(|other| !mechanisms.contains(other)) else { return Ok(None) };
+    let name = other.name();
+    Ok(match admin.scram_users().await {
+        Ok(users) => (users.get(user).into_iter().flatten().any(|(mechanism, _)| *mechanism == other))
+            .then(|| format!("the previous password remains valid for {name}")),
+        Err(error) => Some(format!("a previous password may remain valid for {name}; cannot check {error}")),
+    })
 }
 
 /// Removes all credentials of a user.
@@ -91,5 +136,30 @@ pub async fn alter_quotas(
     match changes.iter().find(|(name, value)| value.is_none() && !QUOTAS.contains(&name.as_str())) {
         Some((name, _)) => Err(AdminError::Invalid(format!("unknown quota {name}; expected {}", QUOTAS.join(", ")))),
         None => Ok(admin.alter_client_quotas(entity, changes).await?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_acl_that_cannot_match_has_a_warning() {
+        for (principal, host, resource, prefixed, expected) in [
+            ("alice", "*", "*", false, None),
+            ("Group:ops", "10.0.0.0/8", "orders", true, None),
+            ("*", "0:0:0:0:0:0:0:1", "group:*", false, None),
+            ("alice", "localhost", "orders", false, Some("use an IP address")),
+            ("alice", "::1", "orders", false, Some("write it as 0:0:0:0:0:0:0:1")),
+            ("user:alice", "*", "orders", false, Some("User:alice")),
+            ("alice", "*", "orders*", false, Some("`orders*` matches only")),
+            ("alice", "*", "*", true, Some("`*` matches only")),
+        ] {
+            let (principal, host, resource) = (principal.to_owned(), host.to_owned(), resource.parse().expect("valid"));
+            let rule = Rule { principal, host, resource, prefixed, deny: true };
+            let warning = acl_warning(&rule.acls(&[Operation::Read])[0]);
+            assert_eq!(warning.is_some(), expected.is_some(), "{rule:?}");
+            assert!(warning.unwrap_or_default().contains(expected.unwrap_or_default()), "{rule:?}");
+        }
     }
 }

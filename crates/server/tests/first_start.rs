@@ -155,7 +155,12 @@ fn a_secured_node_serves_its_administrator_and_those_whom_acls_allow() {
         eventually("the node serves", async || run("topic create orders", &admin).code == Some(0)).await;
         fs::write_atomically(dir.path().join("password"), "alice-secret").unwrap();
         let added = run(&format!("user add alice --password-file {}", path("password")), &admin);
-        assert_eq!(added.code, Some(0), "{}", added.stderr);
+        assert_eq!((added.code, added.stderr.as_str()), (Some(0), ""));
+        let one = format!("user add alice --mechanism SCRAM-SHA-512 --password-file {}", path("password"));
+        let warning = run(&one, &admin).stderr;
+        assert!(warning.contains("the previous password remains valid for SCRAM-SHA-256"), "{warning}");
+        let warning = run("acl add alice read orders --deny --host localhost", &admin).stderr;
+        assert!(warning.contains("host localhost matches no client"), "{warning}");
         let of_admin = fs::read_to_string(&admin).unwrap();
         let (rest, _) = of_admin.split_once("sasl.jaas.config=").unwrap();
         fs::write_atomically(

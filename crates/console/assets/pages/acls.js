@@ -15,7 +15,7 @@ export async function show() {
   const remove = (acl) => act("remove_acl", {
     principal: acl.principal, operations: [acl.operation], resource: resource(acl), ...(acl.pattern_type === "Prefixed" && { prefixed: true }), ...(acl.permission === "Deny" && { deny: true }), host: acl.host,
   }, { verb: "Remove", fields: { prefixed: null, deny: null }, before: h("p", {}, sentence(acl)) });
-  const add = button("Add ACL", "add_acl", {}, { main: true, verb: "Add", fields: { principal: { placeholder: "alice" }, operations: { placeholder: OPERATIONS.slice(1, 4).join("\n") }, resource: { placeholder: "orders" }, host: { placeholder: "*" } } });
+  const add = button("Add ACL", "add_acl", {}, { main: true, verb: "Add", message: ({ warning }) => warning && `The ACL is added, but ${warning}.`, fields: { principal: { placeholder: "alice" }, operations: { placeholder: OPERATIONS.slice(1, 4).join("\n") }, resource: { placeholder: "orders" }, host: { placeholder: "*" } } });
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, "ACLs"), add), table([
     { name: "Principal", value: (a) => a.principal, class: "name" }, { name: "Permission", value: (a) => a.permission, cell: (a) => pill(a.permission.toLowerCase(), a.permission === "Deny" ? "bad" : "good") },
     { name: "Operation", value: (a) => a.operation }, { name: "Resource", value: resource, cell: (a) => [resource(a), a.pattern_type === "Prefixed" && h("span", { class: "muted" }, " (prefix)")], class: "name" },

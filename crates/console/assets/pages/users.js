@@ -4,10 +4,11 @@ import { act, button } from "../act.js";
 
 export async function show() {
   const all = await api("/users");
-  const password = (user) => act("set_user_password", { user }, { title: `New password for ${user}`, verb: "Set" });
+  const message = ({ warning }) => warning && `The password is set, but ${warning}.`;
+  const password = (user) => act("set_user_password", { user }, { title: `New password for ${user}`, verb: "Set", message });
   const remove = (user) => act("remove_user", { user }, { verb: "Remove", type: user });
   const small = (action, text, label, click) => may(action) && h("button", { type: "button", class: "small", "aria-label": label, click }, text);
-  return h("div", {}, h("div", { class: "head" }, h("h1", {}, "Users", h("small", {}, "with SCRAM credentials")), button("Add user", "set_user_password", {}, { main: true, title: "Add a user", verb: "Add" })), table([
+  return h("div", {}, h("div", { class: "head" }, h("h1", {}, "Users", h("small", {}, "with SCRAM credentials")), button("Add user", "set_user_password", {}, { main: true, title: "Add a user", verb: "Add", message })), table([
     { name: "User", value: (u) => u.user, class: "name" }, { name: "Mechanisms", value: (u) => u.credentials.map((c) => c.mechanism).join(", ") },
     { name: "Iterations", value: (u) => u.credentials[0]?.iterations, number: true, wide: true },
     ...(!may("set_user_password") && !may("remove_user") ? [] : [{ name: "Actions", cell: (u) => h("div", { class: "buttons" }, small("set_user_password", "Password", `New password for ${u.user}`, () => password(u.user)), small("remove_user", "Remove", `Remove ${u.user}`, () => remove(u.user))) }]),

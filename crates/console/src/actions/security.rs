@@ -181,7 +181,14 @@ fn shown(acls: &[AclBinding]) -> Value {
 async fn add(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let acls = rule(&arguments)?;
     security::add_acls(&scope.admin()?, acls.clone()).await?;
-    Ok(json!({ "added": shown(&acls) }))
+    Ok(with_warning(json!({ "added": shown(&acls) }), acls.first().and_then(security::acl_warning)))
+}
+
+fn with_warning(mut result: Value, warning: Option<String>) -> Value {
+    if let Some(warning) = warning {
+        result["warning"] = warning.into();
+    }
+    result
 }
 
 async fn remove(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
@@ -206,15 +213,11 @@ async fn users(scope: Arc<Scope>) -> Result<Value, Fault> {
 
 async fn set_password(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (user, password) = (arguments.required(USER.name()), Secret::from(arguments.required("password")));
-    if password.reveal().is_empty() {
-        return Err(Fault::invalid("the password is empty"));
-    }
-    let all = [ScramMechanism::Sha256, ScramMechanism::Sha512];
     let wanted = arguments.text("mechanism");
-    let mechanisms: Vec<ScramMechanism> =
-        all.into_iter().filter(|mechanism| wanted.as_deref().is_none_or(|name| name == mechanism.name())).collect();
-    scope.admin()?.set_password(&user, &password, &mechanisms, ITERATIONS_MIN).await?;
-    Ok(json!({ "user": user }))
+    let mut mechanisms = vec![ScramMechanism::Sha256, ScramMechanism::Sha512];
+    mechanisms.retain(|mechanism| wanted.as_deref().is_none_or(|name| name == mechanism.name()));
+    let warning = security::set_password(&scope.admin()?, &user, &password, &mechanisms, ITERATIONS_MIN).await?;
+    Ok(with_warning(json!({ "user": user }), warning))
 }
 
 async fn remove_user(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

@@ -11,11 +11,11 @@ use clap::error::ErrorKind;
 use clap::{Args, Subcommand};
 use ottla_admin::acls;
 pub(super) use ottla_admin::acls::{ListedAcl as Shown, Resource as Named, listed};
-use ottla_admin::security::{Rule, remove_acls};
+use ottla_admin::security::{Rule, acl_warning, remove_acls};
 use ottla_client::admin::acl::{AclBinding, Operation, WILDCARD};
 
 use super::connect::ConnectArgs;
-use crate::output::{OutputArgs, Table};
+use crate::output::{OutputArgs, Table, note};
 
 /// A command for ACLs.
 #[derive(Debug, Subcommand)]
@@ -146,6 +146,9 @@ async fn add(args: RuleArgs) -> anyhow::Result<()> {
     for (acl, outcome) in acls.iter().zip(outcomes) {
         outcome?;
         args.output.done(&Shown::from(acl), &format!("added: {acl}"))?;
+    }
+    if let Some(warning) = acls.first().and_then(acl_warning) {
+        note(&format!("warning: {warning}"));
     }
     Ok(())
 }

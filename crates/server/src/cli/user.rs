@@ -6,13 +6,14 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
+use ottla_admin::security;
 use ottla_env::fs;
 use ottla_security::Secret;
 use ottla_security::sasl::scram::{ITERATIONS_MIN, ScramMechanism};
 use serde::Serialize;
 
 use crate::cli::connect::ConnectArgs;
-use crate::output::{OutputArgs, Table, read_hidden};
+use crate::output::{OutputArgs, Table, note, read_hidden};
 
 /// A command for users.
 #[derive(Debug, Subcommand)]
@@ -135,14 +136,10 @@ async fn list(args: ListArgs) -> anyhow::Result<ExitCode> {
 async fn add(args: AddArgs) -> anyhow::Result<ExitCode> {
     let password = password(&args)?;
     anyhow::ensure!(!password.reveal().is_empty(), "the password is empty: without a terminal, use --password-file");
-    let mechanisms =
-        if args.mechanism.is_empty() { vec![Mechanism::Sha256, Mechanism::Sha512] } else { args.mechanism };
-    let mechanisms: Vec<ScramMechanism> = mechanisms.into_iter().map(ScramMechanism::from).collect();
+    let mechanisms: Vec<ScramMechanism> = args.mechanism.into_iter().map(ScramMechanism::from).collect();
     let admin = args.connect.admin().await?;
-    admin.set_password(&args.user, &password, &mechanisms, args.iterations).await?;
-    let kept = admin.scram_users().await.ok().and_then(|mut users| users.remove(&args.user)).unwrap_or_default();
-    for (mechanism, _) in kept.iter().filter(|(mechanism, _)| !mechanisms.contains(mechanism)) {
-        crate::output::note(&format!("warning: the previous password remains valid for {}", mechanism.name()));
+    if let Some(warning) = security::set_password(&admin, &args.user, &password, &mechanisms, args.iterations).await? {
+        note(&format!("warning: {warning}"));
     }
     let sentence = format!("set the password for user {}", args.user);
     args.output.done(&Changed { name: args.user }, &sentence)?;
@@ -153,7 +150,7 @@ async fn remove(args: RemoveArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
     args.connect.confirm(&format!("Remove the credentials of {}?", args.users.join(", ")), args.yes)?;
     for user in args.users {
-        ottla_admin::security::remove_user(&admin, &user).await?;
+        security::remove_user(&admin, &user).await?;
         let sentence = format!("removed user {user}");
         args.output.done(&Changed { name: user }, &sentence)?;
     }
