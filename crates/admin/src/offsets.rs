@@ -138,21 +138,24 @@ pub async fn commit(
     admin.alter_group_offsets(group, &offsets).await
 }
 
-/// The partitions that `TOPIC` and `TOPIC:PARTITION` name.
+/// The partitions that `TOPIC` and `TOPIC:PARTITION` name. Fails if one does not exist, because ListOffsets would wait
+/// for its leader.
 #[doc(hidden)]
 pub async fn partitions(admin: &Admin, topics: &[String]) -> Result<Vec<TopicPartition>, Error> {
     let mut all = Vec::new();
     for text in topics {
-        let one = text.rsplit_once(':').and_then(|(topic, p)| Some(TopicPartition::new(topic, p.parse().ok()?)));
-        if let Some(tp) = one {
-            all.push(tp);
-            continue;
-        }
-        for topic in admin.describe_topics(std::slice::from_ref(text)).await? {
+        let one = text.rsplit_once(':').and_then(|(topic, p)| Some((topic, Some(p.parse::<i32>().ok()?))));
+        let (name, only) = one.unwrap_or((text, None));
+        for topic in admin.describe_topics(&[name.to_owned()]).await? {
             if topic.partitions.is_empty() {
-                return Err(Error::broker(format!("topic {text}"), topic.error.code(), None));
+                return Err(Error::broker(format!("topic {name}"), topic.error.code(), None));
             }
-            all.extend(topic.partitions.iter().map(|p| TopicPartition::new(text.as_str(), p.partition)));
+            if let Some(missing) = only.filter(|index| topic.partition(*index).is_none()) {
+                let code = ErrorCode::UnknownTopicOrPartition.code();
+                return Err(Error::broker(format!("partition {name}-{missing}"), code, None));
+            }
+            let indexes = topic.partitions.iter().map(|p| p.partition).filter(|p| only.is_none_or(|only| only == *p));
+            all.extend(indexes.map(|index| TopicPartition::new(name, index)));
         }
     }
     Ok(all)

@@ -10,7 +10,7 @@ use ottla_admin::doctor::facts::Facts;
 use ottla_client::ProducerRecord;
 use ottla_env::task::{self, Runtime};
 use ottla_env::{net, time};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::support::{Node, Ran, binary, eventually, ottla, with_node};
 
@@ -56,7 +56,7 @@ impl Running {
     }
 
     pub(crate) fn freeze(&self) {
-        kill_process(Pid::from_child(&self.child), Signal::STOP).unwrap();
+        freeze(Pid::from_child(&self.child));
     }
 
     pub(crate) async fn code(&mut self) -> Option<i32> {
@@ -69,6 +69,12 @@ impl Drop for Running {
     fn drop(&mut self) {
         let _ = self.child.kill();
     }
+}
+
+/// Stops a child process with SIGSTOP. Its threads keep answering requests for a moment after the signal was sent.
+fn freeze(child: Pid) {
+    kill_process(child, Signal::STOP).unwrap();
+    waitid(WaitId::Pid(child), WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
 }
 
 /// Runs a command against a node.
@@ -196,6 +202,8 @@ fn hints_fit_the_mistake() {
         assert!(said.contains("dots and underscores"), "{said}");
         let said = hint(&["topic", "create", "x", "-p", "0"]);
         assert!(said.contains("omit --partitions"), "{said}");
+        let said = hint(&["group", "reset-offsets", "g", "-t", "a.b:9", "--to-earliest"]);
+        assert!(said.contains("partition a.b-9: UNKNOWN_TOPIC_OR_PARTITION"), "{said}");
         let controller = node.server.controller_address().to_string();
         let said = ottla(["topic", "list", "-b", &controller]).stderr;
         assert!(said.contains("is a controller listener"), "{said}");
@@ -325,7 +333,7 @@ fn consume_and_doctor_give_up_on_a_frozen_broker_and_say_so() {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let broker = Pid::from_raw(node.server.id().unwrap().cast_signed()).unwrap();
-        kill_process(broker, Signal::STOP).unwrap();
+        freeze(broker);
 
         let mut collected = Collected { facts: Facts::default(), not_checked: Vec::new() };
         transactions::read(&admin, topics, &mut collected).await;
