@@ -220,10 +220,21 @@ impl CheckpointFile {
 
     /// Raises the offset of a partition to `offset` if it is below or missing.
     pub(crate) fn raise(&self, topic: &Arc<str>, partition: i32, offset: i64) -> Result<(), StorageError> {
+        self.raise_to_current(topic, partition, &|| offset)
+    }
+
+    /// As [`Self::raise`], for an offset that a truncation can lower. It is read under the lock of the file, so that
+    /// an old value cannot undo [`Self::lower`].
+    pub(crate) fn raise_to_current(
+        &self,
+        topic: &Arc<str>,
+        partition: i32,
+        offset: &dyn Fn() -> i64,
+    ) -> Result<(), StorageError> {
         let key = (Arc::clone(topic), partition);
-        let is_below = |content: &Offsets| content.get(&key).is_none_or(|checkpointed| *checkpointed < offset);
+        let is_below = |content: &Offsets| content.get(&key).is_none_or(|checkpointed| *checkpointed < offset());
         self.change(is_below, |content| {
-            content.insert(key.clone(), offset);
+            content.insert(key.clone(), offset());
         })
     }
 
@@ -330,7 +341,8 @@ mod tests {
         file.raise(&topic, 0, 4).expect("not lowered");
         assert_eq!(CheckpointFile::new(path.clone()).load().expect("read"), [((Arc::clone(&topic), 0), 5)].into());
         file.raise(&topic, 0, 6).expect("raised");
-        file.raise(&topic, 1, 1).expect("noted");
+        let under_lock = || i64::from(file.content.try_lock().is_none());
+        file.raise_to_current(&topic, 1, &under_lock).expect("noted");
         let raised = [((Arc::clone(&topic), 0), 6), ((Arc::clone(&topic), 1), 1)].into();
         assert_eq!(CheckpointFile::new(path.clone()).load().expect("read"), raised);
         file.set(&topic, 1, Some(8)).expect("changed");

@@ -100,7 +100,8 @@ impl Log {
     /// When the checkpoint cannot be written; the log directory is offline then.
     pub fn checkpoint_recovery_point(&self) -> Result<(), StorageError> {
         self.check_usable()?;
-        let checkpointed = self.folder.dir.recovery_points.raise(&self.topic, self.partition, self.flushed_offset());
+        let file = &self.folder.dir.recovery_points;
+        let checkpointed = file.raise_to_current(&self.topic, self.partition, &|| self.flushed_offset());
         match self.or_offline_unless_full(checkpointed) {
             Err(error) if error.may_pass() => Ok(()),
             checkpointed => checkpointed,
