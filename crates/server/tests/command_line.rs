@@ -194,6 +194,26 @@ fn internal_topics_are_deleted_on_request_only() {
 }
 
 #[test]
+fn the_reset_of_a_mistyped_streams_group_deletes_no_internal_topic() {
+    with_node(&[], |node| async move {
+        node.create("t", &[]).await;
+        node.create("app-store-changelog", &[]).await;
+        let dir = tempfile::tempdir().unwrap();
+        let plan = dir.path().join("plan.csv");
+        ottla_env::fs::write_atomically(&plan, "t,0,0\n").unwrap();
+        let command = format!(
+            "kafka-streams-groups --bootstrap-server {} --reset-offsets --group typo --from-file {} --execute \
+             --delete-internal-topic app-store-changelog",
+            node.server.address(),
+            plan.display()
+        );
+        let said = ottla(command.split(' ')).stderr;
+        assert!(said.contains("No internal topics were deleted"), "{said}");
+        assert!(on(&node, &["topic", "list"]).stdout.contains("app-store-changelog"));
+    });
+}
+
+#[test]
 fn hints_fit_the_mistake() {
     with_node(&[], |node| async move {
         node.create("a.b", &[]).await;

@@ -33,10 +33,12 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
         if target.execute {
             commit(admin, &group, false, &offsets).await?;
             // With a mistyped group, the topics belong to another application, which may be running.
-            if !offsets.is_empty() {
+            if state.is_some() && !offsets.is_empty() {
                 delete_internal_topics(options, admin, &group).await?;
             } else if options.delete_all_internal_topics || !options.delete_internal_topic.is_empty() {
-                eprintln!("WARN: No internal topics were deleted, because no offsets of group '{group}' were reset.");
+                eprintln!(
+                    "WARN: No internal topics were deleted, because '{group}' is not a streams group with offsets."
+                );
             }
         }
         reset.insert(group, offsets);
