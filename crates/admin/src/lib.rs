@@ -6,7 +6,6 @@
 pub mod acls;
 #[doc(hidden)]
 pub mod configs;
-#[doc(hidden)]
 pub mod date_time;
 #[doc(hidden)]
 pub mod doctor;

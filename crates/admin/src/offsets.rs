@@ -152,7 +152,8 @@ pub async fn partitions(admin: &Admin, topics: &[String]) -> Result<Vec<TopicPar
             }
             if let Some(missing) = only.filter(|index| topic.partition(*index).is_none()) {
                 let code = ErrorCode::UnknownTopicOrPartition.code();
-                return Err(Error::broker(format!("partition {name}-{missing}"), code, None));
+                let cause = format!("the topic has {}", crate::units::count(topic.partitions.len(), "partition"));
+                return Err(Error::broker(format!("partition {name}-{missing}"), code, Some(&cause)));
             }
             let indexes = topic.partitions.iter().map(|p| p.partition).filter(|p| only.is_none_or(|only| only == *p));
             all.extend(indexes.map(|index| TopicPartition::new(name, index)));

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, WILDCARD};
+use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType, WILDCARD};
 use ottla_client::admin::{QuotaEntity, ScramMechanism, Secret};
 use ottla_client::{Admin, Error};
 use ottla_metadata::acl_hosts::{HostRange, host_address};
-use ottla_metadata::quota;
+use ottla_metadata::{quota, topic_name};
 
 use crate::AdminError;
 use crate::acls::{self, Resource};
@@ -55,6 +55,8 @@ pub fn acl_warning(acl: &AclBinding) -> Option<String> {
     let (host, name) = (acl.host.as_str(), acl.resource_name.as_str());
     let (kind, user) = acl.principal.split_once(':').unwrap_or_default();
     let is_wildcard = name == WILDCARD && acl.pattern_type == PatternType::Literal.code();
+    let no_wildcard =
+        |name: &str| format!("`*` is a wildcard only as a whole literal name, so `{name}` matches only names with `*`");
     if host != WILDCARD && HostRange::of_acl(host).is_none() {
         Some(match host.parse().map(host_address) {
             Ok(address) => format!("host {host} matches no client; write it as {address}"),
@@ -62,8 +64,17 @@ pub fn acl_warning(acl: &AclBinding) -> Option<String> {
         })
     } else if kind != "User" && kind.eq_ignore_ascii_case("User") {
         Some(format!("principal types are case-sensitive; the principal of a user is User:{user}"))
-    } else if name.contains(WILDCARD) && !is_wildcard {
-        Some(format!("`*` is a wildcard only as a whole literal name, so `{name}` matches only names that contain `*`"))
+    } else if user.is_empty() {
+        Some("the principal has no name".to_owned())
+    } else if user.contains(WILDCARD) && user != WILDCARD {
+        Some(no_wildcard(user))
+    } else if is_wildcard {
+        None
+    } else if name.contains(WILDCARD) {
+        Some(no_wildcard(name))
+    } else if acl.resource_type == ResourceType::Topic.code() {
+        // `.` and `..` are valid prefixes, but not valid names.
+        topic_name::check(&name.replace('.', "_")).err().map(|_| format!("`{name}` is not a valid topic name"))
     } else {
         None
     }
@@ -152,6 +163,9 @@ mod tests {
             ("alice", "localhost", "orders", false, Some("use an IP address")),
             ("alice", "::1", "orders", false, Some("write it as 0:0:0:0:0:0:0:1")),
             ("user:alice", "*", "orders", false, Some("User:alice")),
+            ("z*", "*", "orders", false, Some("`z*` matches only")),
+            ("User:", "*", "orders", false, Some("no name")),
+            ("alice", "*", "a,b", false, Some("not a valid topic name")),
             ("alice", "*", "orders*", false, Some("`orders*` matches only")),
             ("alice", "*", "*", true, Some("`*` matches only")),
         ] {

@@ -188,7 +188,7 @@ fn one_of(servers: &str) -> String {
 }
 
 fn detail(message: &Option<String>) -> String {
-    message.as_ref().map_or_else(String::new, |m| format!(": {m}"))
+    message.as_ref().filter(|m| !m.is_empty()).map_or_else(String::new, |m| format!(": {m}"))
 }
 
 fn last_cause(last: &Option<Box<Error>>) -> String {

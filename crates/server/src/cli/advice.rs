@@ -82,6 +82,7 @@ ConnectionError::Connect { source, .. } if source.kind() == std::io::ErrorKind::
 
 fn for_code(code: ErrorCode, message: &str) -> Option<&'static str> {
     Some(match code {
+        ErrorCode::UnknownTopicOrPartition if message.starts_with("the topic has ") => return None,
         ErrorCode::UnknownTopicOrPartition => {
             "list topics with `ottla topic list`, or create it with `ottla topic create`"
         }

@@ -143,11 +143,14 @@ fn content(facts: &Facts) -> Vec<String> {
     } else {
         String::new()
     };
-    let mut sentences = vec![format!("At most {} in {}{everywhere}.", records(count), bytes_of(bytes))];
+    // Only users who may describe the cluster get the sizes.
+    let size = if bytes == 0 { ", of unknown size".to_owned() } else { format!(" in {}{everywhere}", bytes_of(bytes)) };
+    let mut sentences = vec![format!("At most {}{size}.", records(count))];
     sentences.extend(not_known);
     let newest = facts.partitions.iter().filter_map(|p| p.offsets.newest_ms).max();
     let recent = sum(Partition::last_hour);
     sentences.push(match newest {
+        _ if recent > 0 && bytes == 0 => format!("{} arrived in the last hour.", records(recent)),
         _ if recent > 0 => {
             let grown: u64 = facts.partitions.iter().map(|p| p.bytes_of(p.last_hour())).sum();
             format!("{} arrived in the last hour, about {}.", records(recent), bytes_of(grown))
@@ -467,6 +470,12 @@ mod tests {
         let told = content(&facts(&[]));
         assert_eq!(told[0], "At most 10 records in 1000 B, 1.95 KiB across all replicas.");
         assert_eq!(told[1], "2 records arrived in the last hour, about 200 B.");
+        let mut hidden = facts(&[]);
+        hidden.partitions[0].sizes.clear();
+        assert_eq!(
+            content(&hidden)[..2],
+            ["At most 10 records, of unknown size.", "2 records arrived in the last hour."]
+        );
     }
 
     #[test]
