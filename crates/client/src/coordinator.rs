@@ -17,10 +17,10 @@ use crate::error::{ConnectionError, Error, check};
 use crate::requests::Request;
 
 /// The first version of FindCoordinator for several groups.
-const FIRST_VERSION_WITH_KEYS: i16 = 4;
+pub(crate) const FIRST_VERSION_WITH_KEYS: i16 = 4;
 
 /// The key type of FindCoordinator for a `transactional.id`.
-const TRANSACTION: i8 = 1;
+pub(crate) const TRANSACTION: i8 = 1;
 
 /// How long a member repeats its request to leave. The session timeout removes it otherwise.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);

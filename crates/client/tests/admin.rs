@@ -4,6 +4,7 @@ use ottla_client::admin::ScramMechanism::{Sha256, Sha512};
 use ottla_client::admin::{NewTopic, Secret};
 use ottla_client::cluster::{Lane, Topics};
 use ottla_client::{Admin, Cluster, ErrorCode};
+use ottla_protocol::api::ApiKey;
 
 use crate::consumer::{config, run};
 
@@ -16,6 +17,19 @@ fn groups_of_a_broker_that_joined_later_are_listed() {
         let groups = admin.list_groups().await.expect("both answer");
         assert_eq!(groups.iter().map(|g| &*g.id).collect::<Vec<_>>(), ["group-of-1", "group-of-2"]);
     });
+}
+
+/// The mock describes its only topic in place of `__consumer_offsets`.
+#[test]
+fn groups_are_listed_again_if_a_coordinator_moves_meanwhile() {
+    for (elections, requests, is_complete) in [(0, 1, true), (2, 3, true), (3, 3, false)] {
+        run(1, |mock| async move {
+            mock.with(|s| s.elections_during_lists = elections);
+            let admin = Admin::connect(&config(&mock, &[]).client).await.expect("it connects");
+            assert_eq!(admin.list_groups().await.is_ok(), is_complete);
+            assert_eq!(mock.with(|s| s.count(ApiKey::ListGroups)), requests);
+        });
+    }
 }
 
 /// Clusters with ZooKeeper have one broker that changes topics.

@@ -3,12 +3,13 @@
 
 use ottla_client::admin::NewTopic;
 use ottla_client::cluster::Topics;
+use ottla_client::{OffsetAndMetadata, TopicPartition};
 use serde_json::json;
 
 use crate::mcp::Client;
 use crate::support::service::rest_group_status;
 use crate::support::{eventually, ottla, with_node};
-use crate::transactions::second_broker;
+use crate::transactions::{second_broker, transactional};
 
 const TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
@@ -18,7 +19,7 @@ const COMMANDS: [(&str, i32); 8] = [
     ("txn list --bootstrap-server SERVER", 1),
     ("kafka-groups --bootstrap-server SERVER --list", 0),
     ("kafka-consumer-groups --bootstrap-server SERVER --list", 0),
-    ("kafka-consumer-groups --bootstrap-server SERVER --describe --all-groups", 0),
+    ("kafka-consumer-groups --bootstrap-server SERVER --describe --all-groups --state", 0),
     ("kafka-share-groups --bootstrap-server SERVER --list", 0),
     ("kafka-streams-groups --bootstrap-server SERVER --list", 0),
     ("kafka-transactions --bootstrap-server SERVER list", 0),
@@ -36,9 +37,15 @@ fn every_list_reports_an_offline_coordinator() {
         let (admin, server) = (node.admin().await, node.server.address().to_string());
         let (_data, second) = second_broker(&node).await;
         for name in TOPICS {
-            let topic = NewTopic { name: name.to_owned(), assignments: [(0, vec![2])].into(), ..NewTopic::default() };
+            // The ID `a` belongs to partition 47, so it stays available.
+            let assignments = (0..50).map(|index| (index, vec![if index == 7 { 2 } else { 1 }])).collect();
+            let topic = NewTopic { name: name.to_owned(), assignments, ..NewTopic::default() };
             ottla_admin::topics::create(&admin, topic, false).await.unwrap();
         }
+        node.create("t", &[]).await;
+        let offsets = [(TopicPartition::new("t", 0), OffsetAndMetadata::new(0))].into();
+        admin.alter_group_offsets("a", &offsets).await.unwrap();
+        let _producer = transactional(&node, "a").await;
         let run = |command: &str| ottla(command.replace("SERVER", &server).split(' '));
         let expect = |cause: &str, may_fail: bool| {
             for (command, status) in COMMANDS {
@@ -56,16 +63,31 @@ fn every_list_reports_an_offline_coordinator() {
             !admin.cluster().refresh(Topics::Used, false).await.unwrap().brokers.contains_key(&2)
         })
         .await;
-        expect("has 1 partition without a leader", true);
-        assert!(admin.list_groups().await.is_err() && admin.list_transactions().await.is_err());
-        assert_eq!(rest_group_status(&node, "").await, 500);
-        let listed = Client::start(&server, &[]).call("list_groups", json!({}));
-        assert!(listed.to_string().contains("may be incomplete"), "{listed}");
+        let expect_offline = async || {
+            expect("has no leader", true);
+            assert!(admin.list_groups().await.is_err() && admin.list_transactions().await.is_err());
+            assert_eq!(rest_group_status(&node, "").await, 500);
+            let listed = Client::start(&server, &[]).call("list_groups", json!({}));
+            assert!(listed.to_string().contains("may be incomplete"), "{listed}");
+            assert!(run("top --once --interval 1 -b SERVER").stdout.contains("may be incomplete"));
+            let dir = tempfile::tempdir().unwrap();
+            let backup = run(&format!("backup run {} -b SERVER", dir.path().display()));
+            assert!(backup.code == Some(1) && backup.stderr.contains("has no leader"), "{}", backup.stderr);
+        };
+        expect_offline().await;
 
-        for topic in TOPICS {
-            assert_eq!(run(&format!("acl add other describe {topic} -b SERVER")).code, Some(0));
-        }
-        eventually("the topics are hidden", async || admin.list_transactions().await.is_ok()).await;
+        // An ACL for another user hides a resource from this one.
+        let add_acl = |rule: &str| assert_eq!(run(&format!("acl add {rule} -b SERVER")).code, Some(0));
+        TOPICS.iter().for_each(|topic| add_acl(&format!("other describe {topic}")));
+        eventually("the topics are hidden", async || {
+            admin.describe_topics(&[TOPICS[1].to_owned()]).await.unwrap()[0].partitions.is_empty()
+        })
+        .await;
+        expect_offline().await;
+
+        add_acl("other describe group:a_ --prefixed");
+        add_acl("other describe transactional-id:a_ --prefixed");
+        eventually("only `a` may be described", async || admin.list_transactions().await.is_ok()).await;
         expect("broker 2 is offline, and this user lacks Describe", false);
     });
 }

@@ -99,7 +99,7 @@ async fn describe(admin: &Admin, transactional_id: &str) -> anyhow::Result<()> {
         eprintln!("Failed to describe transaction state of transactional-id `{transactional_id}`: {why}");
         Exit(1)
     })?;
-    let listed = admin.transaction_listing().await?.items;
+    let listed = admin.available_transactions().await?;
     let coordinator = listed.iter().find(|listed| listed.transactional_id == transactional_id);
     let or_none = |ms: Option<i64>| ms.map_or_else(|| "None".to_owned(), |ms| ms.to_string());
     let row = vec![

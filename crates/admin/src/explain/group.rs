@@ -143,7 +143,7 @@ fn retry_sentences(retries: &Retries) -> Vec<String> {
 
 /// The type in the list of groups. The list is incomplete while a broker is down.
 async fn group_type(admin: &Admin, group: &DescribedGroup) -> Option<String> {
-    let listed = admin.group_listing().await.ok()?.items.into_iter().find(|listed| listed.id == group.id)?;
+    let listed = admin.available_groups().await.ok()?.into_iter().find(|listed| listed.id == group.id)?;
     Some(listed.group_type).filter(|name| !name.is_empty()).map(|name| name.to_ascii_lowercase())
 }
 

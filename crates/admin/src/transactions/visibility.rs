@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use ottla_client::admin::Coordinators;
 use ottla_client::admin::acl::{AclFilter, PatternType, ResourceType};
 use ottla_client::{Admin, Error, ErrorCode};
 use ottla_env::random;
 use ottla_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
 
-const TRANSACTIONS: &str = "__transaction_state";
+const TRANSACTIONS: &str = Coordinators::TRANSACTIONS.topic;
 
 /// Fails unless the user may describe the coordinators and every transactional ID. It tries an ID for each pattern that
 /// has an ACL, and one that only a wildcard matches.

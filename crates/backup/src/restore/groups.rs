@@ -16,7 +16,9 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
     if scope.groups.is_empty() {
         return Ok(Vec::new());
     }
-    let listed = admin.list_groups().await.context("cannot list the groups; --no-groups omits all groups")?;
+    let listing = admin.group_listing().await?;
+    listing.check().context("cannot list the groups; --no-groups omits all groups")?;
+    let (is_partial, listed) = (listing.warning.is_some(), listing.items);
     let states: BTreeMap<&str, &str> = listed.iter().map(|group| (group.id.as_str(), group.state.as_str())).collect();
     let is_renamed = |offset: &GroupOffset| {
         scope.topics.get(&offset.topic).is_some_and(|saved| saved.definition.name != offset.topic)
@@ -25,7 +27,7 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
     let (mut pending, mut active) = (Vec::new(), Vec::new());
     for mut group in scope.groups.iter().cloned() {
         let state = states.get(group.id.as_str());
-        let kept = remove_existing(admin, &mut group, state.is_some(), warnings).await;
+        let kept = remove_existing(admin, &mut group, state.is_some() || is_partial, warnings).await;
         if kept.with_context(|| format!("cannot read group {}; --no-groups omits all groups", group.id))? {
             warnings
                 .push(format!("group {}: keeps the offsets that it already has, instead of the saved ones", group.id));
@@ -50,12 +52,20 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
 }
 
 /// Removes the offsets and properties that the group has in the cluster. Returns whether such an offset differs.
-async fn remove_existing(admin: &Admin, group: &mut Group, exists: bool, warnings: &mut Vec<String>) -> Result<bool> {
-    let committed: BTreeMap<TopicPartition, i64> = if !exists || group.offsets.is_empty() {
+async fn remove_existing(
+    admin: &Admin,
+    group: &mut Group,
+    may_exist: bool,
+    warnings: &mut Vec<String>,
+) -> Result<bool> {
+    let committed: BTreeMap<TopicPartition, i64> = if !may_exist || group.offsets.is_empty() {
         BTreeMap::new()
     } else if group.is_share {
-        let offsets = admin.share_group_offsets(&group.id).await?.into_iter();
-        offsets.filter_map(|(partition, share)| Some((partition, share.start_offset?))).collect()
+        let offsets = match admin.share_group_offsets(&group.id).await {
+            Err(error) if error.is_absent_group() => BTreeMap::new(),
+            offsets => offsets?,
+        };
+        offsets.into_iter().filter_map(|(partition, share)| Some((partition, share.start_offset?))).collect()
     } else {
         admin.group_offsets(&group.id).await?.into_iter().map(|(partition, own)| (partition, own.offset)).collect()
     };

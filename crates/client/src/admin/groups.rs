@@ -72,8 +72,8 @@ impl Admin {
     /// All groups. Sends ListGroups to every broker, because each lists only the groups that it coordinates.
     ///
     /// # Errors
-    /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second is
-    /// detected only if the user may describe `__consumer_offsets`.
+    /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second may
+    /// go unnoticed unless the user may describe `__consumer_offsets` or all groups.
     pub async fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         self.group_listing().await?.checked()
     }
@@ -81,17 +81,24 @@ impl Admin {
     /// As [`Self::list_groups`], but an offline coordinator is only a warning.
     #[doc(hidden)]
     pub async fn group_listing(&self) -> Result<Listing<ListedGroup>, Error> {
-        let coordinators = Coordinators { topic: "__consumer_offsets", of: "groups" };
-        let before = coordinators.warning(self).await?;
-        let view = self.cluster.refresh(Topics::Used, false).await?;
-        let brokers: Vec<i32> = view.brokers.keys().copied().collect();
-        let mut items = Vec::new();
-        for broker in brokers {
-            items.extend(self.list_groups_of(broker).await?);
-        }
-        items.sort();
-        items.dedup();
-        Ok(Listing { items, warning: coordinators.warning(self).await?.or(before) })
+        Coordinators::GROUPS.list(self, || self.available_groups(), |group| &group.id).await
+    }
+
+    /// The groups of the available coordinators, for callers to whom a missing group does no harm.
+    #[doc(hidden)]
+    pub async fn available_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        // Each attempt asks the current brokers, because one that has crashed is fenced after a while.
+        self.retrying("listing groups", || async {
+            let view = self.cluster.refresh(Topics::Used, false).await?;
+            let mut groups = Vec::new();
+            for broker in view.brokers.keys().copied() {
+                groups.extend(self.groups_of(broker).await?);
+            }
+            groups.sort();
+            groups.dedup();
+            Ok(groups)
+        })
+        .await
     }
 
     /// The groups that one broker coordinates.

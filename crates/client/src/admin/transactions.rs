@@ -72,8 +72,8 @@ impl Admin {
     /// coordinates.
     ///
     /// # Errors
-    /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second is
-    /// detected only if the user may describe `__transaction_state`.
+    /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second may
+    /// go unnoticed unless the user may describe `__transaction_state` or all transactional IDs.
     pub async fn list_transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
         self.transaction_listing().await?.checked()
     }
@@ -81,15 +81,23 @@ impl Admin {
     /// As [`Self::list_transactions`], but an offline coordinator is only a warning.
     #[doc(hidden)]
     pub async fn transaction_listing(&self) -> Result<Listing<ListedTransaction>, Error> {
-        let coordinators = Coordinators { topic: "__transaction_state", of: "transactions" };
-        let before = coordinators.warning(self).await?;
-        let view = self.cluster.refresh(Topics::Used, false).await?;
-        let mut items = Vec::new();
-        for coordinator in view.brokers.keys().copied() {
-            items.extend(self.retrying("listing transactions", || self.list_transactions_of(coordinator)).await?);
-        }
-        items.sort();
-        Ok(Listing { items, warning: coordinators.warning(self).await?.or(before) })
+        Coordinators::TRANSACTIONS.list(self, || self.available_transactions(), |found| &found.transactional_id).await
+    }
+
+    /// The transactional IDs of the available coordinators, for callers to whom a missing ID does no harm.
+    #[doc(hidden)]
+    pub async fn available_transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
+        // Each attempt asks the current brokers, because one that has crashed is fenced after a while.
+        self.retrying("listing transactions", || async {
+            let view = self.cluster.refresh(Topics::Used, false).await?;
+            let mut listed = Vec::new();
+            for coordinator in view.brokers.keys().copied() {
+                listed.extend(self.list_transactions_of(coordinator).await?);
+            }
+            listed.sort();
+            Ok(listed)
+        })
+        .await
     }
 
     async fn list_transactions_of(&self, coordinator: i32) -> Result<Vec<ListedTransaction>, Error> {

@@ -89,6 +89,8 @@ pub struct State {
     pub commit_errors: Vec<ErrorCode>,
     /// Errors of the next requests to leave a group.
     pub leave_errors: Vec<ErrorCode>,
+    /// How many of the next ListGroups requests raise the leader epoch of partition 0.
+    pub elections_during_lists: usize,
     /// Results of the next single changes of SCRAM credentials. Further responses have no result.
     pub credential_results: Vec<ErrorCode>,
     /// The changes of each such request, such as `set 1` and `remove 2`, with the code of the mechanism.
@@ -183,6 +185,7 @@ impl Mock {
             streams: StreamsCoordinator::default(),
             commit_errors: Vec::new(),
             leave_errors: Vec::new(),
+            elections_during_lists: 0,
             credential_results: Vec::new(),
             credential_changes: Vec::new(),
         };
@@ -558,6 +561,10 @@ impl Mock {
 
     async fn admin(&self, broker: i32, peer: &Peer, head: &RequestHead<'_>, api: ApiKey) {
         if api == ApiKey::ListGroups {
+            self.with(|s| {
+                s.leaders[0].1 += i32::from(s.elections_during_lists > 0);
+                s.elections_during_lists = s.elections_during_lists.saturating_sub(1);
+            });
             let name = format!("group-of-{broker}");
             let group = m::list_groups_response::ListedGroup { group_id: &name, ..Default::default() };
             let response = m::list_groups_response::ListGroupsResponse { groups: vec![group], ..Default::default() };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::admin::ListedTransaction;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::{Admin, Error};
 use serde_json::{Value, json};
@@ -37,14 +38,17 @@ pub(super) const ACTIONS: &[Action] = &[Action {
 async fn uses(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, name) = (scope.admin()?, arguments.required(TOPIC.name()));
     report::view(&admin, &name).await?;
-    let mut unknown = Vec::new();
+    let (transactions, mut unknown) = match admin.transaction_listing().await {
+        Ok(listing) => (listing.items, Vec::from_iter(listing.warning.map(|error| format!("producers: {error}")))),
+        Err(_) => Default::default(),
+    };
     let mut known = |what: &str, outcome: Result<Value, Fault>| {
         outcome.unwrap_or_else(|fault| {
             unknown.push(format!("{what}: {fault}"));
             Value::Null
         })
     };
-    let producers = known("producers", producers(&admin, &name).await.map_err(Fault::from));
+    let producers = known("producers", producers(&admin, &name, &transactions).await.map_err(Fault::from));
     let (groups, looked, all) = report::readers(&admin, &name, BUDGET).await?;
     let connectors = known("connectors", of_connectors(&scope, &name).await);
     let queries = known("queries", of_queries(&scope, &admin, &name).await);
@@ -65,8 +69,7 @@ async fn uses(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 }
 
 /// Producers with state in the partitions: idempotent ones that have written in the last hours, and transactional ones.
-async fn producers(admin: &Admin, topic: &str) -> Result<Value, Error> {
-    let transactions = admin.transaction_listing().await.map(|listing| listing.items).unwrap_or_default();
+async fn producers(admin: &Admin, topic: &str, transactions: &[ListedTransaction]) -> Result<Value, Error> {
     let ids: BTreeMap<i64, &str> = transactions.iter().map(|t| (t.producer_id, t.transactional_id.as_str())).collect();
     let mut producers: BTreeMap<i64, (Vec<i32>, i64, Option<i64>)> = BTreeMap::new();
     for (partition, active) in admin.describe_producers(topic).await? {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use ottla_client::admin::ListedGroup;
+use ottla_client::admin::{Coordinators, ListedGroup};
 use ottla_client::cluster::{Lane, Topics};
 use ottla_client::{Admin, Error, ErrorCode};
 use ottla_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
@@ -72,7 +72,7 @@ impl GroupSurvey {
         notes: &mut Vec<Note>,
     ) -> Result<Self, Error> {
         let mut candidates = list(source).await?;
-        let offsets_topic = source.describe_topics(&["__consumer_offsets".to_owned()]).await?;
+        let offsets_topic = source.describe_topics(&[Coordinators::GROUPS.topic.to_owned()]).await?;
         if candidates.is_empty() && offsets_topic.iter().any(|topic| !topic.partitions.is_empty()) {
             // Unlike ListGroups, this request waits until a coordinator has started.
             match source.group_offsets(UNUSED_GROUP).await {
@@ -115,9 +115,12 @@ impl GroupSurvey {
         {
             notes.push(Note::skipped("groups", MAYBE_UNLISTED));
         }
-        // No broker lists the groups of an offline partition.
-        if offsets_topic.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader < 0) {
-            notes.push(Note::failed("groups", "a partition of __consumer_offsets has no leader"));
+        let listed = candidates.iter().find(|(_, candidate)| candidate.listed.is_some()).map(|(id, _)| id.as_str());
+        if let Some(warning) = Coordinators::GROUPS.unavailable(source, &offsets_topic, listed).await {
+            notes.push(match warning.code() {
+                Some(ErrorCode::CoordinatorNotAvailable) => Note::failed("groups", warning),
+                _ => Note::skipped("groups", warning),
+            });
         }
         Ok(survey)
     }

@@ -28,7 +28,13 @@ pub(super) async fn of_groups(
     let unrelated: Vec<_> =
         groups.iter().filter(|group| group.offsets.is_empty() && !copied.contains_key(&group.id)).collect();
     if !unrelated.is_empty() {
-        for own in coordinator.target.list_groups().await? {
+        let listing = coordinator.target.group_listing().await?;
+        if let Err(error) = listing.check() {
+            // Any of them may exist here. The offsets of the other groups must still be copied.
+            notes.push(Note::failed("group properties", format!("some are not copied yet: {error}")));
+            wanted.retain(|id, _| unrelated.binary_search_by(|group| group.id.cmp(id)).is_err());
+        }
+        for own in listing.items {
             if unrelated.binary_search_by(|group| group.id.cmp(&own.id)).is_ok() {
                 let text =
                     "its properties are not copied, because it exists here and consumes no copied topic in the source";

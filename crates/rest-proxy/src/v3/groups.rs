@@ -32,7 +32,7 @@ pub(super) async fn answer(call: &Call<'_>, here: &Resources<'_>, path: &[&str])
     };
     match rest {
         [] => {
-            let listed = call.proxy.admin.group_listing().await?.items;
+            let listed = call.proxy.admin.available_groups().await?;
             let listed = listed.iter().find(|group| group.id == *id);
             Answer::json(&shown(call, here, id, listed).await?.ok_or_else(|| no_group(id))?)
         }

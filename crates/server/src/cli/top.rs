@@ -73,6 +73,8 @@ pub(super) async fn run(args: TopArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+const MISSING_GROUPS: &str = "the list of groups may be incomplete, because a broker is unavailable";
+
 fn tables(report: &Report) -> Vec<Table> {
     let table = |view: View| grid::table(report, view, view.first_sort(), false, "").titled(view.title());
     let has_rows = |view: &View| match view {
@@ -81,7 +83,8 @@ fn tables(report: &Report) -> Vec<Table> {
         View::Partitions => !report.partitions.is_empty(),
     };
     let lost = report.lost_majority.iter().map(|lost| Table::new(&[]).titled(lost.message.clone()));
-    lost.chain(View::ALL.into_iter().filter(has_rows).map(table)).collect()
+    let missing = report.groups_may_be_missing.then(|| Table::new(&[]).titled(MISSING_GROUPS));
+    lost.chain(View::ALL.into_iter().filter(has_rows).map(table)).chain(missing).collect()
 }
 
 /// Reads keys on a thread of its own, which ends with the process.

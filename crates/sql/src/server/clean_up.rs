@@ -17,7 +17,7 @@ pub(super) async fn clean_up_all(
         return Ok(());
     }
     let topics: BTreeSet<String> = admin.list_topics().await?.iter().map(|topic| topic.name.to_string()).collect();
-    let groups: BTreeSet<String> = admin.group_listing().await?.items.into_iter().map(|group| group.id).collect();
+    let groups: BTreeSet<String> = admin.available_groups().await?.into_iter().map(|group| group.id).collect();
     let mut outcome = Ok(());
     for application in leftovers(ended, &topics, &groups) {
         tracing::info!(application, "deleting the internal topics of a terminated query");

@@ -68,9 +68,10 @@ impl Engine {
         let ended: BTreeSet<String> = state.queries.values().map(|query| query.application()).collect();
         let began = Instant::now();
         loop {
-            let mut groups = self.admin.list_groups().await?;
+            let listing = self.admin.group_listing().await?;
+            let (complete, mut groups) = (listing.check(), listing.items);
             groups.retain(|group| ended.contains(&group.id));
-            if groups.is_empty() {
+            if ended.is_empty() || (groups.is_empty() && complete.is_ok()) {
                 return Ok(());
             }
             for group in groups.iter().filter(|group| group.state == EMPTY) {
@@ -79,6 +80,7 @@ impl Engine {
                 }
             }
             if began.elapsed() > PATIENCE {
+                complete?;
                 return Err(Fault::server("Some queries did not stop in time. Retry the request"));
             }
             time::sleep(PAUSE).await;

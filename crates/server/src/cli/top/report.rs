@@ -24,6 +24,8 @@ pub(super) struct Report {
     pub(super) partition_count: usize,
     /// Groups beyond the bound of a sample.
     pub(super) groups_left_out: usize,
+    /// Whether a group coordinator is or may be unavailable.
+    pub(super) groups_may_be_missing: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize)]
@@ -87,6 +89,7 @@ impl Report {
             partitions: unhealthy(now),
             partition_count: now.partitions.len(),
             groups_left_out: now.groups_left_out,
+            groups_may_be_missing: now.may_lack_groups(),
         }
     }
 }

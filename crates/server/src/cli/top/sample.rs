@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_admin::node_http;
 use ottla_admin::report::{self, LostMajority};
-use ottla_client::admin::{ListedGroup, OffsetSpec};
+use ottla_client::admin::{Coordinators, ListedGroup, OffsetSpec};
 use ottla_client::cluster::{Lane, PartitionView, Topics};
 use ottla_client::config::IsolationLevel;
 use ottla_client::lag::LagReader;
@@ -37,6 +37,19 @@ pub(super) struct Sample {
     pub(super) groups: Vec<Group>,
     /// Groups without offsets.
     pub(super) groups_left_out: usize,
+}
+
+impl Sample {
+    /// Whether a group coordinator did not answer. Any broker may be one if the user cannot see their topic.
+    pub(super) fn may_lack_groups(&self) -> bool {
+        let answers = |id: i32| self.nodes.iter().any(|node| node.id == id && node.answer_ms.is_some());
+        let of_groups = self.partitions.iter().filter(|(tp, _)| &*tp.topic == Coordinators::GROUPS.topic);
+        let coordinators: Vec<i32> = of_groups.map(|(_, partition)| partition.leader).collect();
+        match coordinators.is_empty() {
+            true => self.nodes.iter().any(|node| node.answer_ms.is_none()),
+            false => !coordinators.into_iter().all(answers),
+        }
+    }
 }
 
 /// A broker.

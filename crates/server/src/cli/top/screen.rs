@@ -101,7 +101,11 @@ impl State {
         let rows: Vec<&str> = rows.collect();
         let room = height.saturating_sub(FRAME_LINES);
         self.first_row = self.first_row.min(rows.len().saturating_sub(room));
-        let mut lines = vec![summary(report, trouble), self.tabs(), head];
+        let mut tabs = self.tabs();
+        if self.view == View::Groups && report.groups_may_be_missing {
+            tabs += &format!("  {}", super::MISSING_GROUPS);
+        }
+        let mut lines = vec![summary(report, trouble), tabs, head];
         lines.extend(rows.iter().skip(self.first_row).take(room).map(|row| (*row).to_owned()));
         lines.resize(height.saturating_sub(1), String::new());
         lines.push(self.footer());

@@ -30,7 +30,7 @@ pub(super) async fn abort(application: &Application) {
 
 async fn try_abort(application: &Application) -> Result<(), Error> {
     let (admin, id) = (Admin::with_cluster(application.cluster.clone()), &application.config.application_id);
-    let listed = admin.transaction_listing().await?.items;
+    let listed = admin.available_transactions().await?;
     let open = listed.iter().filter(|found| found.state == OPEN).map(|found| found.transactional_id.as_str());
     let open = open.filter_map(|transaction| Some((transaction, process_of(transaction, id)?)));
     let of_others: Vec<(&str, &str)> = open.filter(|(_, process)| *process != application.process_id).collect();
