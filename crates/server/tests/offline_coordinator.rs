@@ -63,6 +63,11 @@ fn every_list_reports_an_offline_coordinator() {
             !admin.cluster().refresh(Topics::Used, false).await.unwrap().brokers.contains_key(&2)
         })
         .await;
+        let expect_incomplete_backup = |cause: &str| {
+            let dir = tempfile::tempdir().unwrap();
+            let backup = run(&format!("backup run {} -b SERVER", dir.path().display()));
+            assert!(backup.code == Some(1) && backup.stderr.contains(cause), "{}", backup.stderr);
+        };
         let expect_offline = async || {
             expect("has no leader", true);
             assert!(admin.list_groups().await.is_err() && admin.list_transactions().await.is_err());
@@ -70,9 +75,7 @@ fn every_list_reports_an_offline_coordinator() {
             let listed = Client::start(&server, &[]).call("list_groups", json!({}));
             assert!(listed.to_string().contains("may be incomplete"), "{listed}");
             assert!(run("top --once --interval 1 -b SERVER").stdout.contains("may be incomplete"));
-            let dir = tempfile::tempdir().unwrap();
-            let backup = run(&format!("backup run {} -b SERVER", dir.path().display()));
-            assert!(backup.code == Some(1) && backup.stderr.contains("has no leader"), "{}", backup.stderr);
+            expect_incomplete_backup("has no leader");
         };
         expect_offline().await;
 
@@ -89,5 +92,6 @@ fn every_list_reports_an_offline_coordinator() {
         add_acl("other describe transactional-id:a_ --prefixed");
         eventually("only `a` may be described", async || admin.list_transactions().await.is_ok()).await;
         expect("broker 2 is offline, and this user lacks Describe", false);
+        expect_incomplete_backup("broker 2 is offline");
     });
 }

@@ -73,7 +73,7 @@ impl Admin {
     ///
     /// # Errors
     /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second may
-    /// go unnoticed unless the user may describe `__consumer_offsets` or all groups.
+    /// go unnoticed unless the user may describe `__consumer_offsets`.
     pub async fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         self.group_listing().await?.checked()
     }
@@ -87,15 +87,20 @@ impl Admin {
     /// The groups of the available coordinators, for callers to whom a missing group does no harm.
     #[doc(hidden)]
     pub async fn available_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        let groups: BTreeSet<_> = self.groups_by_broker().await?.into_iter().map(|(_, group)| group).collect();
+        Ok(groups.into_iter().collect())
+    }
+
+    /// As [`Self::available_groups`], unsorted, and each with the broker that has listed it.
+    #[doc(hidden)]
+    pub async fn groups_by_broker(&self) -> Result<Vec<(i32, ListedGroup)>, Error> {
         // Each attempt asks the current brokers, because one that has crashed is fenced after a while.
         self.retrying("listing groups", || async {
             let view = self.cluster.refresh(Topics::Used, false).await?;
             let mut groups = Vec::new();
             for broker in view.brokers.keys().copied() {
-                groups.extend(self.groups_of(broker).await?);
+                groups.extend(self.groups_of(broker).await?.into_iter().map(|group| (broker, group)));
             }
-            groups.sort();
-            groups.dedup();
             Ok(groups)
         })
         .await

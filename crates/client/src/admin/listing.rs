@@ -3,9 +3,9 @@
 //!
 //! | The user may describe | Evidence | Result |
 //! |---|---|---|
-//! | the internal topic | the leaders of its partitions | certain |
-//! | IDs that start with a listed one | FindCoordinator for an ID in each partition | certain, apart from moves |
-//! | neither | a fenced broker | only a warning |
+//! | the internal topic | the leaders of its partitions, before and after the list | an error |
+//! | IDs that start with the first listed one | FindCoordinator for an ID in each partition, after the list | an error |
+//! | neither | a fenced broker | a warning |
 
 use std::sync::Arc;
 

@@ -73,7 +73,7 @@ impl Admin {
     ///
     /// # Errors
     /// When a broker cannot be reached or a coordinator is offline: the list would be incomplete. The second may
-    /// go unnoticed unless the user may describe `__transaction_state` or all transactional IDs.
+    /// go unnoticed unless the user may describe `__transaction_state`.
     pub async fn list_transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
         self.transaction_listing().await?.checked()
     }

@@ -38,10 +38,11 @@ pub(super) const ACTIONS: &[Action] = &[Action {
 async fn uses(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, name) = (scope.admin()?, arguments.required(TOPIC.name()));
     report::view(&admin, &name).await?;
-    let (transactions, mut unknown) = match admin.transaction_listing().await {
-        Ok(listing) => (listing.items, Vec::from_iter(listing.warning.map(|error| format!("producers: {error}")))),
-        Err(_) => Default::default(),
+    let (transactions, warning) = match admin.transaction_listing().await {
+        Ok(listing) => (listing.items, listing.warning),
+        Err(error) => (Vec::new(), Some(error)),
     };
+    let mut unknown = Vec::from_iter(warning.map(|error| format!("transactional IDs: {error}")));
     let mut known = |what: &str, outcome: Result<Value, Fault>| {
         outcome.unwrap_or_else(|fault| {
             unknown.push(format!("{what}: {fault}"));

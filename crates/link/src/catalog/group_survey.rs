@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use ottla_client::admin::{Coordinators, ListedGroup};
-use ottla_client::cluster::{Lane, Topics};
+use ottla_client::cluster::Lane;
 use ottla_client::{Admin, Error, ErrorCode};
 use ottla_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 
@@ -80,6 +80,9 @@ impl GroupSurvey {
                 _ => candidates = list(source).await?,
             }
         }
+        let listed = candidates.keys().next().map(String::as_str);
+        let warning = Coordinators::GROUPS.unavailable(source, &offsets_topic, listed).await;
+        notes.extend(warning.map(|warning| Note::failed("groups", warning)));
         for group in known {
             let candidate = candidates
                 .entry(group.id.clone())
@@ -114,13 +117,6 @@ impl GroupSurvey {
             && candidates.values().any(|candidate| candidate.listed.is_some())
         {
             notes.push(Note::skipped("groups", MAYBE_UNLISTED));
-        }
-        let listed = candidates.iter().find(|(_, candidate)| candidate.listed.is_some()).map(|(id, _)| id.as_str());
-        if let Some(warning) = Coordinators::GROUPS.unavailable(source, &offsets_topic, listed).await {
-            notes.push(match warning.code() {
-                Some(ErrorCode::CoordinatorNotAvailable) => Note::failed("groups", warning),
-                _ => Note::skipped("groups", warning),
-            });
         }
         Ok(survey)
     }
@@ -157,20 +153,14 @@ impl GroupSurvey {
 }
 
 async fn list(source: &Admin) -> Result<Candidates, Error> {
-    let brokers: Vec<i32> = source.cluster().refresh(Topics::Used, false).await?.brokers.keys().copied().collect();
     let mut candidates = Candidates::new();
-    for broker in brokers {
-        for listed in source.list_groups_of(broker).await? {
-            let (id, kind) = (listed.id.clone(), listed.group_type.to_ascii_lowercase());
-            // Group properties apply only to the group types of Kafka 4, and older brokers log an error for the
-            // request.
-            let (is_share, may_have_configs) = (kind == "share", !kind.is_empty() && kind != "classic");
-            let listed = Some((broker, listed));
-            candidates.insert(
-                id,
-                Candidate { listed, is_share, may_have_offsets: true, may_have_configs, is_required: true },
-            );
-        }
+    for (broker, listed) in source.groups_by_broker().await? {
+        let (id, kind) = (listed.id.clone(), listed.group_type.to_ascii_lowercase());
+        // Group properties apply only to the group types of Kafka 4, and older brokers log an error for the request.
+        let (is_share, may_have_configs) = (kind == "share", !kind.is_empty() && kind != "classic");
+        let listed = Some((broker, listed));
+        candidates
+            .insert(id, Candidate { listed, is_share, may_have_offsets: true, may_have_configs, is_required: true });
     }
     Ok(candidates)
 }
