@@ -82,8 +82,10 @@ fn records_reach_s3_and_come_back_despite_crashes() {
         has_each_record_once(&store, "topics").await;
         has_each_record_once(&store, "copy").await;
 
-        worker.put("reader", &sink, &[("aws.access.key.id", "source"), ("retry.backoff.ms", "10")]).await;
-        assert!(worker.failure("reader").await.contains("AccessDenied"));
+        let read_only = [("aws.access.key.id", "source"), ("retry.backoff.ms", "10"), ("topics.dir", "denied")];
+        worker.put("reader", &sink, &read_only).await;
+        let failure = worker.failure("reader").await;
+        assert!(failure.contains("AccessDenied"), "{failure}");
         for connector in [&sink, &source] {
             let provider =
                 ("s3.credentials.provider.class", "io.confluent.connect.s3.auth.AwsAssumeRoleCredentialsProvider");

@@ -19,7 +19,7 @@ use ottla_env::{random, time};
 
 const SOURCES: &str = "crates/controller/src/";
 /// The vote of a lone voter is its own, and the log tells its epoch.
-const NOT_MISSED: &str = "crates/controller/src/quorum_store.rs";
+const NOT_MISSED: &str = "crates/controller/src/metadata_log.rs";
 /// Seeds that are tried.
 const SEEDS_MAX: u64 = 200;
 
@@ -98,7 +98,7 @@ fn every_directory_sync_is_missed() {
         places.extend(sim.dir_syncs().into_iter().filter(|(file, _)| file.starts_with(SOURCES)));
     }
     let files: BTreeSet<&str> = places.iter().map(|(file, _)| file.trim_start_matches(SOURCES)).collect();
-    assert_eq!(files, BTreeSet::from(["format.rs", "quorum_store.rs", "snapshot_file.rs"]));
+    assert_eq!(files, BTreeSet::from(["format.rs", "metadata_log.rs", "snapshot_file.rs"]));
     for place in places.into_iter().filter(|(file, _)| *file != NOT_MISSED) {
         let fails = |sim: &Sim| catch_unwind(AssertUnwindSafe(|| sim.run(scenario()))).is_err();
         let found = (1..=SEEDS_MAX).find(|seed| fails(&Sim::without_dir_sync(*seed, place)));
