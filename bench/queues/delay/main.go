@@ -82,7 +82,8 @@ func consume(ctx context.Context) []int64 {
 		now := time.Now().UnixMilli()
 		fetches.EachRecord(func(record *kgo.Record) {
 			n, due := int(binary.BigEndian.Uint64(record.Value)), int64(binary.BigEndian.Uint64(record.Value[8:]))
-			if seen[n] || record.Timestamp.UnixMilli() < due || int(record.Partition) != n%*partitions || len(record.Headers) != 2 {
+			hasHeaders := len(record.Headers) == 3 && record.Headers[2].Key == "ottla-delivered"
+			if seen[n] || record.Timestamp.UnixMilli() < due || int(record.Partition) != n%*partitions || !hasHeaders {
 				log.Fatalf("record %d, due at %d, is duplicated, early or changed: %+v", n, due, record)
 			}
 			seen[n], late = true, append(late, now-due)
