@@ -284,8 +284,8 @@ fn is_refuted(file: &File, at: &BatchAt, next_offset: i64, size: u64) -> bool {
     }
 }
 
-/// Truncates the log after the last whole batch of `last`. Deletes the later segments durably first: if a crash
-/// brought them back afterwards, the log would continue after a gap.
+/// Truncates the log after the last whole batch of `last`. Deletes the later segments durably first, from the newest
+/// to the oldest: if one outlived an earlier one in a crash, the log would continue after a gap.
 fn cut(
     plan: &Plan<'_>,
     last: &Segment,
@@ -293,15 +293,15 @@ fn cut(
     report: &mut RecoveryReport,
 ) -> Result<(), StorageError> {
     let behind = segments.split_off(last.base_offset() + 1);
-    for segment in &behind {
+    for segment in behind.iter().rev() {
         report.bytes_truncated += segment.size();
         segment.delete(plan.now_ms)?;
+        fs::sync_dir(plan.folder.path())?;
     }
     if !behind.is_empty() {
         tracing::warn!(event = "segments_after_log_end_deleted", path = %plan.folder.path().display(),
             log_end_offset = last.next_offset(), segments = behind.len(),
             "deleted unsynced segments that do not continue the log");
-        fs::sync_dir(plan.folder.path())?;
     }
     let file = last.file()?;
     let torn = file.len()?.saturating_sub(last.size());

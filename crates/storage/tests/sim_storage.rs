@@ -58,6 +58,8 @@ mod stories;
 mod syncs;
 #[path = "sim_storage/transactions.rs"]
 mod transactions;
+#[path = "sim_storage/truncations.rs"]
+mod truncations;
 
 use ottla_env::random;
 use ottla_env::sim::{Sim, seeds};

@@ -134,8 +134,9 @@ impl Log {
     fn truncate_segments(&self, offset: i64) -> Result<(), StorageError> {
         let removed = self.segments.write().split_off(offset + 1);
         let active = self.segments.read().active().cloned().ok_or_else(|| self.no_segment())?;
-        if !removed.is_empty() {
-            self.delete_segments(&removed)?;
+        // One at a time and the newest first, because recovery takes a gap in a compacted log for compaction.
+        for segment in removed.chunks(1).rev() {
+            self.delete_segments(segment)?;
             fs::sync_dir(self.path())?;
         }
         active.with_verification(|| self.bounds(&active), || active.truncate_to(offset))
