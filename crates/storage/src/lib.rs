@@ -53,6 +53,8 @@ mod producer_state;
 mod recovery;
 mod registration_file;
 pub mod remote_indexes;
+#[doc(hidden)]
+pub mod removal;
 mod retention;
 mod segment;
 mod segments;

@@ -1,0 +1,1 @@
+//! The reasons for which a segment may be deleted from remote storage.
