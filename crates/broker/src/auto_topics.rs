@@ -89,6 +89,10 @@ impl AutoTopicCreationManager {
     ) -> BTreeMap<&'a str, ErrorCode> {
         let now_ms = time::monotonic_ms();
         let known_error = |name: &str| match ottla_metadata::topic_name::check(name) {
+            // The remote log metadata manager creates it, with its own partition count and retention.
+            Ok(()) if name == ottla_metadata::topic_name::REMOTE_LOG_METADATA => {
+                Some(ErrorCode::UnknownTopicOrPartition)
+            }
             Ok(()) => self.failed.get(name, now_ms),
             Err(_) => Some(ErrorCode::InvalidTopicException),
         };

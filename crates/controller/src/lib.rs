@@ -83,6 +83,7 @@ mod quorum_wire;
 pub mod raft;
 mod raft_driver;
 mod reassignments;
+mod remote_log_metadata;
 pub mod scram;
 mod sessions;
 mod snapshot_file;

@@ -352,6 +352,7 @@ fn added_count(view: &View<'_>, request: &CreatePartitionsTopic<'_>) -> usize {
 }
 
 fn added_partitions(view: &View<'_>, request: &CreatePartitionsTopic<'_>) -> Result<Vec<PartitionRecord>, Refusal> {
+    crate::remote_log_metadata::check_unused(view, request.name)?;
     let topic = view.image.topics.by_name(request.name).ok_or_else(|| {
         Refusal::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
     })?;

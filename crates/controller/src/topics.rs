@@ -249,6 +249,7 @@ pub(crate) fn delete_topics(
         let found = found.and_then(|topic_id| {
             let topic = view.image.topics.by_id(topic_id);
             topic.map_or(Ok(()), |topic| configs::check_unprotected(view, &topic.name))?;
+            topic.map_or(Ok(()), |topic| crate::remote_log_metadata::check_unused(view, &topic.name))?;
             let partitions = topic.map_or(0, |topic| topic.partitions.len());
             view.mutations.take(partitions, version >= STRICT_DELETION_SINCE).map(|()| topic_id)
         });

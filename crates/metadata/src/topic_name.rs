@@ -3,6 +3,10 @@
 /// Maximum length of a topic name in bytes. A directory name needs room for `-partition` and a suffix.
 pub const MAX_BYTES: usize = 249;
 
+/// The topic with the metadata of remote segments. As in Apache Kafka, Metadata responses do not mark it as internal.
+#[doc(hidden)]
+pub const REMOTE_LOG_METADATA: &str = "__remote_log_metadata";
+
 /// A topic name is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TopicNameError {
