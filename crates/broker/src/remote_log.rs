@@ -5,18 +5,24 @@
 //!   tasks ──┬─ leader:   copy        closed segments below the last stable offset, in order
 //!           │            expiration  segments beyond retention, and what failed copies left; moves the log start offset
 //!           │            keys        the index by key of segments that this broker never had
+//!           ├─ election: a replica that may have lost records continues after the last remote segment
+//!           ├─ deleted_topics: deletes their segments, also after a restart
 //!           └─ follower: learns how far the leader has copied, so that local retention may delete
 //!   Fetch ──────> fetch ──> segment ──> batches from remote storage, positions from index_cache
 //!   ListOffsets ─> offsets
 //!   DescribeLogDirs ─> status: size of the whole log, and why copies fail
 //!   replica fetcher ─> aux_state: leader epochs and producers for a replica that starts after the remote segments
+//!   DescribeLogDirs, metrics ─> problems
 //! ```
+//! Only `removal` deletes segments or raises the log start offset.
 //! `lineage` and the plans in `copy` and `expiration` are pure. A broker without `remote.log.storage.system.enable` has
 //! no [`RemoteLogManager`].
 
 pub(crate) mod aux_state;
 mod copy;
 mod counters;
+mod deleted_topics;
+mod election;
 mod expiration;
 pub(crate) mod fetch;
 mod index_cache;
@@ -25,13 +31,14 @@ mod leading;
 mod lineage;
 mod metadata;
 pub(crate) mod offsets;
+pub(crate) mod problems;
 mod reads;
+mod removal;
 mod segment;
 mod slots;
 pub mod status;
 pub(crate) mod tasks;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -47,11 +54,13 @@ use tokio::sync::Notify;
 
 use crate::purgatory::Waiter;
 pub use counters::RemoteLogCounters;
+use deleted_topics::DeletedTopics;
 use index_cache::IndexCache;
 pub use metadata::RemoteLogMetadata;
+use ottla_storage::removal::remote::DeleteReason;
+use problems::Problems;
 use reads::RemoteReads;
 use slots::Slots;
-use status::CopyFailure;
 
 /// Copies closed segments to remote storage, deletes expired ones there, and reads them for consumers.
 #[derive(Debug)]
@@ -69,8 +78,9 @@ pub struct RemoteLogManager {
     /// Ids of the segments that this process is copying.
     copying: Mutex<HashSet<Uuid>>,
     reads: RemoteReads,
-    /// Why copies fail, by topic id and partition.
-    copy_failures: Mutex<BTreeMap<(Uuid, i32), CopyFailure>>,
+    pub(crate) problems: Problems,
+    deleted_topics: DeletedTopics,
+    node_id: i32,
     /// Woken when partitions or topics may have changed.
     changed: Waiter,
     /// Notified when a leader has taken over a remote log.
@@ -98,6 +108,8 @@ pub(crate) enum RemoteLogError {
     NoLeaderEpochs(i64),
     #[error("{size} bytes of custom metadata exceed remote.log.metadata.custom.metadata.max.bytes")]
     CustomMetadataTooLarge { size: usize },
+    #[error("remote segment {id} is kept, because the reason for its deletion does not apply: {reason:?}")]
+    Kept { id: Uuid, reason: DeleteReason },
 }
 
 impl RemoteLogManager {
@@ -130,7 +142,9 @@ impl RemoteLogManager {
             fetch_throttle: Mutex::new(Throttle::with_burst(fetch_burst_ms)),
             copying: Mutex::default(),
             reads: RemoteReads::default(),
-            copy_failures: Mutex::default(),
+            problems: Problems::default(),
+            deleted_topics: DeletedTopics::load(Path::new(log_dir)),
+            node_id: config.node_id,
             changed: Waiter::default(),
             taken_over: Notify::new(),
         })
@@ -143,6 +157,7 @@ impl MetadataPublisher for RemoteLogManager {
     }
 
     fn publish(&self, delta: &MetadataDelta, _: &Arc<MetadataImage>) {
+        self.deleted_topics.record(delta);
         let topics = delta.topics();
         if !topics.changed.is_empty() || !topics.deleted.is_empty() || !delta.configs().is_empty() {
             self.changed.wake();

@@ -34,6 +34,7 @@ pub struct MetadataDelta {
     controllers: BTreeSet<i32>,
     configs: BTreeSet<ConfigResource>,
     acls: BTreeSet<Uuid>,
+    is_snapshot: bool,
 }
 
 impl MetadataDelta {
@@ -67,6 +68,7 @@ impl MetadataDelta {
             controllers: BTreeSet::new(),
             configs: BTreeSet::new(),
             acls: BTreeSet::new(),
+            is_snapshot: false,
         }
     }
 
@@ -80,6 +82,13 @@ impl MetadataDelta {
     #[must_use]
     pub fn next(&self) -> &MetadataImage {
         &self.next
+    }
+
+    /// Whether the changes are the differences to a snapshot. A deleted topic is then only known to be absent.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_snapshot(&self) -> bool {
+        self.is_snapshot
     }
 
     /// Changed topics.
@@ -226,6 +235,7 @@ impl MetadataDelta {
 
     /// Completes the replay of a snapshot: marks all differences to the base as changed or deleted.
     pub fn finish_snapshot(&mut self) {
+        self.is_snapshot = true;
         self.topics = topics_between(&self.base, &self.next);
         let (before, after) = (&self.base.cluster, &self.next.cluster);
         self.brokers = keys_that_differ(&before.brokers, &after.brokers);

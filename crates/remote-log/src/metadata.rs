@@ -21,6 +21,7 @@ mod records;
 mod store;
 mod topic;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,6 +111,16 @@ impl RemoteLogMetadataManager {
         let reader = Reader::new(self, self.config.consumer(base, self.broker_id)?)?;
         *self.producer.lock() = Some(producer);
         Ok(Some(reader))
+    }
+
+    /// Creates the topic again if it was deleted while no topic used remote storage.
+    async fn recreate_topic(&self) -> Result<(), Error> {
+        let Some(base) = (self.connect)() else { return Ok(()) };
+        let admin = Admin::with_cluster(Cluster::lazy(&self.config.admin(base, self.broker_id)?)?);
+        if topic::partitions(&admin).await?.is_none() {
+            topic::create(&admin, &self.config).await?;
+        }
+        Ok(())
     }
 
     /// Assigns partitions that this broker leads or follows. Their metadata is read from then on.
@@ -263,6 +274,15 @@ impl RemoteLogMetadataManager {
         leader_epoch: i32,
     ) -> Result<Option<i64>, RemoteLogMetadataError> {
         Ok(self.store.read().cache(partition)?.highest_offset(leader_epoch))
+    }
+
+    /// The highest end offset of the finished segments that were deleted, by their last leader epoch.
+    ///
+    /// # Errors
+    /// `NotReady` before the partition is ready.
+    #[doc(hidden)]
+    pub fn deleted_offsets(&self, partition: &TopicIdPartition) -> Result<BTreeMap<i32, i64>, RemoteLogMetadataError> {
+        Ok(self.store.read().cache(partition)?.deleted.clone())
     }
 
     /// The segments in every state but `DeleteSegmentFinished`, by start offset.

@@ -8,6 +8,7 @@
 //! * `offset_lag` of a future log is its distance to the log end offset of the current log, or -1 if that is offline.
 //!   For other logs it is the distance of the log end offset to the high watermark, which is 0.
 //! * A request with the tagged field of [`status`] gets the size and the failures of remote logs.
+//! * A request with the tagged field of [`problems`] gets the problems of this broker with remote storage.
 //! * Describe on the cluster: else CLUSTER_AUTHORIZATION_FAILED (from 3; no directories before).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,7 @@ use ottla_protocol::messages::describe_log_dirs_response::{
 use ottla_storage::{DirStatus, Log, LogManager};
 
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
-use crate::remote_log::status;
+use crate::remote_log::{problems, status};
 use crate::security::authorizer::{Operation, Resource};
 
 /// A log with what the response says about it.
@@ -70,7 +71,14 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     let absolute = |dir: &DirStatus| std::path::absolute(&dir.path).unwrap_or_else(|_| dir.path.clone());
     let paths: Vec<String> = dirs.iter().map(|dir| absolute(dir).display().to_string()).collect();
     let results = dirs.iter().zip(&paths).map(|(dir, path)| result(dir, path, by_dir.get(&dir.path))).collect();
-    cx.answer(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() })
+    let remote_log = cx.broker.remote_log.get().filter(|_| request.unknown_tagged_fields.get(problems::TAG).is_some());
+    let field = remote_log.map(|manager| manager.problems.encode());
+    let mut response = DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() };
+    if let Some(field) = &field {
+        // It is the only tagged field.
+        let _ = response.unknown_tagged_fields.push(problems::TAG, field.as_bytes());
+    }
+    cx.answer(&response)
 }
 
 fn result<'a>(dir: &DirStatus, log_dir: &'a str, logs: Option<&'a Logs>) -> DescribeLogDirsResult<'a> {

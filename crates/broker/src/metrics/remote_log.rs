@@ -64,6 +64,14 @@ pub(super) fn write(manager: &RemoteLogManager, online: &[Arc<Partition>], out: 
     ] {
         out.metric(name, Kind::Counter, help).plain(counter.get());
     }
+    let mut problems = out.metric(
+        "ottla_remote_log_problem_partitions",
+        Kind::Gauge,
+        "Partitions that have a problem with remote storage, by problem.",
+    );
+    for (problem, count) in manager.problems.counts() {
+        problems.with(&Labels::new(&[("problem", &problem)]), count);
+    }
     let led = online.iter().filter(|partition| partition.log().is_remote() && partition.check_leader(-1).is_ok());
     let lags: Vec<_> = led.take(MAX_PARTITIONS).map(|partition| (partition, partition.log().copy_lag())).collect();
     let labels = |partition: &Partition| Labels::new(&[("topic", &partition.topic), ("partition", &partition.index)]);

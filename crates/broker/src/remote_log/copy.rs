@@ -16,13 +16,18 @@ use ottla_env::{random, task, time};
 use ottla_metadata::config::BrokerConfig;
 use ottla_protocol::Uuid;
 use ottla_remote_log::{LogSegmentData, RemoteLogSegmentId, RemoteLogSegmentMetadata, RemoteLogSegmentState};
+use ottla_storage::removal::remote::DeleteReason;
 use ottla_storage::{ClosedSegment, Log, RemoteConfig, SegmentData};
 
 use super::leading::Leading;
+use super::problems::{Problem, SLOW};
 use super::{RemoteLogError, RemoteLogManager, keys};
 
 /// Lines about failed copies: all partitions fail together if remote storage is out of reach.
 static FAILED: LogLimit = LogLimit::new();
+
+/// A copy that is slower than this is reported.
+const SLOW_BYTES_PER_SECOND: u64 = 1 << 20;
 
 /// Copies segments until the role ends. A copy that has begun is finished first.
 pub(super) async fn run(mut leading: Leading) {
@@ -86,7 +91,11 @@ async fn copy_segments(leading: &mut Leading) -> Result<(), RemoteLogError> {
         if !leading.is_current() {
             return Ok(());
         }
-        copy(leading, &log, &segment).await.inspect_err(|_| leading.manager.counters.copy_errors.add(1))?;
+        let Leading { manager, id, .. } = &*leading;
+        let slow = SLOW + Duration::from_secs(segment.size_bytes / SLOW_BYTES_PER_SECOND);
+        let copied = manager.problems.watch(id, Problem::Copy, slow, copy(leading, &log, &segment)).await;
+        copied.inspect_err(|_| manager.counters.copy_errors.add(1))?;
+        manager.note_copies(id, None);
     }
     Ok(())
 }
@@ -153,13 +162,13 @@ async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Resu
         Ok(Some(custom)) if custom.len() > max => Some(RemoteLogError::CustomMetadataTooLarge { size: custom.len() }),
         Ok(_) => None,
     };
-    let custom_metadata = copied.ok().flatten();
+    let segment = RemoteLogSegmentMetadata { custom_metadata: copied.ok().flatten(), ..segment };
     // Another leader may have other records by now.
     if refused.is_some() || !leading.is_current() {
-        leading.delete_segment(&RemoteLogSegmentMetadata { custom_metadata, ..segment }).await?;
-        return refused.map_or(Ok(()), Err);
+        let deleted = manager.delete_segment(&segment, DeleteReason::AbandonedCopy).await;
+        return refused.map_or(deleted, Err);
     }
-    leading.update(&segment, custom_metadata, RemoteLogSegmentState::CopySegmentFinished).await?;
+    manager.finish_copy(&segment).await?;
     // The topic may have left remote storage meanwhile, and come back without this segment.
     if leading.is_current() {
         log.update_highest_offset_in_remote_storage(segment.end_offset);

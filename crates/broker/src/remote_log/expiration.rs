@@ -8,7 +8,7 @@
 //! The log start offset moves first, durably: no offset of the log is without its records. If this leader ends before
 //! the segments are deleted, the next one deletes them, because they are below the log start offset.
 
-use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_env::collections::HashSet;
@@ -16,12 +16,15 @@ use ottla_env::log_limit::LogLimit;
 use ottla_env::time;
 use ottla_protocol::Uuid;
 use ottla_remote_log::{RemoteLogSegmentMetadata, RemoteLogSegmentState};
+use ottla_storage::removal::remote::{DeleteReason, LogStartReason, Retention};
 use ottla_storage::{Log, LogConfig};
 
 use super::RemoteLogError;
 use super::copy::millis;
 use super::leading::Leading;
-use super::lineage::Lineage;
+use super::lineage::{Lineage, finished};
+use super::problems::Problem;
+use super::removal::{self, summary};
 
 type Segment = Arc<RemoteLogSegmentMetadata>;
 
@@ -32,8 +35,7 @@ static FAILED: LogLimit = LogLimit::new();
 struct Facts {
     lineage: Lineage,
     log_start_offset: i64,
-    /// Offset of the last copied record.
-    highest_copied: i64,
+    local_log_start_offset: i64,
     /// Bytes of the segments that are not copied.
     only_local_bytes: u64,
     /// `retention.ms`; negative for no limit.
@@ -46,9 +48,11 @@ struct Facts {
 /// What to do with the remote segments of a partition.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Plan {
-    /// The new log start offset, if a segment expired.
-    log_start_offset: Option<i64>,
-    delete: VecDeque<Segment>,
+    /// Set if a segment of the log expired.
+    log_start: Option<LogStartReason>,
+    delete: Vec<(Segment, DeleteReason)>,
+    /// Finished segments that are kept although the log does not contain them.
+    unknown: Vec<Segment>,
 }
 
 /// Deletes segments until the role ends.
@@ -73,28 +77,57 @@ async fn expire(leading: &mut Leading) -> Result<(), RemoteLogError> {
         // No copy has told the log how far remote storage has it.
         manager.follow_copies(&leading.id, &log)?;
     }
+    if leading.is_current() {
+        leading.restore_log_start(&log).await?;
+    }
     // A copy may finish meanwhile. If the list came first, its segment would look like the rest of a failed copy.
     let copying = manager.copying.lock().clone();
     let facts = facts(&log, &log.config());
     let segments = manager.metadata.list_remote_log_segments(&leading.id)?;
     let plan = plan(&facts, &segments, &copying);
-    if let Some(offset) = plan.log_start_offset.filter(|_| leading.is_current()) {
-        leading.raise_log_start(offset).await?;
-        tracing::info!(topic = %leading.id.topic, partition = leading.id.partition, log_start_offset = offset,
-            "remote segments expired; moved the log start offset");
+    // The log of a follower may be in the middle of a truncation.
+    if !leading.is_current() {
+        return Ok(());
+    }
+    report(leading, missing(&facts, &segments), &plan.unknown);
+    if let Some(reason) = plan.log_start {
+        removal::raise_log_start(&leading.partition, reason).await?;
     }
     let dynamic_config = &leading.context.dynamic_config;
-    for segment in plan.delete {
+    for (segment, reason) in plan.delete {
         let limit = || dynamic_config.load().remote_log_manager_expiration_thread_pool_size;
         let _slot = manager.expirations.take(limit).await;
         if !leading.is_current() {
             return Ok(());
         }
-        leading.delete_segment(&segment).await?;
-        tracing::info!(topic = %leading.id.topic, partition = leading.id.partition, segment = %segment.id.id,
-            start_offset = segment.start_offset, end_offset = segment.end_offset, "deleted a remote segment");
+        manager.delete_and_report(&segment, reason).await?;
     }
+    manager.problems.set(&leading.id, Problem::Delete, None);
     Ok(())
+}
+
+/// Reports where the log and the segment metadata disagree.
+fn report(leading: &Leading, missing: Option<Range<i64>>, unknown: &[Segment]) {
+    let (problems, id) = (&leading.manager.problems, &leading.id);
+    let offsets = missing.map(|range| format!("offsets {} to {}", range.start, range.end - 1));
+    if problems.set(id, Problem::MissingSegments, offsets.clone()) {
+        tracing::error!(event = "remote_segments_missing", topic = %id.topic, partition = id.partition, range = offsets,
+            "records cannot be read, because __remote_log_metadata has no segment for them");
+    }
+    let bounds = unknown.first().zip(unknown.iter().map(|segment| segment.end_offset).max());
+    let offsets = bounds.map(|(first, end)| format!("offsets {} to {end}", first.start_offset));
+    if problems.set(id, Problem::UnknownSegments, offsets.clone()) {
+        tracing::warn!(event = "remote_segments_unknown", topic = %id.topic, partition = id.partition, range = offsets,
+            segments = unknown.len(), "remote segments are not part of the log; keeping them until retention expires them");
+    }
+}
+
+/// The first offsets of the log that are neither local nor in a finished segment.
+fn missing(facts: &Facts, segments: &[Segment]) -> Option<Range<i64>> {
+    let start = facts.lineage.copied_to(segments, facts.log_start_offset);
+    let next = finished(segments).find(|segment| segment.start_offset > start && facts.lineage.has_begin_of(segment));
+    let end = next.map_or(i64::MAX, |segment| segment.start_offset).min(facts.local_log_start_offset);
+    (start < end).then_some(start..end)
 }
 
 fn facts(log: &Log, config: &LogConfig) -> Facts {
@@ -102,7 +135,7 @@ fn facts(log: &Log, config: &LogConfig) -> Facts {
     Facts {
         lineage: Lineage::of(log),
         log_start_offset: log.log_start_offset(),
-        highest_copied: log.highest_offset_in_remote_storage(),
+        local_log_start_offset: log.local_log_start_offset(),
         only_local_bytes: log.only_local_bytes(),
         retention_ms: limit(config.retention_ms),
         retention_bytes: limit(config.retention_bytes),
@@ -146,43 +179,45 @@ fn plan(facts: &Facts, segments: &[Segment], copying: &HashSet<Uuid>) -> Plan {
     let mut excess = u64::try_from(facts.retention_bytes).map_or(0, |keep| total.saturating_sub(keep));
     let mut plan = Plan::default();
     let mut may_expire = true;
+    let retention = Retention { retention_ms: facts.retention_ms, now_ms: facts.now_ms };
     for (segment, bytes) in segments.iter().zip(added).filter(|(segment, _)| !copying.contains(&segment.id.id)) {
         if !is_live(facts, segment) {
-            if is_useless(facts, segment) {
-                plan.delete.push_back(Arc::clone(segment));
+            match reason_to_delete(facts, retention, segment, segments) {
+                Some(reason) => plan.delete.push((Arc::clone(segment), reason)),
+                None => plan.unknown.extend(finished(std::slice::from_ref(segment)).cloned()),
             }
             continue;
         }
-        let age_ms = facts.now_ms.saturating_sub(segment.max_timestamp_ms);
-        let by_time = facts.retention_ms >= 0 && age_ms >= facts.retention_ms;
-        let by_size = excess > 0 && excess >= bytes;
-        may_expire &= by_time || by_size;
-        if may_expire {
-            excess = excess.saturating_sub(bytes);
-            plan.log_start_offset = plan.log_start_offset.max(Some(segment.end_offset + 1));
-            plan.delete.push_back(Arc::clone(segment));
+        let by_time = LogStartReason::RetentionTime(summary(segment), retention);
+        let by_size = LogStartReason::RetentionSize { segment: summary(segment), bytes, excess };
+        match [by_time, by_size].into_iter().find_map(|reason| Some((reason, reason.offset()?))) {
+            Some((reason, offset)) if may_expire => {
+                excess = excess.saturating_sub(bytes);
+                if plan.log_start.and_then(LogStartReason::offset) < Some(offset) {
+                    plan.log_start = Some(reason);
+                }
+                plan.delete.push((Arc::clone(segment), DeleteReason::BelowLogStart(offset)));
+            }
+            _ => may_expire = false,
         }
     }
     plan
 }
 
-/// Whether no reader needs a segment that is not part of the log.
-fn is_useless(facts: &Facts, segment: &RemoteLogSegmentMetadata) -> bool {
-    let is_before = |epoch: &i32| facts.lineage.first().is_some_and(|(first, _)| *epoch < first);
-    match segment.state {
-        // An earlier deletion failed.
-        RemoteLogSegmentState::DeleteSegmentStarted => true,
-        RemoteLogSegmentState::DeleteSegmentFinished => false,
-        // Its copy failed, or its leader ended. It may still become complete, so its records must be in another
-        // segment.
-        RemoteLogSegmentState::CopySegmentStarted => {
-            segment.end_offset <= facts.highest_copied || segment.end_offset < facts.log_start_offset
+/// Why a segment that is not part of the log may be deleted. Unknown leader epochs are no reason: this replica may have
+/// lost the records.
+fn reason_to_delete(facts: &Facts, retention: Retention, segment: &Segment, all: &[Segment]) -> Option<DeleteReason> {
+    let permitted = |reason: DeleteReason| reason.permits(&summary(segment)).then_some(reason);
+    let certain = [DeleteReason::Resumed, DeleteReason::BelowLogStart(facts.log_start_offset)];
+    certain.into_iter().find_map(permitted).or_else(|| {
+        if facts.lineage.contains(segment) {
+            let copied_to = facts.lineage.copied_to(all, segment.start_offset.max(facts.log_start_offset));
+            permitted(DeleteReason::Superseded { copied_to })
+        } else {
+            // After an unclean election, the log may still need the first records of the segment.
+            permitted(DeleteReason::Expired(retention)).filter(|_| !facts.lineage.has_begin_of(segment))
         }
-        // After an unclean election the log may have none of its leader epochs.
-        RemoteLogSegmentState::CopySegmentFinished => {
-            segment.end_offset < facts.log_start_offset || segment.segment_leader_epochs.keys().all(is_before)
-        }
-    }
+    })
 }
 
 #[cfg(test)]
@@ -199,7 +234,7 @@ mod tests {
         Facts {
             lineage: lineage(&[(1, 0)], 40),
             log_start_offset: 0,
-            highest_copied: 29,
+            local_log_start_offset: 30,
             only_local_bytes: 100,
             retention_ms: -1,
             retention_bytes: -1,
@@ -210,7 +245,10 @@ mod tests {
     /// The new log start offset, and the start offsets of deleted segments.
     fn planned(facts: &Facts, segments: &[Segment]) -> (Option<i64>, Vec<i64>) {
         let plan = plan(facts, segments, &HashSet::default());
-        (plan.log_start_offset, plan.delete.iter().map(|segment| segment.start_offset).collect())
+        (
+            plan.log_start.and_then(LogStartReason::offset),
+            plan.delete.iter().map(|(segment, _)| segment.start_offset).collect(),
+        )
     }
 
     #[test]
@@ -241,6 +279,22 @@ mod tests {
     }
 
     #[test]
+    fn segments_of_another_history_stay_until_they_expire() {
+        let restarted = || Facts { lineage: lineage(&[(5, 0)], 3), local_log_start_offset: 0, ..facts() };
+        let kept = Plan { unknown: segments(), ..Plan::default() };
+        assert_eq!(plan(&restarted(), &segments(), &HashSet::default()), kept);
+        assert_eq!(planned(&Facts { retention_ms: 81, ..restarted() }, &segments()), (None, vec![0, 10]));
+    }
+
+    #[test]
+    fn an_unfinished_copy_stays_while_no_other_segment_has_its_records() {
+        let (mut s, state) = (segments(), RemoteLogSegmentState::CopySegmentStarted);
+        assert_eq!(missing(&facts(), &s), None);
+        s[1] = Arc::new(RemoteLogSegmentMetadata { state, ..segment(10, 19, &[(1, 10)]) });
+        assert_eq!((planned(&facts(), &s), missing(&facts(), &s)), ((None, vec![]), Some(10..20)));
+    }
+
+    #[test]
     fn what_nobody_can_read_is_deleted() {
         let with = |state, segment| Arc::new(RemoteLogSegmentMetadata { state, ..segment });
         let mut s = segments();
@@ -248,7 +302,7 @@ mod tests {
         s.push(with(RemoteLogSegmentState::CopySegmentStarted, segment(30, 39, &[(1, 30)])));
         s.push(with(RemoteLogSegmentState::DeleteSegmentStarted, segment(31, 35, &[(1, 31)])));
         s.push(Arc::new(segment(32, 50, &[(0, 32)])));
-        assert_eq!(planned(&facts(), &s), (None, vec![20, 31, 32]), "the copy from 30 on may still be finished");
+        assert_eq!(planned(&facts(), &s), (None, vec![20, 31]), "the copy from 30 on may still be finished");
         let deleted = Facts { log_start_offset: 15, lineage: lineage(&[(1, 15)], 40), ..facts() };
         assert_eq!(planned(&deleted, &segments()), (None, vec![0]), "DeleteRecords before 15");
         let copying = HashSet::from_iter(s.iter().map(|segment| segment.id.id));

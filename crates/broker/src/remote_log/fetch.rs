@@ -22,6 +22,7 @@ use tokio::sync::watch;
 
 use super::lineage::Lineage;
 use super::metadata::id_of;
+use super::problems::{Problem, SLOW};
 pub(crate) use super::reads::RemoteRecords;
 use super::reads::{Key, Outcome, RemoteRead};
 use super::segment::{Batches, Limits, READ_BYTES_MAX};
@@ -125,18 +126,23 @@ impl RemoteLogReader {
             }
         }
         let _slot = self.manager.reader(&self.context).await;
-        let read = self.manager.read_now(&self.context, partition, key).await;
+        self.manager.keep_to_quota(&self.context).await;
+        let reading = self.manager.read_now(&self.context, partition, key);
+        let read = self.manager.problems.watch(&id, Problem::Read, SLOW, reading).await;
         read.map_err(|cause| self.manager.failed(partition, key.offset, &cause))
     }
 }
 
 impl RemoteLogManager {
     fn failed(&self, partition: &Partition, offset: i64, cause: &RemoteLogError) -> ErrorCode {
+        // This error sends a consumer from a follower to the leader. From the leader, it makes the consumer skip records.
+        let leader_may_know = matches!(cause, RemoteLogError::NotFound(_)) && partition.check_leader(-1).is_err();
         // Retention may have deleted the segment since.
-        if offset < partition.log().log_start_offset() || matches!(cause, RemoteLogError::NotFound(_)) {
+        if offset < partition.log().log_start_offset() || leader_may_know {
             return ErrorCode::OffsetOutOfRange;
         }
         self.counters.fetch_errors.add(1);
+        self.problems.set(&id_of(partition), Problem::Read, Some(format!("at offset {offset}: {cause}")));
         if let Some(suppressed) = FAILED.allow("read") {
             tracing::warn!(topic = %partition.topic, partition = partition.index, offset, %cause, suppressed,
                 "could not read from remote storage");
@@ -158,7 +164,6 @@ impl RemoteLogManager {
         partition: &Partition,
         key: &Key,
     ) -> Result<RemoteRecords, RemoteLogError> {
-        self.keep_to_quota(context).await;
         self.counters.fetch_requests.add(1);
         let (log, id) = (partition.log(), id_of(partition));
         let limits = Limits { max_bytes: key.max_bytes as usize, at_least_one_batch: key.at_least_one_batch };

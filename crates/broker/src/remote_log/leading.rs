@@ -4,15 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::{task, time};
-use ottla_remote_log::{
-    CustomMetadata, IndexType, RemoteLogSegmentMetadata, RemoteLogSegmentMetadataUpdate, RemoteLogSegmentState,
-    TopicIdPartition,
-};
+use ottla_remote_log::{IndexType, TopicIdPartition};
 use ottla_storage::Log;
+use ottla_storage::removal::remote::LogStartReason;
 use tokio::sync::watch;
 
-use super::lineage::Lineage;
-use super::{RemoteLogError, RemoteLogManager};
+use super::lineage::{Lineage, finished, last_record};
+use super::problems::{Problem, SLOW};
+use super::{RemoteLogError, RemoteLogManager, removal};
 use crate::broker_context::BrokerContext;
 use crate::replica::partition::Partition;
 
@@ -38,10 +37,14 @@ impl Leading {
 
     /// Waits until the metadata of the partition is known. Returns false if the role ends before.
     pub(super) async fn is_ready(&mut self) -> bool {
+        let (problems, id) = (&self.manager.problems, &self.id);
         tokio::select! {
             biased;
             _ = self.stopped.wait_for(|stop| *stop) => false,
-            () = self.manager.metadata.ready(&self.id) => true,
+            () = problems.watch(id, Problem::Metadata, SLOW, self.manager.metadata.ready(id)) => {
+                problems.set(id, Problem::Metadata, None);
+                true
+            }
         }
     }
 
@@ -60,23 +63,19 @@ impl Leading {
         Ok(log)
     }
 
-    /// Prepares a log for this leader: restores lost leader epochs, moves the log start offset to the first remote
-    /// segment, and finds how far earlier leaders copied.
+    /// Prepares a log for this leader: restores lost leader epochs and a lost log start offset, and finds how far earlier leaders copied.
     async fn take_over(&self, log: &Arc<Log>) -> Result<(), RemoteLogError> {
         let segments = self.manager.metadata.list_remote_log_segments(&self.id)?;
-        let is_copied = |s: &&Arc<RemoteLogSegmentMetadata>| s.state == RemoteLogSegmentState::CopySegmentFinished;
         let known_from = log.epochs().first().map_or(i64::MAX, |first| first.start_offset);
         if log.log_start_offset() < known_from
-            && let Some(before) = segments.iter().filter(is_copied).rfind(|segment| segment.start_offset < known_from)
+            && let Some(before) =
+                finished(&segments).filter(|s| s.start_offset < known_from).max_by_key(|s| last_record(s))
         {
             let epochs = self.manager.storage.fetch_index(before, IndexType::LeaderEpoch).await?;
             let log = Arc::clone(log);
             task::blocking("restore leader epochs", move || log.restore_leader_epochs(&epochs)).await?;
         }
-        let lineage = Lineage::of(log);
-        let remote_start = segments.iter().filter(is_copied).find(|segment| lineage.has_begin_of(segment));
-        let start = remote_start.map_or(i64::MAX, |segment| segment.start_offset).min(log.local_log_start_offset());
-        self.raise_log_start(start).await?;
+        self.restore_log_start(log).await?;
         self.manager.follow_copies(&self.id, log)?;
         tracing::info!(topic = %self.id.topic, partition = self.id.partition, leader_epoch = self.leader_epoch,
             log_start_offset = log.log_start_offset(), local_log_start_offset = log.local_log_start_offset(),
@@ -85,42 +84,21 @@ impl Leading {
         Ok(())
     }
 
-    /// Raises the log start offset durably. Followers learn it with their next fetch.
-    pub(super) async fn raise_log_start(&self, offset: i64) -> Result<(), RemoteLogError> {
-        if offset > self.partition.log().log_start_offset() {
-            let partition = Arc::clone(&self.partition);
-            task::blocking("log start offset", move || partition.delete_records_before(offset)).await?;
+    /// Raises the log start offset to a value that it had before: an earlier leader may have deleted segments without
+    /// telling this replica, or the checkpoint may lack the log.
+    pub(super) async fn restore_log_start(&self, log: &Log) -> Result<(), RemoteLogError> {
+        let (metadata, lineage, start) = (&self.manager.metadata, Lineage::of(log), log.log_start_offset());
+        let local_start = log.local_log_start_offset();
+        let deleted = metadata.deleted_offsets(&self.id)?.into_iter().filter(|(epoch, end)| lineage.has(*epoch, *end));
+        let history_start = log.epochs().first().map(|first| first.start_offset);
+        let recorded = deleted.map(|(_, end)| end + 1).chain(history_start).fold(start, i64::max);
+        if recorded == start {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Deletes a segment from remote storage, and records both steps. The next expiration repeats a deletion that
-    /// failed.
-    pub(super) async fn delete_segment(&self, segment: &RemoteLogSegmentMetadata) -> Result<(), RemoteLogError> {
-        let (manager, custom) = (&self.manager, &segment.custom_metadata);
-        self.update(segment, custom.clone(), RemoteLogSegmentState::DeleteSegmentStarted).await?;
-        manager.counters.delete_requests.add(1);
-        let deleted = manager.storage.delete_log_segment_data(segment).await;
-        deleted.inspect_err(|_| manager.counters.delete_errors.add(1))?;
-        self.update(segment, custom.clone(), RemoteLogSegmentState::DeleteSegmentFinished).await?;
-        task::blocking_here(|| manager.indexes.forget(segment.id.id));
-        Ok(())
-    }
-
-    pub(super) async fn update(
-        &self,
-        segment: &RemoteLogSegmentMetadata,
-        custom_metadata: Option<CustomMetadata>,
-        state: RemoteLogSegmentState,
-    ) -> Result<(), RemoteLogError> {
-        let update = RemoteLogSegmentMetadataUpdate {
-            id: segment.id.clone(),
-            broker_id: self.context.config.node_id,
-            event_timestamp_ms: time::wall_clock_ms(),
-            custom_metadata,
-            state,
-        };
-        Ok(self.manager.metadata.update_remote_log_segment_metadata(update).await?)
+        let segments = metadata.list_remote_log_segments(&self.id)?;
+        let stored = finished(&segments).filter(|segment| segment.end_offset >= start);
+        let first_stored = stored.map(|segment| segment.start_offset).fold(local_start, i64::min);
+        removal::raise_log_start(&self.partition, LogStartReason::RaisedBefore { recorded, first_stored }).await
     }
 }
 

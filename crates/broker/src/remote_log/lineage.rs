@@ -83,8 +83,7 @@ impl Lineage {
     /// The offset up to which remote storage has the records of the log without a gap, from `from` on. Segments that
     /// are being deleted do not count. `segments` are ordered by start offset.
     pub(super) fn copied_to(&self, segments: &[Arc<RemoteLogSegmentMetadata>], from: i64) -> i64 {
-        let copied = segments.iter().filter(|segment| segment.state == RemoteLogSegmentState::CopySegmentFinished);
-        copied.fold(from, |end, segment| self.end_in(segment, end))
+        finished(segments).fold(from, |end, segment| self.end_in(segment, end))
     }
 
     /// Whether the log has the first record of a segment, or the first one that it did not delete.
@@ -103,6 +102,18 @@ impl Lineage {
             && to <= self.log_end_offset
             && cut(&self.epochs, from, to) == cut(&segment.segment_leader_epochs, from, to)
     }
+}
+
+/// The segments whose copy is finished, and whose deletion has not begun.
+pub(super) fn finished(
+    segments: &[Arc<RemoteLogSegmentMetadata>],
+) -> impl Iterator<Item = &Arc<RemoteLogSegmentMetadata>> {
+    segments.iter().filter(|segment| segment.state == RemoteLogSegmentState::CopySegmentFinished)
+}
+
+/// The leader epoch and the offset of a segment's last record. The largest pair belongs to the most recent history.
+pub(super) fn last_record(segment: &RemoteLogSegmentMetadata) -> (Option<i32>, i64) {
+    (segment.segment_leader_epochs.keys().next_back().copied(), segment.end_offset)
 }
 
 /// The epochs of the records in `from..to`.

@@ -1,5 +1,6 @@
 //! [`RemoteLogMetadata`]: what the broker asks about remote segments. Kafka interface: `RemoteLogMetadataManager`.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -40,6 +41,10 @@ pub trait RemoteLogMetadata: Debug + Send + Sync {
         offset: i64,
     ) -> Answer<Option<Segment>>;
     fn list_remote_log_segments(&self, partition: &TopicIdPartition) -> Answer<Vec<Segment>>;
+    #[doc(hidden)]
+    fn deleted_offsets(&self, _partition: &TopicIdPartition) -> Answer<BTreeMap<i32, i64>> {
+        Ok(BTreeMap::new())
+    }
 }
 
 impl RemoteLogMetadata for RemoteLogMetadataManager {
@@ -83,5 +88,9 @@ impl RemoteLogMetadata for RemoteLogMetadataManager {
 
     fn list_remote_log_segments(&self, partition: &TopicIdPartition) -> Answer<Vec<Segment>> {
         self.list_remote_log_segments(partition)
+    }
+
+    fn deleted_offsets(&self, partition: &TopicIdPartition) -> Answer<BTreeMap<i32, i64>> {
+        self.deleted_offsets(partition)
     }
 }

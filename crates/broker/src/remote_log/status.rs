@@ -1,9 +1,9 @@
 //! Determines the [`RemoteLogStatus`] of the partitions that this broker leads.
 
-use ottla_env::time;
 pub use ottla_protocol::remote_log_status::{CopyFailure, RemoteLogStatus};
 use ottla_remote_log::TopicIdPartition;
 
+use super::problems::Problem;
 use super::{RemoteLogError, RemoteLogManager, expiration};
 use crate::replica::partition::Partition;
 
@@ -13,10 +13,7 @@ pub const TAG: u32 = ottla_protocol::remote_log_status::TAG;
 impl RemoteLogManager {
     /// Notes whether the closed segments of a partition could be copied.
     pub(super) fn note_copies(&self, id: &TopicIdPartition, failure: Option<&RemoteLogError>) {
-        let (id, mut failures) = ((id.topic_id, id.partition), self.copy_failures.lock());
-        let Some(cause) = failure else { return drop(failures.remove(&id)) };
-        let since_ms = failures.get(&id).map_or_else(time::wall_clock_ms, |known| known.since_ms);
-        failures.insert(id, CopyFailure { since_ms, storage: self.storage.place(), cause: cause.to_string() });
+        self.problems.set(id, Problem::Copy, failure.map(ToString::to_string));
     }
 
     /// The status of a tiered partition; `None` if this broker does not lead it, or does not know its segments yet.
@@ -25,8 +22,10 @@ impl RemoteLogManager {
         if !log.is_remote() || partition.check_leader(-1).is_err() {
             return None;
         }
-        let segments = self.metadata.list_remote_log_segments(&super::metadata::id_of(partition)).ok()?;
-        let failure = self.copy_failures.lock().get(&partition.id()).cloned();
+        let id = super::metadata::id_of(partition);
+        let segments = self.metadata.list_remote_log_segments(&id).ok()?;
+        let failure = self.problems.get(&id, Problem::Copy);
+        let failure = failure.map(|(since_ms, cause)| CopyFailure { since_ms, storage: self.storage.place(), cause });
         Some(RemoteLogStatus { size_bytes: expiration::log_bytes(&log, &segments), failure })
     }
 }

@@ -3,8 +3,10 @@
 //! ```text
 //!   metadata ──> changed ──> roles of all tiered partitions ──┬─ begins to lead: copies, expiration
 //!                                                             ├─ begins to follow: learns how far the leader copied
-//!                                                             └─ topic deleted, or remote.storage.enable=false with
-//!                                                                remote.log.delete.on.disable=true: the last leader deletes the
+//!                                                             ├─ its election is deferred: election
+//!                                                             ├─ topic deleted: deleted_topics
+//!                                                             └─ remote.storage.enable=false with
+//!                                                                remote.log.delete.on.disable=true: the leader deletes the
 //!                                                                remote segments, and no role begins here before that ended
 //! ```
 
@@ -17,26 +19,34 @@ use ottla_env::task::{self, JoinHandle};
 use ottla_env::{supervisor, time};
 use ottla_metadata::config::TopicConfig;
 use ottla_protocol::Uuid;
-use ottla_remote_log::{RemoteLogSegmentMetadata, RemoteLogSegmentState, TopicIdPartition};
+use ottla_remote_log::{RemoteLogSegmentMetadata, TopicIdPartition};
+use ottla_storage::removal::remote::DeleteReason;
 use tokio::sync::watch;
 
 use super::copy::millis;
 use super::leading::Leading;
 use super::metadata::id_of;
-use super::{RemoteLogManager, copy, expiration, keys};
+use super::{RemoteLogManager, copy, deleted_topics, election, expiration, keys};
 use crate::broker_context::BrokerContext;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 
 static FAILED: LogLimit = LogLimit::new();
 
-/// Attempts to delete the remote log of a deleted topic.
+/// Attempts to delete the remote log of a topic that has left remote storage.
 const DELETE_ATTEMPTS: u32 = 10;
 
 /// What this broker does for a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
-    Leader { leader_epoch: i32, copies: bool },
+    Leader {
+        leader_epoch: i32,
+        copies: bool,
+    },
+    /// The election of this replica is deferred.
+    Elected {
+        leader_epoch: i32,
+    },
     Follower,
 }
 
@@ -67,6 +77,13 @@ struct Partitions {
     deletions: BTreeMap<PartitionId, Weak<()>>,
 }
 
+impl Partitions {
+    fn has_task(&self, id: &TopicIdPartition) -> bool {
+        let id = (id.topic_id, id.partition);
+        self.by_id.contains_key(&id) || self.deletions.contains_key(&id)
+    }
+}
+
 /// Runs the tasks of all tiered partitions until `stopping`.
 pub(crate) async fn run(
     context: Arc<BrokerContext>,
@@ -78,9 +95,14 @@ pub(crate) async fn run(
     let mut partitions = Partitions::default();
     loop {
         update(&context, &replicas, &manager, &mut partitions);
+        begin_deletions(&context, &manager, &mut partitions, &stopping);
+        manager.problems.expire(|id| partitions.has_task(id));
         manager.reads.expire();
         let max_bytes = context.dynamic_config.load().remote_log_index_file_cache_total_size_bytes;
-        task::blocking_here(|| manager.indexes.expire(max_bytes));
+        task::blocking_here(|| {
+            manager.indexes.expire(max_bytes);
+            manager.deleted_topics.save();
+        });
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => break,
@@ -91,7 +113,38 @@ pub(crate) async fn run(
     partitions.by_id.values().for_each(Tiered::stop);
 }
 
+/// Starts a task for each partition of a deleted topic whose other tasks have ended.
+fn begin_deletions(
+    context: &Arc<BrokerContext>,
+    manager: &Arc<RemoteLogManager>,
+    partitions: &mut Partitions,
+    stopping: &watch::Receiver<bool>,
+) {
+    for (id, last_leader) in manager.deleted_topics.pending() {
+        if context.image().topics.by_id(id.topic_id).is_some() {
+            tracing::warn!(topic = %id.topic, partition = id.partition,
+                "a deleted topic is in the cluster metadata again; keeping its remaining remote segments");
+            manager.deleted_topics.remove(&id);
+        } else if !partitions.has_task(&id) {
+            let running = Arc::new(());
+            partitions.deletions.insert((id.topic_id, id.partition), Arc::downgrade(&running));
+            let (context, manager, mut stopping) = (Arc::clone(context), Arc::clone(manager), stopping.clone());
+            task::spawn("delete a remote log", async move {
+                tokio::select! {
+                    biased;
+                    _ = stopping.wait_for(|stop| *stop) => {}
+                    () = deleted_topics::run(&context, &manager, &id, last_leader) => {}
+                }
+                drop(running);
+            });
+        }
+    }
+}
+
 fn role_of(partition: &Partition) -> Option<Role> {
+    if let Some(leader_epoch) = partition.deferred_epoch() {
+        return Some(Role::Elected { leader_epoch });
+    }
     let remote = partition.log().config().remote?;
     let led = partition.check_leader(-1).ok();
     Some(led.map_or(Role::Follower, |leader_epoch| Role::Leader { leader_epoch, copies: !remote.copy_disable }))
@@ -100,7 +153,7 @@ fn role_of(partition: &Partition) -> Option<Role> {
 /// Compares the roles with the running tasks.
 fn update(
     context: &Arc<BrokerContext>,
-    replicas: &ReplicaManager,
+    replicas: &Arc<ReplicaManager>,
     manager: &Arc<RemoteLogManager>,
     partitions: &mut Partitions,
 ) {
@@ -124,8 +177,13 @@ fn update(
             continue;
         }
         known.inspect(|known| known.stop());
+        manager.problems.clear(&id_of(partition));
+        if matches!(role, Role::Elected { .. }) {
+            // Load the metadata again: a replica that was cut off may not know the last segments.
+            manager.metadata.on_stop_partitions(&[id_of(partition)]);
+        }
         if role == Role::Follower { &mut followers } else { &mut leaders }.push(id_of(partition));
-        by_id.insert(id, begin(context, manager, partition, role));
+        by_id.insert(id, begin(context, replicas, manager, partition, role));
     }
     if !leaders.is_empty() || !followers.is_empty() {
         manager.metadata.on_partition_leadership_changes(&leaders, &followers);
@@ -134,6 +192,7 @@ fn update(
 
 fn begin(
     context: &Arc<BrokerContext>,
+    replicas: &Arc<ReplicaManager>,
     manager: &Arc<RemoteLogManager>,
     partition: &Arc<Partition>,
     role: Role,
@@ -146,6 +205,11 @@ fn begin(
             let partition = Arc::clone(&partition);
             let leading = Leading { context, manager, partition, id, leader_epoch, stopped, known: None };
             supervisor::spawn("remote log leader", lead(leading, copies))
+        }
+        Role::Elected { leader_epoch } => {
+            let partition = Arc::clone(&partition);
+            let leading = Leading { context, manager, partition, id, leader_epoch, stopped, known: None };
+            supervisor::spawn("remote log election", election::run(leading, Arc::clone(replicas)))
         }
         Role::Follower => {
             supervisor::spawn("remote log follower", follow(context, manager, Arc::clone(&partition), id, stopped))
@@ -160,7 +224,7 @@ async fn lead(mut leading: Leading, copies: bool) {
         return;
     }
     let mut failures = 0;
-    // Without the leader epochs of the remote part, its segments would look useless.
+    // Without the leader epochs of the remote part, its segments would not count as part of the log.
     while let Err(cause) = leading.log().await {
         leading.manager.note_copies(&leading.id, Some(&cause));
         if let Some(suppressed) = FAILED.allow("take over") {
@@ -181,7 +245,7 @@ async fn lead(mut leading: Leading, copies: bool) {
         }
     };
     join3(copying, keys::run(leading.clone()), expiration::run(leading)).await;
-    manager.note_copies(&id, None);
+    manager.problems.clear(&id);
 }
 
 /// Lets local retention of a follower delete what its leader has copied. Kafka class: `RLMFollowerTask`.
@@ -234,14 +298,18 @@ fn end(
     let (_, stopped) = watch::channel(false);
     let (context, manager) = (Arc::clone(context), Arc::clone(manager));
     let leading = Leading { context, manager, partition, id, leader_epoch, stopped, known: None };
+    let reason = DeleteReason::Disabled { delete_on_disable: topic.remote_log_delete_on_disable };
     let running = Arc::new(());
     let deletion = Arc::downgrade(&running);
     task::spawn("delete a remote log", async move {
         // Only segments that exist now: another leader may copy new ones soon, if the topic uses remote storage again.
-        let segments = mark_deleted(&leading).await;
+        // `deleted_topics` deletes those of a deleted topic after this task.
+        let segments = if is_deleted { Vec::new() } else { mark_deleted(&leading, reason).await };
         // A copy that has begun ends before its segment is deleted.
         let _ended = task.await;
-        delete_all(&leading, segments).await;
+        if !is_deleted {
+            delete_all(&leading, segments, reason).await;
+        }
         leading.manager.metadata.on_stop_partitions(std::slice::from_ref(&leading.id));
         drop(running);
         leading.manager.changed.wake();
@@ -250,30 +318,29 @@ fn end(
 }
 
 /// Marks the segments of a partition as deleted, and returns them.
-async fn mark_deleted(leading: &Leading) -> Vec<Arc<RemoteLogSegmentMetadata>> {
+async fn mark_deleted(leading: &Leading, reason: DeleteReason) -> Vec<Arc<RemoteLogSegmentMetadata>> {
     let Leading { manager, id, .. } = leading;
     manager.metadata.ready(id).await;
     let segments = manager.metadata.list_remote_log_segments(id).unwrap_or_default();
     for segment in &segments {
         // No replica may rely on these segments any more, however long their deletion takes.
-        let state = RemoteLogSegmentState::DeleteSegmentStarted;
-        if let Err(cause) = leading.update(segment, segment.custom_metadata.clone(), state).await {
+        if let Err(cause) = manager.begin_deletion(segment, reason).await {
             tracing::debug!(topic = %id.topic, partition = id.partition, %cause, "could not mark a remote segment as deleted");
         }
     }
     segments
 }
 
-/// Deletes segments. What is left when the broker stops meanwhile stays in remote storage, as in Kafka.
-async fn delete_all(leading: &Leading, mut left: Vec<Arc<RemoteLogSegmentMetadata>>) {
+/// Deletes segments. What is left when the broker stops meanwhile stays until the topic uses remote storage again, or is deleted.
+async fn delete_all(leading: &Leading, mut left: Vec<Arc<RemoteLogSegmentMetadata>>, reason: DeleteReason) {
     let Leading { id, context, .. } = leading;
     for attempt in 1..=DELETE_ATTEMPTS {
         let mut failed = Vec::new();
         for segment in left {
-            if let Err(cause) = leading.delete_segment(&segment).await {
+            if let Err(cause) = leading.manager.delete_and_report(&segment, reason).await {
                 if let Some(suppressed) = FAILED.allow("delete") {
                     tracing::warn!(topic = %id.topic, partition = id.partition, segment = %segment.id.id, attempt, %cause, suppressed,
-                        "could not delete a segment of a deleted partition from remote storage");
+                        "could not delete a segment of a topic that has left remote storage");
                 }
                 failed.push(segment);
             }

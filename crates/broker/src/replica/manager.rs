@@ -8,6 +8,7 @@
 //! * `isr.rs` maintains the ISR of led partitions.
 //! * `retry.rs` opens partitions again that found no space or file descriptors.
 
+mod deferred;
 mod directories;
 mod isr;
 mod metadata;

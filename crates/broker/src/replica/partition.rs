@@ -100,6 +100,8 @@ pub struct Partition {
     pub(super) append_wait: DiskWait,
     pub(super) idle_fetches: Arc<IdleFetches>,
     pub(super) fetcher: FetcherLink,
+    /// An election of this replica that waits for a comparison with remote storage.
+    pub(super) deferred: Mutex<Option<Box<PartitionRegistration>>>,
 }
 
 /// This broker does not lead, or not in the epoch of the request.
@@ -272,6 +274,7 @@ impl Partition {
             syncing: AtomicBool::new(false),
             append_wait: DiskWait::default(),
             fetcher: FetcherLink::default(),
+            deferred: Mutex::default(),
         };
         partition.assign(registration)?;
         Ok(partition)

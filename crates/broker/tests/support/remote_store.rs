@@ -84,6 +84,11 @@ impl RemoteStore {
         self.segments.lock().len()
     }
 
+    /// Loses all objects.
+    pub fn clear(&self) {
+        self.segments.lock().clear();
+    }
+
     /// Changes bytes of all records.
     pub fn damage(&self) {
         for stored in self.segments.lock().values_mut() {

@@ -40,6 +40,8 @@ pub(super) struct RemoteLogMetadataCache {
     segments: BTreeMap<Uuid, Arc<RemoteLogSegmentMetadata>>,
     /// Epochs stay when their segments are deleted: the highest offset tells the leader what was copied.
     epochs: BTreeMap<i32, LeaderEpochState>,
+    /// The highest end offset of the finished segments that were deleted, by their last leader epoch.
+    pub(super) deleted: BTreeMap<i32, i64>,
 }
 
 impl RemoteLogMetadataCache {
@@ -58,6 +60,12 @@ impl RemoteLogMetadataCache {
         let known = self.segments.get(&update.id.id).ok_or(Refusal::Unknown)?;
         if !can_become(known.state, update.state) {
             return Err(Refusal::Transition { from: Some(known.state), to: update.state });
+        }
+        if (known.state, update.state) == (CopySegmentFinished, DeleteSegmentStarted)
+            && let Some((epoch, _)) = known.segment_leader_epochs.last_key_value()
+        {
+            let highest = self.deleted.entry(*epoch).or_default();
+            *highest = known.end_offset.max(*highest);
         }
         let metadata = Arc::new(updated(known, update));
         let (id, state) = (metadata.id.id, metadata.state);

@@ -55,7 +55,7 @@ pub(super) struct Reader<'a> {
     partitions: BTreeMap<i32, TopicPartition>,
     /// Finds offsets while the consumer reads on, so that a metadata partition without a leader does not hold up the
     /// others.
-    locating: Option<BoxFuture<'static, Located>>,
+    locating: Option<BoxFuture<'a, Located>>,
     locating_failure: Failure,
     reading_failure: Failure,
 }
@@ -115,11 +115,17 @@ impl<'a> Reader<'a> {
             self.assign();
             return;
         }
-        let config = self.config.client.clone();
+        let (config, manager) = (self.config.client.clone(), self.manager);
         self.locating = Some(
             async move {
                 time::sleep(after).await;
-                locate(config, unread).await
+                let mut located = locate(config, unread).await;
+                if located.found.is_empty()
+                    && let Ok(Err(error)) = time::timeout(LOCATE_PATIENCE, manager.recreate_topic()).await
+                {
+                    located.failure = Some(error);
+                }
+                located
             }
             .boxed(),
         );
@@ -192,7 +198,7 @@ impl<'a> Reader<'a> {
 }
 
 /// Waits for the outcome of a future; for ever if there is none.
-async fn outcome<T>(future: &mut Option<BoxFuture<'static, T>>) -> T {
+async fn outcome<T>(future: &mut Option<BoxFuture<'_, T>>) -> T {
     match future {
         Some(future) => future.await,
         None => std::future::pending().await,

@@ -27,7 +27,7 @@ pub(super) enum TopicError {
     /// Brokers with other numbers of partitions would look for records in different partitions.
     #[error(
         "{TOPIC} has {found} partitions, but remote.log.metadata.topic.num.partitions is {expected}. Set it to {found} on \
-         every broker"
+         every broker. Segments that were copied with another number of partitions cannot be found"
     )]
     Partitions { found: usize, expected: i32 },
     /// Its records have no keys, which compacted topics refuse.
@@ -57,7 +57,7 @@ pub(super) async fn prepare(admin: &Admin, config: &RemoteLogMetadataConfig) -> 
 }
 
 /// The number of partitions; `None` if there is no such topic.
-async fn partitions(admin: &Admin) -> Result<Option<usize>, Error> {
+pub(super) async fn partitions(admin: &Admin) -> Result<Option<usize>, Error> {
     let views = admin.describe_topics(&[TOPIC.to_owned()]).await?;
     match views.first().map(|view| (view.error, view.partitions.len())) {
         None | Some((ErrorCode::UnknownTopicOrPartition, _)) => Ok(None),
@@ -66,7 +66,7 @@ async fn partitions(admin: &Admin) -> Result<Option<usize>, Error> {
     }
 }
 
-async fn create(admin: &Admin, config: &RemoteLogMetadataConfig) -> Result<(), Error> {
+pub(super) async fn create(admin: &Admin, config: &RemoteLogMetadataConfig) -> Result<(), Error> {
     let configs = [
         ("cleanup.policy", "delete".to_owned()),
         ("retention.ms", config.retention_ms.to_string()),

@@ -93,7 +93,7 @@ impl ReplicaManager {
                 let leads_alone = registration.leader == self.config.node_id && registration.isr.len() == 1;
                 let prepared =
                     if leads_alone { partition.prepare_to_lead(registration.leader_epoch, &self.logs) } else { Ok(()) };
-                prepared.and_then(|()| partition.assign(registration)).map(|()| Arc::clone(partition))
+                prepared.and_then(|()| self.assign_or_defer(partition, registration)).map(|()| Arc::clone(partition))
             }
             None => self.create_partition(topic, index, registration, opened.remove(&(topic.id, index))),
         };
@@ -129,7 +129,7 @@ impl ReplicaManager {
     ) -> Result<Arc<Partition>, StorageError> {
         let log = opened.unwrap_or(Err(StorageError::NoDirectory))?;
         let name = Arc::clone(&topic.name);
-        let partition = Arc::new(Partition::new(name, topic.id, index, Arc::clone(&self.context), log, registration)?);
+        let partition = Arc::new(self.new_partition(name, (topic.id, index), log, registration)?);
         if self.logs.future(&topic.name, index).is_some() {
             // Resume a move that an earlier process began.
             self.moves.add(&partition);

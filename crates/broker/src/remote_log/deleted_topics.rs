@@ -1,0 +1,212 @@
+//! Deletes the remote segments of deleted topics, also after a restart.
+//!
+//! The evidence is the `RemoveTopicRecord`, which the next metadata snapshot discards. Each broker that replays it
+//! therefore keeps the partitions in a file until their segments are gone. The last leader deletes them, and any other
+//! broker takes over if that makes no progress.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{io, slice};
+
+use ottla_env::log_limit::LogLimit;
+use ottla_env::sync::Mutex;
+use ottla_env::{fs, random, task, time};
+use ottla_metadata::MetadataDelta;
+use ottla_remote_log::TopicIdPartition;
+use ottla_storage::removal::remote::DeleteReason;
+
+use super::problems::{Problem, SLOW};
+use super::{RemoteLogError, RemoteLogManager, copy};
+use crate::broker_context::BrokerContext;
+
+/// The file in the first log directory. Each line has a topic ID, a topic, a partition and its last leader.
+const FILE_NAME: &str = "remote-log-deletions";
+/// Most partitions in the file.
+const PARTITIONS_MAX: usize = 100_000;
+/// A broker takes over after one to two times this period without progress.
+const TAKE_OVER_MS: u64 = 60_000;
+
+static FAILED: LogLimit = LogLimit::new();
+
+/// The partitions of deleted topics that may still have remote segments.
+#[derive(Debug)]
+pub(super) struct DeletedTopics {
+    path: PathBuf,
+    state: Mutex<State>,
+    /// Differs between brokers, so that one of them takes over first. It is the same for all partitions, so that their
+    /// metadata is loaded together.
+    take_over_after: Duration,
+}
+
+#[derive(Debug)]
+struct State {
+    last_leaders: BTreeMap<TopicIdPartition, i32>,
+    is_saved: bool,
+}
+
+impl DeletedTopics {
+    /// Reads the file. Segments of partitions whose lines are unreadable are left to the other brokers.
+    pub(super) fn load(log_dir: &Path) -> Self {
+        let path = log_dir.join(FILE_NAME);
+        let bytes = fs::read(&path).unwrap_or_else(|cause| {
+            if cause.kind() != ErrorKind::NotFound {
+                tracing::warn!(path = %path.display(), %cause, "could not read the pending deletions of remote segments");
+            }
+            Vec::new()
+        });
+        let last_leaders = String::from_utf8_lossy(&bytes).lines().filter_map(parse).take(PARTITIONS_MAX).collect();
+        let take_over_after = Duration::from_millis(TAKE_OVER_MS + random::below(TAKE_OVER_MS));
+        Self { path, state: Mutex::new(State { last_leaders, is_saved: true }), take_over_after }
+    }
+
+    /// Records the tiered topics that a delta deletes. Blocks for a sync if there are any.
+    pub(super) fn record(&self, delta: &MetadataDelta) {
+        let was_tiered = |topic: &str| {
+            // The second property covers an interrupted deletion after remote storage was disabled.
+            ["remote.storage.enable", "remote.log.delete.on.disable"].iter().any(|name| {
+                let value = delta.base().configs.topic(topic).and_then(|configs| configs.get(*name));
+                value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+            })
+        };
+        let mut is_changed = false;
+        for topic in delta.topics().deleted.values().filter(|topic| was_tiered(&topic.name)) {
+            let mut state = self.state.lock();
+            if delta.is_snapshot() {
+                tracing::warn!(topic = %topic.name, topic_id = %topic.id,
+                    "a metadata snapshot lacks a tiered topic; this broker does not delete its remote segments");
+            } else if state.last_leaders.len() + topic.partitions.len() > PARTITIONS_MAX {
+                tracing::warn!(topic = %topic.name, topic_id = %topic.id,
+                    "too many deletions are pending; this broker does not delete the remote segments of the topic");
+            } else {
+                let id = |partition| TopicIdPartition { topic_id: topic.id, topic: Arc::clone(&topic.name), partition };
+                state.last_leaders.extend(topic.partitions.iter().map(|(index, p)| (id(*index), p.leader)));
+                (state.is_saved, is_changed) = (false, true);
+            }
+        }
+        if is_changed {
+            task::blocking_here(|| self.save());
+        }
+    }
+
+    /// The partitions with their last leaders.
+    pub(super) fn pending(&self) -> BTreeMap<TopicIdPartition, i32> {
+        self.state.lock().last_leaders.clone()
+    }
+
+    /// Forgets a partition.
+    pub(super) fn remove(&self, id: &TopicIdPartition) {
+        let mut state = self.state.lock();
+        state.last_leaders.remove(id);
+        state.is_saved = false;
+    }
+
+    /// Writes the file if it is out of date. Blocks for a sync.
+    pub(super) fn save(&self) {
+        let mut state = self.state.lock();
+        if state.is_saved {
+            return;
+        }
+        let written = self.write(&state.last_leaders);
+        state.is_saved = written.is_ok();
+        if let Err(cause) = written
+            && let Some(suppressed) = FAILED.allow("save")
+        {
+            tracing::warn!(path = %self.path.display(), %cause, suppressed,
+                "could not write the pending deletions of remote segments; retrying");
+        }
+    }
+
+    fn write(&self, last_leaders: &BTreeMap<TopicIdPartition, i32>) -> io::Result<()> {
+        let line = |(id, leader): (&TopicIdPartition, &i32)| {
+            format!("{} {} {} {leader}\n", id.topic_id, id.topic, id.partition)
+        };
+        fs::write_atomically(&self.path, last_leaders.iter().map(line).collect::<String>())
+    }
+}
+
+fn parse(line: &str) -> Option<(TopicIdPartition, i32)> {
+    let [topic_id, topic, partition, leader] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+    let id =
+        TopicIdPartition { topic_id: topic_id.parse().ok()?, topic: topic.into(), partition: partition.parse().ok()? };
+    Some((id, leader.parse().ok()?))
+}
+
+/// Returns when a partition of a deleted topic has no remote segments.
+pub(super) async fn run(context: &BrokerContext, manager: &RemoteLogManager, id: &TopicIdPartition, last_leader: i32) {
+    let pause = manager.deleted_topics.take_over_after;
+    let is_standby = last_leader != manager.node_id;
+    if is_standby {
+        time::sleep(pause).await;
+    }
+    manager.metadata.on_partition_leadership_changes(&[], slice::from_ref(id));
+    manager.problems.watch(id, Problem::Metadata, SLOW, manager.metadata.ready(id)).await;
+    manager.problems.clear(id);
+    let count = || manager.metadata.list_remote_log_segments(id).map_or(0, |segments| segments.len());
+    let mut before = usize::MAX;
+    while is_standby && (1..before).contains(&count()) {
+        before = count();
+        time::sleep(pause).await;
+    }
+    let mut failures = 0;
+    while let Err(cause) = delete_all(context, manager, id).await {
+        if matches!(cause, RemoteLogError::Kept { .. }) {
+            break;
+        }
+        if let Some(suppressed) = FAILED.allow("delete") {
+            tracing::warn!(topic = %id.topic, partition = id.partition, %cause, suppressed,
+                "could not delete the remote segments of a deleted topic; retrying");
+        }
+        time::sleep(copy::retry_pause(&context.config, failures)).await;
+        failures += 1;
+    }
+    manager.metadata.on_stop_partitions(slice::from_ref(id));
+    manager.deleted_topics.remove(id);
+}
+
+async fn delete_all(
+    context: &BrokerContext,
+    manager: &RemoteLogManager,
+    id: &TopicIdPartition,
+) -> Result<(), RemoteLogError> {
+    let mut segments = manager.metadata.list_remote_log_segments(id)?;
+    // Segments whose deletion has failed come last, so that they do not block the others.
+    segments.sort_by_key(|segment| segment.state);
+    for segment in segments {
+        let limit = || context.dynamic_config.load().remote_log_manager_expiration_thread_pool_size;
+        let _slot = manager.expirations.take(limit).await;
+        let reason = DeleteReason::TopicDeleted { exists_again: context.image().topics.by_id(id.topic_id).is_some() };
+        manager.delete_and_report(&segment, reason).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_metadata::records::{ConfigRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+    use ottla_protocol::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn only_the_record_of_a_deletion_is_evidence() {
+        let (topic_id, mut created) = (Uuid([1; 16]), MetadataDelta::new(Arc::default()));
+        let (name, value) = ("remote.storage.enable".to_owned(), Some("true".to_owned()));
+        created.replay(&TopicRecord { name: "t".to_owned(), topic_id }.into()).unwrap();
+        created.replay(&PartitionRecord { topic_id, leader: 2, ..PartitionRecord::default() }.into()).unwrap();
+        created.replay(&ConfigRecord { resource_type: 2, resource_name: "t".to_owned(), name, value }.into()).unwrap();
+        let (image, dir) = (Arc::new(created.apply(3, 1)), tempfile::tempdir().unwrap());
+        let leaders_after_restart = |delta: &MetadataDelta| {
+            DeletedTopics::load(dir.path()).record(delta);
+            DeletedTopics::load(dir.path()).pending().into_values().collect::<Vec<_>>()
+        };
+        let mut absent = MetadataDelta::for_snapshot(Arc::clone(&image));
+        absent.finish_snapshot();
+        assert!(leaders_after_restart(&absent).is_empty());
+        let mut deleted = MetadataDelta::new(image);
+        deleted.replay(&RemoveTopicRecord { topic_id }.into()).unwrap();
+        assert_eq!(leaders_after_restart(&deleted), [2]);
+    }
+}

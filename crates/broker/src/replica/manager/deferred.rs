@@ -1,0 +1,86 @@
+//! Defers the election of a tiered replica whose log may end before its remote segments do. Such a leader would assign
+//! their offsets again. The replica acts as if the partition had no leader until `remote_log::election` has compared
+//! the two.
+
+use std::sync::Arc;
+
+use ottla_metadata::image::{NO_LEADER, PartitionRegistration};
+use ottla_protocol::Uuid;
+use ottla_storage::{Log, StorageError};
+
+use super::ReplicaManager;
+use crate::replica::partition::Partition;
+
+impl Partition {
+    /// The leader epoch of the deferred election.
+    pub(crate) fn deferred_epoch(&self) -> Option<i32> {
+        self.deferred.lock().as_ref().map(|registration| registration.leader_epoch)
+    }
+}
+
+impl ReplicaManager {
+    /// The registration that applies meanwhile, if the election must be deferred. A new partition has no remote
+    /// segments, and a leader with in-sync followers has all committed records.
+    fn deferral(&self, log: &Log, registration: &PartitionRegistration) -> Option<PartitionRegistration> {
+        let is_deferred = self.config.remote_log_storage_system_enable
+            && registration.leader == self.config.node_id
+            && registration.leader_epoch > 0
+            && registration.isr.len() == 1
+            && log.is_remote()
+            && (registration.leader_recovery_state != 0 || log.log_start_offset() == log.log_end_offset());
+        is_deferred.then(|| PartitionRegistration {
+            leader: NO_LEADER,
+            leader_epoch: registration.leader_epoch - 1,
+            ..registration.clone()
+        })
+    }
+
+    /// As [`Partition::new`], but may defer an election.
+    pub(super) fn new_partition(
+        &self,
+        topic: Arc<str>,
+        (topic_id, index): (Uuid, i32),
+        log: Arc<Log>,
+        registration: &PartitionRegistration,
+    ) -> Result<Partition, StorageError> {
+        let deferral = self.deferral(&log, registration);
+        let first = deferral.as_ref().unwrap_or(registration);
+        let partition = Partition::new(topic, topic_id, index, Arc::clone(&self.context), log, first)?;
+        *partition.deferred.lock() = deferral.map(|_| Box::new(registration.clone()));
+        Ok(partition)
+    }
+
+    /// As [`Partition::assign`], but may defer an election.
+    pub(super) fn assign_or_defer(
+        &self,
+        partition: &Partition,
+        registration: &PartitionRegistration,
+    ) -> Result<(), StorageError> {
+        let still_leads = || partition.check_leader(-1).is_ok_and(|epoch| epoch >= registration.leader_epoch - 1);
+        let deferral = self.deferral(&partition.log(), registration).filter(|_| !still_leads());
+        partition.assign(deferral.as_ref().unwrap_or(registration))?;
+        *partition.deferred.lock() = deferral.map(|_| Box::new(registration.clone()));
+        Ok(())
+    }
+
+    /// Calls `prepare` and makes the replica the leader, unless the election is obsolete. Blocks for the disk.
+    pub(crate) fn complete_election(
+        &self,
+        partition: &Arc<Partition>,
+        leader_epoch: i32,
+        prepare: impl FnOnce(&Log) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let _one_at_a_time = self.changing.lock();
+        let is_online = self.find(&partition.topic, partition.index).is_ok_and(|now| Arc::ptr_eq(&now, partition));
+        let deferred = partition.deferred.lock().clone();
+        let Some(registration) = deferred.filter(|r| is_online && r.leader_epoch == leader_epoch) else {
+            return Ok(());
+        };
+        let no_promotion = partition.role.read();
+        prepare(&partition.log())?;
+        drop(no_promotion);
+        partition.assign(&registration)?;
+        *partition.deferred.lock() = None;
+        Ok(())
+    }
+}
