@@ -184,6 +184,20 @@ groups:
         annotations:
           summary: "compaction of {{ $value }} partitions has stopped on {{ $labels.instance }}"
           runbook: docs/operate/alerts.md#kafkauncleanablepartitions
+      - alert: KafkaRemoteStorageFailing
+        expr: ottla_remote_log_problem_partitions{problem=~"copy|read|metadata|election|missing-segments"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} cannot use remote storage: {{ $labels.problem }}"
+          runbook: docs/operate/alerts.md#kafkaremotestoragefailing
+      - alert: KafkaRemoteDeletionFailing
+        expr: ottla_remote_log_problem_partitions{problem="delete"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot delete remote segments of {{ $value }} partitions"
+          runbook: docs/operate/alerts.md#kafkaremotedeletionfailing
       - alert: KafkaMetricsOmitted
         expr: ottla_metrics_omitted{kind="group partition"} > 0
         for: 15m

@@ -227,3 +227,27 @@ tests:
             exp_annotations:
               summary: "a reports no lag for 7 group partitions"
               runbook: "docs/operate/alerts.md#kafkametricsomitted"
+  - name: remote storage fails for long, and a single failed read is silent
+    interval: 1m
+    input_series:
+      - {series: 'ottla_remote_log_problem_partitions{instance="a",problem="copy"}', values: '0x4 3x40'}
+      - {series: 'ottla_remote_log_problem_partitions{instance="a",problem="read"}', values: '0x4 1x2 0x38'}
+      - {series: 'ottla_remote_log_problem_partitions{instance="a",problem="delete"}', values: '2x45'}
+      - {series: 'ottla_remote_log_problem_partitions{instance="a",problem="unknown-segments"}', values: '1x45'}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: KafkaRemoteStorageFailing}
+      - eval_time: 12m
+        alertname: KafkaRemoteStorageFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, problem: copy}
+            exp_annotations:
+              summary: "3 partitions on a cannot use remote storage: copy"
+              runbook: "docs/operate/alerts.md#kafkaremotestoragefailing"
+      - {eval_time: 20m, alertname: KafkaRemoteDeletionFailing}
+      - eval_time: 35m
+        alertname: KafkaRemoteDeletionFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, problem: delete}
+            exp_annotations:
+              summary: "a cannot delete remote segments of 2 partitions"
+              runbook: "docs/operate/alerts.md#kafkaremotedeletionfailing"

@@ -25,6 +25,7 @@
 //! | `markers.rs` | a coordinator or a leader ends before all markers of a transaction are written; EndTxn requests come again, late |
 //! | `lookups.rs` | as `succession.rs`, while clients look up keys |
 //! | `tiered.rs` | leaders follow one another while segments go to remote storage |
+//! | `tiered_losses.rs` | a tiered topic loses its disks, its segment metadata or its store, or is deleted during a restart |
 //! | `mirror_topics.rs` | as `tiered.rs`, while two writers fill a mirror topic and promote it |
 //! | `link.rs` | nodes of two linked clusters fail during the copy, a promotion or a failover |
 //! | `delay.rs` | nodes fail, clocks are set and topics are replaced while delayed records wait |
@@ -124,6 +125,8 @@ mod shares;
 mod succession;
 #[path = "sim_cluster/tiered.rs"]
 mod tiered;
+#[path = "sim_cluster/tiered_losses.rs"]
+mod tiered_losses;
 #[path = "sim_cluster/timeouts.rs"]
 mod timeouts;
 #[path = "sim_cluster/workload.rs"]

@@ -10,6 +10,7 @@ mod machine;
 mod mismatches;
 mod queues;
 mod quorum;
+mod remote_storage;
 mod replication;
 mod security;
 mod services;
@@ -35,6 +36,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     quorum::single_address,
     quorum::second_cluster,
     disks::check,
+    remote_storage::check,
     machine::check,
     clocks::check,
     security::check,

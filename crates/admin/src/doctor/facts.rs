@@ -33,6 +33,7 @@ pub struct Facts {
     /// The metrics without labels whose value is a positive integer, by broker.
     pub flags: BTreeMap<i32, BTreeSet<String>>,
     pub disks: Vec<Disk>,
+    pub remote_problems: Vec<RemoteProblem>,
     /// Running nodes of this machine.
     pub processes: Vec<Process>,
     /// Settings of this machine's kernel; only if a node has its data here.
@@ -53,6 +54,17 @@ impl Facts {
         let named = self.nodes.iter().map(voters).max().unwrap_or_default();
         if self.brokers.is_empty() { named } else { self.brokers.len() }
     }
+}
+
+/// A problem that a broker has with the remote storage of a partition.
+#[derive(Debug, Clone)]
+pub struct RemoteProblem {
+    pub broker: i32,
+    /// The label `problem` of the metric `ottla_remote_log_problem_partitions`.
+    pub kind: String,
+    /// Such as `orders-0`.
+    pub partition: String,
+    pub cause: String,
 }
 
 /// A connector or task with the state `FAILED`.

@@ -30,7 +30,7 @@ pub(crate) const PROPERTIES: &str = "replica.lag.time.max.ms=1500\nremote.log.ma
                           rlmm.config.remote.log.metadata.topic.num.partitions=2\n";
 
 /// Segments of some ten records.
-const TOPIC: [(&str, &str); 3] =
+pub(crate) const TOPIC: [(&str, &str); 3] =
     [("remote.storage.enable", "true"), ("internal.segment.bytes", "1000"), ("local.retention.ms", "1000")];
 
 pub(crate) async fn run() {

@@ -12,7 +12,7 @@ use ottla_client::{Admin, ClientConfig, ConnectionError, Error, ErrorCode};
 use ottla_env::time;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 
-use super::super::facts::{self, Broker, Certificates, Clock, Disk, Node, Reach, Source};
+use super::super::facts::{self, Broker, Certificates, Clock, Disk, Node, Reach, RemoteProblem, Source};
 use super::{Collected, certificates};
 use crate::configs;
 use crate::node_http;
@@ -23,12 +23,18 @@ const FROM_METRICS: &str = "clock, disk stalls, stray logs, compaction, audit lo
 /// A disk that hangs must not delay the report for long.
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The tagged field of DescribeLogDirs in which a broker lists its problems with remote storage, one on each line.
+const REMOTE_PROBLEMS_TAG: u32 = 10_001;
+/// The first version of DescribeLogDirs with tagged fields.
+const TAGS_SINCE: i16 = 2;
+
 /// What a look has found.
 #[derive(Default)]
 pub(super) struct Seen {
     broker: Broker,
     node: Option<Node>,
     disks: Vec<Disk>,
+    remote_problems: Vec<RemoteProblem>,
     clock: Option<Clock>,
     certificates: Certificates,
     flags: BTreeSet<String>,
@@ -42,6 +48,7 @@ impl Seen {
         facts.brokers.push(self.broker);
         facts.nodes.extend(self.node);
         facts.disks.extend(self.disks);
+        facts.remote_problems.extend(self.remote_problems);
         facts.clocks.extend(self.clock);
         collected.not_checked.extend(self.not_checked);
         collected.not_checked.extend(self.certificates.not_checked.clone());
@@ -121,7 +128,11 @@ impl Seen {
 
     async fn read_disks(&mut self, connection: &Connection) {
         // No topics: the directories alone.
-        let request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
+        let mut request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
+        if connection.version::<DescribeLogDirsRequest<'_>>().is_ok_and(|version| version >= TAGS_SINCE) {
+            // It is the only tagged field.
+            let _ = request.unknown_tagged_fields.push(REMOTE_PROBLEMS_TAG, &[]);
+        }
         let response = match connection.request(&request, DISK_TIMEOUT).await {
             Ok(response) => response,
             Err(error) => return self.skip("log directories", &error),
@@ -134,6 +145,7 @@ impl Seen {
             let error = Error::broker("describing them", decoded.error_code, None);
             return self.skip("log directories", &error);
         }
+        self.read_remote_problems(decoded.unknown_tagged_fields.get(REMOTE_PROBLEMS_TAG));
         let size = |bytes: i64| u64::try_from(bytes).ok();
         for dir in &decoded.results {
             let error = ErrorCode::from_code(dir.error_code).filter(|code| *code != ErrorCode::None);
@@ -146,6 +158,20 @@ impl Seen {
                 ..Disk::default()
             });
         }
+    }
+
+    fn read_remote_problems(&mut self, field: Option<&[u8]>) {
+        let is_tiered =
+            self.node.as_ref().is_some_and(|node| node.config.is("remote.log.storage.system.enable", "true"));
+        if is_tiered && field.is_none() {
+            self.skip("remote storage", &"the broker does not report its state");
+        }
+        let broker = self.broker.id;
+        let problem = |line: &str| {
+            let mut parts = line.split('\t').map(str::to_owned);
+            Some(RemoteProblem { broker, kind: parts.next()?, partition: parts.next()?, cause: parts.next()? })
+        };
+        self.remote_problems = String::from_utf8_lossy(field.unwrap_or_default()).lines().filter_map(problem).collect();
     }
 
     fn mark_stalled_disks(&mut self, metrics: &str) {

@@ -1,0 +1,288 @@
+//! Remote segments are deleted only for a recorded reason, whatever else is lost, and `doctor` reports what fails.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_admin::doctor::{checks, collect};
+use ottla_client::admin::{ConfigChange, ConfigResource, ElectionType, NewTopic, OffsetSpec};
+use ottla_client::{Admin, ErrorCode, ProducerRecord, TopicPartition};
+use ottla_env::time;
+use ottla_metadata::topic_name::REMOTE_LOG_METADATA;
+use ottla_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+
+use crate::cluster::{Cluster, NODES, Voters, admin};
+use crate::load::{self, NUMBERS};
+use crate::remote_store::{Faults, RemoteStore};
+use crate::tiered::{PROPERTIES, TOPIC};
+use crate::{direct, nodes, simulate, within};
+
+/// Long enough for another broker to take over a deletion.
+const LONGEST_WAIT: Duration = Duration::from_mins(5);
+
+async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let began = time::Instant::now();
+    while !holds().await {
+        assert!(began.elapsed() < LONGEST_WAIT, "timed out: {what}");
+        time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
+fn partition() -> TopicPartition {
+    TopicPartition::new(NUMBERS, 0)
+}
+
+/// Produces numbers, each of which must get itself as its offset.
+async fn produce(numbers: Range<i64>) {
+    let producer = load::producer(&[]).await;
+    for number in numbers {
+        let value = number.to_string();
+        let sent = producer.send(ProducerRecord::new(NUMBERS, value.as_bytes())).await.expect("room");
+        assert_eq!(sent.wait().await.expect("written").offset, number);
+    }
+}
+
+/// Checks that a consumer gets these numbers from the beginning.
+async fn consume(numbers: Range<i64>) {
+    let (mut consumer, mut next) = (load::consumer(&[]).await, numbers.start);
+    consumer.assign([partition()]);
+    within("the records are read", async {
+        while next < numbers.end {
+            for record in consumer.poll(Duration::from_millis(200)).await.unwrap_or_default() {
+                assert_eq!((record.offset, load::number(record.value.as_deref())), (next, next as u64));
+                next += 1;
+            }
+        }
+    })
+    .await;
+}
+
+/// A cluster with one tiered partition, which node 1 leads.
+struct Tiered {
+    cluster: Cluster,
+    store: Arc<RemoteStore>,
+    admin: Admin,
+}
+
+impl Tiered {
+    /// Only remote storage has the numbers below 50.
+    async fn start(replicas: &[i32]) -> Self {
+        let store = Arc::new(RemoteStore::default());
+        let cluster = Cluster::start_with_storage(Voters::Apart, PROPERTIES, Arc::clone(&store) as _);
+        let tiered = Self { cluster, store, admin: admin().await };
+        until("the metadata topic exists", async || tiered.has_metadata_topic().await).await;
+        tiered.create(replicas).await;
+        tiered.fill(0..50).await;
+        tiered
+    }
+
+    async fn create(&self, replicas: &[i32]) {
+        let configs = TOPIC.into_iter().chain([("retention.ms", "-1"), ("min.insync.replicas", "1")]);
+        let topic = [NewTopic {
+            name: NUMBERS.to_owned(),
+            assignments: [(0, replicas.to_vec())].into(),
+            configs: configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            ..NewTopic::default()
+        }];
+        let is_active = async || {
+            self.admin
+                .describe_cluster()
+                .await
+                .is_ok_and(|c| c.brokers.iter().filter(|b| !b.is_fenced).count() == NODES)
+        };
+        until("all brokers are active", is_active).await;
+        assert!(self.admin.create_topics(&topic, false).await.expect("a response")[NUMBERS].is_ok());
+    }
+
+    async fn fill(&self, numbers: Range<i64>) {
+        produce(numbers.clone()).await;
+        until("the records are only remote", async || {
+            self.offset(OffsetSpec::EarliestLocal).await == Some(numbers.end)
+        })
+        .await;
+    }
+
+    async fn offset(&self, spec: OffsetSpec) -> Option<i64> {
+        let found = self.admin.list_offsets(&[(partition(), spec)].into()).await.ok()?;
+        Some(found.into_values().next()?.ok()?.offset)
+    }
+
+    async fn has_metadata_topic(&self) -> bool {
+        self.admin.list_topics().await.unwrap_or_default().iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA)
+    }
+
+    async fn delete(&self, topic: &str) -> Option<ErrorCode> {
+        self.admin.delete_topics(&[topic.to_owned()]).await.expect("a response")[topic].as_ref().err()?.code()
+    }
+
+    async fn delete_records(&self, before: BTreeMap<TopicPartition, i64>) {
+        assert!(self.admin.delete_records(&before).await.expect("a response").values().all(Result::is_ok));
+    }
+
+    async fn restart(&mut self) {
+        self.cluster.stop(0).await;
+        self.cluster.run(0);
+    }
+
+    async fn fetch(&self) -> ErrorCode {
+        let topic_id = self.admin.describe_topics(&[NUMBERS.to_owned()]).await.expect("a response")[0].id;
+        direct::fetch_bytes(&nodes::connect(1).await.expect("connected"), topic_id, 0, 0).await.0
+    }
+
+    /// Waits until `doctor` has exactly these findings about remote storage, each with this text.
+    async fn reports(&self, expected: &[&str], text: &str) {
+        until(&format!("doctor reports {expected:?}: {text}"), async || {
+            let Ok(collected) = Box::pin(collect::cluster(&self.admin)).await else { return false };
+            let mut findings = checks::run(&collected.facts);
+            findings.retain(|finding| finding.check.starts_with("remote-"));
+            findings.iter().map(|f| &f.check).eq(expected) && findings.iter().all(|f| f.seen.contains(text))
+        })
+        .await;
+    }
+}
+
+#[test]
+fn a_partition_without_a_local_copy_continues_after_its_remote_segments() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.cluster.replace_disk(0);
+        tiered.store.faults.lock().failing_indexes = true;
+        tiered.cluster.run(0);
+        let outage = async {
+            tiered.reports(&["remote-election"], "as the test wants").await;
+            assert_eq!(tiered.fetch().await, ErrorCode::NotLeaderOrFollower, "consumers keep their positions");
+            tiered.restart().await;
+            *tiered.store.faults.lock() = Faults::default();
+        };
+        tokio::join!(outage, produce(50..60));
+        tiered.fill(60..80).await;
+        tiered.cluster.cut_power(0);
+        tiered.cluster.run(0);
+        consume(0..80).await;
+        tiered.reports(&[], "").await;
+    });
+}
+
+#[test]
+fn a_short_log_continues_after_the_remote_segments_and_keeps_deleted_records_deleted() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1, 2]).await;
+        tiered.cluster.stop(1).await;
+        tiered.fill(50..100).await;
+        let segments = tiered.store.len();
+        tiered.fill(100..101).await;
+        assert_eq!(tiered.store.len(), segments + 1);
+        tiered.delete_records([(partition(), 100)].into()).await;
+        until("the segments are deleted", async || tiered.store.len() == 1).await;
+        tiered.cluster.replace_disk(0);
+        tiered.cluster.run(1);
+        until("node 2 leads", async || {
+            let _ = tiered.admin.elect_leaders(ElectionType::Unclean, &[partition()]).await;
+            let topics = tiered.admin.describe_topics(&[NUMBERS.to_owned()]).await;
+            topics.is_ok_and(|topics| topics[0].partitions.iter().any(|p| p.leader == 2))
+        })
+        .await;
+        tiered.cluster.run(0);
+        tiered.fill(101..120).await;
+        consume(100..120).await;
+        tiered.reports(&[], "").await;
+    });
+}
+
+#[test]
+fn offsets_of_expired_segments_are_not_used_again() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        let retention = [("retention.ms".to_owned(), ConfigChange::Set("1000".to_owned()))];
+        tiered.admin.alter_configs(&ConfigResource::Topic(NUMBERS.to_owned()), &retention, false).await.expect("set");
+        until("the segments expire", async || tiered.store.len() == 0).await;
+        tiered.cluster.replace_disk(0);
+        tiered.cluster.run(0);
+        produce(50..51).await;
+    });
+}
+
+#[test]
+fn offsets_without_segment_metadata_stay_in_the_log() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.delete_records([0, 1].map(|index| (TopicPartition::new(REMOTE_LOG_METADATA, index), -1)).into()).await;
+        tiered.restart().await;
+        tiered.fill(50..70).await;
+        assert_eq!(tiered.offset(OffsetSpec::Earliest).await, Some(0));
+        tiered.reports(&["remote-segments-missing"], "offsets 0 to 49").await;
+        assert_eq!(tiered.fetch().await, ErrorCode::KafkaStorageError, "consumers do not skip them");
+        tiered.delete_records([(partition(), 50)].into()).await;
+        consume(50..70).await;
+        tiered.reports(&[], "").await;
+    });
+}
+
+#[test]
+fn the_metadata_topic_is_protected_and_never_created_with_defaults() {
+    simulate(1, || async {
+        let tiered = Tiered::start(&[1]).await;
+        assert_eq!(tiered.delete(REMOTE_LOG_METADATA).await, Some(ErrorCode::PolicyViolation));
+        let added = ottla_admin::topics::add_partitions(&tiered.admin, REMOTE_LOG_METADATA, 3).await;
+        assert_eq!(added.expect_err("refused").code(), Some(ErrorCode::PolicyViolation));
+        assert_eq!(tiered.delete(NUMBERS).await, None);
+        until("the segments are deleted", async || tiered.store.len() == 0).await;
+        assert!(ottla_admin::topics::delete(&tiered.admin, REMOTE_LOG_METADATA).await.is_err(), "it is internal");
+        assert_eq!(tiered.delete(REMOTE_LOG_METADATA).await, None);
+        let topics = Some(vec![MetadataRequestTopic { name: Some(REMOTE_LOG_METADATA), ..Default::default() }]);
+        let request = MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+        let connection = nodes::connect(1).await.expect("connected");
+        until("a client does not create the topic", async || {
+            let response = connection.send(&request).await.expect("a response");
+            response.decode().expect("valid").topics[0].error_code == ErrorCode::UnknownTopicOrPartition.code()
+        })
+        .await;
+        tiered.create(&[1]).await;
+        tiered.fill(0..30).await;
+        consume(0..30).await;
+    });
+}
+
+#[test]
+fn the_deletion_of_a_topic_resumes_after_a_restart() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.store.faults.lock().failing_deletions = usize::MAX;
+        assert_eq!(tiered.delete(NUMBERS).await, None);
+        tiered.reports(&["remote-delete"], "as the test wants").await;
+        (0..NODES).for_each(|node| tiered.cluster.cut_power(node));
+        *tiered.store.faults.lock() = Faults::default();
+        (0..NODES).for_each(|node| tiered.cluster.run(node));
+        within("the last leader resumes", until("the store is empty", async || tiered.store.len() == 0)).await;
+    });
+}
+
+#[test]
+fn another_broker_deletes_the_segments_if_the_last_leader_is_gone() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.cluster.kill(0);
+        tiered.admin = admin().await;
+        assert_eq!(tiered.delete(NUMBERS).await, None);
+        until("the store is empty", async || tiered.store.len() == 0).await;
+    });
+}
+
+#[test]
+fn doctor_reports_a_store_that_fails_or_hangs_or_lacks_an_object() {
+    simulate(1, || async {
+        let tiered = Tiered::start(&[1]).await;
+        *tiered.store.faults.lock() = Faults { failing_copies: usize::MAX, failing_indexes: true, ..Faults::default() };
+        produce(50..51).await;
+        tiered.fetch().await;
+        tiered.reports(&["remote-copy", "remote-read"], "as the test wants").await;
+        let pause = Duration::from_secs(40);
+        *tiered.store.faults.lock() = Faults { copy_pause: pause, read_pause: pause, ..Faults::default() };
+        tiered.fetch().await;
+        tiered.reports(&["remote-copy", "remote-read"], "no response").await;
+        *tiered.store.faults.lock() = Faults::default();
+        tiered.store.clear();
+        tiered.reports(&["remote-read"], "does not exist").await;
+    });
+}
