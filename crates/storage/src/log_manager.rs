@@ -16,6 +16,7 @@ mod duplicate_logs;
 mod failure;
 mod found_log;
 mod key_indexer;
+mod letter_case;
 mod maintenance;
 mod moves;
 mod open;

@@ -77,8 +77,9 @@ impl LogManager {
         let _one_at_a_time = self.changing.lock();
         let mut made: Vec<Option<Made>> = Vec::with_capacity(wanted.len());
         let mut jobs = Vec::new();
+        let mut names = self.case_check();
         for (place, wanted) in wanted.into_iter().enumerate() {
-            match self.found(&wanted) {
+            match names.reserve(&wanted).and_then(|()| self.found(&wanted)) {
                 Ok(Some(log)) => made.push(Some(Ok(log))),
                 Ok(None) => {
                     made.push(None);
