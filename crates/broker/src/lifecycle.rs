@@ -28,6 +28,7 @@ use ottla_protocol::messages::broker_registration_request::{
 use ottla_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
 use ottla_protocol::reader::DecodeError;
 use ottla_protocol::{ErrorCode, Uuid};
+use ottla_storage::LogManager;
 use tokio::sync::watch;
 
 use crate::broker::Broker;
@@ -185,6 +186,8 @@ async fn try_register(broker: &Broker, own: &OwnRegistration) -> Result<i64, Lif
     });
     let features = broker.server.features.iter().map(|f| (f.name, f.min, f.max)).chain([OTTLA_SUPPORTED]);
     let features = features.chain(broker.server.security.reads_groups().then_some(crate::security::groups::FEATURE));
+    let ignores_case = broker.replicas.logs().ignores_case();
+    let features = features.chain(ignores_case.then_some((LogManager::IGNORES_CASE_FEATURE, 0, 1)));
     let features = features.map(|(name, min_supported_version, max_supported_version)| Feature {
         name,
         min_supported_version,

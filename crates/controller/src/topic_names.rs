@@ -1,15 +1,15 @@
-//! Topic names by their metric name. Metric names replace dots by underscores, so two topics must not differ in these
-//! characters alone (Kafka: `ReplicationControlManager.topicsWithCollisionChars`).
+//! Topic names that can collide. Metric names replace dots by underscores, so two topics must not differ in these
+//! characters alone (Kafka: `ReplicationControlManager.topicsWithCollisionChars`). Some file systems ignore case.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_metadata::{MetadataImage, MetadataRecord};
 
-/// The topic names that have a dot or an underscore. Other names cannot collide.
+/// The topic names, grouped by their [`normalized`] form.
 #[derive(Debug, Default)]
 pub(crate) struct TopicNames {
-    by_metric_name: BTreeMap<String, Vec<Arc<str>>>,
+    similar: BTreeMap<String, Vec<Arc<str>>>,
 }
 
 impl TopicNames {
@@ -37,29 +37,40 @@ impl TopicNames {
 
     /// An existing topic with the same metric name.
     pub(crate) fn collision(&self, name: &str) -> Option<&str> {
-        self.by_metric_name.get(&metric_name(name)?).and_then(|names| names.first()).map(AsRef::as_ref)
+        self.similar_to(name).find(|other| metric_name(other) == metric_name(name))
+    }
+
+    /// An existing topic whose name differs only in case.
+    pub(crate) fn case_collision(&self, name: &str) -> Option<&str> {
+        self.similar_to(name).find(|other| other.eq_ignore_ascii_case(name))
+    }
+
+    fn similar_to(&self, name: &str) -> impl Iterator<Item = &str> + use<'_> {
+        self.similar.get(&normalized(name)).into_iter().flatten().map(AsRef::as_ref)
     }
 
     pub(crate) fn add(&mut self, name: &str) {
-        if let Some(metric_name) = metric_name(name) {
-            self.by_metric_name.entry(metric_name).or_default().push(name.into());
-        }
+        self.similar.entry(normalized(name)).or_default().push(name.into());
     }
 
     fn remove(&mut self, name: &str) {
-        let Some(metric_name) = metric_name(name) else { return };
-        if let Some(names) = self.by_metric_name.get_mut(&metric_name) {
+        let key = normalized(name);
+        if let Some(names) = self.similar.get_mut(&key) {
             names.retain(|other| **other != *name);
             if names.is_empty() {
-                self.by_metric_name.remove(&metric_name);
+                self.similar.remove(&key);
             }
         }
     }
 }
 
-/// The metric name; `None` for a name that cannot collide.
-fn metric_name(name: &str) -> Option<String> {
-    name.contains(['.', '_']).then(|| name.replace('.', "_"))
+fn metric_name(name: &str) -> String {
+    name.replace('.', "_")
+}
+
+/// The metric name in lowercase.
+fn normalized(name: &str) -> String {
+    metric_name(name).to_ascii_lowercase()
 }
 
 #[cfg(test)]

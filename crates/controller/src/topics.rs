@@ -16,6 +16,7 @@ use ottla_protocol::messages::create_topics_response::{
 use ottla_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use ottla_protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
 use ottla_protocol::writer::EncodeError;
+use ottla_storage::LogManager;
 
 use crate::configs;
 use crate::decision::{Decision, RECORDS_PER_REQUEST_MAX, Refusal, View};
@@ -181,8 +182,25 @@ fn check_name(view: &View<'_>, name: &str, accepted: &TopicNames) -> Result<(), 
     }
     match view.names.collision(name).or_else(|| accepted.collision(name)) {
         Some(other) => invalid(format!("Topic '{name}' collides with existing topic: {other}")),
-        None => Ok(()),
+        None => check_case(view, name, accepted),
     }
+}
+
+/// Refuses a name that differs from another only in case, if a broker cannot store both. Every broker counts, because
+/// replicas can move.
+fn check_case(view: &View<'_>, name: &str, accepted: &TopicNames) -> Result<(), Refusal> {
+    let other = view.names.case_collision(name).or_else(|| accepted.case_collision(name));
+    let Some(other) = other.or(name.eq_ignore_ascii_case(METADATA_TOPIC).then_some(METADATA_TOPIC)) else {
+        return Ok(());
+    };
+    let mut brokers = view.image.cluster.brokers.values();
+    let Some(broker) = brokers.find(|b| b.features.contains_key(LogManager::IGNORES_CASE_FEATURE)) else {
+        return Ok(());
+    };
+    let id = broker.id;
+    let message =
+        format!("Topic '{name}' collides with existing topic: {other}. The file system of broker {id} ignores case.");
+    Err(Refusal::new(ErrorCode::InvalidTopicException, message))
 }
 
 fn sizes(view: &View<'_>, topic: &CreatableTopic<'_>) -> Result<(usize, i16), Refusal> {
