@@ -57,8 +57,6 @@ pub struct CoordinatorDriver<S: CoordinatorShard> {
     waiter: Arc<Waiter>,
     /// When the task wakes by itself, by the monotonic clock.
     sleeps_until_ms: AtomicI64,
-    /// The latest wall-clock time that timers see.
-    clock_limit: time::ClockLimit,
 }
 
 impl<S: CoordinatorShard> std::fmt::Debug for CoordinatorDriver<S> {
@@ -86,7 +84,6 @@ impl<S: CoordinatorShard> CoordinatorDriver<S> {
             next_token: AtomicU64::new(0),
             actions: Actions::new(),
             waiter: Waiter::new(),
-            clock_limit: time::ClockLimit::default(),
             sleeps_until_ms: AtomicI64::new(i64::MAX),
         }
     }
@@ -146,16 +143,10 @@ impl<S: CoordinatorShard> CoordinatorDriver<S> {
         }
     }
 
-    /// Sets the latest time that it can be now, for timers. The limit advances with the monotonic clock.
-    pub(crate) fn set_clock_limit(&self, latest_ms: Option<i64>) {
-        self.clock_limit.set(latest_ms);
-    }
-
     /// Runs timers and commits of all shards until `stopping`.
     pub async fn run(self: Arc<Self>, mut stopping: watch::Receiver<bool>) {
         loop {
-            let mut now = now();
-            now.wall_ms = self.clock_limit.apply(now.wall_ms);
+            let now = now();
             let mut next_ms = i64::MAX;
             for slot in self.slots() {
                 slot.advance(now);

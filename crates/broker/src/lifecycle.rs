@@ -142,6 +142,7 @@ async fn keep_registering(
     while broker.image().offset < broker.epoch() {
         time::sleep(UNFENCE_POLL).await;
     }
+    clocks::suspend_expiration(&broker.context, broker.replicas.logs());
     Ok(())
 }
 
@@ -311,8 +312,8 @@ pub fn start_on(control: &task::Workers, broker: &Arc<Broker>, listeners: Vec<Bo
     }
     let assignments = Arc::clone(replicas.assignments());
     supervisor::spawn("directory assignments", assignments.run(Arc::clone(context), stopped.clone()));
-    let (logs, groups) = (Arc::clone(replicas.logs()), Arc::clone(&broker.groups));
-    supervisor::spawn("clocks", clocks::run(Arc::clone(context), logs, groups, stopped.clone()));
+    let (logs, security) = (Arc::clone(replicas.logs()), broker.server.security.controller.clone());
+    supervisor::spawn("clocks", clocks::run(Arc::clone(context), logs, security, stopped.clone()));
     let moves = replicas.moves();
     tracing::info!(workers = moves.workers(), "copying future logs on request");
     let worker = |n| {

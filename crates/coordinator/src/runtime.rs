@@ -79,6 +79,8 @@ pub struct Coordinator<S: CoordinatorShard> {
     timers: Timers<S::Timer>,
     writes: WriteQueue<S::Write, S::Response>,
     out: Effects<S>,
+    /// See [`Self::limit_expiration`].
+    expiration_limit_ms: i64,
 }
 
 impl<S: CoordinatorShard> Deref for Coordinator<S> {
@@ -93,7 +95,13 @@ impl<S: CoordinatorShard> Coordinator<S> {
     /// Creates a coordinator with an empty shard, into which a log can be replayed.
     #[must_use]
     pub fn new(config: S::Config) -> Self {
-        Self { config, shard: S::default(), timers: Timers::new(), writes: WriteQueue::new(), out: Vec::new() }
+        Self { config, shard: S::default(), timers: Timers::new(), writes: WriteQueue::new(), out: Vec::new(), expiration_limit_ms: i64::MAX }
+    }
+
+    /// Sets the latest time by which offsets and transactional IDs expire, in case the wall clock is ahead.
+    #[doc(hidden)]
+    pub fn limit_expiration(&mut self, latest_ms: i64) {
+        self.expiration_limit_ms = latest_ms;
     }
 
     /// Replays a record of the log. `producer_id` is set for a record of a transactional batch.
@@ -221,6 +229,7 @@ impl<S: CoordinatorShard> Coordinator<S> {
     /// The shard, and the context of its next decision.
     fn split(&mut self, now: Now) -> (&mut S, Context<'_, S>) {
         let (timers, writes, out) = (&mut self.timers, &mut self.writes, &mut self.out);
-        (&mut self.shard, Context { now, config: &self.config, timers, writes, out })
+        let expiration_ms = now.wall_ms.min(self.expiration_limit_ms);
+        (&mut self.shard, Context { now, expiration_ms, config: &self.config, timers, writes, out })
     }
 }

@@ -93,6 +93,8 @@ pub trait CoordinatorShard: Debug + Default + Send + Sized + 'static {
 pub struct Context<'a, S: CoordinatorShard> {
     /// The current time.
     pub now: Now,
+    /// The wall-clock time by which stored state expires. It is never stored itself.
+    pub(crate) expiration_ms: i64,
     /// The settings.
     pub config: &'a S::Config,
     pub(crate) timers: &'a mut Timers<S::Timer>,

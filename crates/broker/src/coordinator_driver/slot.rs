@@ -159,6 +159,7 @@ impl<S: CoordinatorShard> Slot<S> {
     pub(super) fn act(&self, now: Now, decide: impl FnOnce(&mut Serving<S>) -> Effects<S>) -> Result<(), ErrorCode> {
         let mut state = self.state.lock();
         let serving = serving(&mut state)?;
+        serving.shard.limit_expiration(self.partition.log().dir().expiration_time(now.wall_ms));
         let effects = decide(serving);
         let replies = serving.execute(self, effects, now);
         drop(state);

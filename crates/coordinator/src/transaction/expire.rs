@@ -17,7 +17,7 @@ const STEP_MS: i64 = 1;
 impl TransactionShard {
     /// Writes the tombstones of some ids that have expired, as one batch. The timer goes on with the others.
     pub(super) fn expire(&mut self, cx: &mut Context<'_>) {
-        let oldest_ms = cx.now.wall_ms.saturating_sub(cx.config.id_expiration_ms);
+        let oldest_ms = cx.expiration_ms.saturating_sub(cx.config.id_expiration_ms);
         let (mut expired, mut tombstones, mut bytes) = (Vec::new(), Vec::new(), 0);
         let start = self.expire_from.take().map_or(Bound::Unbounded, Bound::Included);
         for (checked, (id, entry)) in self.entries.range::<Arc<str>, _>((start, Bound::Unbounded)).enumerate() {

@@ -117,7 +117,7 @@ impl GroupShard {
             checked += 1;
             let before = tombstones.len();
             let retention_ms = cx.config.offsets_retention_ms;
-            let kept = self.offsets.expired(id, group, retention_ms, cx.now.wall_ms, &mut tombstones);
+            let kept = self.offsets.expired(id, group, retention_ms, cx.expiration_ms, &mut tombstones);
             checked += kept + tombstones.len() - before;
             let is_gone = match group {
                 Group::Classic(group) => group.state() == State::Empty,
