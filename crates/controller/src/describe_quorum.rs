@@ -2,7 +2,7 @@
 //!
 //! Without a leader the response has NOT_LEADER_OR_FOLLOWER, as in Kafka. Beside it, Ottla lists all voters in `Nodes`,
 //! and in `CurrentVoters` those that this replica reaches: the others have to be started. Clients of Kafka do not read
-//! these fields after an error.
+//! these fields after an error. A tagged field has the end of the local log ([`LogEnd`]).
 
 use ottla_protocol::error_code::ErrorCode;
 use ottla_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
@@ -15,6 +15,7 @@ use crate::contacts::Contacts;
 use crate::decision::encode;
 use crate::quorum_wire::METADATA_TOPIC;
 use crate::raft::{RaftCore, ReplicaKey, ReplicaProgress};
+use crate::recovery::LogEnd;
 
 /// The current time on both clocks: the Raft core uses the monotonic one, the response the wall clock.
 #[derive(Debug, Clone, Copy)]
@@ -46,6 +47,7 @@ pub(crate) fn describe(
             DescribeQuorumResponse { error_code: ErrorCode::UnknownTopicOrPartition as i16, ..Default::default() };
         return encode(&response, version);
     }
+    let end = LogEnd { epoch: core.log().last_epoch(), offset: core.log().end_offset() }.encode(core.local().id);
     let lacking = lacking(core, contacts);
     let partition = match core.is_leader() {
         true => led(core, version, now),
@@ -55,6 +57,10 @@ pub(crate) fn describe(
     let mut response = DescribeQuorumResponse { topics: vec![topic], ..Default::default() };
     if version >= 2 && (core.is_leader() || contacts.live_leader(core).is_none()) {
         response.nodes = nodes(core);
+    }
+    if !core.is_leader() {
+        // The only unknown field cannot be out of order.
+        let _ = response.unknown_tagged_fields.push(LogEnd::TAG, &end);
     }
     encode(&response, version)
 }

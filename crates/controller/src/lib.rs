@@ -27,6 +27,7 @@
 //! | [`scram`], `delegation_tokens`, `token_hmacs` | deciders for the credentials of users |
 //! | `configs`, `alter_configs`, [`features`] | configurations and feature levels |
 //! | [`mod@format`] | formats log directories (`storage format`) |
+//! | `recovery`, `leaderless` | recovers a quorum that has lost most voters (`storage recover`), and logs that remedy |
 //!
 //! Deciders use no clock, file, socket or task. They get the time and randomness as arguments; only `event_loop` and
 //! `raft_driver` do I/O. The broker of the same process registers through the same channel as a remote broker. See
@@ -60,6 +61,7 @@ mod failover;
 pub use ottla_metadata::features;
 pub mod format;
 mod forwarder;
+mod leaderless;
 mod load_task;
 mod log_check;
 mod membership;
@@ -83,6 +85,8 @@ mod quorum_wire;
 pub mod raft;
 mod raft_driver;
 mod reassignments;
+#[doc(hidden)]
+pub mod recovery;
 mod remote_log_metadata;
 pub mod scram;
 mod sessions;

@@ -30,6 +30,9 @@ use crate::snapshot_file::{self, Snapshot, SnapshotError};
 /// File name of the election state.
 pub(crate) const QUORUM_STATE_FILE: &str = "quorum-state";
 
+/// An empty file in the directory of a voter that has lost its log. Such a voter never starts a new quorum.
+pub(crate) const EXISTING_QUORUM_FILE: &str = "ottla-existing-quorum";
+
 /// File name of the bootstrap records that Kafka before 4.4 wrote into the log directory.
 const EARLIER_BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 
@@ -85,6 +88,12 @@ pub(crate) fn open(
     let mut core = RaftCore::new(raft, local, election, view, voters);
     if is_newcomer {
         core.resume_as_newcomer();
+    }
+    if log.end_offset() == 0 && fs::exists(dir.join(EXISTING_QUORUM_FILE)) {
+        if core.voters().latest().is_only(local) {
+            return Err(ControllerError::Broken("`ottla storage recover` was interrupted: run it again".to_owned()));
+        }
+        core.expect_records();
     }
     Ok(Opened { core, log: Arc::new(log), dir, loaded })
 }
@@ -253,7 +262,7 @@ pub(crate) fn bootstrap_records(dir: &Path) -> Result<Vec<MetadataRecord>, Contr
 }
 
 /// The election state, and whether this replica was a newcomer.
-fn read_election(dir: &Path) -> Result<(ElectionState, bool), ControllerError> {
+pub(crate) fn read_election(dir: &Path) -> Result<(ElectionState, bool), ControllerError> {
     let path = dir.join(QUORUM_STATE_FILE);
     if !fs::exists(&path) {
         return Ok((ElectionState::default(), false));

@@ -30,6 +30,7 @@ use crate::batches::{BatchPlace, encode_control};
 use crate::contacts::Contacts;
 use crate::control_records::Control;
 use crate::error::ControllerError;
+use crate::leaderless::LeaderlessWarning;
 use crate::load_task::LoadTarget;
 use crate::metadata_log::MetadataLog;
 use crate::quorum_store::{self, Opened};
@@ -94,6 +95,7 @@ pub(crate) struct RaftDriver {
     transport: QuorumTransport,
     reads: Arc<Semaphore>,
     contacts: Contacts,
+    leaderless: LeaderlessWarning,
     syncing: bool,
     /// The log was written since the running sync began.
     sync_again: bool,
@@ -124,6 +126,7 @@ impl RaftDriver {
             target,
             reads: Arc::new(Semaphore::new(READS_MAX)),
             contacts: Contacts::default(),
+            leaderless: LeaderlessWarning::default(),
             syncing: false,
             sync_again: false,
             writing_snapshot: false,
@@ -200,6 +203,7 @@ impl RaftDriver {
             Ok(event) => {
                 if let Event::Response { from, response, .. } = &event {
                     self.contacts.on_response(*from, response.is_some());
+                    self.leaderless.on_response(&self.core, response.as_ref(), time::monotonic_ms());
                 }
                 Ok(Some(event))
             }

@@ -95,7 +95,14 @@ impl<S: CoordinatorShard> Coordinator<S> {
     /// Creates a coordinator with an empty shard, into which a log can be replayed.
     #[must_use]
     pub fn new(config: S::Config) -> Self {
-        Self { config, shard: S::default(), timers: Timers::new(), writes: WriteQueue::new(), out: Vec::new(), expiration_limit_ms: i64::MAX }
+        Self {
+            config,
+            shard: S::default(),
+            timers: Timers::new(),
+            writes: WriteQueue::new(),
+            out: Vec::new(),
+            expiration_limit_ms: i64::MAX,
+        }
     }
 
     /// Sets the latest time by which offsets and transactional IDs expire, in case the wall clock is ahead.

@@ -12,6 +12,9 @@
 //! | `metadata.rs` | all nodes lose their power while topics are created |
 //! | `power.rs` | all nodes lose their power while clients write, with `log.flush.interval.messages=1` |
 //! | `quorum.rs` | the voter with the newest records loses its power; all voters start at once |
+//! | `lost_voters.rs` | most voters lose their disks, and the operator recovers the quorum |
+//! | `clocks.rs` | a broker starts with a wrong clock |
+//! | `letter_case.rs` | a file system ignores the case of topic names |
 //! | `controllers.rs` | the active controller ends, stands still or is busy |
 //! | `succession.rs` | partition leaders follow one another while links are slow or cut |
 //! | `failover.rs` | the leader ends, is out of reach, or answers late: bounds on the time without a leader |
@@ -43,6 +46,8 @@ mod balance;
 mod calm;
 #[path = "sim_cluster/check.rs"]
 mod check;
+#[path = "sim_cluster/clocks.rs"]
+mod clocks;
 #[path = "sim_cluster/cluster.rs"]
 mod cluster;
 #[path = "sim_cluster/config.rs"]
@@ -71,6 +76,10 @@ mod full_disks;
 mod late_ends;
 #[path = "sim_cluster/late_proposals.rs"]
 mod late_proposals;
+#[path = "sim_cluster/layout.rs"]
+mod layout;
+#[path = "sim_cluster/letter_case.rs"]
+mod letter_case;
 #[path = "sim_cluster/link.rs"]
 mod link;
 #[path = "sim_cluster/link_source.rs"]
@@ -79,6 +88,8 @@ mod link_source;
 mod load;
 #[path = "sim_cluster/lookups.rs"]
 mod lookups;
+#[path = "sim_cluster/lost_voters.rs"]
+mod lost_voters;
 #[path = "sim_cluster/maintenance.rs"]
 mod maintenance;
 #[path = "sim_cluster/markers.rs"]

@@ -80,6 +80,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_controller.configs",
     "ottla_controller.event_loop",
     "ottla_controller.extensions",
+    "ottla_controller.leaderless",
     "ottla_controller.log_check",
     "ottla_controller.membership",
     "ottla_controller.periodic_elections",

@@ -7,6 +7,7 @@ use std::time::Duration;
 use ottla_broker::security::node_security::NodeSecurity;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_controller::format::{self, FormatOptions};
+use ottla_controller::recovery;
 use ottla_env::{task, time};
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::broker_config::QuorumKind;
@@ -27,7 +28,8 @@ pub(crate) struct Neighbour {
     pub(crate) cluster_id: String,
     /// Whether a controller is active: the cluster has begun.
     pub(crate) is_active: bool,
-    /// Whether a controller with the id of this node has registered.
+    /// Whether a controller with the id of this node has registered, or is a voter of a quorum that has lost its
+    /// leader.
     pub(crate) knows_node: bool,
 }
 
@@ -89,8 +91,8 @@ pub(crate) fn check_format(options: &FormatOptions, neighbours: &[Neighbour]) ->
     anyhow::ensure!(
         !is_known || is_active,
         "node {node_id} has been a controller of cluster {cluster_id}, which has no active controller, so its old disk \
-         may have the only copy of recent metadata: mount that disk or start the other controllers, or accept the loss \
-         with --force"
+         may have the only copy of recent metadata: mount that disk or start the other controllers. If most voters \
+         have lost their disks, use `ottla storage recover`. Otherwise, accept the loss with --force"
     );
     Ok(())
 }
@@ -104,18 +106,21 @@ async fn ask_one(address: Address, options: &ConnectionOptions, node_id: i32) ->
     let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
     let response = connection.send(&request).await.ok()?;
     let cluster = response.decode().ok()?;
+    // After a restart without a quorum, a controller has not loaded the registrations, and names its last leader.
+    let quorum = recovery::describe(&connection).await.unwrap_or_default();
+    let was_voter = quorum.leaderless_voters.contains(&node_id) && quorum.log.is_some_and(|(_, end)| end.offset > 0);
     (!cluster.cluster_id.is_empty()).then(|| Neighbour {
         address: address.to_string(),
         cluster_id: cluster.cluster_id.to_owned(),
-        is_active: cluster.controller_id >= 0,
-        knows_node: cluster.brokers.iter().any(|controller| controller.broker_id == node_id),
+        is_active: cluster.controller_id >= 0 && quorum.leaderless_voters.is_empty(),
+        knows_node: was_voter || cluster.brokers.iter().any(|controller| controller.broker_id == node_id),
     })
 }
 
 /// Says of a node with empty directories that a disk may be missing, and what formatting would cost then. `None` if
 /// other controllers answer, and none of them has a cluster yet.
 pub(crate) fn warning(config: &BrokerConfig, dirs: &[PathBuf], neighbours: &[Neighbour]) -> Option<String> {
-    let is_new = !neighbours.is_empty() && neighbours.iter().all(|neighbour| !neighbour.is_active);
+    let is_new = !neighbours.is_empty() && neighbours.iter().all(|n| !n.is_active && !n.knows_node);
     if is_new {
         return None;
     }

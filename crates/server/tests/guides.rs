@@ -28,7 +28,7 @@ super.users=User:admin
 allow.everyone.if.no.acl.found=true";
 
 /// A broker without the unlimited retention would delete the test's records at once.
-const SETTINGS: &str = "\
+pub(crate) const SETTINGS: &str = "\
 log.retention.hours=-1
 log.retention.check.interval.ms=100
 log.initial.task.delay.ms=0
@@ -46,7 +46,7 @@ async fn single_node() -> (Machines, ClientConfig) {
     (machines, client)
 }
 
-fn client(machines: &Machines) -> ClientConfig {
+pub(crate) fn client(machines: &Machines) -> ClientConfig {
     let (mut config, file) = (ClientConfig::default(), machines.path('a', "admin.properties"));
     if fs::exists(&file) {
         client_file::apply_shared(file.as_ref(), |key, value| config.set(key, value)).unwrap();
@@ -58,7 +58,7 @@ fn client(machines: &Machines) -> ClientConfig {
 }
 
 /// Writes a record that is 30 days old to each partition of the topic `old`.
-async fn write(client: &ClientConfig, in_transaction: bool) {
+pub(crate) async fn write(client: &ClientConfig, in_transaction: bool) {
     let mut config = ProducerConfig { client: client.clone(), ..ProducerConfig::default() };
     if in_transaction {
         config.set("transactional.id", "writer").unwrap();
@@ -78,7 +78,7 @@ async fn write(client: &ClientConfig, in_transaction: bool) {
 }
 
 /// Waits for this number of voters, and until all replicas are in sync.
-async fn is_healthy(client: &ClientConfig, voters: usize) {
+pub(crate) async fn is_healthy(client: &ClientConfig, voters: usize) {
     let admin = Admin::connect(client).await.unwrap();
     eventually("all voters and replicas are in sync", async || {
         let (Ok(quorum), Ok(topics)) = (admin.describe_quorum().await, admin.list_topics().await) else { return false };
@@ -105,7 +105,7 @@ async fn check(client: &ClientConfig, factor: usize, min_isr: &str) {
 }
 
 #[track_caller]
-fn assert_fails(ran: &Ran, text: &str) {
+pub(crate) fn assert_fails(ran: &Ran, text: &str) {
     let output = format!("{}{}", ran.stdout, ran.stderr);
     assert!(ran.code != Some(0) && output.contains(text), "{text}: {output}");
 }
@@ -254,7 +254,7 @@ fn a_majority_of_voters_is_formatted_only_with_force() {
             controller.send(&request).await.unwrap().decode().unwrap().controller_id >= 0
         };
         eventually("the majority is lost", async || !has_leader().await).await;
-        let [format] = blocks("disks.md", "Format a voter without an active controller");
+        let [format] = blocks("disaster-recovery.md", "Format a voter without an active controller");
         for id in [2, 3] {
             let file = cluster.node(id).properties_file().display().to_string();
             let line = format.replace("CLUSTER_ID", CLUSTER_ID).replace("/etc/ottla/server.properties", &file);

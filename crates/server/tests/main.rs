@@ -44,6 +44,7 @@ mod degraded;
 mod delay;
 mod delegation_tokens_kafka;
 mod dev;
+mod disaster_recovery;
 #[cfg(all(feature = "connect", feature = "rest-proxy", feature = "sql"))]
 #[cfg(feature = "connect")]
 mod embedded_connect;

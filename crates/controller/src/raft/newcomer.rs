@@ -32,11 +32,13 @@ struct Heard {
 #[derive(Debug, Default)]
 pub(super) struct Newcomer {
     others: BTreeMap<i32, Heard>,
+    /// Whether the operator has stated that the quorum has records.
+    expects_records: bool,
 }
 
 impl Newcomer {
     fn has_heard_of_records(&self) -> bool {
-        self.others.values().any(|heard| heard.log.1 > 0)
+        self.expects_records || self.others.values().any(|heard| heard.log.1 > 0)
     }
 
     fn has_heard_of_all(&self, voters: &VoterSet) -> bool {
@@ -56,6 +58,11 @@ impl RaftCore {
     /// Makes this replica a newcomer although its log has records: it ended before it had all of them.
     pub fn resume_as_newcomer(&mut self) {
         self.newcomer.get_or_insert_default();
+    }
+
+    /// Keeps this replica, whose log is empty, from forming a new quorum with other empty voters.
+    pub(crate) fn expect_records(&mut self) {
+        self.newcomer.get_or_insert_default().expects_records = true;
     }
 
     /// Whether this replica may lack committed records.

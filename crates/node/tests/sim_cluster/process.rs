@@ -12,7 +12,7 @@ use ottla_node::Node;
 use ottla_remote_log::RemoteStorageManager;
 use tokio::sync::Notify;
 
-const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
+pub(crate) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 pub(crate) const DATA: &str = "/data";
 
 pub(crate) struct Process {
@@ -63,12 +63,16 @@ pub(crate) fn parse(own: &str) -> BrokerConfig {
 }
 
 pub(crate) fn format(config: &BrokerConfig) {
+    format_for(config, QuorumKind::Static);
+}
+
+pub(crate) fn format_for(config: &BrokerConfig, quorum: QuorumKind) {
     let options = FormatOptions {
         cluster_id: CLUSTER_ID.to_owned(),
         node_id: config.node_id,
         log_dirs: config.log_dirs.iter().map(PathBuf::from).collect(),
         metadata_log_dir: PathBuf::from(DATA),
-        quorum: QuorumKind::Static,
+        quorum,
         release_version: None,
         features: Default::default(),
         scram: Vec::new(),

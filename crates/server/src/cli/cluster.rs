@@ -53,9 +53,9 @@ pub(crate) async fn run(command: ClusterCommand) -> anyhow::Result<ExitCode> {
 }
 
 /// Remark after a plan that was not carried out.
-const ONLY_A_PLAN: &str = "nothing was changed; add --execute to apply the plan";
+pub(super) const ONLY_A_PLAN: &str = "nothing was changed; add --execute to apply the plan";
 
 /// Node ids, such as `1,2,3`.
-fn ids(ids: &[i32]) -> String {
+pub(super) fn ids(ids: &[i32]) -> String {
     if ids.is_empty() { "-".to_owned() } else { ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",") }
 }

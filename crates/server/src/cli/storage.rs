@@ -1,4 +1,7 @@
-//! `ottla storage format|info|version-mapping|feature-dependencies|random-uuid`, as Kafka's `kafka-storage`.
+//! `ottla storage format|info|version-mapping|feature-dependencies|random-uuid`, as Kafka's `kafka-storage`, and
+//! `ottla storage recover`.
+
+mod recover;
 
 use std::path::{Path, PathBuf};
 
@@ -23,6 +26,11 @@ pub(crate) struct StorageArgs {
 enum Verb {
     /// Format the log directories listed in a properties file
     Format(FormatArgs),
+    /// Recover a cluster that has lost the disks of most voters
+    ///
+    /// Run it on the surviving voter with the lowest ID, and then on each lost voter. Without --execute, it only shows
+    /// the plan and what may be lost.
+    Recover(recover::RecoverArgs),
     /// Show the state of the log directories listed in a properties file
     Info {
         /// Properties file
@@ -61,6 +69,7 @@ struct FormatArgs {
 pub(super) async fn run(args: StorageArgs) -> anyhow::Result<()> {
     match &args.verb {
         Verb::Format(args) => format_directories(args).await,
+        Verb::Recover(args) => recover::run(args).await,
         Verb::Info { config } => info(config),
         Verb::VersionMapping { release_version } => {
             print!("{}", features::version_mapping(release_version.as_deref())?);

@@ -87,7 +87,8 @@ impl Founding {
                 if let Some(warning) = self.loss(config, empty) {
                     bail!(
                         "{warning}. If the disk is lost, run `ottla storage format --cluster-id {id}` on its \
-                         replacement, but only while all other controllers are running"
+                         replacement, but only while all other controllers are running. If most voters have lost their \
+                         disks, use `ottla storage recover`"
                     );
                 }
                 let warning = neighbours::warning(config, empty, &self.neighbours);

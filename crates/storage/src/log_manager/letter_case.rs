@@ -48,7 +48,8 @@ impl LogManager {
             for entry in fs::read_dir(dir.path())? {
                 if let DirKind::Partition { topic, partition } | DirKind::Future { topic, partition } =
                     parse_partition_dir(&entry.name)
-                    && (self.get(topic, partition).is_some() || (self.options.assignment_of)(topic, partition).is_some())
+                    && (self.get(topic, partition).is_some()
+                        || (self.options.assignment_of)(topic, partition).is_some())
                 {
                     owners.insert((topic.to_ascii_lowercase(), partition), topic.to_owned());
                 }
@@ -62,7 +63,9 @@ impl CaseCheck<'_> {
     /// Reserves the directory name of a log that is not open. Fails if another topic uses that name.
     pub(super) fn reserve(&mut self, wanted: &WantedLog) -> Result<(), StorageError> {
         let (topic, partition) = (&*wanted.topic, wanted.partition);
-        if self.logs.get(topic, partition).is_some() || !*self.ignores_case.get_or_insert_with(|| self.logs.ignores_case()) {
+        if self.logs.get(topic, partition).is_some()
+            || !*self.ignores_case.get_or_insert_with(|| self.logs.ignores_case())
+        {
             return Ok(());
         }
         let owners = match &mut self.owners {

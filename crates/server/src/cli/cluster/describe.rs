@@ -37,6 +37,9 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     if let Some(error) = quorum_error {
         crate::output::note(&format!("the controller quorum is not shown: {error}"));
     }
+    if cluster.lost_majority.is_some() {
+        crate::output::note("if most voters have permanently lost their disks, use `ottla storage recover`");
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,0 +1,98 @@
+//! Reads a copy of the metadata log without locking or changing it.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use ottla_env::fs;
+use ottla_metadata::{CommittedBatch, MetadataImage, MetadataLoader};
+
+use super::LogEnd;
+use crate::batches::{DecodedBatch, decode_batches};
+use crate::control_records::Control;
+use crate::error::ControllerError;
+use crate::format::BOOTSTRAP;
+use crate::log_check::{self, CheckedLog, Expected};
+use crate::metadata_log::METADATA_FOLDER;
+use crate::quorum_wire::METADATA_TOPIC;
+use crate::raft::{ControlRecord, VoterSet};
+use crate::{quorum_store, snapshot_file};
+
+/// The state at the end of a log. All of its records count, because any of them may have been committed.
+#[derive(Debug, Default)]
+pub(super) struct LogCopy {
+    pub(super) end: LogEnd,
+    /// The epoch in `quorum-state`.
+    pub(super) epoch: i32,
+    pub(super) last_change_ms: Option<i64>,
+    pub(super) kraft_version: i16,
+    /// `None` in a static quorum.
+    pub(super) voters: Option<VoterSet>,
+    pub(super) image: Arc<MetadataImage>,
+}
+
+impl LogCopy {
+    /// Reads the metadata log of a log directory. `None` if it has no metadata.
+    pub(super) fn read(dir: &Path) -> Result<Option<Self>, ControllerError> {
+        let folder = dir.join(METADATA_FOLDER);
+        if !fs::exists(&folder) {
+            return Ok(None);
+        }
+        let ((loaded, checked), loader) = (check(dir)?, MetadataLoader::new());
+        let mut copy = Self { epoch: quorum_store::read_election(&folder)?.0.epoch, ..Self::default() };
+        if let Some(id) = snapshot_file::list(&folder)?.pop().filter(|id| *id != BOOTSTRAP) {
+            let snapshot = snapshot_file::read(&folder, id)?;
+            loader.load_snapshot(id.end_offset - 1, id.epoch, snapshot.records)?;
+            (copy.kraft_version, copy.voters) = (snapshot.kraft_version, snapshot.voters);
+            copy.end = LogEnd { epoch: id.epoch, offset: id.end_offset };
+        }
+        let failed = |source| ControllerError::Io { path: folder.clone(), source };
+        let entries = fs::read_dir(&folder).map_err(failed)?;
+        let bases: Vec<i64> =
+            entries.iter().filter_map(|entry| entry.name.strip_suffix(".log")?.parse().ok()).collect();
+        'log: for base in bases.iter().skip(bases.partition_point(|base| *base <= loaded).saturating_sub(1)) {
+            for batch in decode_batches(&fs::read(folder.join(format!("{base:020}.log"))).map_err(failed)?) {
+                if copy.end.offset >= checked.end_offset {
+                    break 'log;
+                }
+                match batch? {
+                    batch if batch.header.next_offset() <= copy.end.offset => {}
+                    // A fetched snapshot has replaced these records.
+                    batch if batch.header.partition_leader_epoch < copy.end.epoch => break 'log,
+                    batch => copy.replay(batch, &loader)?,
+                }
+            }
+        }
+        copy.image = loader.current();
+        Ok((copy.end.offset > 0).then_some(copy))
+    }
+
+    fn replay(&mut self, batch: DecodedBatch, loader: &MetadataLoader) -> Result<(), ControllerError> {
+        let DecodedBatch { header, control, records } = batch;
+        for (_, control) in control {
+            match control {
+                Control::Quorum(ControlRecord::KRaftVersion(version)) => self.kraft_version = version,
+                Control::Quorum(ControlRecord::Voters(voters)) => self.voters = Some(voters),
+                _ => {}
+            }
+        }
+        self.end = LogEnd { epoch: header.partition_leader_epoch, offset: header.next_offset() };
+        self.last_change_ms = Some(header.max_timestamp);
+        Ok(loader.load_batches([CommittedBatch {
+            last_offset: header.last_offset(),
+            epoch: self.end.epoch,
+            records,
+        }])?)
+    }
+}
+
+/// Checks the metadata log of a log directory as a start does. Also returns the end offset of its newest snapshot.
+pub(super) fn check(dir: &Path) -> Result<(i64, CheckedLog), ControllerError> {
+    let (folder, checkpoint) = (dir.join(METADATA_FOLDER), dir.join("recovery-point-offset-checkpoint"));
+    let loaded = snapshot_file::list(&folder)?.last().map_or(0, |id| id.end_offset);
+    let (text, prefix) = (fs::read_to_string(&checkpoint).unwrap_or_default(), format!("{METADATA_TOPIC} 0 "));
+    let recovery_point = text.lines().find_map(|line| line.strip_prefix(&prefix)?.parse().ok());
+    // A node that has lost only this log still has its checkpoint.
+    let recovery_point = recovery_point.filter(|_| fs::exists(folder.join(quorum_store::QUORUM_STATE_FILE)));
+    let expected = Expected { folder, checkpoint, recovery_point, loaded, epoch: 0, has_other_voters: true };
+    Ok((loaded, log_check::check(&expected)?))
+}
