@@ -305,7 +305,7 @@ impl ConnectArgs {
             let is_default = self.bootstrap_server.is_none() && !has_property && is_own;
             let server =
                 if is_default { String::new() } else { format!(" --bootstrap-server {}", self.bootstrap_server()) };
-            match command.starts_with("ottla ") {
+            match command.starts_with("ottla ") && (!is_own || connects(command)) {
                 true => format!("{command}{server}{source}"),
                 false => command.to_owned(),
             }
@@ -319,9 +319,60 @@ impl ConnectArgs {
     }
 }
 
+/// Whether an `ottla` command line accepts the flags of [`ConnectArgs`].
+fn connects(line: &str) -> bool {
+    let program = <crate::Ottla as clap::CommandFactory>::command();
+    let mut words = line.split_whitespace().skip(1);
+    let path = std::iter::successors(Some(&program), |command| command.find_subcommand(words.next()?));
+    path.flat_map(clap::Command::get_arguments).any(|flag| flag.get_long() == Some("bootstrap-server"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The commands in the string literals of a source file, with `1` for each variable.
+    fn commands_in(source: &str) -> Vec<String> {
+        let mut commands = Vec::new();
+        for literal in source.split('"').filter(|literal| literal.starts_with("ottla ")) {
+            let value = |word| match word {
+                "{unregister}" => "",
+                "{property}" => "a=1",
+                "{KEY}=false" => "a=false",
+                "NODE" | "N" => "1",
+                word if word.starts_with('{') => "1",
+                word => word,
+            };
+            let lines = literal.split("\\n").flat_map(|line| line.split("&&"));
+            commands.extend(lines.map(|line| line.split_whitespace().map(value).collect::<Vec<_>>().join(" ")));
+        }
+        commands.retain(|command| command.starts_with("ottla "));
+        commands
+    }
+
+    #[test]
+    fn every_command_that_doctor_prints_is_valid() {
+        use clap::Parser as _;
+        use ottla_env::fs;
+
+        let checks = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../admin/src/doctor/checks");
+        let files = fs::read_dir(&checks).unwrap().into_iter().map(|file| checks.join(file.name));
+        let sources = files.chain([checks.with_extension("rs")]).map(|file| fs::read_to_string(file).unwrap());
+        let commands: Vec<_> = sources.flat_map(|source| commands_in(&source)).collect();
+        assert!(commands.len() > 25, "{commands:?}");
+        let mut args = ConnectArgs { bootstrap_server: Some("a:1".to_owned()), ..ConnectArgs::default() };
+        args.source.command_config = Some("c".into());
+        let is_valid = |line: &String| match line.split(' ').nth(1).and_then(ottla_tools::find) {
+            // A tool rejects an invalid flag before it reaches `--help`.
+            Some(tool) => {
+                let words: Vec<_> = line.split(' ').skip(2).chain(["--help"]).map(Into::into).collect();
+                tool.run(&words).unwrap() == std::process::ExitCode::SUCCESS
+            }
+            None => crate::Ottla::try_parse_from(line.split(' ')).is_ok(),
+        };
+        let invalid: Vec<_> = commands.iter().map(|line| args.complete(line)).filter(|line| !is_valid(line)).collect();
+        assert!(invalid.is_empty(), "{invalid:#?}");
+    }
 
     #[test]
     fn commands_of_hints_reach_the_same_cluster() {
