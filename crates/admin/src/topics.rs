@@ -44,10 +44,16 @@ pub async fn add_partitions(admin: &Admin, topic: &str, total: i32) -> Result<()
     outcome.ok_or_else(|| omitted(&format!("topic {topic}")))?
 }
 
+/// Whether the brokers keep their own state in a topic.
+pub fn is_internal(topic: &ottla_client::cluster::TopicView) -> bool {
+    topic.is_internal || &*topic.name == ottla_metadata::topic_name::REMOTE_LOG_METADATA
+}
+
 /// Deletes a topic, unless it is internal.
 pub async fn delete(admin: &Admin, topic: &str) -> Result<(), AdminError> {
-    if report::view(admin, topic).await?.is_internal {
-        let reason = "internal topics store the committed offsets of all groups or transaction state, and can only be deleted with `ottla topic delete`";
+    let view = report::view(admin, topic).await?;
+    if is_internal(&view) {
+        let reason = "internal topics store the committed offsets of all groups, transaction state or the locations of remote segments, and can only be deleted with `ottla topic delete`";
         return Err(AdminError::Invalid(reason.to_owned()));
     }
     Ok(admin.delete_topics(&[topic.to_owned()]).await?.remove(topic).ok_or_else(no_result)??)

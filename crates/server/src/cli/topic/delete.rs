@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use ottla_admin::topics::is_internal;
 use ottla_client::Admin;
 use ottla_protocol::ErrorCode;
 use serde::Serialize;
@@ -34,16 +35,16 @@ struct Deleted {
     deleted: bool,
 }
 
-/// Asks at a terminal. Without one, internal topics are refused: committed offsets and transactions are stored in them.
+/// Asks at a terminal. Without one, internal topics are refused: the brokers store their own state in them.
 async fn ask(connect: &ConnectArgs, admin: &Admin, topics: &[String]) -> anyhow::Result<()> {
     let known = admin.describe_topics(topics).await?;
-    let internal: Vec<&str> = known.iter().filter(|topic| topic.is_internal).map(|topic| &*topic.name).collect();
+    let internal: Vec<&str> = known.iter().filter(|topic| is_internal(topic)).map(|topic| &*topic.name).collect();
     let internal = internal.join(", ");
     anyhow::ensure!(
         internal.is_empty() || is_interactive(),
-        "{internal}: internal topics store the committed offsets of all groups or transaction state; add -y to delete them"
+        "{internal}: internal topics store the committed offsets of all groups, transaction state or the locations of remote segments; add -y to delete them"
     );
-    let loss = if internal.is_empty() { "" } else { ", and the state of all groups or transactions" };
+    let loss = if internal.is_empty() { "" } else { ", and the state of all groups, transactions or remote segments" };
     connect.confirm(&format!("Delete {} and all records{loss}?", topics.join(", ")), false)
 }
 

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use ottla_admin::topics::is_internal;
 use serde::Serialize;
 
 use crate::cli::connect::ConnectArgs;
@@ -33,13 +34,13 @@ pub(super) async fn run(args: ListArgs) -> anyhow::Result<ExitCode> {
     let topics = args.connect.admin().await?.list_topics().await?;
     let listed: Vec<Listed> = topics
         .iter()
-        .filter(|t| args.internal || !t.is_internal)
+        .filter(|t| args.internal || !is_internal(t))
         .map(|t| Listed {
             name: t.name.to_string(),
             topic_id: t.id.to_string(),
             partitions: t.partitions.len(),
             replication_factor: t.partitions.iter().map(|p| p.replicas.len()).max().unwrap_or(0),
-            internal: t.is_internal,
+            internal: is_internal(t),
         })
         .collect();
     args.output.show(&listed, || {
