@@ -207,6 +207,43 @@ fn the_leader_says_how_large_its_log_is_and_why_copies_fail() {
     });
 }
 
+/// Waits until DescribeLogDirs lists exactly these problems.
+async fn has_problems(host: &Host, expected: &str) {
+    const TAG: u32 = 10_001;
+    let (client, deadline) = (host.connect().await, Instant::now() + Duration::from_secs(10));
+    let mut request = DescribeLogDirsRequest::default();
+    assert!(request.unknown_tagged_fields.push(TAG, &[]));
+    loop {
+        client.send(5, 1, &request).await;
+        let (_, answer) = client.receive().await;
+        let response: DescribeLogDirsResponse<'_> = decode(&answer, 5, true);
+        let found = String::from_utf8_lossy(response.unknown_tagged_fields.get(TAG).unwrap());
+        if found == expected {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{found}");
+    }
+}
+
+#[test]
+fn segments_of_another_history_are_reported_and_stay_until_they_expire() {
+    with_tiered(&[], &[], |mut cluster| async move {
+        cluster.host(1).append(0..30);
+        let copied = cluster.all_copied(1).await;
+        // The empty replica counts as in sync, so it begins at offset 0, as a leader of Apache Kafka would.
+        cluster.start(2).await;
+        cluster.elect(2, 1, &[2, 3]);
+        cluster.host(2).append(0..2);
+        cluster.restart(2, false).await;
+        let problem = format!("unknown-segments\t{TOPIC}-0\toffsets 0 to {}\n", copied.last().unwrap().1);
+        has_problems(cluster.host(2), &problem).await;
+        assert_eq!(cluster.segments.copied(), copied);
+        cluster.configure("retention.ms", "1");
+        until("the segments expire", || cluster.store.len() == 0).await;
+        has_problems(cluster.host(2), "").await;
+    });
+}
+
 #[test]
 fn failed_copies_are_repeated_after_a_growing_pause() {
     let flags = [

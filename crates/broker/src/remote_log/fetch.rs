@@ -135,7 +135,8 @@ impl RemoteLogReader {
 
 impl RemoteLogManager {
     fn failed(&self, partition: &Partition, offset: i64, cause: &RemoteLogError) -> ErrorCode {
-        // This error sends a consumer from a follower to the leader. From the leader, it makes the consumer skip records.
+        // This error sends a consumer from a follower to the leader. From the leader, it makes the consumer skip
+        // records.
         let leader_may_know = matches!(cause, RemoteLogError::NotFound(_)) && partition.check_leader(-1).is_err();
         // Retention may have deleted the segment since.
         if offset < partition.log().log_start_offset() || leader_may_know {

@@ -63,7 +63,8 @@ impl Leading {
         Ok(log)
     }
 
-    /// Prepares a log for this leader: restores lost leader epochs and a lost log start offset, and finds how far earlier leaders copied.
+    /// Prepares a log for this leader: restores lost leader epochs and a lost log start offset, and finds how far
+    /// earlier leaders copied.
     async fn take_over(&self, log: &Arc<Log>) -> Result<(), RemoteLogError> {
         let segments = self.manager.metadata.list_remote_log_segments(&self.id)?;
         let known_from = log.epochs().first().map_or(i64::MAX, |first| first.start_offset);

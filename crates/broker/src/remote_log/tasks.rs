@@ -331,7 +331,8 @@ async fn mark_deleted(leading: &Leading, reason: DeleteReason) -> Vec<Arc<Remote
     segments
 }
 
-/// Deletes segments. What is left when the broker stops meanwhile stays until the topic uses remote storage again, or is deleted.
+/// Deletes segments. What is left when the broker stops meanwhile stays until the topic uses remote storage again, or
+/// is deleted.
 async fn delete_all(leading: &Leading, mut left: Vec<Arc<RemoteLogSegmentMetadata>>, reason: DeleteReason) {
     let Leading { id, context, .. } = leading;
     for attempt in 1..=DELETE_ATTEMPTS {
