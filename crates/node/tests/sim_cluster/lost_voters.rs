@@ -15,6 +15,7 @@ use crate::simulate;
 use crate::workload::until;
 
 const ALL: &[i32] = &[1, 2, 3];
+const LOG: &str = "__cluster_metadata-0";
 /// Where a lost disk remains.
 const OLD: &str = "/old";
 /// Virtual time for several elections.
@@ -57,10 +58,10 @@ async fn recover(nodes: &Nodes, id: i32, lost: &[i32], from: &[i32]) -> Result<P
 }
 
 fn copy(from: i32, to: i32) -> String {
-    let (dir, log) = (format!("/copy-{from}"), "__cluster_metadata-0");
-    node(to).enter(|| fs::create_dir_all(format!("{dir}/{log}"))).expect("created");
-    let files = node(from).enter(|| fs::read_dir(format!("{DATA}/{log}"))).expect("listed");
-    for name in files.iter().map(|file| format!("{log}/{}", file.name)).chain(["meta.properties".to_owned()]) {
+    let dir = format!("/copy-{from}");
+    node(to).enter(|| fs::create_dir_all(format!("{dir}/{LOG}"))).expect("created");
+    let files = node(from).enter(|| fs::read_dir(format!("{DATA}/{LOG}"))).expect("listed");
+    for name in files.iter().map(|file| format!("{LOG}/{}", file.name)).chain(["meta.properties".to_owned()]) {
         let bytes = node(from).enter(|| fs::read(format!("{DATA}/{name}"))).expect("read");
         node(to).enter(|| fs::write_atomically(format!("{dir}/{name}"), bytes)).expect("written");
     }
@@ -180,6 +181,12 @@ fn an_interrupted_recovery_can_be_repeated() {
         let mut nodes = start(ALL, ALL, is_dynamic).await;
         lose(&mut nodes, &[2, 3]).await;
         nodes.kill(1);
+        let tear_append = || {
+            let segment = fs::File::open_rw(format!("{DATA}/{LOG}/{:020}.log", 0))?;
+            segment.write_all_at(&[7; 30], segment.len()?)?;
+            segment.sync_all()
+        };
+        node(1).enter(tear_append).expect("written");
         for id in ALL {
             for nth in 1.. {
                 node(*id).power_cut();
@@ -240,6 +247,25 @@ fn an_unclean_election_prefers_a_surviving_replica_to_an_empty_disk() {
         admin().await.elect_leaders(ElectionType::Unclean, &[TopicPartition::new("t", 0)]).await.expect("elected");
         check(&nodes).await;
         assert_eq!(count("single").await, 0);
+    }
+    simulate(1, || run(false));
+    simulate(1, || run(true));
+}
+
+#[test]
+fn voters_that_lose_only_their_metadata_logs_keep_their_partitions() {
+    async fn run(is_dynamic: bool) {
+        let mut nodes = start(ALL, ALL, is_dynamic).await;
+        create(topic("theirs", &[2, 3], &[]), 3).await;
+        ALL.iter().for_each(|id| nodes.kill(*id));
+        for id in [2, 3] {
+            node(id).enter(|| fs::remove_dir_all(format!("{DATA}/{LOG}"))).expect("removed");
+        }
+        recover(&nodes, 1, &[2, 3], &[]).await.expect("recovered");
+        nodes.run(1);
+        replace(&mut nodes, &[2, 3]).await;
+        check(&nodes).await;
+        assert_eq!(count("theirs").await, 3);
     }
     simulate(1, || run(false));
     simulate(1, || run(true));
