@@ -87,6 +87,9 @@ fn for_code(code: ErrorCode, message: &str) -> Option<&'static str> {
             "list topics with `ottla topic list`, or create it with `ottla topic create`"
         }
         ErrorCode::TopicAlreadyExists => "add --if-not-exists to ignore existing topics",
+        ErrorCode::InvalidTopicException if message.contains("ignores case") => {
+            "choose a name that differs in more than case"
+        }
         ErrorCode::InvalidTopicException if message.contains("collides with") => {
             "dots and underscores collide in metric names; choose another name"
         }
