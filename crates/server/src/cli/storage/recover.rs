@@ -34,6 +34,9 @@ pub(super) struct RecoverArgs {
     /// Execute the plan. This node must be stopped
     #[arg(long)]
     execute: bool,
+    /// Skip the confirmation
+    #[arg(long, short = 'y')]
+    yes: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -61,6 +64,10 @@ pub(super) async fn run(args: &RecoverArgs) -> anyhow::Result<()> {
         // A separate controller has no settings for the brokers' listener, which often accepts the same credentials.
         broker_security: if config.roles.broker { &security.inter_broker } else { &security.controller }.clone(),
     };
+    if args.execute {
+        let question = format!("Continue without the metadata of nodes {}? This cannot be undone.", ids(&args.lost));
+        output::confirm(&question, args.yes)?;
+    }
     let plan = if args.execute { recovery.execute().await? } else { recovery.plan().await? };
     args.output.show(&Outcome { plan: &plan, executed: args.execute }, || match &plan {
         Plan::Recover(quorum) => tables(quorum),
