@@ -184,6 +184,13 @@ groups:
         annotations:
           summary: "compaction of {{ $value }} partitions has stopped on {{ $labels.instance }}"
           runbook: docs/operate/alerts.md#kafkauncleanablepartitions
+      - alert: KafkaDamagedReplicas
+        expr: ottla_log_damaged_replicas > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and cannot be rebuilt"
+          runbook: docs/operate/alerts.md#kafkadamagedreplicas
       - alert: KafkaRemoteStorageFailing
         expr: ottla_remote_log_problem_partitions{problem=~"copy|read|metadata|election|missing-segments"} > 0
         for: 5m

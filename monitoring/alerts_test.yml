@@ -251,3 +251,16 @@ tests:
             exp_annotations:
               summary: "a cannot delete remote segments of 2 partitions"
               runbook: "docs/operate/alerts.md#kafkaremotedeletionfailing"
+  - name: a replica stays damaged, and one that is rebuilt is silent
+    interval: 1m
+    input_series:
+      - {series: 'ottla_log_damaged_replicas{instance="a"}', values: '2x10'}
+      - {series: 'ottla_log_damaged_replicas{instance="b"}', values: '0x5 1 0x3'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: KafkaDamagedReplicas
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: "2 replicas on a are damaged and cannot be rebuilt"
+              runbook: "docs/operate/alerts.md#kafkadamagedreplicas"

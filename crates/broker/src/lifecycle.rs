@@ -37,7 +37,6 @@ use crate::forward::{self, ForwardError};
 use crate::log_dirs;
 pub use crate::network::listeners::BoundListener;
 use crate::remote_log::tasks as remote_log;
-use crate::replica::repair;
 use crate::share;
 use crate::transactions::markers::{self, MarkerChannels};
 pub(crate) use registration::OwnRegistration;
@@ -304,8 +303,6 @@ pub fn start_on(control: &task::Workers, broker: &Arc<Broker>, listeners: Vec<Bo
     let fetching =
         fetchers.run(Arc::clone(context), logs, throttles, broker.remote_log.get().cloned(), stopped.clone());
     supervisor::spawn("replica fetchers", fetching);
-    let repairing = repair::run(Arc::clone(context), Arc::clone(replicas), stopped.clone());
-    supervisor::spawn("repair of damaged records", repairing);
     if let Some(manager) = broker.remote_log.get() {
         let (context, replicas, manager) = (Arc::clone(context), Arc::clone(replicas), Arc::clone(manager));
         supervisor::spawn("remote log", remote_log::run(context, replicas, manager, stopped.clone()));

@@ -2,7 +2,7 @@
 //!
 //! With [`RESIGN_TAG`], the ISR may omit the leader. One of its members is elected then.
 
-use ottla_metadata::controller_channel::RESIGN_TAG;
+use ottla_metadata::controller_channel::{LOG_TOO_SHORT, RESIGN_TAG};
 use ottla_metadata::image::{BrokerRegistration, PartitionRegistration, TopicImage};
 use ottla_metadata::records::{MetadataRecord, PartitionChangeRecord};
 use ottla_protocol::error_code::ErrorCode;
@@ -80,6 +80,7 @@ fn alter_one(
     let mut change = change(view, topic, id, partition, &alive);
     change.target_isr = isr.iter().map(|(id, _)| *id).collect();
     change.recovery_state = Some(wanted.leader_recovery_state);
+    change.unclean_shutdown = is_too_short(wanted).then_some(broker);
     let record: Option<PartitionChangeRecord> = change.build();
     let Some(record) = record else { return Ok(partition.clone()) };
     let changed = partition.merge(&record).map_err(|_| ErrorCode::UnknownServerError)?;
@@ -92,6 +93,10 @@ fn alter_one(
 
 fn resigns(wanted: &q::PartitionData<'_>) -> bool {
     wanted.unknown_tagged_fields.get(RESIGN_TAG).is_some()
+}
+
+fn is_too_short(wanted: &q::PartitionData<'_>) -> bool {
+    wanted.unknown_tagged_fields.get(RESIGN_TAG) == Some(LOG_TOO_SHORT)
 }
 
 /// The proposed replicas with their broker epochs; -1 if the request has no epoch.
@@ -126,7 +131,8 @@ fn check(
     // An id that stands twice in an ISR ends a controller of Apache Kafka when it leaves.
     let members = partition.replicas.iter().filter(|replica| isr.iter().any(|(id, _)| id == *replica));
     let replicas_only = members.count() == isr.len();
-    let has_successors = resigns(wanted) && !isr.is_empty() && isr.iter().all(|(id, _)| partition.isr.contains(id));
+    let are_in_sync = isr.iter().all(|(id, _)| partition.isr.contains(id));
+    let has_successors = resigns(wanted) && !isr.is_empty() && (are_in_sync || is_too_short(wanted));
     let with_leader = has_successors || isr.iter().any(|(id, _)| *id == broker);
     let state = wanted.leader_recovery_state;
     let bad_state = !(0..=RECOVERING).contains(&state)

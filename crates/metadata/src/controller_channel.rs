@@ -18,10 +18,15 @@ use std::pin::Pin;
 #[doc(hidden)]
 pub const GROUPS_TAG: u32 = 10_000;
 
-/// An empty tagged field of a partition in AlterPartition: the leader resigns, and proposes an ISR without itself.
+/// A tagged field of a partition in AlterPartition: the leader resigns, and proposes an ISR without itself.
 /// A controller that does not know the field responds with INVALID_REQUEST.
 #[doc(hidden)]
 pub const RESIGN_TAG: u32 = 10_000;
+
+/// The value of [`RESIGN_TAG`] if the successor has a longer log; otherwise it is empty. The successor need not be in
+/// the ISR then, and the leader does not become an eligible leader replica.
+#[doc(hidden)]
+pub const LOG_TOO_SHORT: &[u8] = &[1];
 
 /// Origin of a request: used for authorization and logs, and for an Envelope.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -25,6 +25,8 @@
 //! | `pipelined.rs` | leaders change while a client sends requests without waiting for responses |
 //! | `late_proposals.rs` | an ISR or its answer arrives late, while leaders and followers fail |
 //! | `disks.rs` | a disk is replaced by an empty one, restored from an old copy, or fails while its broker starts |
+//! | `damage/` | each file of one node is deleted, emptied, cut, zeroed, altered or replaced by an older version |
+//! | `repair.rs` | several replicas are damaged; a rebuild is interrupted; a leader lacks committed records |
 //! | `markers.rs` | a coordinator or a leader ends before all markers of a transaction are written; EndTxn requests come again, late |
 //! | `lookups.rs` | as `succession.rs`, while clients look up keys |
 //! | `tiered.rs` | leaders follow one another while segments go to remote storage |
@@ -56,6 +58,8 @@ mod config;
 mod controllers;
 #[path = "sim_cluster/copier.rs"]
 mod copier;
+#[path = "sim_cluster/damage/mod.rs"]
+mod damage;
 #[path = "sim_cluster/degraded.rs"]
 mod degraded;
 #[path = "sim_cluster/delay.rs"]

@@ -34,6 +34,10 @@ pub(crate) const CLEANER: &str = "cleaner-offset-checkpoint";
 /// Offsets below which compaction may have removed tombstones or transaction markers. Apache Kafka ignores this file.
 pub(crate) const TOMBSTONES: &str = ".ottla-tombstone-offset-checkpoint";
 
+/// The last entry of a [`LOG_START`] file with other entries is their checksum, because a wrong log start offset would
+/// delete records on all replicas. No topic can have this name, so Apache Kafka and older releases ignore the entry.
+const CHECKSUM: &str = "~checksum";
+
 /// Topic and partition.
 pub type PartitionKey = (Arc<str>, i32);
 
@@ -45,13 +49,21 @@ pub type Offsets = BTreeMap<PartitionKey, i64>;
 /// # Errors
 /// When it cannot be written.
 pub fn write(path: &Path, offsets: &Offsets) -> Result<(), StorageError> {
+    Ok(fs::write_atomically(path, to_text(offsets))?)
+}
+
+fn checksum(offsets: &Offsets) -> i64 {
+    crate::checked_text::checksum(&to_text(offsets)).into()
+}
+
+fn to_text(offsets: &Offsets) -> String {
     let mut text = format!("0\n{}\n", offsets.len());
     for ((topic, partition), offset) in offsets {
         text.push_str(topic);
         // Writing to a string cannot fail.
         let _ = writeln!(text, " {partition} {offset}");
     }
-    Ok(fs::write_atomically(path, text)?)
+    text
 }
 
 /// Reads the checkpoint file. A missing or empty file has no entries: Kafka creates empty ones.
@@ -59,6 +71,17 @@ pub fn write(path: &Path, offsets: &Offsets) -> Result<(), StorageError> {
 /// # Errors
 /// When it cannot be read or parsed.
 pub fn read(path: &Path) -> Result<Offsets, StorageError> {
+    read_checked(path).map(|(offsets, _)| offsets)
+}
+
+/// Also returns whether the file has a wrong checksum.
+fn read_checked(path: &Path) -> Result<(Offsets, bool), StorageError> {
+    let mut offsets = read_entries(path)?;
+    let is_wrong = offsets.remove(&(Arc::from(CHECKSUM), 0)).is_some_and(|stored| stored != checksum(&offsets));
+    Ok((offsets, is_wrong))
+}
+
+fn read_entries(path: &Path) -> Result<Offsets, StorageError> {
     let Some(text) = text_of(path)? else { return Ok(Offsets::new()) };
     let corrupt = |reason: String| StorageError::Corrupt { path: path.to_owned(), reason };
     let text = text.map_err(corrupt)?;
@@ -94,6 +117,7 @@ pub(crate) struct CheckpointFile {
     due_ms: AtomicI64,
     /// Whether a damaged file was already logged.
     is_reported: AtomicBool,
+    has_wrong_checksum: AtomicBool,
 }
 
 impl CheckpointFile {
@@ -105,22 +129,29 @@ impl CheckpointFile {
             writes: AtomicU64::new(0),
             due_ms: AtomicI64::new(0),
             is_reported: AtomicBool::new(false),
+            has_wrong_checksum: AtomicBool::new(false),
         }
     }
 
     /// Reads the file. A damaged file counts as empty, so that everything is recovered.
     pub(crate) fn load(&self) -> Result<Offsets, StorageError> {
-        let offsets = match read(&self.path) {
+        let (offsets, has_wrong_checksum) = match read_checked(&self.path) {
             Err(StorageError::Corrupt { path, reason }) => {
                 if !self.is_reported.swap(true, Ordering::Relaxed) {
                     tracing::warn!(path = %path.display(), reason, "ignoring a corrupt checkpoint file");
                 }
-                Offsets::new()
+                (Offsets::new(), false)
             }
             other => other?,
         };
+        self.has_wrong_checksum.store(has_wrong_checksum, Ordering::Relaxed);
         self.content.lock().clone_from(&offsets);
         Ok(offsets)
+    }
+
+    /// Whether the loaded file is corrupt, or was changed by an older release, which does not update the checksum.
+    pub(crate) fn has_wrong_checksum(&self) -> bool {
+        self.has_wrong_checksum.load(Ordering::Relaxed)
     }
 
     /// Replaces all entries, except those that `keeps` names: another component checkpoints them, or their log could
@@ -173,7 +204,12 @@ impl CheckpointFile {
 
     fn write(&self, offsets: &Offsets) -> Result<(), StorageError> {
         self.writes.fetch_add(1, Ordering::Relaxed);
-        write(&self.path, offsets)
+        if offsets.is_empty() || !self.path.ends_with(LOG_START) {
+            return write(&self.path, offsets);
+        }
+        let mut checked = offsets.clone();
+        checked.insert((Arc::from(CHECKSUM), 0), checksum(offsets));
+        write(&self.path, &checked)
     }
 
     /// Number of times that the file was written since the start.
@@ -195,6 +231,11 @@ impl CheckpointFile {
     /// Returns the checkpointed offset of a partition.
     pub(crate) fn get(&self, topic: &str, partition: i32) -> Option<i64> {
         self.content.lock().get(&(Arc::from(topic), partition)).copied()
+    }
+
+    /// The partitions whose entries match.
+    pub(crate) fn partitions_where(&self, matches: impl Fn(&PartitionKey, i64) -> bool) -> Vec<PartitionKey> {
+        self.content.lock().iter().filter(|(key, offset)| matches(key, **offset)).map(|(key, _)| key.clone()).collect()
     }
 
     /// Sets or removes the offset of a partition.

@@ -2,11 +2,11 @@
 //! next start need not open ten thousand logs to find their offsets. Apache Kafka ignores it.
 //!
 //! ```text
-//! 1                    version
+//! 2                    version
 //! 9f3c2b10             CRC-32C of everything that follows
 //! 4711                 broker epoch of that shutdown, as in .kafka_cleanshutdown
-//! orders-0 9r2Xbv… 1766…  42 0  1 0 0      1 42       1 0 1900 2 2 0                1766… 41 1766… 300
-//! └ log    └ id    └ names └ end └ epochs  └ snapshots └ segments, files' entries   └ the last one's end
+//! orders-0 9r2Xbv… 1766…  42 0  1 0 0      1 42       1 0 1900 2 2 0                1766… 41 1766… 300   3735928559
+//! └ log    └ id    └ names └ end └ epochs  └ snapshots └ segments, files' entries   └ the last one's end └ manifest
 //! ```
 //! Startup uses the entry of a log only if nothing has changed: the clean shutdown file has the same epoch, the
 //! recovery point is the log end offset, the directory has the same file names, and each file has the same size. All
@@ -14,18 +14,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::str::{FromStr, SplitAsciiWhitespace};
 use std::sync::Arc;
 
 use ottla_env::fs;
 use ottla_protocol::Uuid;
 
+use crate::checked_text::{self, Words};
 use crate::checkpoint::text_of;
 use crate::clean_shutdown::NO_BROKER_EPOCH;
 use crate::error::StorageError;
 use crate::file_names::{INDEX, LOG, TEMPORARY, TIME_INDEX, TXN_INDEX, offset_file};
 use crate::leader_epoch_cache::{EpochStart, LeaderEpochCache};
 use crate::loader::{self, Known, Loaded, Plan, RecoveryReport, jitter, load_producers};
+use crate::manifest::{Findings, Manifest};
 use crate::producer_state::ProducerState;
 use crate::segment::{Segment, SegmentEnd, SegmentFiles};
 use crate::segments::Segments;
@@ -35,7 +36,8 @@ use crate::{offset_index, time_index, transaction_index};
 
 /// Name of the inventory file.
 pub(crate) const FILE_NAME: &str = ".ottla-inventory";
-const VERSION: &str = "1";
+/// Releases without manifests reject version 2. They then list the files of each log, and remove its manifest.
+const VERSION: &str = "2";
 
 /// Entries by the name of the partition's directory.
 pub(crate) type Inventory = BTreeMap<String, Entry>;
@@ -57,6 +59,8 @@ pub(crate) struct Entry {
     pub(crate) segments: Vec<(i64, SegmentFiles)>,
     /// End of the last segment.
     pub(crate) tail: SegmentEnd,
+    /// Checksum of the manifest, if the log has one.
+    pub(crate) manifest: Option<u32>,
 }
 
 /// Replaces the inventory file. Removes the temporary file if the disk is full.
@@ -65,7 +69,7 @@ pub(crate) fn write(dir: &Path, broker_epoch: i64, inventory: &Inventory) -> Res
     for (name, entry) in inventory {
         entry.write(name, &mut body);
     }
-    let text = format!("{VERSION}\n{:08x}\n{body}", crc_fast::crc32_iscsi(body.as_bytes()));
+    let text = checked_text::seal(VERSION, &body);
     let written = fs::replace_unsynced(dir.join(FILE_NAME), text);
     Ok(written.inspect_err(|_| drop(fs::remove_file(dir.join(format!("{FILE_NAME}{TEMPORARY}")))))?)
 }
@@ -86,38 +90,12 @@ pub(crate) fn read(dir: &Path, broker_epoch: Option<i64>) -> Inventory {
 }
 
 fn parse(text: &str, epoch: i64) -> Result<Inventory, String> {
-    let mut lines = text.splitn(3, '\n');
-    match lines.next() {
-        Some(VERSION) => {}
-        other => {
-            return Err(format!("its version is `{}`, but this broker supports {VERSION}", other.unwrap_or_default()));
-        }
-    }
-    let (crc, body) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
-    if crc != format!("{:08x}", crc_fast::crc32_iscsi(body.as_bytes())) {
-        return Err("checksum mismatch".to_owned());
-    }
-    let mut lines = body.lines();
+    let mut lines = checked_text::body(text, &["1", VERSION])?.lines();
     if lines.next().and_then(|line| line.parse().ok()) != Some(epoch) {
         // Ignore the inventory of an earlier shutdown: another broker has used the directory since.
         return Ok(Inventory::new());
     }
     lines.map(|line| Entry::read(line).ok_or_else(|| format!("invalid entry `{line}`"))).collect()
-}
-
-/// Splits a line into words.
-struct Words<'a>(SplitAsciiWhitespace<'a>);
-
-impl Words<'_> {
-    fn next<T: FromStr>(&mut self) -> Option<T> {
-        self.0.next()?.parse().ok()
-    }
-
-    /// Reads a count, then that many elements.
-    fn list<T>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        let count: u32 = self.next()?;
-        (0..count).map(|_| read(self)).collect()
-    }
 }
 
 impl Entry {
@@ -144,6 +122,7 @@ impl Entry {
         put(&format_args!("{} {}", largest.timestamp, largest.offset));
         put(&first_timestamp.unwrap_or(i64::MIN));
         put(&bytes_since_index);
+        self.manifest.iter().for_each(|checksum| put(checksum));
         out.push('\n');
     }
 
@@ -173,6 +152,7 @@ impl Entry {
                 first_timestamp: Some(words.next()?).filter(|first| *first != i64::MIN),
                 bytes_since_index: words.next()?,
             },
+            manifest: words.next(),
         };
         (words.0.next().is_none() && !entry.segments.is_empty()).then_some((name, entry))
     }
@@ -208,8 +188,8 @@ impl Entry {
         if let Some(active) = segments.active() {
             active.resume(&self.tail);
         }
-        for segment in segments.iter().filter(|segment| segment.has_aborted()) {
-            // Check transaction indexes: readers use them without a second source.
+        for segment in segments.iter().filter(|segment| self.manifest.is_none() && segment.has_aborted()) {
+            // Without a manifest, no checksum covers the transaction indexes.
             let next = segments.after(segment.base_offset()).map(|next| next.base_offset());
             if !segment.has_sound_aborted(next)? {
                 return loader::load(plan);
@@ -224,6 +204,12 @@ impl Entry {
         let recorded = epochs.clone();
         epochs.truncate_from_end(self.end);
         epochs.truncate_from_start(log_start_offset);
+        let (synced, all) = (log_start_offset..self.end, Vec::from_iter(segments.iter().cloned()));
+        let manifest =
+            self.manifest.map(|_| Manifest::of(self.topic_id, synced, &self.epochs, &all, None)).transpose()?;
+        if manifest.as_ref().map(Manifest::checksum) != self.manifest {
+            return loader::load(plan);
+        }
         let snapshots =
             SnapshotFiles::new(Arc::clone(plan.folder), BTreeSet::from_iter(self.snapshots.iter().copied()));
         let producers = if self.has_producers {
@@ -242,6 +228,8 @@ impl Entry {
             epochs_changed: epochs != recorded,
             epochs,
             report: RecoveryReport::default(),
+            manifest,
+            findings: Findings::default(),
         })
     }
 }
@@ -275,6 +263,7 @@ mod tests {
                 first_timestamp: None,
                 bytes_since_index: 300,
             },
+            manifest: Some(7),
         }
     }
 

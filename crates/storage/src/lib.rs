@@ -4,9 +4,10 @@
 //!  log_manager ──> log ──> segments ──> segment ──> offset_index, time_index, transaction_index (entry_file)
 //!       │           │                      └──────> batch_scan: reads a file batch header by batch header
 //!       │           ├──> validator, producer_state, leader_epoch_cache, retention: pure decisions
-//!       │           └──> loader ──> recovery, swap_files: open a log and repair what a crash left
+//!       │           └──> loader ──> recovery, swap_files, manifest: open a log, repair it, detect losses
 //!       ├──> cleaner: compaction; it swaps its segments in through the log
 //!       │   key_index: at which offsets the records of a key are
+//!       │   removal: the reasons for which records may be deleted
 //!       │   inspect: reads a log directory for tools, even while another process owns it
 //!       │   remote_indexes: searches the indexes of remote segments
 //!       └──> log_dir, meta_properties, checkpoint, clean_shutdown, inventory: the files of a log directory
@@ -23,6 +24,7 @@
 mod access;
 mod batch_reader;
 mod batch_scan;
+mod checked_text;
 pub mod checkpoint;
 mod clean_shutdown;
 mod cleaner;
@@ -43,6 +45,7 @@ mod log;
 mod log_dir;
 mod log_folder;
 mod log_manager;
+mod manifest;
 pub mod meta_properties;
 mod offset_index;
 mod open_files;
@@ -75,13 +78,13 @@ pub use key_index::{KeyIndexing, KeyOffsets};
 pub use leader_epoch_cache::{EpochEnd, EpochStart};
 pub use loader::RecoveryReport;
 #[doc(hidden)]
-pub use log::CompactedOffsets;
-#[doc(hidden)]
 pub use log::MirrorBatches;
 pub use log::{
     ActiveProducer, AppendInfo, ClosedSegment, Copied, KeyQuestion, KeyRecords, Log, LogReadResult, OpenOptions,
     RemoteState, SegmentData, TimestampAndOffset, Verification, find_timestamp,
 };
+#[doc(hidden)]
+pub use log::{CompactedOffsets, LogEnd};
 pub use log_dir::LogDir;
 pub use log_manager::{
     AssignmentOf, ConfigOf, DirStatus, FoundLog, LogManager, LogManagerOptions, Placement, Promotion,

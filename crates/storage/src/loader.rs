@@ -30,7 +30,7 @@
 //! The files of that decision: `recovery.rs` scans and truncates. `segment/load.rs` finds the end of one segment.
 //! `segment/verify.rs` and `segment/walk.rs` tell sound batches from damaged ones, `segment/resync.rs` finds the next
 //! sound batch, and `segment/integrity.rs` stores the result. `swap_files.rs` completes or reverts an interrupted swap
-//! of compacted segments before all that.
+//! of compacted segments before all that, and `manifest/check.rs` detects missing and altered files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -45,8 +45,10 @@ use crate::error::StorageError;
 use crate::file_names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, TXN_INDEX, offset_file, parse_offset_file};
 use crate::leader_epoch_cache::{self, LeaderEpochCache};
 use crate::log_folder::LogFolder;
+use crate::manifest::{self, Findings, Manifest};
 use crate::producer_state::{Marker, ProducerState};
 use crate::recovery::{self, Scope};
+use crate::removal::Reason;
 use crate::segment::{Around, Bounds, Segment, SegmentFiles, Until};
 use crate::segments::Segments;
 use crate::snapshot_files::SnapshotFiles;
@@ -84,6 +86,17 @@ pub struct RecoveryReport {
 }
 
 impl Plan<'_> {
+    /// The plan with the offsets of the manifest, where the checkpoint files are behind it or corrupt.
+    fn corrected_by(&self, manifest: &Manifest) -> Self {
+        let checkpointed = if self.folder.dir.log_starts.has_wrong_checksum() { 0 } else { self.log_start_offset };
+        let synced = if self.clean_shutdown && self.recovery_point == 0 { 0 } else { manifest.synced_offset() };
+        Self {
+            log_start_offset: checkpointed.max(manifest.log_start_offset),
+            recovery_point: self.recovery_point.max(synced),
+            ..*self
+        }
+    }
+
     /// The log start offset of a log with these local segments. Only remote storage has records below them.
     pub(crate) fn log_start(&self, first_segment: i64, log_end_offset: i64) -> i64 {
         let lowest = if self.config.remote.is_some() { 0 } else { first_segment };
@@ -123,6 +136,9 @@ pub(crate) struct Loaded {
     /// Whether the epochs differ from those in the file.
     pub(crate) epochs_changed: bool,
     pub(crate) report: RecoveryReport,
+    /// The manifest, if it describes the log as it was loaded.
+    pub(crate) manifest: Option<Manifest>,
+    pub(crate) findings: Findings,
 }
 
 impl Loaded {
@@ -139,11 +155,24 @@ impl Loaded {
 
 /// Loads a log, as the module describes.
 pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
-    let files = sweep(plan.folder)?;
+    let mut files = sweep(plan.folder)?;
+    let manifest = if files.contains_key(manifest::FILE_NAME) { Manifest::read(&plan.folder.path())? } else { None };
+    let corrected = manifest.as_ref().map(|manifest| plan.corrected_by(manifest));
+    let plan = corrected.as_ref().unwrap_or(plan);
+    manifest.iter().try_for_each(|manifest| manifest.recreate_segments(plan, &mut files))?;
     let snapshots = SnapshotFiles::new(Arc::clone(plan.folder), offsets_with(&files, SNAPSHOT));
     let mut segments = open_segments(plan, &files)?;
     let epochs_path = plan.folder.file(leader_epoch_cache::FILE_NAME);
-    let (mut epochs, broken) = leader_epoch_cache::load(&epochs_path)?;
+    let (mut epochs, mut broken) = leader_epoch_cache::load(&epochs_path)?;
+    let (mut findings, mut are_epochs_corrected) = (Findings::default(), false);
+    if let Some(manifest) = &manifest {
+        findings = manifest.check_segments(plan, &segments)?;
+        if let Some(listed) = manifest.correct_epochs(plan, &segments, &epochs)? {
+            tracing::warn!(event = "leader_epochs_rebuilt", path = %epochs_path.display(),
+                "the leader epoch checkpoint does not match the log; rebuilding it");
+            (epochs, broken, are_epochs_corrected) = (listed, None, true);
+        }
+    }
     if let Some(reason) = &broken {
         tracing::warn!(event = "leader_epochs_rebuilt", path = %epochs_path.display(), reason,
             "invalid leader epoch checkpoint; rebuilding it from the batches");
@@ -187,7 +216,7 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
     // batches, and no local batch shows its producers.
     let synced = plan.recovery_point.max(remote_end);
     let trusted = scanned_from.map_or(log_end_offset, |from| synced.max(from).min(log_end_offset));
-    let unsound = drop_invalid_transaction_indexes(plan, &segments, &files)?;
+    let unsound = drop_invalid_transaction_indexes(plan, &segments, &files, findings.wrong_transaction_index)?;
     let trusted = unsound.map_or(trusted, |base| trusted.min(base));
     let known = Known { trusted, compacted_to: plan.compacted_to(&segments) };
     let producers = load_producers(&segments, &snapshots, &known, |next| plan.bounds(next))?;
@@ -199,7 +228,7 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
     // point.
     let recovery_point = if plan.clean_shutdown { log_end_offset } else { plan.recovery_point.min(log_end_offset) };
     segments.iter().for_each(|segment| segment.close());
-    let epochs_changed = broken.is_some() || epochs != epochs_of_file;
+    let epochs_changed = broken.is_some() || are_epochs_corrected || epochs != epochs_of_file;
     Ok(Loaded {
         segments,
         log_start_offset,
@@ -210,6 +239,8 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
         epochs,
         epochs_changed,
         report,
+        manifest: None,
+        findings,
     })
 }
 
@@ -284,14 +315,15 @@ fn drop_invalid_transaction_indexes(
     plan: &Plan<'_>,
     segments: &Segments,
     files: &BTreeMap<String, u64>,
+    wrong: Option<i64>,
 ) -> Result<Option<i64>, StorageError> {
     let mut unsound = None;
     for segment in segments.iter() {
         let base = segment.base_offset();
-        let Some(len) = files.get(&offset_file(base, TXN_INDEX)) else { continue };
+        let len = files.get(&offset_file(base, TXN_INDEX)).unwrap_or(&0);
         let next = segments.after(base).map(|next| next.base_offset());
         let whole = len.is_multiple_of(transaction_index::ENTRY_BYTES as u64);
-        if unsound.is_none() && !(whole && segment.has_sound_aborted(next)?) {
+        if unsound.is_none() && !(whole && wrong != Some(base) && segment.has_sound_aborted(next)?) {
             let path = plan.folder.file(&offset_file(base, TXN_INDEX));
             tracing::warn!(event = "transaction_index_rebuilt", path = %path.display(),
                 "invalid transaction index; rebuilding it from the markers");
@@ -447,6 +479,7 @@ fn remove_incomplete_start(plan: &Plan<'_>, segments: &mut Segments, log_end_off
         segment.base_offset() < start && end <= start && end < next_of(n).unwrap_or(start)
     };
     let Some(last) = all.iter().enumerate().rposition(is_cut) else { return Ok(log_end_offset) };
+    manifest::remove(&plan.folder.path())?;
     let next = all.get(last + 1);
     if next.is_none_or(|next| next.base_offset() > start) {
         // Only the active segment may be preallocated. In a closed segment the next start would treat the zeros as
@@ -459,7 +492,7 @@ fn remove_incomplete_start(plan: &Plan<'_>, segments: &mut Segments, log_end_off
     }
     for segment in all.iter().take(last + 1) {
         segments.remove(segment.base_offset());
-        segment.delete(plan.now_ms)?;
+        segment.delete(Reason::BelowLogStart(start), 0, plan.now_ms)?;
     }
     fs::sync_dir(plan.folder.path())?;
     Ok(log_end_offset.max(start))

@@ -21,10 +21,12 @@ mod active_producers;
 mod append;
 mod copy;
 mod flush;
+mod health;
 mod inventory;
 mod key_records;
 mod keys;
 mod lookup;
+mod manifest;
 mod mirror;
 mod read;
 mod recompress;
@@ -32,6 +34,7 @@ mod remote;
 mod remote_keys;
 mod repair;
 mod replace;
+mod set_aside;
 mod space;
 #[cfg(test)]
 mod tests;
@@ -41,6 +44,7 @@ mod verification;
 mod verify;
 
 pub use active_producers::ActiveProducer;
+pub use health::LogEnd;
 pub use tombstones::CompactedOffsets;
 pub use verification::Verification;
 
@@ -136,6 +140,8 @@ pub struct Log {
     flush_wanted: AtomicBool,
     last_flush_ms: AtomicI64,
     report: RecoveryReport,
+    health: health::Health,
+    manifest: manifest::ManifestFile,
     cleaning: Cleaning,
     tombstones: tombstones::Tombstones,
     moving: Moving,
@@ -266,6 +272,11 @@ impl Log {
             flush_wanted: AtomicBool::new(!options.clean_shutdown && loaded.log_end_offset == 0),
             last_flush_ms: AtomicI64::new(time::monotonic_ms()),
             report: loaded.report,
+            health: health::Health::new(),
+            manifest: manifest::ManifestFile::new(
+                loaded.manifest,
+                options.clean_shutdown && loaded.log_end_offset == 0,
+            ),
             cleaning: Cleaning::default(),
             tombstones: tombstones::Tombstones::new(dir.tombstones.get(topic, partition).unwrap_or(0)),
             moving: Moving::new(folder.is_future()),
@@ -280,6 +291,7 @@ impl Log {
             config: RwLock::new(Arc::new(Arc::unwrap_or_clone(config))),
             folder,
         });
+        log.assess(options, loaded.findings);
         if log.is_flush_due() {
             // Recovered records may not be on the device yet, and no append may follow that would flush them.
             log.flush()?;

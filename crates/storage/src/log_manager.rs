@@ -7,7 +7,7 @@
 //!            <topic>-<partition>/                                one Log each
 //!            <topic>-<partition>.<hex>-future/                   the future log of a partition that moves here, a Log too
 //!            <topic>-<partition>.<hex>-delete/                   deleted log, removed after `file.delete.delay.ms`
-//!            <topic>-<partition>.<hex>-stray/                    log of a partition that the metadata does not know; never opened
+//!            <topic>-<partition>.<hex>-stray/                    log that is unknown to the metadata, or was set aside
 //!            __cluster_metadata-0                                skipped: the controller opens its log itself
 //! ```
 
@@ -19,8 +19,9 @@ mod key_indexer;
 mod letter_case;
 mod maintenance;
 mod moves;
+mod old_log;
 mod open;
-mod outdated;
+mod rebuild;
 mod reconfigure;
 mod remove;
 mod stop;
@@ -28,7 +29,7 @@ mod strays;
 #[cfg(debug_assertions)]
 mod test_hooks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
@@ -155,7 +156,9 @@ pub struct LogManager {
     /// Log directories that AlterReplicaLogDirs chose for partitions that do not exist here yet.
     preferred: Mutex<Preferred>,
     /// Replaced logs that are kept until their new copies have caught up.
-    outdated: Mutex<BTreeMap<PartitionKey, outdated::OutdatedLog>>,
+    old_logs: Mutex<BTreeMap<PartitionKey, Arc<old_log::OldLog>>>,
+    /// Partitions whose records were missing or unidentified at startup, until they get a new log.
+    missing: Mutex<BTreeSet<PartitionKey>>,
     /// Serializes creation, deletion and moves of logs.
     changing: Mutex<()>,
     previous_broker_epoch: Option<i64>,

@@ -15,6 +15,7 @@ use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::leader_epoch_cache::LeaderEpochCache;
 use crate::loader::{Plan, RecoveryReport};
+use crate::removal::Reason;
 use crate::segment::{Around, Bounds, Segment, Until};
 use crate::segments::Segments;
 
@@ -295,7 +296,7 @@ fn cut(
     let behind = segments.split_off(last.base_offset() + 1);
     for segment in behind.iter().rev() {
         report.bytes_truncated += segment.size();
-        segment.delete(plan.now_ms)?;
+        segment.delete(Reason::Unsynced(plan.recovery_point), plan.log_start_offset, plan.now_ms)?;
         fs::sync_dir(plan.folder.path())?;
     }
     if !behind.is_empty() {

@@ -31,7 +31,9 @@ pub(crate) fn sweep(folder: &LogFolder) -> Result<BTreeMap<String, u64>, Storage
         found = list(folder)?;
     }
     // Remove leftovers last: while a log cannot be opened, a `.deleted` segment may hold the only copy of its records.
-    let is_leftover = |name: &str| [DELETED, TEMPORARY].iter().any(|suffix| name.ends_with(suffix));
+    let is_leftover = |name: &str| {
+        name != crate::manifest::FILE_NAME && [DELETED, TEMPORARY].iter().any(|suffix| name.ends_with(suffix))
+    };
     let leftovers: Vec<_> = found.keys().filter(|name| is_leftover(name)).cloned().collect();
     if is_unsynced || leftovers.iter().any(|name| name.ends_with(DELETED)) {
         // Sync before the next compaction creates files: beside those, any `.swap` file looks unfinished. The process

@@ -33,10 +33,12 @@ fn stopped() -> tempfile::TempDir {
     temp
 }
 
-/// Damages partition.metadata, so that a start that reads it cannot open the log.
+/// Damages both copies of the topic ID, so that a start that reads them cannot open the log.
 fn spoil(dir: &Path, partition: i32) {
-    let path = dir.join(format!("{TOPIC}-{partition}/partition.metadata"));
-    File::open_rw(path).expect("opened").write_all_at(b"version: 7", 0).expect("written");
+    for name in ["partition.metadata", ".ottla-manifest.deleted"] {
+        let path = dir.join(format!("{TOPIC}-{partition}/{name}"));
+        File::open_rw(path).expect("opened").write_all_at(b"version: 7", 0).expect("written");
+    }
 }
 
 fn found(dir: &Path) -> Vec<i32> {
@@ -78,7 +80,7 @@ fn the_inventory_of_another_shutdown_is_ignored() {
     let temp = stopped();
     (0..LOGS).for_each(|partition| spoil(temp.path(), partition));
     let noted = fs::read(temp.path().join(INVENTORY)).expect("there");
-    assert!(noted.starts_with(b"1\n"), "its version comes first");
+    assert!(noted.starts_with(b"2\n"), "its version comes first");
     let mark = format!("{{\"version\":0,\"brokerEpoch\":{}}}", EPOCH + 1);
     fs::write_atomically(temp.path().join(".kafka_cleanshutdown"), mark).expect("written");
     assert_eq!(found(temp.path()), [0i32; 0]);

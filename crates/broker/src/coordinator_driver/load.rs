@@ -1,6 +1,5 @@
 //! Loads a slot: replays the partition's log into a coordinator on the blocking pool. The slot serves requests once the
-//! high watermark has reached the end of what was replayed. A load that fails is repeated: damaged records may be
-//! restored from another replica.
+//! high watermark has reached the end of what was replayed. A load that fails is repeated.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +18,8 @@ use crate::replica::partition::Partition;
 
 /// First and longest pause before a load that failed is repeated.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// How often a load checks whether its replica is still suspended.
+const SUSPENDED_POLL: Duration = Duration::from_millis(100);
 /// Bytes of one read.
 const READ_BYTES: u32 = 4 << 20;
 /// Largest size of a decompressed batch. Coordinators write small batches.
@@ -41,7 +42,14 @@ enum LoadError {
 pub(super) async fn run<S: CoordinatorShard>(slot: Arc<Slot<S>>, done: Arc<Waiter>) {
     let mut backoff = Backoff::new(RETRY.0, RETRY.1);
     while let Some(config) = slot.config() {
+        if slot.partition().check_not_suspended().is_err() {
+            time::sleep(SUSPENDED_POLL).await;
+            continue;
+        }
         let Err(cause) = load(&slot, config, &done).await else { return };
+        if slot.partition().review_health() {
+            continue;
+        }
         slot.fail();
         let pause = backoff.next(random::next_u64());
         tracing::error!(topic = S::TOPIC, partition = slot.partition().index, %cause, retry_in = ?pause,

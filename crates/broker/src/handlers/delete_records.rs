@@ -118,7 +118,7 @@ fn check(cx: &BrokerRequest, topic: &str, index: i32, offset: i64) -> Result<(Ar
         return Err(ErrorCode::InvalidTopicException);
     }
     let partition = cx.broker.replicas.find(topic, index).map_err(partition_errors::missing)?;
-    partition.check_leader(-1).map_err(partition_errors::not_leader)?;
+    partition.check_leader(-1).and(partition.check_not_suspended()).map_err(partition_errors::not_leader)?;
     let log = partition.log();
     let policy = log.config().cleanup_policy;
     if (policy.compact && !policy.delete) || partition.mirror.is_on() {

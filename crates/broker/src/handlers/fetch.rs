@@ -4,7 +4,7 @@
 //!   the fetch waits in the purgatory (`delayed/fetch.rs`).
 //! * The handler does not read record bytes: the response has holes that the connection fills from the log files.
 //!   Records that this process neither wrote nor verified are verified first, on the blocking pool; damaged ones are
-//!   CORRUPT_MESSAGE.
+//!   CORRUPT_MESSAGE, unless another replica can take over.
 //! * Sessions (KIP-227, from 7), topic ids instead of names (from 13), leader hints (KIP-951, from 16).
 //! * Since version 11 a consumer may read from a follower, up to the high watermark that the follower knows. With
 //!   `replica.selector.class`, the leader names a replica in the consumer's rack (KIP-392).
@@ -34,7 +34,7 @@ use crate::context::{BrokerRequest, CloseReason, FromContext, HandlerResult, Rec
 use crate::delayed::fetch::{self as delayed, DelayedFetch, FetchParams, FetchPartitionData, FetchResult, idle};
 use crate::fetch_session::{FetchPartition, FetchPlan, SentOffsets, SessionRequest};
 use crate::replica::read::Reader;
-use crate::replica::{full_disk, tombstones};
+use crate::replica::{full_disk, health, partition_errors, reports, tombstones};
 use crate::security::authorizer::{Operation, Resource};
 
 pub(crate) fn handle(cx: RequestContext) -> Result<HandlerResult, CloseReason> {
@@ -76,8 +76,8 @@ fn fetch(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
         idle::verify(&cx, &plan, &params);
     }
     if let Reader::Follower { id, .. } = reader {
-        if let Some(field) = request.unknown_tagged_fields.get(full_disk::TAG) {
-            record_disk_space(&cx, id, field);
+        if !request.unknown_tagged_fields.is_empty() {
+            record_reports(&cx, id, &request);
         }
         delayed::record_fetch(&cx, &plan, reader);
     }
@@ -88,15 +88,17 @@ fn fetch(cx: BrokerRequest) -> Result<HandlerResult, CloseReason> {
     }
 }
 
-/// Tells the partitions for which a follower lacks disk space.
+/// Tells the partitions what a follower reports about its disk space and its logs.
 #[cold]
-fn record_disk_space(cx: &BrokerRequest, follower: i32, field: &[u8]) {
-    let replicas = &cx.broker.replicas;
-    for (topic_id, index, space) in full_disk::decode(field) {
-        if let Some(Ok(partition)) = replicas.with_topic_name(topic_id, |topic| replicas.find(topic, index)) {
-            partition.record_disk_space(follower, space, &cx.broker.config);
-        }
-    }
+fn record_reports(cx: &BrokerRequest, follower: i32, request: &FetchRequest<'_>) {
+    let (replicas, until_ms) = (&cx.broker.replicas, time::monotonic_ms() + reports::lifetime_ms(&cx.broker.config));
+    let entries = |tag| {
+        reports::decode(request.unknown_tagged_fields.get(tag).unwrap_or_default()).filter_map(|(id, index, report)| {
+            Some((replicas.with_topic_name(id, |topic| replicas.find(topic, index))?.ok()?, report))
+        })
+    };
+    entries(full_disk::TAG).for_each(|(partition, report)| partition.record_disk_space(follower, report, until_ms));
+    entries(health::TAG).for_each(|(partition, report)| partition.record_report(follower, report, until_ms));
 }
 
 /// Completes a fetch that needs the disk, unverified or remote records (`result`), or more records.
@@ -214,8 +216,17 @@ fn answer(
             // The only unknown field cannot be out of order.
             let _ = response.unknown_tagged_fields.push(tombstones::TAG, field.as_flattened());
         }
+        let replica = || cx.broker.replicas.find(topic, partition.index);
+        if matches!(data, FetchPartitionData::Diverging { .. })
+            && is_follower
+            && replica().is_ok_and(|r| r.was_elected_uncleanly())
+        {
+            let _ = response.unknown_tagged_fields.push(health::UNCLEAN_TAG, &[]);
+        }
         count_bytes(cx, topic, partition.index, data, reader);
         if let Some(code) = data.error() {
+            let code = replica().map_or(code, |replica| partition_errors::of_replica(&replica, code));
+            response.error_code = code.code();
             cx.count_error(code);
             if let Some((id, epoch)) = node_endpoints::current_leader(&image, topic, partition.index, code)
                 && cx.version >= 12

@@ -271,10 +271,10 @@ async fn search_remote(
 }
 
 async fn search(partition: Arc<Partition>, timestamp: i64) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-    let dir = Arc::clone(partition.log().dir());
+    let (dir, replica) = (Arc::clone(partition.log().dir()), Arc::clone(&partition));
     let found = dir.reads.run("list offsets", move || match timestamp {
         MAX_TIMESTAMP => partition.log().offset_of_max_timestamp(),
         timestamp => partition.log().offset_for_timestamp(timestamp),
     });
-    found.await.map_err(|cause| partition_errors::read(&cause))
+    found.await.map_err(|cause| partition_errors::of_replica(&replica, partition_errors::read(&cause)))
 }

@@ -59,6 +59,7 @@ fn look_up(cx: &BrokerRequest, topic: &str, asked: &OffsetForLeaderPartition<'_>
     }
     let partition = cx.broker.replicas.find(topic, asked.partition).map_err(partition_errors::missing)?;
     let current = partition.check_leader(asked.current_leader_epoch).map_err(partition_errors::not_leader)?;
+    partition.check_not_suspended().map_err(partition_errors::not_leader)?;
     if asked.leader_epoch < 0 || asked.leader_epoch > current {
         return Ok((-1, -1));
     }

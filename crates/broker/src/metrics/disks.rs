@@ -1,4 +1,4 @@
-//! Log directories that hang, and stray partitions.
+//! Log directories that hang, and stray and damaged partitions.
 
 use std::sync::Arc;
 
@@ -25,5 +25,21 @@ pub(super) fn write(broker: &Broker, online: &mut Vec<Arc<Partition>>, now_ms: i
         }
     }
     out.metric("ottla_log_stray_partitions", Kind::Gauge, "Partition directories that end in -stray.").plain(strays);
+    let damaged = online.iter().filter(|partition| partition.log().is_damaged()).count();
+    out.metric(
+        "ottla_log_damaged_replicas",
+        Kind::Gauge,
+        "Replicas with missing or corrupt records whose rebuild has not begun.",
+    )
+    .plain(damaged);
+    out.metric(
+        "ottla_log_rebuilding_replicas",
+        Kind::Gauge,
+        "Damaged or outdated replicas that are being copied again.",
+    )
+    .plain(logs.rebuilding().len());
+    let found: u64 = logs.log_dirs().iter().map(|dir| dir.damage_found()).sum();
+    out.metric("ottla_log_damage_found_total", Kind::Counter, "Missing or corrupt parts of logs found since startup.")
+        .plain(found);
     before - online.len()
 }

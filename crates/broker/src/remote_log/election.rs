@@ -13,6 +13,7 @@ use std::time::Duration;
 use ottla_env::{task, time};
 use ottla_metadata::topic_name::REMOTE_LOG_METADATA;
 use ottla_remote_log::{IndexType, RemoteLogSegmentMetadata};
+use ottla_storage::removal::Reason;
 use ottla_storage::{Log, RemoteState, StorageError};
 
 use super::leading::Leading;
@@ -71,13 +72,15 @@ async fn complete(leading: &Leading, replicas: &Arc<ReplicaManager>) -> Result<(
     let last_epoch = log.epoch_at(local.end - 1);
     match decide(&local, last_epoch, &segments, &manager.metadata.deleted_offsets(id)?) {
         Start::AtLogEnd => return lead(leading, replicas, |_| Ok(())).await,
-        Start::At(offset) => lead(leading, replicas, move |log| log.truncate_fully_and_start_at(offset)).await?,
+        Start::At(offset) => lead(leading, replicas, move |log| log.restart_for_reason(offset, Reason::Empty)).await?,
         Start::After(segment) => {
             let leader_epochs = manager.storage.fetch_index(&segment, IndexType::LeaderEpoch).await?;
             let producer_snapshot = manager.storage.fetch_index(&segment, IndexType::ProducerSnapshot).await?;
             let restart = move |log: &Log| {
+                let next_offset = segment.end_offset.saturating_add(1);
+                Reason::InRemoteStorage(next_offset).check(&log.path(), local)?;
                 log.start_after_remote_segment(&RemoteState {
-                    next_offset: segment.end_offset.saturating_add(1),
+                    next_offset,
                     log_start_offset: log.log_start_offset(),
                     leader_epochs: &leader_epochs,
                     producer_snapshot: &producer_snapshot,

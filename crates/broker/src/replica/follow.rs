@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ottla_env::task;
 use ottla_protocol::record_batch;
+use ottla_storage::removal::Reason;
 use ottla_storage::{AppendError, EpochEnd, Log, RemoteState, StorageError};
 use parking_lot::RwLockReadGuard;
 
@@ -85,7 +86,7 @@ impl Partition {
         let _role = self.following(leader_epoch)?;
         let log = self.log();
         let end = log.take_end_before_hole();
-        end.map_or(Ok(()), |end| task::blocking_here(|| self.truncate(&log, end)))
+        end.map_or(Ok(()), |end| task::blocking_here(|| self.truncate(&log, end, Reason::Unsynced(end))))
     }
 
     /// Appends fetched records as they are, and takes over the leader's high watermark and log start offset. Does not
@@ -118,22 +119,46 @@ impl Partition {
     }
 
     /// Truncates the log where it diverges from the leader's (KIP-595). `diverging` is the leader's largest epoch that
-    /// is not above this log's latest one. The next fetch may find another divergence.
+    /// is not above this log's latest one. The next fetch may find another divergence. Committed records
+    /// are saved in a `-stray` directory first.
     ///
     /// # Errors
     /// [`FollowError`].
     pub fn truncate_to_leader(&self, leader_epoch: i32, diverging: EpochEnd) -> Result<(), FollowError> {
-        let _role = self.following(leader_epoch)?;
-        let log = self.log();
-        let own = log.end_offset_for_epoch(diverging.epoch);
-        let offset = match own.epoch {
+        self.yield_from(leader_epoch, self.divergence(diverging), false)
+    }
+
+    /// The offset from which this log differs from the leader's.
+    pub(super) fn divergence(&self, diverging: EpochEnd) -> i64 {
+        let own = self.log().end_offset_for_epoch(diverging.epoch);
+        match own.epoch {
             // This log has no epochs to compare.
             ..0 => diverging.end_offset,
             epoch if epoch == diverging.epoch => own.end_offset.min(diverging.end_offset),
             // Drop the epochs that the leader does not have. The next fetch compares the one before.
             _ => own.end_offset,
-        };
-        self.truncate(&log, offset)
+        }
+    }
+
+    /// Why the records from `offset` on may be truncated; `None` if they must be kept.
+    pub(super) fn reason_to_truncate(&self, offset: i64, is_unclean: bool) -> Option<Reason> {
+        let log = self.log();
+        Reason::of_truncation(offset, log.log_start_offset()..log.high_watermark(), is_unclean)
+    }
+
+    /// Truncates the log at `offset`. Saves committed records first, unless the leader's election `is_unclean`.
+    pub(super) fn yield_from(&self, leader_epoch: i32, offset: i64, is_unclean: bool) -> Result<(), FollowError> {
+        drop(self.following(leader_epoch)?);
+        let reason = self.reason_to_truncate(offset, is_unclean);
+        if reason.is_none() {
+            // The copy must not hold the role, which would block metadata changes.
+            let path = self.log().set_aside_from(offset)?;
+            tracing::error!(event = "committed_records_set_aside", topic = %self.topic, partition = self.index,
+                offset, high_watermark = self.log().high_watermark(), path = %path.display(),
+                "the leader lacks committed records; saved them before truncating the log");
+        }
+        let _role = self.following(leader_epoch)?;
+        self.truncate(&self.log(), offset, reason.unwrap_or(Reason::Copied))
     }
 
     /// Applies the range of the leader's log after an OFFSET_OUT_OF_RANGE error.
@@ -141,17 +166,17 @@ impl Partition {
     /// # Errors
     /// [`FollowError`].
     pub fn reset_to_leader(&self, leader_epoch: i32, leader_start: i64, leader_end: i64) -> Result<(), FollowError> {
+        if leader_end < self.log().log_end_offset() {
+            return self.yield_from(leader_epoch, leader_end, false);
+        }
         let _role = self.following(leader_epoch)?;
         let log = self.log();
-        if leader_end < log.log_end_offset() {
-            return self.truncate(&log, leader_end);
-        }
         if leader_start > log.log_end_offset() {
             tracing::info!(topic = %self.topic, partition = self.index, log_end_offset = log.log_end_offset(), leader_start,
                 "the leader's log starts after this replica's end; truncating fully");
             // The truncation needs disk space. If it fails, retention frees the segments below the log start offset.
             log.advance_log_start_offset(log.log_end_offset())?;
-            log.truncate_fully_and_start_at(leader_start)?;
+            log.restart_for_reason(leader_start, Reason::BelowLogStart(leader_start))?;
         }
         Ok(())
     }
@@ -166,10 +191,13 @@ impl Partition {
         state: &RemoteState<'_>,
     ) -> Result<(), FollowError> {
         let _role = self.following(leader_epoch)?;
-        Ok(self.log().start_after_remote_segment(state)?)
+        let log = self.log();
+        Reason::InRemoteStorage(state.next_offset)
+            .check(&log.path(), log.local_log_start_offset()..log.log_end_offset())?;
+        Ok(log.start_after_remote_segment(state)?)
     }
 
-    fn truncate(&self, log: &Log, offset: i64) -> Result<(), FollowError> {
+    fn truncate(&self, log: &Log, offset: i64, reason: Reason) -> Result<(), FollowError> {
         let (log_end_offset, high_watermark) = (log.log_end_offset(), log.high_watermark());
         let (topic, partition) = (&self.topic, self.index);
         if offset < high_watermark {
@@ -177,7 +205,7 @@ impl Partition {
         } else if offset < log_end_offset {
             tracing::info!(%topic, partition, offset, log_end_offset, "truncating to the leader's log");
         }
-        log.truncate_to(offset.min(log_end_offset))?;
+        log.truncate_for_reason(offset.min(log_end_offset), reason)?;
         let (high_watermark, end) = (log.high_watermark(), log.log_end_offset());
         assert!(
             high_watermark <= end,
@@ -209,7 +237,7 @@ fn drop_part_of_first_batch(log: &Log, records: &[u8]) -> Result<(), StorageErro
     let Some(Ok((first, _))) = record_batch::batches(records).next() else { return Ok(()) };
     let end = log.log_end_offset();
     if first.base_offset < end && end < first.next_offset() {
-        log.truncate_to(first.base_offset)?;
+        log.truncate_for_reason(first.base_offset, Reason::Copied)?;
     }
     Ok(())
 }

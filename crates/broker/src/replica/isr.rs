@@ -9,11 +9,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_env::time;
-use ottla_metadata::controller_channel::RESIGN_TAG;
+use ottla_metadata::controller_channel::{LOG_TOO_SHORT, RESIGN_TAG};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
 use ottla_protocol::messages::alter_partition_response::{self as response, AlterPartitionResponse};
@@ -45,6 +45,8 @@ pub struct IsrUpdates {
     waiter: Waiter,
     /// No leader resigns before this time of the monotonic clock.
     resign_after_ms: AtomicI64,
+    /// A replica was suspended, and needs periodic reviews.
+    pub(super) has_suspended: AtomicBool,
 }
 
 impl IsrUpdates {
@@ -82,13 +84,18 @@ impl Partition {
         let Reader::Follower { id, broker_epoch } = read.reader else { return };
         let log = self.log();
         let mut role = self.role.write();
-        if check_leader(&role, read.current_leader_epoch).is_err()
-            || !(log.log_start_offset()..=log.log_end_offset()).contains(&read.offset)
-            || diverging_epoch(&log, read).is_some()
-        {
+        if check_leader(&role, read.current_leader_epoch).is_err() {
             return;
         }
         let Role::Leader(leader) = &mut *role else { return };
+        if diverging_epoch(&log, read).is_some()
+            || !(log.log_start_offset()..=log.log_end_offset()).contains(&read.offset)
+        {
+            self.record_divergence(leader, (id, broker_epoch), (read.last_fetched_epoch, read.offset));
+            drop(role);
+            self.review_health();
+            return;
+        }
         let Some(follower) = leader.followers.get_mut(&id) else { return };
         // A power failure may have removed the last records of all replicas. The follower has what is left then.
         let offset = log.end_of_hole(read.offset).unwrap_or(read.offset);
@@ -99,18 +106,24 @@ impl Partition {
         follower.log_start_offset = log_start_offset;
         if !leader.isr.contains(&id) {
             self.retain_tombstones(leader);
+        } else if offset < log.high_watermark() && leader.proposed_isr.is_none() {
+            // It is being rebuilt. Producers must not wait for it.
+            self.remove_from_isr(leader, id, "a follower lacks committed records");
         }
         // A follower with a full disk would soon block writes again, so it joins only if they need it.
         let expanded = leader.expanded_isr(id, log.high_watermark()).filter(|_| {
             leader.followers.get(&id).is_some_and(|f| f.disk_space() != DiskSpace::Full)
                 || leader.isr.len() < leader.effective_min_isr(log.config().min_insync_replicas)
         });
-        if let Some(isr) = expanded.filter(|_| self.context.is_isr_eligible(id, broker_epoch)) {
+        if let Some(isr) = expanded.filter(|_| self.context.is_isr_eligible(id, broker_epoch) && !self.may_lack_end()) {
             tracing::info!(topic = %self.topic, partition = self.index, from = ?leader.isr, to = ?isr, "expanding the ISR");
             self.context.counters.isr_expands.add(1);
             self.propose(leader, isr);
         }
         drop(role);
+        if self.check_not_suspended().is_err() {
+            self.review_health();
+        }
         if is_set_back {
             // This may be a late request. The follower's current session must then report its state again.
             self.appended.wake_all();
@@ -159,12 +172,22 @@ impl Partition {
         }
     }
 
+    /// Proposes the ISR without one follower.
+    #[cold]
+    pub(super) fn remove_from_isr(self: &Arc<Self>, leader: &mut Leadership, id: i32, cause: &str) {
+        tracing::info!(topic = %self.topic, partition = self.index, follower = id, "shrinking the ISR: {cause}");
+        self.context.counters.isr_shrinks.add(1);
+        let isr = leader.isr.iter().copied().filter(|member| *member != id).collect();
+        self.propose(leader, isr);
+    }
+
     pub(super) fn propose(self: &Arc<Self>, leader: &mut Leadership, isr: Vec<i32>) {
         assert!(leader.proposed_isr.is_none(), "the high watermark counts on the pending proposal: {leader:?}");
         let committed = self.log().high_watermark().max(leader.start_offset);
         let has_all = |id: &i32| leader.followers.get(id).is_some_and(|follower| follower.log_end_offset >= committed);
         assert!(
-            isr.iter().all(|id| leader.isr.contains(id) || has_all(id)),
+            isr.iter().all(|id| leader.isr.contains(id) || has_all(id))
+                || self.may_lack_end() && !isr.contains(&self.context.node_id),
             "a replica joins the ISR only with all records below {committed}: {isr:?}, {leader:?}"
         );
         leader.proposed_epochs = leader.followers.iter().map(|(id, f)| (*id, f.broker_epoch)).collect();
@@ -187,7 +210,8 @@ impl Partition {
         };
         if self.is_resigning(leader) {
             // The only unknown field cannot be out of order.
-            let _ = proposal.unknown_tagged_fields.push(RESIGN_TAG, &[]);
+            let _ =
+                proposal.unknown_tagged_fields.push(RESIGN_TAG, if self.may_lack_end() { LOG_TOO_SHORT } else { &[] });
         }
         Some(proposal)
     }
@@ -213,7 +237,7 @@ impl Partition {
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => leader.proposed_isr = None,
             ErrorCode::InvalidRequest if self.is_resigning(leader) => {
                 tracing::warn!(event = "resignation_rejected", topic = %self.topic, partition = self.index,
-                    "the active controller cannot move leadership off a full disk; free space or stop this broker");
+                    "the active controller cannot move leadership off a full disk or a damaged replica; stop this broker to move it");
                 leader.proposed_isr = None;
                 let retry_at_ms = time::monotonic_ms() + RESIGN_RETRY_MS;
                 self.context.isr_updates.resign_after_ms.store(retry_at_ms, Ordering::Relaxed);

@@ -5,11 +5,13 @@
 //!
 //! * `metadata.rs` creates, updates and deletes replicas when the metadata changes.
 //! * `directories.rs` moves replicas between log directories and takes those of a failed directory offline.
+//! * `health.rs` looks for damaged replicas.
 //! * `isr.rs` maintains the ISR of led partitions.
 //! * `retry.rs` opens partitions again that found no space or file descriptors.
 
 mod deferred;
 mod directories;
+mod health;
 mod isr;
 mod metadata;
 mod retry;

@@ -67,6 +67,7 @@ impl Partition {
         let batches = MirrorBatches::new(batches, offsets, &self.log().config()).map_err(failure)?;
         let (current, role) = (self.mirror.lock(), self.role.read());
         let (leader_epoch, log) = (check_leader(&role, -1).map_err(failure)?, self.log());
+        self.check_not_suspended().map_err(failure)?;
         check_owner(current.as_ref(), action, owner).map_err(|why| (ErrorCode::PolicyViolation, why))?;
         if matches!(action, Action::Append | Action::Adopt) && !log.open_transactions().iter().all(is_copied) {
             let why = "a producer of this cluster has an open transaction in the partition";
@@ -100,7 +101,7 @@ impl Partition {
     /// remain if an administrator removes the properties of a mirror topic manually.
     pub(super) fn abort_orphaned_transactions(self: &Arc<Self>) {
         let log = self.log();
-        if log.last_stable_offset() == log.high_watermark() {
+        if log.last_stable_offset() == log.high_watermark() || self.check_not_suspended().is_err() {
             return;
         }
         let (owner, role) = (self.mirror.lock(), self.role.read());

@@ -24,11 +24,13 @@ use ottla_storage::{AppendError, AppendInfo, AppendOrigin, DiskSpace, Log, Promo
 use super::disk_wait::DiskWait;
 use super::fetcher_link::FetcherLink;
 use super::follower_state::FollowerState;
+use super::health::Health;
 use super::idle_fetches::IdleFetches;
 use super::isr::IsrUpdates;
 use super::mirror_rule::MirrorRule;
 use super::role::Role;
 use super::schema_rule::SchemaRule;
+pub use super::status::{LeaderStatus, PartitionStatus};
 use super::traffic::{ReplicaCounters, TopicTraffic};
 use super::transfer::Transfer;
 use crate::purgatory::{Watch, WatchList, Watcher};
@@ -84,6 +86,7 @@ pub struct Partition {
     /// Replaced by the future log after a move to another log directory.
     pub(super) log: ArcSwap<Log>,
     pub(crate) role: RwLock<Role>,
+    pub(super) health: Health,
     pub(super) transfer: Mutex<Transfer>,
     /// Consumers that wait for the high watermark.
     pub(super) readable: Arc<WatchList>,
@@ -158,78 +161,7 @@ pub struct Appended {
     pub synced: bool,
 }
 
-/// State of a partition for metrics.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PartitionStatus {
-    /// This broker.
-    pub node_id: i32,
-    /// Log start offset.
-    pub log_start_offset: i64,
-    /// High watermark.
-    pub high_watermark: i64,
-    /// Log end offset.
-    pub log_end_offset: i64,
-    /// Bytes of the log.
-    pub size_bytes: i64,
-    /// Segments of the log.
-    pub segments: i64,
-    /// What only the leader knows.
-    pub leader: Option<LeaderStatus>,
-}
-
-/// State of a partition that this broker leads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeaderStatus {
-    /// Number of replicas.
-    pub replicas: usize,
-    /// Number of replicas in sync.
-    pub isr: usize,
-    /// Smallest ISR with which records count as committed.
-    pub min_isr: usize,
-    /// Whether this broker is the preferred replica.
-    pub is_preferred: bool,
-}
-
-impl PartitionStatus {
-    /// A number that only the leader knows.
-    pub(crate) fn led(&self, value: impl FnOnce(&LeaderStatus) -> usize) -> Option<i64> {
-        self.leader.as_ref().map(|leader| i64::try_from(value(leader)).unwrap_or(i64::MAX))
-    }
-}
-
-impl LeaderStatus {
-    /// Whether a replica is not in sync.
-    #[must_use]
-    pub fn is_under_replicated(&self) -> bool {
-        self.isr < self.replicas
-    }
-}
-
 impl Partition {
-    /// The state for metrics.
-    #[must_use]
-    pub fn status(&self) -> PartitionStatus {
-        let log = self.log();
-        let leader = match &*self.role.read() {
-            Role::Leader(leader) => Some(LeaderStatus {
-                replicas: leader.replicas.len(),
-                isr: leader.isr.len(),
-                min_isr: leader.effective_min_isr(log.config().min_insync_replicas),
-                is_preferred: leader.replicas.first() == Some(&self.context.node_id),
-            }),
-            Role::Follower { .. } => None,
-        };
-        PartitionStatus {
-            node_id: self.context.node_id,
-            log_start_offset: log.log_start_offset(),
-            high_watermark: log.high_watermark(),
-            log_end_offset: log.log_end_offset(),
-            size_bytes: i64::try_from(log.size_bytes()).unwrap_or(i64::MAX),
-            segments: i64::try_from(log.segment_count()).unwrap_or(i64::MAX),
-            leader,
-        }
-    }
-
     /// Whether this broker leads, and the replica is in the ISR.
     pub(crate) fn is_in_isr(&self, id: i32) -> bool {
         matches!(&*self.role.read(), Role::Leader(leader) if leader.isr.contains(&id))
@@ -264,6 +196,7 @@ impl Partition {
             context,
             log: ArcSwap::new(log),
             role: RwLock::new(none),
+            health: Health::default(),
             transfer: Mutex::default(),
             idle_fetches: IdleFetches::new([&readable, &appended]),
             readable,
@@ -422,6 +355,7 @@ impl Partition {
             Role::Leader(leader) => self.retain_tombstones(leader),
             Role::Follower { .. } => log.retain_tombstones_from(None),
         }
+        self.assign_health(&next, registration, is_new_epoch);
         *role = next;
         self.fetcher.role_changed(self.id());
         drop(role);
@@ -532,6 +466,10 @@ impl Partition {
                 return Err(NotLeader::Follower { leader: *leader, leader_epoch: *leader_epoch }.into());
             }
         };
+        // A coordinator that has loaded the log continues until the election, and waits for the high watermark.
+        if origin != AppendOrigin::Coordinator {
+            self.check_not_suspended()?;
+        }
         // The next leader may be elected already, and would lack records that are acknowledged without replication.
         if !acks_all && origin == AppendOrigin::Client && self.is_resigning(leader) {
             return Err(NotLeader::Stopping.into());

@@ -1,5 +1,7 @@
 //! Maps errors of partitions and logs to error codes.
 
+use std::sync::Arc;
+
 use ottla_protocol::ErrorCode;
 use ottla_storage::{AppendError, ReadError};
 
@@ -34,6 +36,11 @@ pub(crate) fn read(cause: &ReadError) -> ErrorCode {
         ReadError::Damaged { .. } => ErrorCode::CorruptMessage,
         ReadError::Storage(_) => ErrorCode::KafkaStorageError,
     }
+}
+
+/// Replaces CORRUPT_MESSAGE by a retriable error if another replica may have the records.
+pub(crate) fn of_replica(partition: &Arc<Partition>, code: ErrorCode) -> ErrorCode {
+    if code == ErrorCode::CorruptMessage && partition.review_health() { ErrorCode::NotLeaderOrFollower } else { code }
 }
 
 /// Error code for a refused read of a replica.

@@ -99,6 +99,9 @@ impl Partition {
         let role = self.role.read();
         let leader_epoch = check_reader(&role, reader, false, current_leader_epoch)?;
         let is_consumer = matches!(reader, Reader::Uncommitted | Reader::Committed);
+        if is_consumer || self.may_lack_end() {
+            self.check_not_suspended()?;
+        }
         let end_may_go_back = match &*role {
             Role::Leader(leader) => is_consumer && self.log().high_watermark() < leader.start_offset,
             Role::Follower { .. } => false,
@@ -125,7 +128,9 @@ impl Partition {
         }
         let has_offset = |f: &FollowerState| (f.log_start_offset..=f.log_end_offset).contains(&fetch_offset);
         // A replica outside the ISR may stand still, and consumers would come back to the leader again and again.
-        let is_candidate = |id: i32, f: &FollowerState| leader.isr.contains(&id) && has_offset(f) && is_in_rack(id);
+        let is_candidate = |id: i32, f: &FollowerState| {
+            leader.isr.contains(&id) && has_offset(f) && is_in_rack(id) && !self.is_follower_damaged(id)
+        };
         let candidates = leader.followers.iter().filter(|(id, follower)| is_candidate(**id, follower));
         candidates.max_by_key(|(_, follower)| follower.log_end_offset).map(|(id, _)| *id)
     }
@@ -181,6 +186,11 @@ impl Partition {
             && !leader.followers.contains_key(&id)
         {
             return Err(ReadRefused::NoSuchReplica(id));
+        }
+        if let Err(suspended) = self.check_not_suspended()
+            && (matches!(read.reader, Reader::Uncommitted | Reader::Committed) || self.may_lack_end())
+        {
+            return Err(suspended.into());
         }
         drop(role);
         match diverging_epoch(log, read) {

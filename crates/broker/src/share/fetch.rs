@@ -296,9 +296,9 @@ async fn acquire(
                 result.error = code;
                 continue;
             }
-            // Another replica restores them soon.
+            // Another replica may have them.
             Err(Unread::Damaged { .. }) if leader.has_other_replicas(leaders) => {
-                result.error = ErrorCode::CorruptMessage;
+                result.error = partition_errors::of_replica(&leader.partition, ErrorCode::CorruptMessage);
                 continue;
             }
             // It was read, or left out.

@@ -120,7 +120,8 @@ impl ShareLeaders {
     ) -> Result<Arc<ShareLeader>, ErrorCode> {
         let topic = self.replicas.topic_name(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         let partition = self.replicas.find(&topic, index).map_err(partition_errors::missing)?;
-        let leader_epoch = partition.check_leader(-1).map_err(partition_errors::not_leader)?;
+        let leader_epoch =
+            partition.check_not_suspended().and(partition.check_leader(-1)).map_err(partition_errors::not_leader)?;
         let key = Key { group: Arc::clone(group), topic_id, partition: index };
         let mut by_key = self.by_key.lock();
         if let Some(leader) = by_key.get(&key).filter(|leader| leader.leader_epoch == leader_epoch) {

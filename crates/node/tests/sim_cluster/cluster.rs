@@ -91,13 +91,17 @@ impl Cluster {
         self.processes[node].is_some()
     }
 
-    /// Starts the process of a node.
-    pub(crate) fn run(&mut self, node: usize) {
+    pub(crate) fn config_of(&self, node: usize) -> BrokerConfig {
         let mut properties = self.properties.to_owned();
         if self.remote_storage.is_some() {
             properties.push_str(REMOTE_STORAGE);
         }
-        let config = config(node, self.voters, &properties);
+        config(node, self.voters, &properties)
+    }
+
+    /// Starts the process of a node.
+    pub(crate) fn run(&mut self, node: usize) {
+        let config = self.config_of(node);
         self.processes[node] = Some(process(&self.hosts[node], config, self.remote_storage.clone()));
     }
 

@@ -1,115 +1,160 @@
-//! Damaged records of one replica are restored from another.
+//! Damage that goes beyond one file of a stopped node: several damaged replicas, an interrupted rebuild, and leaders
+//! that lack committed records.
 
 use std::time::Duration;
 
 use ottla_client::admin::ElectionType;
-use ottla_client::{
-    Admin, ErrorCode, OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord, TopicPartition, Uuid,
-};
-use ottla_env::sim::Sim;
-use ottla_env::time;
+use ottla_client::{ErrorCode, ProducerRecord, TopicPartition};
+use ottla_env::sim::Host;
+use ottla_env::{fs, time};
 
-use crate::cluster::{Cluster, NODES, Voters, admin, bootstrap};
-use crate::load::NUMBERS;
-use crate::{create_topics, direct, nodes, print_log, within};
+use crate::cluster::{NODES, Voters};
+use crate::damage::files::{self, Damage};
+use crate::damage::history::{EVENTS, TABLE};
+use crate::damage::{Stop, Trial};
+use crate::workload::until;
+use crate::{load, simulate, within};
 
-#[test]
-fn damaged_records_are_restored_from_another_replica() {
-    print_log();
-    Sim::new(1).untraced().run(async {
-        let mut cluster = Cluster::start(Voters::Combined);
-        let admin = admin().await;
-        create_topics(&admin).await;
-        let topic_id = topic_id(&admin).await;
-        produce().await;
-        let is_written = async {
-            while read(2, topic_id).await.1.len() < 10_000 {
-                time::sleep(Duration::from_millis(100)).await;
-            }
-        };
-        within("a follower has the records", is_written).await;
-        let (_, sound) = read(2, topic_id).await;
-
-        cluster.stop(0).await;
-        let file = format!("/data/{NUMBERS}-0/00000000000000000000.log");
-        cluster.hosts[0].rot_file(file, 5_000, &[0x55; 16]).expect("the file is there");
-        cluster.run(0);
-        let (mut was_damaged, mut is_restored) = (false, false);
-        let restored = async {
-            while !is_restored {
-                time::sleep(Duration::from_millis(100)).await;
-                let (error, bytes) = read(1, topic_id).await;
-                was_damaged |= error == ErrorCode::CorruptMessage || (!bytes.is_empty() && bytes.len() < sound.len());
-                is_restored = bytes.starts_with(&sound);
-            }
-        };
-        within("the damaged replica has the records again", restored).await;
-        assert!(was_damaged, "a read of the damaged records fails at first");
-    });
+async fn stopped(stop: Stop) -> Trial {
+    let mut trial = Trial::start(Voters::Apart, stop).await;
+    trial.stop(stop).await;
+    trial
 }
 
-/// The coordinator could not read its log when it became leader, and served none of its groups until the next election.
+/// Corrupts the last batch of a segment, which only a read detects.
+fn corrupt(host: &Host, segment: usize) {
+    let path = &files::segments(host, EVENTS)[segment];
+    host.rot_file(path, files::list(host)[path].len() as u64 - 3, &[0x55]).expect("the file is there");
+}
+
+async fn write(topic: &str) {
+    let producer = load::producer(&[("acks", "all")]).await;
+    let delivery = producer.send(ProducerRecord::new(topic, b"v").with_key(b"late")).await.expect("room");
+    within("a record is written", delivery.wait()).await.expect("written");
+}
+
+async fn until_in_sync(trial: &Trial) {
+    until("all replicas are in sync", async || {
+        trial.history.leaders().await.iter().filter(|l| l.1 == NODES).count() == 4
+    })
+    .await;
+}
+
 #[test]
-fn a_coordinator_serves_its_groups_once_its_records_are_restored() {
-    print_log();
-    Sim::new(1).untraced().run(async {
-        let mut cluster = Cluster::start_with(Voters::Combined, "offsets.topic.num.partitions=1\n");
-        let admin = admin().await;
-        create_topics(&admin).await;
-        let partition = TopicPartition::new(NUMBERS, 0);
-        let committed = async || Some(admin.group_offsets("g").await.ok()?.get(&partition)?.offset);
-        for offset in 0..100 {
-            let offsets = [(partition.clone(), OffsetAndMetadata::new(offset))].into();
-            let commit = async || admin.alter_group_offsets("g", &offsets).await.is_ok();
-            within("an offset is committed", until(commit)).await;
+fn replicas_with_damage_at_different_offsets_repair_each_other() {
+    simulate(2, || async {
+        let mut trial = stopped(Stop::Graceful).await;
+        for node in 0..NODES {
+            corrupt(&trial.cluster.hosts[node], node);
+            trial.cluster.run(node);
         }
-        let log = TopicPartition::new("__consumer_offsets", 0);
-        let found =
-            async || admin.describe_topics(&[log.topic.to_string()]).await.ok()?.first()?.partitions.last().cloned();
-        let is_in_sync = async || found().await.is_some_and(|p| p.isr.len() == NODES);
-        within("all replicas are in sync", until(is_in_sync)).await;
-        let preferred = found().await.expect("a broker answers").replicas[0];
-        let node = usize::try_from(preferred).expect("a node") - 1;
-
-        cluster.stop(node).await;
-        let file = "/data/__consumer_offsets-0/00000000000000000000.log".to_owned();
-        cluster.hosts[node].rot_file(file, 2_000, &[0x55; 16]).expect("the file is there");
-        cluster.run(node);
-        within("all replicas are in sync", until(is_in_sync)).await;
-        let leads = async || {
-            let _ = admin.elect_leaders(ElectionType::Preferred, std::slice::from_ref(&log)).await;
-            found().await.is_some_and(|p| p.leader == preferred)
-        };
-        within("the damaged replica leads", until(leads)).await;
-        within("the group has its offset", until(async || committed().await == Some(99))).await;
+        for node in 1..=NODES {
+            let is_readable =
+                async || trial.history.read(node, EVENTS).await.is_ok_and(|(records, _)| records.len() == 12);
+            until("the replica is readable", is_readable).await;
+        }
+        trial.history.check_replicas(1..=NODES).await;
+        until("the old logs are deleted", async || !trial.cluster.hosts.iter().any(files::has_strays)).await;
     });
 }
 
-async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    while !holds().await {
-        time::sleep(Duration::from_millis(100)).await;
-    }
+#[test]
+fn records_that_no_replica_has_are_reported_and_writes_continue() {
+    simulate(2, || async {
+        let mut trial = stopped(Stop::Graceful).await;
+        for node in 0..NODES {
+            corrupt(&trial.cluster.hosts[node], 0);
+            trial.cluster.run(node);
+        }
+        // The leader must stay, and keep all replicas in sync, for ten seconds.
+        let (mut last, mut unchanged) = (None, 0);
+        let is_settled = async || {
+            let Some(&(leader @ 1.., isr)) = trial.history.leaders().await.first() else { return false };
+            let is_reported = trial.history.read(leader as usize, EVENTS).await == Err(ErrorCode::CorruptMessage);
+            unchanged =
+                if last.replace(leader) == Some(leader) && is_reported && isr == NODES { unchanged + 1 } else { 0 };
+            unchanged == 50
+        };
+        until("one leader reports the damage", is_settled).await;
+        write(EVENTS).await;
+    });
 }
 
-async fn topic_id(admin: &Admin) -> Uuid {
-    admin.describe_topics(&[NUMBERS.to_owned()]).await.expect("a broker answers")[0].id
+#[test]
+fn a_segment_that_is_deleted_while_the_leader_runs_is_copied_again() {
+    simulate(1, || async {
+        let mut trial = stopped(Stop::Graceful).await;
+        (0..NODES).for_each(|node| trial.cluster.run(node));
+        trial.history.elect(1).await;
+        let host = &trial.cluster.hosts[0];
+        Damage::Deleted.apply(host, &files::segments(host, EVENTS)[0], None);
+        until("clients get everything", async || trial.history.is_served().await).await;
+        trial.history.check_replicas(1..=NODES).await;
+    });
 }
 
-/// Many small batches.
-async fn produce() {
-    let mut config = ProducerConfig::default();
-    config.set("bootstrap.servers", &bootstrap()).expect("addresses");
-    let producer = Producer::connect(config).await.expect("connected");
-    for _ in 0..100 {
-        let record = ProducerRecord::new(NUMBERS, &[7; 100]).with_partition(0);
-        producer.send(record).await.expect("room").wait().await.expect("written");
-    }
+#[test]
+fn an_election_after_an_interrupted_rebuild_restores_the_old_log() {
+    simulate(2, || async {
+        let mut trial = stopped(Stop::Graceful).await;
+        let host = trial.cluster.hosts[2].clone();
+        Damage::Deleted.apply(&host, &files::segments(&host, EVENTS)[0], None);
+        let last = files::segments(&host, EVENTS).pop().expect("a segment");
+        let records = files::list(&host)[&last].clone();
+        (0..NODES).for_each(|node| trial.cluster.run(node));
+        trial.cluster.slow_down(2);
+        let has_begun = async {
+            while !files::has_strays(&host) {
+                time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        within("the rebuild begins", has_begun).await;
+        (0..NODES).for_each(|node| trial.cluster.cut_power(node));
+        assert!(!host.enter(|| fs::exists(&last)), "the copy is incomplete");
+        trial.cluster.heal();
+        trial.cluster.run(2);
+        elect_uncleanly(&trial, EVENTS, 3).await;
+        until("the old log is restored", async || files::list(&host).get(&last) == Some(&records)).await;
+        (0..2).for_each(|node| trial.cluster.run(node));
+        trial.history.check_replicas(1..=NODES).await;
+    });
 }
 
-/// Reads the first partition from a node, leader or not. Returns the error code and the records.
-async fn read(node: usize, topic_id: Uuid) -> (ErrorCode, Vec<u8>) {
-    match nodes::connect(node).await {
-        Some(connection) => direct::fetch_bytes(&connection, topic_id, 0, 0).await,
-        None => (ErrorCode::NetworkException, Vec::new()),
-    }
+async fn elect_uncleanly(trial: &Trial, topic: &str, leader: i32) {
+    let leads = async || {
+        let _ = trial.history.admin.elect_leaders(ElectionType::Unclean, &[TopicPartition::new(topic, 0)]).await;
+        trial.history.leaders().await.get(usize::from(topic == TABLE)).is_some_and(|found| found.0 == leader)
+    };
+    until("the replica leads", leads).await;
+}
+
+#[test]
+fn followers_save_committed_records_that_a_cleanly_elected_leader_has_replaced() {
+    simulate(1, || async {
+        let mut trial = stopped(Stop::Graceful).await;
+        let hosts = trial.cluster.hosts.clone();
+        hosts[0].enter(|| fs::remove_dir_all(format!("/data/{TABLE}-0"))).expect("removed");
+        let records = files::list(&hosts[1])[&files::segments(&hosts[1], TABLE).pop().expect("a segment")].clone();
+        trial.cluster.run(0);
+        write(TABLE).await;
+        (1..NODES).for_each(|node| trial.cluster.run(node));
+        until_in_sync(&trial).await;
+        assert!(files::list(&hosts[1]).iter().any(|(path, content)| path.contains("-stray/") && *content == records));
+    });
+}
+
+#[test]
+fn an_unclean_election_truncates_the_former_leader() {
+    simulate(1, || async {
+        let mut trial = Trial::start(Voters::Apart, Stop::Graceful).await;
+        trial.cluster.kill(2);
+        write(TABLE).await;
+        trial.stop(Stop::Graceful).await;
+        trial.cluster.run(2);
+        elect_uncleanly(&trial, TABLE, 3).await;
+        (0..2).for_each(|node| trial.cluster.run(node));
+        until_in_sync(&trial).await;
+        trial.history.check_replicas(1..=NODES).await;
+        assert!(!trial.cluster.hosts.iter().any(files::has_strays));
+    });
 }

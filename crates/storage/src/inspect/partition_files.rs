@@ -52,7 +52,7 @@ impl PartitionFiles {
     pub fn list(path: &Path) -> io::Result<Self> {
         let mut files = Self { path: path.to_owned(), ..Self::default() };
         let entries = fs::read_dir(path)?;
-        for entry in entries.iter().filter(|entry| !entry.is_dir) {
+        for entry in entries.iter().filter(|entry| !entry.is_dir && entry.name != crate::manifest::FILE_NAME) {
             let name = entry.name.as_str();
             if [DELETED, CLEANED, SWAP, TEMPORARY].iter().any(|suffix| name.ends_with(suffix)) {
                 files.leftovers.push(entry.name.clone());

@@ -16,6 +16,7 @@ pub(super) mod broken;
 mod epochs;
 mod index_entries;
 mod log_end;
+mod manifest;
 mod offset_index;
 mod partition;
 mod partition_id;

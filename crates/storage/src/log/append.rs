@@ -20,6 +20,7 @@ use crate::key_index::AppendedKeys;
 use crate::loader::create_segment;
 use crate::producer_snapshot;
 use crate::producer_state::{Duplicate, Marker, ProducerState};
+use crate::removal::Reason;
 use crate::segment::{Segment, WriteFailed};
 use crate::validator::{self, AppendOrigin};
 
@@ -411,7 +412,7 @@ impl Log {
         segments.insert(Arc::clone(&segment));
         drop(segments);
         if active.size() == 0 {
-            active.delete(now_ms)?;
+            active.delete(Reason::Empty, 0, now_ms)?;
             self.names_dirty.store(true, Ordering::Release);
         }
         self.request_flush();

@@ -13,15 +13,16 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use ottla_env::{fs, random, time};
+use ottla_env::{fs, time};
 use ottla_protocol::record_batch::BatchHeader;
 
 use super::Log;
 use crate::batch_scan::BatchAt;
 use crate::error::{CopyError, StorageError};
-use crate::file_names::{partition_dir, stray_dir};
+use crate::file_names::partition_dir;
 use crate::producer_snapshot;
 use crate::producer_state::ProducerState;
+use crate::removal::{Doubt, Reason};
 
 /// Value of `truncated_at` without a truncation since the last copy.
 const NOT_TRUNCATED: i64 = i64::MAX;
@@ -161,7 +162,7 @@ impl Log {
         if let Ok(first) = BatchHeader::read(batches)
             && first.base_offset < self.log_end_offset()
         {
-            self.truncate_to(first.base_offset)?;
+            self.truncate_for_reason(first.base_offset, Reason::Copied)?;
             self.set_cleaned_to(source.cleaned_to())?;
         }
         Ok(())
@@ -195,12 +196,12 @@ impl Log {
         if common < self.log_end_offset() && common > self.log_start_offset() {
             tracing::info!(event = "future_log_truncated", topic = %self.topic(), partition = self.partition(), offset = common,
                 "truncated the future log to where it matches the current log");
-            self.truncate_to(common)?;
+            self.truncate_for_reason(common, Reason::Copied)?;
         }
         let has_nothing = common <= self.log_start_offset() && common < self.log_end_offset();
         // An unclean start may have lowered the log start offset of `source`.
         if has_nothing || start > self.log_end_offset() || start < self.log_start_offset() {
-            self.truncate_fully_and_start_at(start)?;
+            self.restart_for_reason(start, Reason::Copied)?;
         }
         if self.log_end_offset() == start && self.cleaned_to().is_none() {
             // The copied batches have the gaps of compaction, whatever the topic's cleanup policy is now.
@@ -368,7 +369,7 @@ impl Log {
         let dir = &self.folder.dir;
         let path = dir.path().join(partition_dir(self.topic(), self.partition()));
         if fs::exists(&path) {
-            let to = dir.rename(&path, &stray_dir(self.topic(), self.partition(), random::bytes16()))?;
+            let to = dir.rename(&path, &Doubt::NotInMetadata.dir_name(self.topic(), self.partition()))?;
             tracing::warn!(event = "stray_renamed", from = %path.display(), to = %to.display(),
                 "renamed a stray partition directory that blocked a future log; delete it if you do not need it");
         }

@@ -188,10 +188,10 @@ impl Log {
         }
     }
 
-    /// Asks the flusher for a flush of this log.
+    /// Asks the flusher for a flush of this log, and then for a new manifest.
     pub(super) fn request_flush(&self) {
         self.flush_wanted.store(true, Ordering::Release);
-        self.folder.dir.request_flush();
+        self.request_manifest();
     }
 
     /// Flushes after a roll, and when `flush.ms` has elapsed. Called by the flusher. Returns whether the flusher must

@@ -9,13 +9,15 @@ use crate::error::StorageError;
 use crate::file_names::{SNAPSHOT, TXN_INDEX, offset_file};
 use crate::inventory::{Entry, files_of};
 use crate::key_index::range_of;
-use crate::{leader_epoch_cache, partition_metadata};
+use crate::{leader_epoch_cache, manifest, partition_metadata};
 
 impl Log {
-    /// Describes the closed log's files, so that the next start need not read them. None if the next start must read
-    /// them: a range is damaged, or the directory holds files that a start removes.
+    /// Updates the closed log's manifest and describes its files, so that the next start need not read them. None if it
+    /// must: a range is damaged, or the directory holds files that a start removes.
     pub(crate) fn inventory_entry(&self) -> Result<Option<Entry>, StorageError> {
-        if self.is_future() || self.is_deleted() || self.topic_id.is_zero() || !self.damaged().is_empty() {
+        let manifest = self.update_manifest()?;
+        let is_damaged = self.is_distrusted() || !self.damaged().is_empty();
+        if self.is_future() || self.is_deleted() || self.topic_id.is_zero() || is_damaged {
             return Ok(None);
         }
         // Take the stamp before listing the files, so that it exposes concurrent changes.
@@ -33,6 +35,7 @@ impl Log {
             snapshots: self.snapshots.offsets(),
             segments: segments.iter().map(|segment| (segment.base_offset(), segment.files())).collect(),
             tail,
+            manifest,
         };
         Ok(self.holds_no_more_than(&entry)?.then_some(entry))
     }
@@ -44,8 +47,8 @@ impl Log {
         }
         let snapshots: Vec<String> = entry.snapshots.iter().map(|offset| offset_file(*offset, SNAPSHOT)).collect();
         for file in fs::read_dir(self.path())? {
-            let is_beside =
-                [partition_metadata::FILE_NAME, leader_epoch_cache::FILE_NAME].contains(&file.name.as_str());
+            let is_beside = [partition_metadata::FILE_NAME, leader_epoch_cache::FILE_NAME, manifest::FILE_NAME]
+                .contains(&file.name.as_str());
             let is_beside = is_beside || range_of(&file.name).is_some();
             if !is_beside && known.remove(&file.name) != Some(file.len) && !snapshots.contains(&file.name) {
                 return Ok(false);

@@ -163,7 +163,8 @@ impl Log {
             match found {
                 Ok(SegmentRead::Slice(slice, unverified)) => {
                     if wanted.committed {
-                        info.aborted_transactions = self.aborted_within(&current, fetch_offset, &slice, access)?;
+                        let aborted = self.aborted_within(&current, fetch_offset, &slice, access);
+                        info.aborted_transactions = aborted.inspect_err(|error| self.suspect_files_after(error))?;
                     }
                     (info.slice, info.unverified) = (Some(slice), unverified);
                     return Ok(info);

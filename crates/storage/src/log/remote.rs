@@ -20,6 +20,7 @@ use crate::leader_epoch_cache::LeaderEpochCache;
 use crate::loader::replay;
 use crate::producer_snapshot;
 use crate::producer_state::ProducerState;
+use crate::removal::Reason;
 use crate::segment::{Around, Segment, Until};
 
 /// Value of `highest_offset_in_remote_storage` without a remote segment.
@@ -253,7 +254,11 @@ impl Log {
         let producers = producer_snapshot::decode(state.producer_snapshot);
         let producers = producers.map_err(|reason| corrupt(format!("remote producer snapshot: {reason}")))?;
         let log_start_offset = state.log_start_offset.min(state.next_offset);
-        self.restart_at(state.next_offset, Kept { log_start_offset, epochs, producers: Some(producers) })?;
+        self.restart_at(
+            state.next_offset,
+            Kept { log_start_offset, epochs, producers: Some(producers) },
+            Reason::Owner,
+        )?;
         self.highest_copied.store(state.next_offset - 1, Ordering::Release);
         Ok(())
     }
@@ -277,6 +282,7 @@ impl Log {
         *epochs = restored;
         drop(epochs);
         self.epochs_dirty.store(true, Ordering::Release);
+        self.request_manifest();
         self.or_offline_unless_full(self.write_epochs())
     }
 

@@ -21,6 +21,7 @@ use crate::access::Access;
 use crate::error::StorageError;
 use crate::file_names::SWAP;
 use crate::loader::jitter;
+use crate::removal::Reason;
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
 
@@ -72,9 +73,9 @@ impl Log {
         self.cleaning.uncleanable.store(is_uncleanable, Ordering::Release);
     }
 
-    /// Whether compaction failed on this log for a permanent reason.
+    /// Whether compaction failed on this log for a permanent reason, or would make lost records look compacted.
     pub(crate) fn is_uncleanable(&self) -> bool {
-        self.cleaning.uncleanable.load(Ordering::Acquire)
+        self.cleaning.uncleanable.load(Ordering::Acquire) || self.is_damaged() && self.config().cleanup_policy.compact
     }
 
     /// Takes a ticket. Call it before reading the first segment.
@@ -177,7 +178,7 @@ impl Log {
         new: &[Arc<Segment>],
         ticket: Ticket,
     ) -> Result<bool, StorageError> {
-        let _no_truncation = self.flushing.lock();
+        let no_truncation = self.flushing.lock();
         {
             let segments = self.segments.read();
             let is_active = |s: &Arc<Segment>| segments.active().is_some_and(|active| Arc::ptr_eq(s, active));
@@ -186,7 +187,11 @@ impl Log {
                 return Ok(false);
             }
         }
+        self.remove_manifest()?;
         self.or_offline(self.swap(old, new))?;
+        drop(no_truncation);
+        // The swap is complete. If this write fails, the flusher repeats it.
+        let _ = self.update_manifest();
         Ok(true)
     }
 
@@ -215,7 +220,7 @@ impl Log {
         // Count under the lock: a read that saw both lists of segments must also see different counts.
         self.replacements.fetch_add(1, Ordering::AcqRel);
         drop(segments);
-        self.delete_segments(old)?;
+        self.delete_segments(old, Reason::Compacted)?;
         // Sync before the new files lose the suffix that distinguishes them from the old ones.
         fs::sync_dir(&path)?;
         new.iter().try_for_each(|segment| segment.rename_log(""))?;

@@ -50,7 +50,7 @@ impl Log {
     }
 
     /// Prepares a follower for the records of a response. Returns false if its log must be
-    /// [replaced](crate::LogManager::replace_outdated) instead.
+    /// [rebuilt](crate::LogManager::begin_rebuild) instead.
     ///
     /// # Errors
     /// When the checkpoint cannot be written.
@@ -72,6 +72,22 @@ impl Log {
         }
         self.lower_tombstones_removed(leader.removed.max(end))?;
         self.raise_tombstones_removed(leader.removed)?;
+        Ok(true)
+    }
+
+    /// Prepares a new copy for some records of another log than its leader's. Returns false if one of the two may have
+    /// removed the tombstone or marker of a record that the other still has.
+    pub(crate) fn may_mix_with(&self, other: CompactedOffsets) -> Result<bool, StorageError> {
+        let (end, cleaned) = (self.log_end_offset(), &self.tombstones.leaders_cleaned);
+        let is_stable = self.first_unstable.load(SeqCst) == STABLE;
+        let covered = if end == self.log_start_offset() { i64::MAX } else { cleaned.load(SeqCst) };
+        if self.tombstones_removed() > end.max(other.cleaned)
+            || other.removed > end.max(if is_stable { covered } else { 0 })
+        {
+            return Ok(false);
+        }
+        cleaned.store(covered.min(other.cleaned), SeqCst);
+        self.raise_tombstones_removed(other.removed)?;
         Ok(true)
     }
 

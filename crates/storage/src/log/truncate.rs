@@ -4,17 +4,17 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ottla_env::{fs, random, time};
+use ottla_env::{fs, time};
 
 use super::Log;
 use super::append::Appender;
 use super::remote::Kept;
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::file_names::{deleted_dir, stray_dir};
 use crate::leader_epoch_cache;
 use crate::loader::{Known, create_segment, load_producers};
 use crate::producer_snapshot;
+use crate::removal::{Doubt, Reason};
 use crate::retention::{self, Limits, SegmentFacts};
 use crate::segment::{Around, Bounds, Segment, Until};
 
@@ -25,12 +25,18 @@ impl Log {
     /// When the disk has no space for a checkpoint; the log is unchanged then. When files cannot be changed; the log
     /// directory is offline then.
     pub fn truncate_to(&self, offset: i64) -> Result<(), StorageError> {
+        self.truncate_for_reason(offset, Reason::Owner)
+    }
+
+    /// As [`Self::truncate_to`], if `reason` covers the records.
+    #[doc(hidden)]
+    pub fn truncate_for_reason(&self, offset: i64, reason: Reason) -> Result<(), StorageError> {
         let first = self.segments.read().first().map_or(0, |segment| segment.base_offset());
         if offset < first {
             return if self.is_remote() {
-                self.truncate_to_remote(offset)
+                self.truncate_to_remote(offset, reason)
             } else {
-                self.truncate_fully_and_start_at(offset)
+                self.restart_for_reason(offset, reason)
             };
         }
         let _no_flush = self.flushing.lock();
@@ -44,10 +50,12 @@ impl Log {
             }
             return Ok(());
         }
+        reason.check(&self.path(), offset.max(self.log_start_offset())..end)?;
+        self.remove_manifest()?;
         self.interrupt_cleaning();
         self.record_truncation(offset);
         let certain = self.before_removal(|| self.lower_checkpoints(offset))?;
-        self.or_offline(self.truncate_segments(offset))?;
+        self.or_offline(self.truncate_segments(offset, reason))?;
         if self.epochs.write().truncate_from_end(offset) {
             self.epochs_dirty.store(true, Ordering::Release);
             self.write_epochs_now()?;
@@ -131,12 +139,12 @@ impl Log {
 
     /// Removes the segments after `offset` durably, then truncates the segment that holds `offset`. After a crash in
     /// between the log is longer than asked, but it has no gap.
-    fn truncate_segments(&self, offset: i64) -> Result<(), StorageError> {
+    fn truncate_segments(&self, offset: i64, reason: Reason) -> Result<(), StorageError> {
         let removed = self.segments.write().split_off(offset + 1);
         let active = self.segments.read().active().cloned().ok_or_else(|| self.no_segment())?;
         // One at a time and the newest first, because recovery takes a gap in a compacted log for compaction.
         for segment in removed.chunks(1).rev() {
-            self.delete_segments(segment)?;
+            self.delete_segments(segment, reason)?;
             fs::sync_dir(self.path())?;
         }
         active.with_verification(|| self.bounds(&active), || active.truncate_to(offset))
@@ -171,7 +179,13 @@ impl Log {
     /// # Errors
     /// As [`Self::truncate_to`].
     pub fn truncate_fully_and_start_at(&self, offset: i64) -> Result<(), StorageError> {
-        self.restart_at(offset, Kept { log_start_offset: offset, ..Kept::default() })?;
+        self.restart_for_reason(offset, Reason::Owner)
+    }
+
+    /// As [`Self::truncate_fully_and_start_at`], if `reason` covers the records.
+    #[doc(hidden)]
+    pub fn restart_for_reason(&self, offset: i64, reason: Reason) -> Result<(), StorageError> {
+        self.restart_at(offset, Kept { log_start_offset: offset, ..Kept::default() }, reason)?;
         if self.is_remote() {
             // Without the checkpoint, the next process would look for the lower offsets in remote storage.
             self.checkpoint_log_start()?;
@@ -182,17 +196,23 @@ impl Log {
     /// Removes all local records, so that the log ends at `offset`, which only remote storage has. The log start offset
     /// and the leader epochs below `offset` stay. The producers of remote records are unknown then; only an unclean
     /// election truncates committed records.
-    fn truncate_to_remote(&self, offset: i64) -> Result<(), StorageError> {
+    fn truncate_to_remote(&self, offset: i64, reason: Reason) -> Result<(), StorageError> {
         let mut epochs = self.epochs.read().clone();
         epochs.truncate_from_end(offset);
-        self.restart_at(offset, Kept { log_start_offset: self.log_start_offset().min(offset), epochs, producers: None })
+        self.restart_at(
+            offset,
+            Kept { log_start_offset: self.log_start_offset().min(offset), epochs, producers: None },
+            reason,
+        )
     }
 
     /// Replaces all segments by an empty one at `offset`.
-    pub(super) fn restart_at(&self, offset: i64, kept: Kept) -> Result<(), StorageError> {
+    pub(super) fn restart_at(&self, offset: i64, kept: Kept, reason: Reason) -> Result<(), StorageError> {
         let _no_flush = self.flushing.lock();
         let mut appender = self.appender.lock();
         self.check_usable()?;
+        reason.check(&self.path(), self.local_log_start_offset()..self.log_end_offset())?;
+        self.remove_manifest()?;
         self.interrupt_cleaning();
         self.record_truncation(i64::MIN);
         if let Err(error) = self.before_removal(|| self.checkpoint_restart(offset, &kept)) {
@@ -204,7 +224,7 @@ impl Log {
             }
             return Err(error);
         }
-        if let Err(error) = self.replace_segments(offset, &kept) {
+        if let Err(error) = self.replace_segments(offset, &kept, reason) {
             // The log may have no segment now, so it cannot continue after any error.
             self.folder.dir.set_offline(&error.to_string());
             return Err(error);
@@ -248,10 +268,10 @@ impl Log {
 
     /// Syncs the names at the end, because a flush of the empty log would not, and everything below `offset` counts as
     /// synced from then on.
-    fn replace_segments(&self, offset: i64, kept: &Kept) -> Result<(), StorageError> {
+    fn replace_segments(&self, offset: i64, kept: &Kept, reason: Reason) -> Result<(), StorageError> {
         let mut segments = self.segments.write();
         let removed = segments.split_off(i64::MIN);
-        self.delete_segments(&removed)?;
+        self.delete_segments(&removed, reason)?;
         // Remove an old snapshot at `offset` too: if a crash brought it back, the loader would use it.
         self.snapshots.remove_others(kept.producers.as_ref().map(|_| offset))?;
         segments.insert(Arc::new(create_segment(&self.folder, offset, &self.config(), time::wall_clock_ms())?));
@@ -286,6 +306,7 @@ impl Log {
         let _no_truncation = self.appender.lock();
         self.raise_log_start(offset)?;
         self.folder.dir.has_new_log_start.store(true, Ordering::Release);
+        self.request_manifest();
         Ok(())
     }
 
@@ -340,7 +361,7 @@ impl Log {
         if count == 0 {
             return Ok(0);
         }
-        let is_copied = config.copied().is_some();
+        let (is_copied, copied_end) = (config.copied().is_some(), self.highest_offset_in_remote_storage() + 1);
         if is_copied {
             // Once the segments are deleted, only the checkpoint has their epochs. If a crash follows on a full disk,
             // the next leader restores them from remote storage.
@@ -374,13 +395,19 @@ impl Log {
             // Sync the names of the producer snapshots: no local batch will show the producers of copied segments.
             self.or_offline(self.sync_names())?;
         }
+        let reason = if is_copied && first > self.log_start_offset() {
+            Reason::InRemoteStorage(copied_end)
+        } else {
+            Reason::BelowLogStart(self.log_start_offset())
+        };
+        self.or_offline(self.remove_manifest())?;
         // Without a checkpoint, delete one segment at a time, oldest first. A crash could otherwise remove segments
         // from the middle and leave a gap. So it could if the log start offset is below them, in remote storage.
         let together = if self.checkpoint_log_start()? && !is_copied { count } else { 1 };
         for gone in gone.chunks(together) {
             // Sync the removal before the log start checkpoint may be dropped, which happens once a segment begins
             // there. Otherwise a crash would bring back the segments, and with them the old log start offset.
-            self.or_offline(self.delete_segments(gone).and_then(|()| self.sync_names()))?;
+            self.or_offline(self.delete_segments(gone, reason).and_then(|()| self.sync_names()))?;
         }
         self.or_offline(self.snapshots.remove_before(first))?;
         Ok(count)
@@ -480,12 +507,22 @@ impl Log {
                 segment.with_verification(|| self.bounds(segment), || segment.largest_or_modified())?;
             Ok(SegmentFacts { end_offset, size: segment.size(), largest_timestamp })
         };
-        segments.iter().zip(ends).map(fact).collect()
+        let mut facts = segments.iter().zip(ends).map(fact).collect::<Result<Vec<_>, StorageError>>()?;
+        // The timestamps of lost records are unknown. Other replicas may have them, so they expire with the next
+        // segment.
+        let mut next = None;
+        for (fact, segment) in facts.iter_mut().zip(segments).rev() {
+            if let Some(next) = next.filter(|_| segment.ends_damaged()) {
+                fact.largest_timestamp = if fact.size == 0 { next } else { fact.largest_timestamp.max(next) };
+            }
+            next = Some(fact.largest_timestamp);
+        }
+        Ok(facts)
     }
 
-    pub(super) fn delete_segments(&self, segments: &[Arc<Segment>]) -> Result<(), StorageError> {
+    pub(super) fn delete_segments(&self, segments: &[Arc<Segment>], reason: Reason) -> Result<(), StorageError> {
         let due = time::wall_clock_ms().saturating_add(self.config().file_delete_delay_ms);
-        segments.iter().try_for_each(|segment| segment.delete(due))
+        segments.iter().try_for_each(|segment| segment.delete(reason, self.log_start_offset(), due))
     }
 
     /// Renames the directory to `-delete`. The log cannot be used afterwards, but readers keep their slices. Returns
@@ -493,8 +530,9 @@ impl Log {
     ///
     /// # Errors
     /// When the directory cannot be renamed.
-    pub(crate) fn rename_for_removal(&self) -> Result<PathBuf, StorageError> {
-        self.rename_away(&deleted_dir(&self.topic, self.partition, random::bytes16()))
+    pub(crate) fn rename_for_removal(&self, reason: Reason) -> Result<PathBuf, StorageError> {
+        reason.check(&self.path(), self.log_start_offset()..self.log_end_offset())?;
+        self.rename_away(&reason.dir_name(&self.topic, self.partition))
     }
 
     /// Renames the directory to `-stray`, because the metadata does not know the partition. Its files are kept.
@@ -503,10 +541,10 @@ impl Log {
     /// # Errors
     /// When the directory cannot be renamed.
     pub(crate) fn rename_to_stray(&self) -> Result<PathBuf, StorageError> {
-        self.rename_away(&stray_dir(&self.topic, self.partition, random::bytes16()))
+        self.rename_away(&Doubt::NotInMetadata.dir_name(&self.topic, self.partition))
     }
 
-    fn rename_away(&self, name: &str) -> Result<PathBuf, StorageError> {
+    pub(crate) fn rename_away(&self, name: &str) -> Result<PathBuf, StorageError> {
         let _no_flush = self.flushing.lock();
         let _no_append = self.appender.lock();
         self.check_usable()?;
@@ -524,7 +562,7 @@ impl Log {
     /// # Errors
     /// When the directory cannot be renamed; the log directory is offline then.
     pub(super) fn rename_replaced(&self) -> Result<PathBuf, StorageError> {
-        let path = self.rename_locked(&deleted_dir(&self.topic, self.partition, random::bytes16()))?;
+        let path = self.rename_locked(&Reason::Copied.dir_name(&self.topic, self.partition))?;
         self.or_offline(self.folder.dir.sync_names())?;
         Ok(path)
     }

@@ -105,6 +105,7 @@ impl Log {
             StorageError::Io(error) => matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::NotFound),
             _ => false,
         };
+        let result = result.inspect_err(|error| self.suspect_files_after(error));
         if result.as_ref().is_err_and(of_the_file) { result } else { self.or_offline(result) }
     }
 }

@@ -10,11 +10,12 @@ use std::sync::Arc;
 use ottla_env::fs;
 use ottla_protocol::Uuid;
 
+use super::remove::key_of;
 use super::{LogManager, strays};
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::file_names::partition_dir;
-use crate::log::{Log, OpenOptions};
+use crate::log::{Log, LogEnd, OpenOptions};
 use crate::log_dir::LogDir;
 use crate::{parallel, partition_metadata};
 
@@ -202,6 +203,9 @@ impl LogManager {
         for (job, opened) in outcomes {
             match opened {
                 Ok(log) if log.dir().check_online().is_ok() => {
+                    if self.missing.lock().remove(&key_of(&log)) {
+                        log.set_end_state(LogEnd::Lost);
+                    }
                     self.insert(&log);
                     let gone = self.remove_future(&job.wanted.topic, job.wanted.partition);
                     set(made, job.place, gone.map(|()| log));

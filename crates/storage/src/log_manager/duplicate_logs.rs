@@ -18,6 +18,7 @@ use super::{AssignmentOf, FoundLog, Logs, ReplicaAssignment, moves, remove, stra
 use crate::error::OpenError;
 use crate::file_names::STRAY_DIR;
 use crate::log::Log;
+use crate::removal::Reason;
 
 /// Describes a log for the operator.
 fn describe(log: &Log, assigned: Option<ReplicaAssignment>) -> FoundLog {
@@ -84,7 +85,7 @@ fn choose_log(a: Arc<Log>, b: Arc<Log>, assignment_of: &AssignmentOf) -> Result<
     };
     tracing::warn!(kept = %kept.path().display(), removed = %empty.path().display(),
         "partition found in two log directories; removing the empty one");
-    if let Err(error) = remove::remove_at_once(&empty) {
+    if let Err(error) = remove::remove_at_once(&empty, Reason::Empty) {
         tracing::error!(path = %empty.path().display(), %error, "could not remove an empty duplicate log; retrying at the next startup");
     }
     Ok(kept)

@@ -4,7 +4,7 @@
 //! | thread | task | when |
 //! |---|---|---|
 //! | flusher | syncs after a segment roll and for `flush.ms` | within [`FLUSHER_INTERVAL_MS`]; [`QUIET_INTERVAL_MS`] if nothing was appended |
-//! | flusher | flush of changed logs, producer snapshots, recovery points | `flush_checkpoint_interval_ms` |
+//! | flusher | flush of changed logs, producer snapshots, manifests, recovery points | `flush_checkpoint_interval_ms` |
 //! | flusher | the same for busy logs | every 5 s, or after 500,000 batches or four times `flush_behind_bytes` |
 //! | flusher | flush, from the log with the most unflushed bytes on, after preallocating space for it | a directory has more than `flush_behind_bytes` unflushed |
 //! | maintenance | log start offsets | `log_start_checkpoint_interval_ms`, if one changed |
@@ -116,7 +116,7 @@ impl LogManager {
             }
             due
         };
-        self.remove_outdated();
+        self.finish_rebuilds();
         for dir in &self.dirs {
             dir.remove_due(time::wall_clock_ms());
             if dir.take_space_request() {
@@ -157,10 +157,15 @@ impl LogManager {
         }
         let now_ms = time::monotonic_ms();
         for log in self.logs_in(dir) {
+            log.check_suspect_files();
+            let needs_manifest = log.take_manifest_request();
             match log.flush_if_due(now_ms) {
                 Ok(false) => {}
                 Ok(true) => dir.request_flush(),
                 Err(error) => flush_failed(&log, "flush", error),
+            }
+            if needs_manifest && let Err(error) = log.update_manifest() {
+                flush_failed(&log, "writing the manifest", error);
             }
         }
     }
@@ -202,7 +207,7 @@ impl LogManager {
         });
         for (done, log) in (1_usize..).zip(&logs).take_while(|_| !self.stop.is_stopped()) {
             log.reserve_space();
-            if let Err(error) = log.checkpoint() {
+            if let Err(error) = log.checkpoint().and_then(|()| log.update_manifest()) {
                 flush_failed(log, "checkpoint", error);
             }
             if done.is_multiple_of(CHECKPOINTS_IN_A_ROW) {
@@ -242,7 +247,7 @@ impl LogManager {
                 // The shutdown flushes the remaining logs together.
                 return;
             }
-            if let Err(error) = log.checkpoint() {
+            if let Err(error) = log.checkpoint().and_then(|()| log.update_manifest()) {
                 waits |= error.may_pass();
                 flush_failed(&log, "checkpoint", error);
             }

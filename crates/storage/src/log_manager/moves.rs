@@ -19,6 +19,7 @@ use crate::error::StorageError;
 use crate::file_names::{future_dir, partition_dir};
 use crate::log::{Log, OpenOptions};
 use crate::log_dir::LogDir;
+use crate::removal::Reason;
 
 /// Partitions whose requested directory is remembered. The oldest entry is dropped for a new one.
 const PREFERRED_MAX: usize = 10_000;
@@ -191,7 +192,7 @@ impl LogManager {
     pub(super) fn remove_future(&self, topic: &str, partition: i32) -> Result<(), StorageError> {
         let Some(future) = self.future(topic, partition) else { return Ok(()) };
         let dir = future.dir();
-        let path = future.rename_for_removal()?;
+        let path = future.rename_for_removal(Reason::Copied)?;
         self.forget_future(topic, partition);
         sync_names(dir)?;
         remove_checkpoint_entries(dir, &[key_of(&future)].into())?;
@@ -316,12 +317,12 @@ pub(super) fn load_futures(
 fn truncate_to_synced(copy: &Log, log: &Log) -> Result<(), StorageError> {
     // Use the checkpointed recovery points: opening the logs may have synced what is left of them.
     let synced = |log: &Log| log.dir().recovery_points.get(log.topic(), log.partition()).unwrap_or(0);
-    copy.truncate_to(synced(copy).min(synced(log)).max(copy.log_start_offset()))
+    copy.truncate_for_reason(synced(copy).min(synced(log)).max(copy.log_start_offset()), Reason::Copied)
 }
 
 pub(super) fn remove(copy: &Log) {
     tracing::warn!(path = %copy.path().display(), "removing an obsolete future log");
-    log_failure(copy, remove_at_once(copy));
+    log_failure(copy, remove_at_once(copy, Reason::Copied));
 }
 
 /// Returns whether the result is Ok, and logs a failure. The failure has taken a directory offline, and the next start

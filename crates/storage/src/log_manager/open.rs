@@ -1,6 +1,6 @@
 //! Startup: locks the log directories, reads their checkpoints and opens their logs with several threads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
@@ -8,17 +8,21 @@ use std::sync::atomic::AtomicI64;
 use ottla_env::sync::{Mutex, RwLock};
 use ottla_env::task::StopSignal;
 use ottla_env::{fs, time};
+use ottla_protocol::Uuid;
 
-use super::{CLUSTER_METADATA, LogManager, LogManagerOptions, duplicate_logs, moves, strays};
-use crate::checkpoint::Offsets;
+use super::maintenance::or_offline;
+use super::old_log::OldLog;
+use super::{CLUSTER_METADATA, LogManager, LogManagerOptions, Logs, duplicate_logs, moves, strays};
+use crate::checkpoint::{Offsets, PartitionKey};
 use crate::clean_shutdown;
 use crate::cleaner::Cleaner;
 use crate::config::LogConfig;
+use crate::disk_full::Chore;
 use crate::error::{OpenError, StorageError};
-use crate::file_names::{DirKind, parse_partition_dir};
+use crate::file_names::{DirKind, parse_partition_dir, partition_dir};
 use crate::inventory::{self, Entry};
 use crate::loader::RecoveryReport;
-use crate::log::{Log, OpenOptions};
+use crate::log::{Log, LogEnd, OpenOptions};
 use crate::log_dir::LogDir;
 use crate::log_folder::LogFolder;
 use crate::meta_properties::MetaPropertiesError;
@@ -45,9 +49,9 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
     let dirs = open_dirs(&mut options)?;
     dirs.iter().for_each(|dir| dir.set_flush_behind_bytes(options.flush_behind_bytes));
     let mut jobs = Vec::new();
-    let mut epochs = Vec::new();
+    let (mut epochs, mut old_logs) = (Vec::new(), Vec::new());
     for dir in dirs.iter().filter(|dir| dir.check_online().is_ok()) {
-        match scan(dir, &options) {
+        match scan(dir, &options, &mut old_logs) {
             Ok((epoch, found)) => {
                 epochs.push(epoch);
                 jobs.extend(found);
@@ -58,7 +62,9 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
     let began = time::monotonic_ms();
     let unclean = jobs.iter().filter(|job| !job.options.clean_shutdown).count();
     let is_written = jobs.iter().all(|job| job.options.clean_shutdown || job.options.is_written);
-    let opened = parallel::run(options.recovery_threads, jobs, open_log);
+    let skipped = Arc::new(Mutex::new(BTreeSet::new()));
+    let shared = Arc::clone(&skipped);
+    let opened = parallel::run(options.recovery_threads, jobs, move |job| open_log(job, &shared));
     let (copies, opened): (Vec<_>, Vec<_>) = opened.into_iter().flatten().partition(|log| log.is_future());
     let mut logs = duplicate_logs::collect(opened, &options.assignment_of)?;
     let futures = moves::load_futures(&mut logs, copies, &dirs, &options.assignment_of);
@@ -73,7 +79,19 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
     }
     let count: usize = logs.values().map(BTreeMap::len).sum();
     tracing::info!(event = "logs_loaded", logs = count, ms = time::monotonic_ms() - began, "loaded all logs");
-    Ok(Arc::new(LogManager {
+    let missing = missing_logs(&dirs, &logs, std::mem::take(&mut *skipped.lock()));
+    let lacks_end = logs.values().flat_map(BTreeMap::values).any(|log| log.end_state() == LogEnd::Lost);
+    // The unidentified directory of a deleted replica remains, and must not affect every startup.
+    let is_assigned = |(topic, partition): &PartitionKey| {
+        (options.assignment_of)(topic, *partition)
+            .is_some_and(|replica| replica.directory != Uuid::UNASSIGNED_DIRECTORY)
+    };
+    if lacks_end || missing.iter().any(is_assigned) {
+        // An election must prefer the other replicas, also if this process exits before it has registered.
+        dirs.iter().for_each(|dir| registration_file::remove(dir.path()));
+        epochs.clear();
+    }
+    let manager = Arc::new(LogManager {
         previous_broker_epoch: common_epoch(&epochs).filter(|_| epochs.len() == dirs.len()),
         dirs,
         cleaner: Cleaner::new(options.cleaner.clone()),
@@ -83,11 +101,29 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
         logs: RwLock::new(logs),
         futures: RwLock::new(futures),
         preferred: Mutex::default(),
-        outdated: Mutex::default(),
+        old_logs: Mutex::new(old_logs.into_iter().map(|old| (old.key.clone(), Arc::new(old))).collect()),
+        missing: Mutex::new(missing),
         changing: Mutex::new(()),
         stop: StopSignal::new(),
         threads: Mutex::new(Vec::new()),
-    }))
+    });
+    for dir in manager.online().filter(|dir| dir.log_starts.has_wrong_checksum()) {
+        tracing::warn!(event = "log_start_offsets_restored", dir = %dir.path().display(),
+            "log-start-offset-checkpoint has a wrong checksum; using the offsets of the manifests where they exist");
+        or_offline(dir, Chore::LogStarts, manager.write_log_starts(dir));
+    }
+    Ok(manager)
+}
+
+/// Partitions that had records and have no log: `skipped` directories, and those that only a checkpoint lists.
+fn missing_logs(dirs: &[Arc<LogDir>], logs: &Logs, mut skipped: BTreeSet<PartitionKey>) -> BTreeSet<PartitionKey> {
+    let is_open = |(topic, partition): &PartitionKey| logs.get(topic).is_some_and(|logs| logs.contains_key(partition));
+    for dir in dirs {
+        let is_gone = |key: &PartitionKey| !is_open(key) && !fs::exists(dir.path().join(partition_dir(&key.0, key.1)));
+        skipped.extend(dir.high_watermarks.partitions_where(|key, offset| offset > 0 && is_gone(key)));
+    }
+    skipped.retain(|key| !is_open(key));
+    skipped
 }
 
 /// Says in one line what recovery did after an unclean stop. Damage has lines of its own. `is_written` says that the
@@ -167,7 +203,11 @@ fn disk_trouble(path: &Path, error: OpenError) -> Result<String, OpenError> {
 
 /// Reads a directory's checkpoints and lists its logs. Returns first the broker epoch of the last process, if nothing
 /// that it wrote is lost: a log that the inventory lists and that is gone voids the proof of the clean shutdown.
-fn scan(dir: &Arc<LogDir>, options: &LogManagerOptions) -> Result<(Option<i64>, Vec<Job>), StorageError> {
+fn scan(
+    dir: &Arc<LogDir>,
+    options: &LogManagerOptions,
+    old_logs: &mut Vec<OldLog>,
+) -> Result<(Option<i64>, Vec<Job>), StorageError> {
     let epoch = clean_shutdown::take(dir.path())?;
     let registered = registration_file::read(dir.path())?;
     let recovery_points = dir.recovery_points.load()?;
@@ -203,7 +243,8 @@ fn scan(dir: &Arc<LogDir>, options: &LogManagerOptions) -> Result<(Option<i64>, 
                 jobs.push(Job { dir, name, is_future, topic, partition, config, options: options_of_log, entry });
             }
             DirKind::Deleted => dir.remove_later(dir.path().join(&entry.name), true, 0),
-            DirKind::Stray | DirKind::Other => {}
+            DirKind::Stray => old_logs.extend(OldLog::read(dir, &entry.name)),
+            DirKind::Other => {}
         }
     }
     let is_complete = inventory.is_empty();
@@ -214,7 +255,7 @@ fn scan(dir: &Arc<LogDir>, options: &LogManagerOptions) -> Result<(Option<i64>, 
 }
 
 /// Returns None for a log that cannot be opened, and for a directory without a topic id.
-fn open_log(job: Job) -> Option<Arc<Log>> {
+fn open_log(job: Job, skipped: &Mutex<BTreeSet<PartitionKey>>) -> Option<Arc<Log>> {
     let Job { dir, name, is_future, topic, partition, config, options, entry } = job;
     let path = dir.path().join(&name);
     let unchanged = entry.filter(|entry| entry.holds(&path, options.recovery_point));
@@ -228,7 +269,10 @@ fn open_log(job: Job) -> Option<Arc<Log>> {
     let opened = match found {
         Ok(None) if is_future => strays::rename_future(&dir, &path).map(|()| None),
         Ok(None) => {
-            tracing::warn!(path = %path.display(), "partition directory has no partition.metadata; skipping it until its topic appears in the metadata");
+            tracing::warn!(path = %path.display(), "partition directory has no valid partition.metadata; skipping it until its topic appears in the metadata");
+            if options.high_watermark > 0 || strays::has_records(&path).unwrap_or(true) {
+                skipped.lock().insert((topic.as_str().into(), partition));
+            }
             Ok(None)
         }
         Ok(Some((folder, topic_id))) => {

@@ -12,6 +12,7 @@ use crate::checkpoint::PartitionKey;
 use crate::error::StorageError;
 use crate::log::Log;
 use crate::log_dir::LogDir;
+use crate::removal::Reason;
 
 impl LogManager {
     /// Deletes a partition's log: renames its directory now and removes it after `file.delete.delay.ms`. Does nothing
@@ -41,12 +42,13 @@ impl LogManager {
     fn delete_logs(&self, logs: Vec<Arc<Log>>) -> Vec<(PartitionKey, StorageError)> {
         let (mut failed, mut renamed) = (Vec::new(), Vec::new());
         for log in logs {
-            match log.rename_for_removal() {
+            match log.rename_for_removal(Reason::ReplicaRemoved) {
                 Ok(path) => {
                     if log.is_future() {
                         self.forget_future(log.topic(), log.partition());
                     } else {
                         self.forget(log.topic(), log.partition());
+                        self.delete_old_log_of(&log);
                     }
                     renamed.push((log, path));
                 }
@@ -81,7 +83,11 @@ impl LogManager {
         for log in futures.iter().chain(&logs).filter(|log| is_stray(log)) {
             match strays::rename_log(log) {
                 Ok(()) if log.is_future() => self.forget_future(log.topic(), log.partition()),
-                Ok(()) => self.forget(log.topic(), log.partition()),
+                Ok(()) => {
+                    self.forget(log.topic(), log.partition());
+                    // The topic ID may be corrupt.
+                    self.missing.lock().insert(key_of(log));
+                }
                 Err(error) => {
                     tracing::error!(topic = %log.topic(), partition = log.partition(), %error,
                         "could not rename a stray log; retrying at the next startup");
@@ -113,8 +119,8 @@ fn by_directory(renamed: Renamed) -> Vec<(Arc<LogDir>, Renamed)> {
 ///
 /// # Errors
 /// When the directory cannot be renamed or synced; the log directory is offline then.
-pub(super) fn remove_at_once(log: &Log) -> Result<(), StorageError> {
-    let path = log.rename_for_removal()?;
+pub(super) fn remove_at_once(log: &Log, reason: Reason) -> Result<(), StorageError> {
+    let path = log.rename_for_removal(reason)?;
     // Sync before removing files: otherwise a power failure could bring back a log that lacks some of its files.
     sync_names(log.dir())?;
     log.dir().remove_later(path, true, 0);

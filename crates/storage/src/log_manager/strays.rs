@@ -6,14 +6,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_env::{fs, random};
+use ottla_env::fs;
 use ottla_protocol::Uuid;
 
 use crate::error::StorageError;
-use crate::file_names::{FUTURE_DIR, LOG, STRAY_DIR, deleted_dir, partition_dir, stray_dir};
+use crate::file_names::{FUTURE_DIR, LOG, STRAY_DIR, partition_dir};
 use crate::log::Log;
 use crate::log_dir::LogDir;
 use crate::partition_metadata;
+use crate::removal::{Doubt, Reason};
 
 /// Renames the directory of an open log to `-stray`.
 pub(super) fn rename_log(log: &Log) -> Result<(), StorageError> {
@@ -37,15 +38,19 @@ pub(super) fn rename_unopened(
         if !fs::exists(&path) {
             continue;
         }
-        let found = match partition_metadata::read(&path)? {
+        let found = match partition_metadata::read_or_restore(&path)? {
             Some(found) if found == topic_id => continue,
             Some(found) => found,
-            None if has_records(&path)? => Uuid::ZERO,
+            None if has_records(&path)?
+                || matches!(partition_metadata::read(&path), Err(StorageError::Corrupt { .. })) =>
+            {
+                Uuid::ZERO
+            }
             None => continue,
         };
-        let to = dir.rename(&path, &stray_dir(topic, partition, random::bytes16()))?;
+        let to = dir.rename(&path, &Doubt::NotInMetadata.dir_name(topic, partition))?;
         tracing::warn!(from = %path.display(), to = %to.display(), topic_id = %found,
-            "renamed a stray directory: its topic ID is not in the metadata; remove it if its records are not needed");
+            "renamed a stray directory: its topic ID is unreadable or not in the metadata; it may have the only copy of its records");
     }
     Ok(())
 }
@@ -56,7 +61,7 @@ pub(super) fn remove_unfinished(dirs: &[Arc<LogDir>], topic: &str, partition: i3
     for dir in dirs.iter().filter(|dir| dir.check_online().is_ok()) {
         let path = dir.path().join(partition_dir(topic, partition));
         if fs::exists(&path) && partition_metadata::read(&path)?.is_none() && !has_records(&path)? {
-            let away = dir.rename(&path, &deleted_dir(topic, partition, random::bytes16()))?;
+            let away = dir.rename(&path, &Reason::Empty.dir_name(topic, partition))?;
             dir.remove_later(away, true, 0);
         }
     }
@@ -78,6 +83,6 @@ pub(super) fn rename_future(dir: &LogDir, path: &Path) -> Result<(), StorageErro
     Ok(())
 }
 
-fn has_records(path: &Path) -> Result<bool, StorageError> {
+pub(super) fn has_records(path: &Path) -> Result<bool, StorageError> {
     Ok(fs::read_dir(path)?.iter().any(|entry| entry.name.ends_with(LOG) && entry.len > 0))
 }

@@ -37,8 +37,9 @@ impl LogManager {
         self.index_keys_once(tail_max);
     }
 
-    /// Removes deleted files that are due and closes unused descriptors.
+    /// Completes rebuilds, removes deleted files that are due and closes unused descriptors.
     pub fn visit_idle(&self, now_ms: i64) {
+        self.finish_rebuilds();
         self.online().for_each(|dir| dir.remove_due(now_ms));
         self.close_idle_files();
     }

@@ -5,7 +5,7 @@ use ottla_env::fs;
 use super::Segment;
 use crate::access::Access;
 use crate::error::StorageError;
-use crate::transaction_index::AbortedTransaction;
+use crate::transaction_index::{AbortedTransaction, decode};
 
 impl Segment {
     /// Adds an aborted transaction whose marker was just appended, and writes it to the file at once: if the recovery
@@ -44,6 +44,15 @@ impl Segment {
     /// Whether the entries of the transaction index are possible for this segment. Kafka: `sanityCheck`.
     pub(crate) fn has_sound_aborted(&self, next_base: Option<i64>) -> Result<bool, StorageError> {
         self.aborted.is_sound(self.base_offset, next_base.unwrap_or(i64::MAX))
+    }
+
+    /// The number and the checksum of the first entries of the transaction index: at most `limit`, and only those
+    /// whose markers are below `end`.
+    pub(crate) fn aborted_checksum(&self, limit: u64, end: i64) -> Result<(u64, u32), StorageError> {
+        let mut entries = self.aborted.file().all()?;
+        let below = entries.iter().zip(0..limit).take_while(|(entry, _)| decode(entry).last_offset < end).count();
+        entries.truncate(below);
+        Ok((below as u64, crc_fast::crc32_iscsi(entries.as_flattened())))
     }
 
     /// Drops the aborted transactions in memory, so that they can be added again. The file stays until

@@ -11,6 +11,7 @@ use super::{Segment, SegmentFiles};
 use crate::error::StorageError;
 use crate::file_names::{CLEANED, DELETED, INDEX, LOG, TIME_INDEX, TXN_INDEX, offset_file};
 use crate::log_folder::LogFolder;
+use crate::removal::Reason;
 
 impl Segment {
     /// Creates an empty segment for compaction. Its files have the suffix `.cleaned`.
@@ -45,8 +46,10 @@ impl Segment {
     }
 
     /// Renames the files to `.deleted`, to be removed at `due_ms`. Readers that hold the segment or its file can
-    /// continue.
-    pub(crate) fn delete(&self, due_ms: i64) -> Result<(), StorageError> {
+    /// continue. `reason` must cover the records from `log_start_offset` on.
+    pub(crate) fn delete(&self, reason: Reason, log_start_offset: i64, due_ms: i64) -> Result<(), StorageError> {
+        let end = if self.size() == 0 { self.base_offset } else { self.next_offset().max(self.base_offset + 1) };
+        reason.check(&self.log_path(), self.base_offset.max(log_start_offset)..end)?;
         let suffix = self.free_suffix();
         let name = |kind| offset_file(self.base_offset, kind) + &suffix;
         let renamed = [

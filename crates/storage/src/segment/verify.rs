@@ -190,8 +190,8 @@ impl Segment {
             event = "records_damaged", path = %self.log_path().display(), first_offset = range.first_offset, end_offset = range.end_offset,
             position = range.position, end_position = range.end_position, reason = range.reason,
             "records are corrupt on disk: reads from first_offset up to but excluding end_offset fail, and all \
-             others succeed. To continue, consumers must seek to end_offset. The records are restored from another \
-             replica if it has the same bytes; otherwise, stop the broker and replace the file with an intact copy"
+             others succeed. To continue, consumers must seek to end_offset. The replica is rebuilt automatically \
+             if another one has the records"
         );
     }
 

@@ -14,7 +14,7 @@ fn fetch(follower: &Store, leader: &Store) -> bool {
         return false;
     };
     if !log.may_continue_from(source.compacted_after(log.log_end_offset()).unwrap_or_default(), 0).unwrap() {
-        follower.manager().replace_outdated(&log, source.log_end_offset(), || Some(())).unwrap();
+        follower.manager().begin_rebuild(&log, || Some(())).unwrap();
         return true;
     }
     log.append_as_follower(&slice.read().unwrap()).unwrap();
@@ -41,7 +41,7 @@ fn state(store: &Store) -> BTreeMap<String, Option<String>> {
 #[test]
 fn a_follower_copies_the_log_again_only_if_it_has_missed_a_tombstone() {
     for (value, is_retained, copies) in [(None, false, 1), (None, true, 0), (Some("new"), false, 0)] {
-        let (mut leader, follower) = (Store::new(eager(200)), Store::new(eager(200)));
+        let (mut leader, mut follower) = (Store::new(eager(200)), Store::new(eager(200)));
         leader.put("k", Some("old"));
         catch_up(&follower, &leader);
         leader.log().retain_tombstones_from(is_retained.then_some(1));
@@ -55,7 +55,8 @@ fn a_follower_copies_the_log_again_only_if_it_has_missed_a_tombstone() {
         leader.reopen(true);
         if copies > 0 {
             assert!(fetch(&follower, &leader));
-            follower.manager().restore_outdated(&follower.log(), || ()).unwrap().expect("the old log is longer");
+            follower.reopen(false);
+            follower.manager().cancel_rebuild(&follower.log(), || Some(())).unwrap().expect("the old log is longer");
             assert_eq!(state(&follower)["k"].as_deref(), Some("old"), "an unclean election restores the old log");
         }
         assert_eq!(catch_up(&follower, &leader), copies);

@@ -67,6 +67,8 @@ fn a_truncation_waits_for_space() {
             }
             log.flush().expect("flushed");
             manager.visit_checkpoints();
+            // Its removal by the truncation would free enough space.
+            ottla_env::fs::remove_file(log.path().join(".ottla-manifest.deleted")).expect("removed");
             leave_space(0);
             assert!(truncate(&log).expect_err("the disk is full").may_pass());
             log.dir().check_online().expect("a full disk is not a broken one");

@@ -483,6 +483,8 @@ impl Run {
     fn compare(&mut self, end: Option<End>) {
         let clean = matches!(end, Some(End::Clean | End::CleanThenPowerCut));
         let mark = self.manager().previous_broker_epoch();
+        // A log that is known to be too short voids the claim that nothing was lost.
+        self.mark_is_open |= self.manager().logs().iter().any(|log| log.end_state() == ottla_storage::LogEnd::Lost);
         if clean && !self.mark_is_open {
             assert_eq!(mark, Some(self.broker_epoch), "broker epoch of the clean stop");
         }
@@ -493,6 +495,7 @@ impl Run {
         let unseen = self.unseen.take().filter(|_| clean && chance(2) == 0);
         for at in 0..self.parts.len() {
             let log = self.log(at);
+            assert!(!log.is_damaged() || !log.damaged().is_empty(), "the manifest contradicts an intact log");
             let part = &mut self.parts[at];
             note(&format!("{}-{}: {}..{}", part.topic, part.partition, log.log_start_offset(), log.log_end_offset()));
             if unseen == Some(at) {
@@ -541,7 +544,7 @@ impl Run {
             for file in fs::read_dir(self.log(at).path()).expect("listed") {
                 let leftover =
                     [".deleted", ".cleaned", ".swap", ".tmp"].iter().any(|suffix| file.name.ends_with(suffix));
-                assert!(!leftover, "{} is left", file.name);
+                assert!(!leftover || file.name == ".ottla-manifest.deleted", "{} is left", file.name);
             }
         }
     }

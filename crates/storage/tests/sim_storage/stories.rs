@@ -431,6 +431,7 @@ fn a_transaction_from_below_the_log_start_is_aborted() {
         drop((log, manager));
         kill();
         fs::remove_file("/data/log-start-offset-checkpoint").expect("lost");
+        fs::remove_file(format!("/data/{}-0/.ottla-manifest.deleted", TOPIC.0)).expect("lost");
         assert_eq!(aborted(&process()).len(), 1);
     });
 }

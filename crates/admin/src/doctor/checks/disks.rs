@@ -28,13 +28,35 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
     });
     let strays = facts.flagged("ottla_log_stray_partitions").map(|on| {
         Finding::warning("stray-partitions", on, "a log directory contains partitions that the broker does not use")
-            .because("Their records stay on the disk, regardless of retention and of deletions. After an unclean election, they may be the only copy.")
+            .because("Their records stay on the disk, regardless of retention and of deletions. If the broker has logged committed_records_set_aside, they may be the only copy.")
             .remedy(
                 "on the broker, list them with this command, and delete those that you do not need",
                 "ottla log info LOG_DIR",
             )
     });
-    disks.flatten().chain(uncleanable).chain(strays).collect()
+    disks.flatten().chain(uncleanable).chain(strays).chain(damage(facts).into_iter().flatten()).collect()
+}
+
+fn damage(facts: &Facts) -> [Option<Finding>; 3] {
+    let damaged = facts.flagged("ottla_log_damaged_replicas").map(|on| {
+        Finding::serious("damaged-replicas", on, "replicas have missing or corrupt records, and are not being rebuilt")
+            .because("A rebuild needs enough other replicas in sync. If none has the records, consumers receive CORRUPT_MESSAGE.")
+            .remedy("start any stopped brokers, and find the files in this broker's log, under", "records_damaged\nlog_damaged")
+    });
+    let rebuilding = facts.flagged("ottla_log_rebuilding_replicas").map(|on| {
+        Finding::warning("rebuilding-replicas", on, "damaged or outdated replicas are being copied again")
+            .because("Their partitions have one copy less until then.")
+            .remedy(
+                "before you stop another broker, wait until no partition is under-replicated",
+                "ottla cluster describe",
+            )
+    });
+    let found = facts.flagged("ottla_log_damage_found_total").map(|on| {
+        Finding::warning("damage-found", on, "missing or corrupt records were found since startup")
+            .because("The disk may be failing, even if the replicas have been rebuilt.")
+            .remedy("on the broker, check for disk errors", "dmesg --level err,warn | tail -n 30")
+    });
+    [damaged, rebuilding, found]
 }
 
 fn on(disk: &Disk) -> [String; 1] {
@@ -132,6 +154,16 @@ mod tests {
     fn stopped_compaction_is_serious() {
         let facts = Facts { flags: [(2, [UNCLEANABLE.to_owned()].into())].into(), ..Facts::default() };
         assert_eq!(told(&check(&facts)), ["serious compaction on broker 2"]);
+    }
+
+    #[test]
+    fn damage_is_serious_until_its_rebuild_begins() {
+        let flag = |name: &str| [format!("ottla_log_{name}_replicas")].into();
+        let facts = Facts { flags: [(1, flag("damaged")), (2, flag("rebuilding"))].into(), ..Facts::default() };
+        assert_eq!(
+            told(&check(&facts)),
+            ["serious damaged-replicas on broker 1", "warning rebuilding-replicas on broker 2"]
+        );
     }
 
     #[test]

@@ -4,19 +4,25 @@ use std::sync::Arc;
 
 use ottla_env::backoff::doubled_ms;
 use ottla_env::{task, time};
+use ottla_metadata::config::TopicConfig;
+use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::fetch_request::FetchPartition;
 use ottla_protocol::messages::fetch_response::PartitionData;
-use ottla_storage::{EpochEnd, Log, LogManager};
+use ottla_storage::{EpochEnd, Log, LogEnd, LogManager};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use super::Parts;
 use crate::broker_context::BrokerContext;
 use crate::replica::follow::{FetchedRecords, FollowError};
+use crate::replica::health::{DAMAGED, OBJECTS, UNCLEAN_TAG};
 use crate::replica::partition::Partition;
 
 /// Pause after the first failure. It doubles up to `replica.fetch.backoff.ms`.
 const FIRST_BACKOFF_MS: i64 = 10;
 /// Pause of a partition that a task starts after the remote segments of its leader. The end of the task interrupts it.
 const STARTING_MS: i64 = 1_000;
+/// Pause before a rebuild is repeated with a leader that lacked the same records.
+const REBUILD_AGAIN_MS: i64 = 3_600_000;
 
 /// Pauses after failures in a row.
 #[derive(Debug, Default, Clone, Copy)]
@@ -47,6 +53,21 @@ pub(super) struct Followed {
     /// fetched meanwhile.
     pub(super) starting: Option<oneshot::Receiver<Result<(), String>>>,
     pub(super) backoff: Backoff,
+    agreement: Agreement,
+    /// No rebuild begins before this time of the monotonic clock.
+    rebuild_from_ms: i64,
+}
+
+/// How the log compares with the leader's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Agreement {
+    Unknown,
+    /// The leader lacks committed records. The next request reports that, so that it can resign.
+    Objecting,
+    /// The log is a prefix of the leader's.
+    Matched,
+    /// It has also reached the leader's high watermark.
+    CaughtUp,
 }
 
 impl Followed {
@@ -72,6 +93,8 @@ impl Followed {
             may_skip_remote,
             starting: None,
             backoff,
+            agreement: Agreement::Unknown,
+            rebuild_from_ms: i64::MIN,
         }
     }
 
@@ -123,13 +146,60 @@ impl Followed {
         }
     }
 
-    pub(super) fn apply(&self, data: &PartitionData<'_>, logs: &LogManager) -> Result<(), FollowError> {
+    /// What the leader must know about the log; 0 if nothing.
+    pub(super) fn report(&self, log: &Log) -> u8 {
+        (if log.is_damaged() { DAMAGED } else { 0 }) | if self.agreement == Agreement::Objecting { OBJECTS } else { 0 }
+    }
+
+    /// Begins the rebuild of a damaged log, if that is possible now.
+    #[cold]
+    pub(super) fn rebuild(&mut self, parts: &Parts) {
+        let (now_ms, partition) = (time::monotonic_ms(), &self.partition);
+        let is_due = self.agreement >= Agreement::Matched && now_ms >= self.rebuild_from_ms && self.starting.is_none();
+        if !is_due || !partition.log().is_damaged() || !partition.may_begin_rebuild() {
+            return;
+        }
+        match partition.begin_rebuild(self.leader_epoch, &parts.logs) {
+            Ok(()) => self.is_in_sync = false,
+            Err(cause) => self.failed(parts.context.config.replica_fetch_backoff_ms, &cause.to_string()),
+        }
+    }
+
+    /// Handles CORRUPT_MESSAGE: the leader cannot read the next records, and has no intact successor.
+    #[cold]
+    pub(super) fn leader_is_damaged(&mut self, logs: &LogManager) -> Result<(), String> {
+        if logs.replaces_damaged_log(&self.partition.log()) {
+            let continued = task::blocking_here(|| self.partition.continue_from_old_log(self.leader_epoch, logs));
+            if continued.map_err(|cause| cause.to_string())? {
+                return Ok(());
+            }
+            self.rebuild_from_ms = time::monotonic_ms() + REBUILD_AGAIN_MS;
+        }
+        Err(ErrorCode::CorruptMessage.to_string())
+    }
+
+    /// Truncates the log. If that would remove committed records, the leader first gets one chance to resign.
+    #[cold]
+    fn diverges(&mut self, diverging: EpochEnd, is_unclean: bool, context: &BrokerContext) -> Result<(), FollowError> {
+        let (partition, offset) = (&self.partition, self.partition.divergence(diverging));
+        if partition.reason_to_truncate(offset, is_unclean).is_none() && self.agreement != Agreement::Objecting {
+            self.agreement = Agreement::Objecting;
+            return Ok(());
+        }
+        let config = TopicConfig::resolve(&context.config, &context.image().configs, &partition.topic);
+        let is_unclean = is_unclean || config.unclean_leader_election_enable;
+        task::blocking_here(|| partition.yield_from(self.leader_epoch, offset, is_unclean))?;
+        self.agreement = Agreement::Unknown;
+        Ok(())
+    }
+
+    pub(super) fn apply(&mut self, data: &PartitionData<'_>, parts: &Parts) -> Result<(), FollowError> {
         let diverging = &data.diverging_epoch;
         if diverging.epoch >= 0 {
             let diverging = EpochEnd { epoch: diverging.epoch, end_offset: diverging.end_offset };
-            return task::blocking_here(|| self.partition.truncate_to_leader(self.leader_epoch, diverging));
+            return self.diverges(diverging, data.unknown_tagged_fields.get(UNCLEAN_TAG).is_some(), &parts.context);
         }
-        if self.partition.reset_if_outdated(self.leader_epoch, data, logs)? {
+        if self.partition.reset_if_outdated(self.leader_epoch, data, &parts.logs)? {
             return Ok(());
         }
         let fetched = FetchedRecords {
@@ -137,6 +207,15 @@ impl Followed {
             high_watermark: data.high_watermark,
             log_start_offset: data.log_start_offset,
         };
-        self.partition.append_as_follower(self.leader_epoch, &fetched)
+        self.partition.append_as_follower(self.leader_epoch, &fetched)?;
+        if self.agreement != Agreement::CaughtUp {
+            self.agreement = Agreement::Matched;
+            let log = self.partition.log();
+            if log.log_end_offset() >= data.high_watermark {
+                self.agreement = Agreement::CaughtUp;
+                log.set_end_state(LogEnd::Complete);
+            }
+        }
+        Ok(())
     }
 }

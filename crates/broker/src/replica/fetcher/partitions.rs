@@ -34,6 +34,8 @@ pub(super) struct FollowedPartitions {
     lagging: BTreeSet<PartitionId>,
     /// Partitions in the session that must first try to start after the remote segments of their leader.
     pub(super) skipping_remote: BTreeSet<PartitionId>,
+    /// What the next request reports about the logs of partitions.
+    pub(super) reports: BTreeMap<PartitionId, u8>,
     /// Time of the last update, and whether the throttle was exceeded then.
     now_ms: i64,
     is_throttling: bool,
@@ -149,6 +151,7 @@ impl FollowedPartitions {
     fn refresh(&mut self, id: PartitionId, parts: &Parts, excluded: &mut Excluded) -> Option<FetchPartition<'static>> {
         self.lagging.remove(&id);
         self.skipping_remote.remove(&id);
+        self.reports.remove(&id);
         let (followed, config) = (self.all.get_mut(&id)?, &parts.context.config);
         let Some(leader_epoch) = followed.partition.epoch_for_fetcher(self.fetcher) else {
             self.all.remove(&id);
@@ -158,18 +161,25 @@ impl FollowedPartitions {
             *followed = Followed::begin(Arc::clone(&followed.partition), leader_epoch, &parts.context);
         }
         followed.update_starting(config.replica_fetch_backoff_ms);
+        if followed.partition.check_not_suspended().is_err() {
+            followed.rebuild(parts);
+        }
+        let log = followed.partition.log();
+        if let report @ 1.. = followed.report(&log) {
+            self.reports.insert(id, report);
+        }
         if let Some(until_ms) = followed.paused_until_ms(self.now_ms) {
             self.timers.insert((until_ms, id));
             return None;
         }
         let partition = &followed.partition;
-        let log = partition.log();
         // The fetch offset acknowledges all records below it.
         if log.is_flush_due() {
             excluded.unsynced.push(Arc::clone(partition));
             return None;
         }
         if parts.fetchers.number_of(partition) != self.fetcher.1 {
+            self.reports.remove(&id);
             excluded.moved.push(self.all.remove(&id)?.partition);
             return None;
         }

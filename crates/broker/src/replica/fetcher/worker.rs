@@ -26,8 +26,8 @@ use crate::broker_context::BrokerContext;
 use crate::peers::PeerError;
 use crate::remote_log::aux_state::Start;
 use crate::replica::fetcher_link::FetcherId;
-use crate::replica::full_disk;
 use crate::replica::partition::Partition;
+use crate::replica::{full_disk, health, reports};
 
 /// Longest pause while a leader may learn of the registration of this broker. Later failures are logged.
 const REGISTRATION_MS: i64 = 300;
@@ -179,10 +179,12 @@ impl Worker {
         self.partitions.session.prepare(&mut request);
         let lacks_space = self.parts.logs.log_dirs().iter().any(|dir| dir.disk_space() != DiskSpace::Enough);
         let space = lacks_space.then(|| full_disk::encode(self.partitions.iter()));
+        let reported = &self.partitions.reports;
+        let health = (!reported.is_empty()).then(|| reports::encode(reported.iter().map(|(id, bits)| (*id, *bits))));
         let mut request: FetchRequest<'_> = request;
-        if let Some(space) = &space {
-            // The only unknown field cannot be out of order.
-            let _ = request.unknown_tagged_fields.push(full_disk::TAG, space);
+        for (tag, field) in [(full_disk::TAG, &space), (health::TAG, &health)] {
+            // The tags ascend, so this cannot fail.
+            let _ = field.as_ref().map(|field| request.unknown_tagged_fields.push(tag, field));
         }
         let timeout = millis(i64::from(config.replica_fetch_wait_max_ms) + config.replica_socket_timeout_ms);
         let frame = connection.request(&request, timeout).await?;
@@ -233,7 +235,8 @@ impl Worker {
                 ErrorCode::None if fetch_offset != Some(followed.partition.log.load().log_end_offset()) => {
                     Err("the fetch offset is not the log end offset".to_owned())
                 }
-                ErrorCode::None => followed.apply(data, &self.parts.logs).map_err(|cause| cause.to_string()),
+                ErrorCode::None => followed.apply(data, &self.parts).map_err(|cause| cause.to_string()),
+                ErrorCode::CorruptMessage => followed.leader_is_damaged(&self.parts.logs),
                 ErrorCode::OffsetOutOfRange => {
                     unfinished.out_of_range.push(id);
                     continue;

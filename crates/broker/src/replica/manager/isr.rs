@@ -47,6 +47,7 @@ impl ReplicaManager {
             () = self.context.isr_updates.send_all(&context) => {}
             () = self.syncs.start_all() => {}
             () = shrink => {}
+            () = self.watch_health() => {}
             () = self.resign_on_full_disks() => {}
         }
     }

@@ -89,10 +89,9 @@ impl ReplicaManager {
         let before = before.and_then(HostedPartition::online);
         let outcome = match before {
             Some(partition) => {
-                // An unclean election leaves the leader alone in the ISR.
-                let leads_alone = registration.leader == self.config.node_id && registration.isr.len() == 1;
+                let leads = registration.leader == self.config.node_id;
                 let prepared =
-                    if leads_alone { partition.prepare_to_lead(registration.leader_epoch, &self.logs) } else { Ok(()) };
+                    if leads { partition.prepare_to_lead(registration.leader_epoch, &self.logs) } else { Ok(()) };
                 prepared.and_then(|()| self.assign_or_defer(partition, registration)).map(|()| Arc::clone(partition))
             }
             None => self.create_partition(topic, index, registration, opened.remove(&(topic.id, index))),
@@ -127,7 +126,10 @@ impl ReplicaManager {
         registration: &PartitionRegistration,
         opened: Option<Result<Arc<Log>, StorageError>>,
     ) -> Result<Arc<Partition>, StorageError> {
-        let log = opened.unwrap_or(Err(StorageError::NoDirectory))?;
+        let mut log = opened.unwrap_or(Err(StorageError::NoDirectory))?;
+        if registration.leader == self.config.node_id {
+            log = self.logs.cancel_rebuild(&log, || Some(()))?.map_or(log, |(old, ())| old);
+        }
         let name = Arc::clone(&topic.name);
         let partition = Arc::new(self.new_partition(name, (topic.id, index), log, registration)?);
         if self.logs.future(&topic.name, index).is_some() {

@@ -8,7 +8,7 @@ use super::log_end::Loss;
 use super::partition_id::{CLUSTER_METADATA, TopicIds};
 use super::producers::ProducerCheck;
 use super::reporter::Reporter;
-use super::{log_end, segment, snapshot_file};
+use super::{log_end, manifest, segment, snapshot_file};
 use crate::file_names::SNAPSHOT;
 use crate::file_names::{CLEANED, SWAP};
 use crate::inspect::directory::{Checkpoints, Ended};
@@ -92,11 +92,15 @@ pub(super) fn verify(
         holes: Vec::new(),
         window: Vec::new(),
     };
-    let segments = p.files.segments.clone();
+    let (segments, damage) = (p.files.segments.clone(), reporter.totals().damage);
     for (n, entry) in segments.iter().enumerate() {
         segment::verify(&mut p, entry, segments.get(n + 1).map(|next| next.base_offset), reporter);
     }
     end(&mut p, name, reporter);
+    // The other checks name the lost offsets where they can.
+    if reporter.totals().damage == damage {
+        manifest::check(&p, reporter);
+    }
     reporter.end_partition();
     Ok(())
 }

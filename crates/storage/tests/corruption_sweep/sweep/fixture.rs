@@ -181,6 +181,7 @@ fn with(files: &Files, more: &Files, suffix: &str) -> Files {
 fn swapped(clean: &Files, new: &Files) -> Files {
     let mut files = with(clean, new, ".swap");
     files.remove(".kafka_cleanshutdown");
+    files.remove("table-0/.ottla-manifest.deleted");
     files
 }
 

@@ -20,6 +20,7 @@ pub(crate) enum Kind {
     MetaProperties,
     CleanShutdown,
     Inventory,
+    Manifest,
     Lock,
     Swap,
     Cleaned,
@@ -32,6 +33,7 @@ impl Kind {
     pub(crate) fn of(path: &str) -> Self {
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         let by_suffix = [
+            (".ottla-manifest.deleted", Self::Manifest),
             (".deleted", Self::DeletedFile),
             (".swap", Self::Swap),
             (".cleaned", Self::Cleaned),

@@ -45,9 +45,9 @@ impl Outcome {
 }
 
 /// Whether the damage of a file may have this outcome.
-pub(crate) fn is_right(harm: &Harm, outcome: &Outcome) -> bool {
+pub(crate) fn is_right(harm: &Harm, how: How, outcome: &Outcome) -> bool {
     use Kind::*;
-    let known = not_shown(harm);
+    let known = not_shown(harm, how);
     match outcome {
         // Files that only speed up reads, or can be rebuilt.
         Outcome::Harmless => harm.kind != MetaProperties || harm.damage != Damage::Missing,
@@ -72,14 +72,13 @@ fn told(kind: Kind) -> &'static [Difference] {
     match kind {
         Kind::Log | Kind::Swap => &[Lost, Back, Epochs, BatchEpoch],
         Kind::PartitionMetadata => &[Lost, Epochs],
-        Kind::LogStarts => &[Lost, Back, Epochs],
         Kind::LeaderEpochs => &[Epochs],
         _ => &[],
     }
 }
 
 /// Differences that Kafka's format cannot show. `docs/develop/design/durability.md` lists them.
-fn not_shown(harm: &Harm) -> &'static [Difference] {
+fn not_shown(harm: &Harm, how: How) -> &'static [Difference] {
     use Damage::*;
     use Difference::*;
     let compacted = harm.path.starts_with(TABLE);
@@ -87,15 +86,13 @@ fn not_shown(harm: &Harm) -> &'static [Difference] {
         // No checksum covers a batch's leader epoch and base offset. Neighbours contradict most wrong values, except in
         // gaps of compaction, or before an unsynced last batch.
         (Kind::Log | Kind::Swap, FlippedBit) => &[BatchEpoch, BatchOffset],
+        // After a graceful shutdown, the manifest covers everything else.
+        _ if how == How::Clean => &[],
         (Kind::Log | Kind::Swap, CutOff | OlderCopy | Missing) if compacted => &[Lost, Back],
-        // Retention deletes the oldest segments.
-        (Kind::Log, Missing) => &[Lost],
         // The file has no checksum, and nothing records its number of entries.
         (Kind::TransactionIndex, _) => &[Aborted],
         // The file has no checksum. The first, the last and the last synced batch contradict most wrong values.
         (Kind::LeaderEpochs, FlippedBit | CutOff | OlderCopy) => &[Epochs],
-        // The file is the only source of deleted records.
-        (Kind::LogStarts, _) => &[Lost, Back],
         _ => &[],
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn trials(seed: u64, root: &Path) -> Tally {
         let kind = Some(harm.kind);
         let trial = Trial { root, fixture: &fixture, truth, probes: &probes, kind, is_clean_end: random.below(2) == 0 };
         let outcome = trial.run().unwrap_or_else(|wrong| panic!("{:?}, {harm}: {wrong}", image.how));
-        assert!(is_right(&harm, &outcome), "{:?}, {harm}: {outcome:?}", image.how);
+        assert!(is_right(&harm, image.how, &outcome), "{:?}, {harm}: {outcome:?}", image.how);
         tally.note(&harm, outcome.in_words(&harm, image.how));
     }
     tally

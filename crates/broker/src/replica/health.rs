@@ -1,0 +1,199 @@
+//! Keeps a replica that has lost records from serving clients, and from leading while another replica has them.
+//!
+//! ```text
+//!   own log, and the followers' fetches and reports ──> succession::decide ──> lead, suspend, or resign
+//! ```
+//! After its resignation, the replica fetches the records that it lacks, or is [rebuilt](super::rebuild). Replicas that
+//! report nothing, such as those of Apache Kafka, are assumed to be intact.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ottla_env::sync::Mutex;
+use ottla_env::time;
+use ottla_metadata::image::PartitionRegistration;
+use ottla_storage::{Log, LogEnd};
+
+use super::partition::{NotLeader, Partition};
+use super::role::{Leadership, Role};
+use super::succession::{self, Decision, Position};
+
+/// The tagged field of a Fetch request with the [reports](super::reports) of followers about their logs.
+pub(crate) const TAG: u32 = 10_001;
+/// Bits of a report: the log is damaged; the leader's last response would truncate committed records.
+pub(super) const DAMAGED: u8 = 1;
+pub(super) const OBJECTS: u8 = 2;
+
+/// An empty tagged field of a diverging partition in a Fetch response: the election of this leader was unclean.
+pub(crate) const UNCLEAN_TAG: u32 = 10_001;
+
+#[derive(Debug, Default)]
+pub(super) struct Health {
+    /// Clients receive NOT_LEADER_OR_FOLLOWER. Changes under the write lock of the role.
+    is_suspended: AtomicBool,
+    /// Locked after the role.
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// In the last registration, only an unclean election could choose this replica.
+    was_ineligible: bool,
+    is_unclean: bool,
+    /// Whether another replica may have a longer log.
+    lacks_end: bool,
+    elected_ms: i64,
+    suspended_ms: Option<i64>,
+    /// Followers whose logs diverge, and that have not been told to truncate them.
+    diverged: BTreeMap<i32, Position>,
+    /// The last report of each follower, and when it expires.
+    reports: BTreeMap<i32, (u8, i64)>,
+}
+
+impl State {
+    fn has_reported(&self, id: i32, bit: u8) -> bool {
+        self.reports.get(&id).is_some_and(|(bits, until_ms)| bits & bit != 0 && time::monotonic_ms() < *until_ms)
+    }
+}
+
+impl Partition {
+    /// Fails while this replica must not serve clients.
+    #[inline]
+    pub(crate) fn check_not_suspended(&self) -> Result<(), NotLeader> {
+        if self.health.is_suspended.load(Ordering::Acquire) { Err(NotLeader::Stopping) } else { Ok(()) }
+    }
+
+    /// Whether this leader may lack committed records at the end of its log.
+    pub(super) fn may_lack_end(&self) -> bool {
+        self.check_not_suspended().is_err() && self.health.state.lock().lacks_end
+    }
+
+    /// Whether an operator has requested or enabled an unclean election that chose this replica.
+    pub(crate) fn was_elected_uncleanly(&self) -> bool {
+        self.health.state.lock().is_unclean
+    }
+
+    pub(super) fn is_follower_damaged(&self, id: i32) -> bool {
+        self.health.state.lock().has_reported(id, DAMAGED)
+    }
+
+    /// Prepares for a role, before any request sees it.
+    pub(super) fn assign_health(&self, role: &Role, registration: &PartitionRegistration, is_new_epoch: bool) {
+        let (mut state, me) = (self.health.state.lock(), self.context.node_id);
+        if is_new_epoch {
+            let is_unclean = state.is_unclean && (registration.leader < 0 || registration.leader == me);
+            let (was_ineligible, elected_ms) = (state.was_ineligible, time::monotonic_ms());
+            *state = State { was_ineligible, is_unclean, elected_ms, ..State::default() };
+        }
+        // The last known leader has the same recovery state after a power failure, without any operator's consent.
+        state.is_unclean |= state.was_ineligible && registration.isr == [me] && registration.leader_recovery_state != 0;
+        state.was_ineligible = !is_eligible(registration, me);
+        drop(state);
+        self.update_suspension(role);
+    }
+
+    /// Records the report of a follower, which repeats it with each fetch.
+    pub(crate) fn record_report(&self, id: i32, bits: u8, until_ms: i64) {
+        let role = self.role.read();
+        if matches!(&*role, Role::Leader(leader) if leader.followers.contains_key(&id)) {
+            self.health.state.lock().reports.insert(id, (bits, until_ms));
+        }
+    }
+
+    /// Records the end of a follower's log that is not a prefix of this one, before the follower is told to truncate.
+    #[cold]
+    pub(super) fn record_divergence(&self, leader: &mut Leadership, (id, broker_epoch): (i32, i64), end: Position) {
+        if let Some(follower) =
+            leader.followers.get_mut(&id).filter(|f| f.log_end_offset < 0 && end.0 < leader.leader_epoch)
+        {
+            follower.broker_epoch = broker_epoch;
+            self.health.state.lock().diverged.insert(id, end);
+        }
+    }
+
+    /// Suspends or resumes the replica, and resigns if it has a successor. Returns whether it is suspended.
+    #[cold]
+    pub(crate) fn review_health(self: &Arc<Self>) -> bool {
+        let mut role = self.role.write();
+        let before = (self.check_not_suspended().is_err(), self.may_lack_end());
+        let successors = match self.update_suspension(&role) {
+            Some(Decision::YieldToLongerLog(id)) => Some(vec![id]),
+            Some(Decision::YieldToIntactReplicas(ids)) => Some(ids),
+            _ => None,
+        };
+        if let (Role::Leader(leader @ Leadership { proposed_isr: None, .. }), Some(successors)) =
+            (&mut *role, successors)
+        {
+            tracing::warn!(event = "leader_resigning", topic = %self.topic, partition = self.index, ?successors,
+                "another replica has records that are missing or corrupt here; transferring leadership");
+            self.propose(leader, successors);
+        }
+        let is_suspended = self.check_not_suspended().is_err();
+        let has_changed = (is_suspended, self.may_lack_end()) != before;
+        drop(role);
+        if has_changed {
+            self.wake_all();
+        }
+        is_suspended
+    }
+
+    /// Returns the decision of a leader, unless it is resigning already. The caller holds the write lock of the role.
+    fn update_suspension(&self, role: &Role) -> Option<Decision> {
+        let (log, mut state) = (self.log(), self.health.state.lock());
+        let is_damaged = log.is_damaged();
+        let decision = match role {
+            Role::Leader(leader) if self.is_resigning(leader) => return None,
+            Role::Leader(leader) => {
+                let is_doubtful = is_damaged || log.end_state() >= LogEnd::Truncated || !state.diverged.is_empty();
+                let may_resign = is_doubtful && self.context.isr_updates.may_resign();
+                Some(if may_resign { self.decide(leader, &log, &state) } else { Decision::Lead })
+            }
+            Role::Follower { .. } => None,
+        };
+        state.lacks_end = matches!(decision, Some(Decision::AwaitLongerLog | Decision::YieldToLongerLog(_)));
+        if decision.is_some() && !state.lacks_end {
+            state.diverged.clear();
+            log.set_end_state(log.end_state().min(LogEnd::Unconfirmed));
+        }
+        let is_suspended = decision.as_ref().map_or(is_damaged, |decision| *decision != Decision::Lead);
+        state.suspended_ms = is_suspended.then(|| state.suspended_ms.unwrap_or_else(time::monotonic_ms));
+        self.health.is_suspended.store(is_suspended, Ordering::Release);
+        if is_suspended {
+            self.context.isr_updates.has_suspended.store(true, Ordering::Release);
+        }
+        decision
+    }
+
+    fn decide(&self, leader: &Leadership, log: &Log, state: &State) -> Decision {
+        let (image, now_ms) = (self.context.metadata.current(), time::monotonic_ms());
+        let registration = image.topics.partition(&self.topic, self.index);
+        let followers = leader.followers.iter().map(|(&id, follower)| succession::Follower {
+            id,
+            matched: Some(follower.log_end_offset).filter(|offset| *offset >= 0),
+            diverged: state.diverged.get(&id).copied(),
+            objects: state.has_reported(id, OBJECTS),
+            is_damaged: state.has_reported(id, DAMAGED),
+            is_active: self.context.is_isr_eligible(id, follower.broker_epoch),
+            is_in_isr: leader.isr.contains(&id),
+            is_in_elr: registration.is_some_and(|registration| registration.elr.contains(&id)),
+        });
+        let own = succession::Leader {
+            end_state: log.end_state(),
+            elected_at: (log.epoch_at(leader.start_offset - 1).unwrap_or(-1), leader.start_offset),
+            readable_end: log.readable_end(leader.start_offset),
+            damage_end: log.is_damaged().then(|| log.damaged().last().map_or(0, |range| range.end_offset)),
+            high_watermark: log.high_watermark(),
+            log_end_offset: log.log_end_offset(),
+            is_unclean: state.is_unclean,
+            elected_ms_ago: now_ms - state.elected_ms,
+            waited_ms: state.suspended_ms.map_or(0, |since_ms| now_ms - since_ms),
+        };
+        succession::decide(&own, &followers.collect::<Vec<_>>())
+    }
+}
+
+/// Whether a clean election may rely on the log of a replica.
+pub(super) fn is_eligible(registration: &PartitionRegistration, id: i32) -> bool {
+    [&registration.isr, &registration.elr, &registration.last_known_elr].iter().any(|list| list.contains(&id))
+}

@@ -1,0 +1,46 @@
+//! Looks for damaged and suspended replicas, and for rebuilds that lack disk space.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use ottla_env::{task, time};
+use ottla_storage::{DiskSpace, Log};
+
+use super::ReplicaManager;
+use crate::replica::health::is_eligible;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+impl ReplicaManager {
+    /// Never returns.
+    pub(super) async fn watch_health(&self) {
+        let (mut known_damage, mut has_unhealthy) = (0, false);
+        loop {
+            time::sleep(INTERVAL).await;
+            let damage: u64 = self.logs.log_dirs().iter().map(|dir| dir.damage_found()).sum();
+            let has_suspended = self.context.isr_updates.has_suspended.swap(false, Ordering::AcqRel);
+            if has_unhealthy || has_suspended || damage != known_damage {
+                let unhealthy = self.online_where(|p| p.check_not_suspended().is_err() || p.log.load().is_damaged());
+                (known_damage, has_unhealthy) = (damage, !unhealthy.is_empty());
+                for partition in unhealthy {
+                    partition.review_health();
+                    // The fetcher of a follower begins its rebuild.
+                    partition.fetcher.role_changed(partition.id());
+                }
+            }
+            for copy in self.logs.rebuilding().into_iter().filter(|copy| self.needs_space_of_old_log(copy)) {
+                let logs = Arc::clone(&self.logs);
+                task::blocking("delete an old log", move || logs.make_room_for_rebuild(&copy)).await;
+            }
+        }
+    }
+
+    /// Whether the disk is almost full, and the partition has a leader and does not rely on this replica.
+    fn needs_space_of_old_log(&self, copy: &Log) -> bool {
+        let image = self.context.metadata.current();
+        let registration = image.topics.partition(copy.topic(), copy.partition());
+        copy.dir().disk_space() != DiskSpace::Enough
+            && registration.is_some_and(|r| r.leader >= 0 && !is_eligible(r, self.config.node_id))
+    }
+}

@@ -1,0 +1,78 @@
+//! The files of a node, and the ways to damage one.
+
+use std::collections::BTreeMap;
+
+use ottla_env::fs::{self, File};
+use ottla_env::random;
+use ottla_env::sim::{Host, note};
+
+use crate::cluster::DATA;
+
+/// The content of each file, by its path.
+pub(crate) type Files = BTreeMap<String, Vec<u8>>;
+
+pub(crate) fn list(host: &Host) -> Files {
+    let (mut files, mut dirs) = (Files::new(), vec![DATA.to_owned()]);
+    while let Some(dir) = dirs.pop() {
+        for entry in host.enter(|| fs::read_dir(&dir)).expect("listed") {
+            let path = format!("{dir}/{}", entry.name);
+            if entry.is_dir {
+                dirs.push(path);
+            } else {
+                let content = host.enter(|| fs::read(&path)).expect("read");
+                files.insert(path, content);
+            }
+        }
+    }
+    files
+}
+
+/// The segments of a topic's partition.
+pub(crate) fn segments(host: &Host, topic: &str) -> Vec<String> {
+    list(host)
+        .into_keys()
+        .filter(|path| path.starts_with(&format!("{DATA}/{topic}-0/")) && path.ends_with(".log"))
+        .collect()
+}
+
+pub(crate) fn has_strays(host: &Host) -> bool {
+    list(host).keys().any(|path| path.contains("-stray/"))
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Damage {
+    Deleted,
+    Emptied,
+    Cut,
+    Zeroed,
+    Flipped,
+    Older,
+}
+
+impl Damage {
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Deleted, Self::Emptied, Self::Cut, Self::Zeroed, Self::Flipped, Self::Older];
+
+    /// Changes a file in place. `older` is an earlier version of it.
+    pub(crate) fn apply(self, host: &Host, path: &str, older: Option<&Vec<u8>>) {
+        let mut content = host.enter(|| fs::read(path)).expect("read");
+        let at = random::below(content.len().max(1) as u64) as usize;
+        note(&format!("{path} of {} bytes is {self:?} at {at}", content.len()));
+        match self {
+            Self::Deleted => return host.enter(|| fs::remove_file(path)).expect("removed"),
+            Self::Emptied => content.clear(),
+            Self::Cut => content.truncate(at),
+            Self::Zeroed => content.fill(0),
+            // The low bits turn a digit into another one, which is harder to detect than invalid text.
+            Self::Flipped => content[at] ^= 1 << random::below(3),
+            Self::Older => content.clone_from(older.expect("an older version")),
+        }
+        host.enter(|| {
+            let file = File::open_rw(path)?;
+            file.set_len(content.len() as u64)?;
+            file.write_all_at(&content, 0)?;
+            file.sync_all()
+        })
+        .expect("written");
+    }
+}

@@ -1,0 +1,195 @@
+//! A short history with transactions, compaction, deleted records and a group, and the checks of what clients get.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ottla_client::admin::{ElectionType, NewTopic};
+use ottla_client::{Admin, ErrorCode, OffsetAndMetadata, Producer, ProducerRecord, TopicPartition, Uuid};
+use ottla_env::time;
+use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use ottla_protocol::record_batch;
+
+use crate::cluster::{NODES, admin};
+use crate::workload::until;
+use crate::{copier, load, nodes};
+
+pub(crate) const EVENTS: &str = "events";
+/// Compacted, with a key index and `min.insync.replicas=1`, so that only its last leader is eligible.
+pub(crate) const TABLE: &str = "table";
+const ALL: [&str; 4] = [EVENTS, TABLE, "__consumer_offsets", "__transaction_state"];
+/// The log start offset of [`EVENTS`], within its first segment.
+const DELETED: i64 = 2;
+
+/// The offset of the latest committed record of each key.
+pub(crate) type Records = BTreeMap<String, i64>;
+
+pub(crate) struct History {
+    pub(crate) admin: Admin,
+    producer: Producer,
+    rounds: i64,
+    topics: BTreeMap<&'static str, (Uuid, Records)>,
+}
+
+impl History {
+    /// Creates the topics, and writes the first round.
+    pub(crate) async fn start() -> Self {
+        let admin = admin().await;
+        until("all brokers run", async || nodes::known_brokers(1).await.len() == NODES).await;
+        let compacted = [("cleanup.policy", "compact"), ("min.insync.replicas", "1"), ("ottla.key.index", "always")];
+        let mut topics = BTreeMap::new();
+        for (name, configs) in [(EVENTS, &[][..]), (TABLE, &compacted)] {
+            let configs = configs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+            let topic = NewTopic { name: name.to_owned(), partitions: Some(1), configs, ..NewTopic::default() };
+            let created = admin.create_topics(&[topic], false).await.expect("the controller answers");
+            topics.insert(name, (created[name].as_ref().expect("created").id, Records::new()));
+        }
+        let producer = load::producer(&[("transactional.id", "history")]).await;
+        producer.init_transactions().await.expect("a healthy cluster");
+        let mut history = Self { admin, producer, rounds: 0, topics };
+        history.round().await;
+        let deleted = history.admin.delete_records(&[(TopicPartition::new(EVENTS, 0), DELETED)].into()).await;
+        assert!(deleted.expect("the leader answers").values().all(Result::is_ok));
+        history.topics.get_mut(EVENTS).expect("created").1.retain(|_, offset| *offset >= DELETED);
+        history
+    }
+
+    /// Aborts a transaction, commits one, and commits the offset of a new group. The producer never initializes again,
+    /// so it fails if its coordinator or a leader has lost its state.
+    pub(crate) async fn round(&mut self) {
+        self.rounds += 1;
+        for commits in [false, true] {
+            self.producer.begin_transaction().expect("no transaction is open");
+            for (topic, (_, records)) in &mut self.topics {
+                let repeated = if *topic == TABLE { 0 } else { -self.rounds };
+                for key in [self.rounds, repeated].map(|n| format!("{commits} {n}")) {
+                    let record = ProducerRecord::new(topic, &[7; 40]).with_key(key.as_bytes());
+                    let written = self.producer.send(record).await.expect("room").wait().await.expect("written");
+                    records.extend(commits.then_some((key, written.offset)));
+                }
+            }
+            let ended =
+                if commits { copier::commit(&self.producer).await } else { self.producer.abort_transaction().await };
+            ended.expect("the transaction ends");
+        }
+        let offsets = [(TopicPartition::new(EVENTS, 0), OffsetAndMetadata::new(self.rounds))].into();
+        let group = self.rounds.to_string();
+        until("the offset is committed", async || self.admin.alter_group_offsets(&group, &offsets).await.is_ok()).await;
+    }
+
+    /// The leader and the size of the ISR of each partition.
+    pub(crate) async fn leaders(&self) -> Vec<(i32, usize)> {
+        let topics = self.admin.describe_topics(&ALL.map(str::to_owned)).await.unwrap_or_default();
+        let in_order = ALL.iter().filter_map(|name| topics.iter().find(|topic| *topic.name == **name));
+        in_order.flat_map(|topic| &topic.partitions).map(|p| (p.leader, p.isr.len())).collect()
+    }
+
+    /// Waits until a broker leads all partitions, and all replicas are in sync.
+    pub(crate) async fn elect(&self, leader: i32) {
+        let partitions = ALL.map(|topic| TopicPartition::new(topic, 0));
+        let replicas: Vec<i32> = (0..3).map(|n| (leader - 1 + n) % 3 + 1).collect();
+        let wanted = partitions.iter().map(|partition| (partition.clone(), Some(replicas.clone()))).collect();
+        let leads = async || {
+            let _ = self.admin.alter_partition_reassignments(&wanted).await;
+            let _ = self.admin.elect_leaders(ElectionType::Preferred, &partitions).await;
+            self.leaders().await == [(leader, NODES); ALL.len()]
+        };
+        until("the broker leads, and all replicas are in sync", leads).await;
+    }
+
+    /// Whether the leaders and coordinators return everything. Panics on a wrong answer.
+    pub(crate) async fn is_served(&self) -> bool {
+        let mut is_served = true;
+        for (topic, (_, expected)) in &self.topics {
+            let mut is_read = false;
+            for node in 1..=NODES {
+                let Some((start, end)) = listed(node, topic, -2).await.zip(listed(node, topic, -1).await) else {
+                    continue;
+                };
+                assert_eq!(start, start_of(topic), "the log start offset of {topic} on node {node}");
+                assert!(expected.values().all(|offset| *offset < end), "{topic} ends at {end} on node {node}");
+                is_read |= self.is_complete(node, topic).await;
+            }
+            is_served &= is_read;
+        }
+        for round in 1..=self.rounds {
+            let group = round.to_string();
+            let Ok(Ok(offsets)) = time::timeout(Duration::from_millis(500), self.admin.group_offsets(&group)).await
+            else {
+                return false;
+            };
+            assert_eq!(offsets.values().map(|o| o.offset).collect::<Vec<_>>(), [round], "the offset of a group");
+        }
+        is_served
+    }
+
+    /// Waits until each of these brokers returns all records, as a leader or a follower.
+    pub(crate) async fn check_replicas(&self, nodes: impl IntoIterator<Item = usize>) {
+        for node in nodes {
+            for topic in [EVENTS, TABLE] {
+                until(&format!("node {node} has all of {topic}"), async || self.is_complete(node, topic).await).await;
+            }
+        }
+    }
+
+    async fn is_complete(&self, node: usize, topic: &str) -> bool {
+        let expected = &self.topics[topic].1;
+        match self.read(node, topic).await {
+            Ok((found, end)) if expected.values().all(|offset| *offset < end) => {
+                assert_eq!(&found, expected, "the records of {topic} on node {node}");
+                true
+            }
+            Err(ErrorCode::CorruptMessage) => panic!("CORRUPT_MESSAGE for {topic} on node {node}"),
+            Ok(_) | Err(_) => false,
+        }
+    }
+
+    /// Reads a replica with `read_committed`. Also returns the offset that the read has reached.
+    pub(crate) async fn read(&self, node: usize, topic: &str) -> Result<(Records, i64), ErrorCode> {
+        let connection = nodes::connect(node).await.ok_or(ErrorCode::NetworkException)?;
+        let (mut found, mut fetch_offset, mut scratch) = (Records::new(), start_of(topic), Vec::new());
+        loop {
+            let partitions = vec![FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() }];
+            let topics = vec![FetchTopic { topic_id: self.topics[topic].0, partitions, ..FetchTopic::default() }];
+            let response = connection.send(&FetchRequest { isolation_level: 1, topics, ..Default::default() }).await;
+            let response = response.map_err(|_| ErrorCode::NetworkException)?;
+            let data = &response.decode().expect("a response").responses[0].partitions[0];
+            if data.error_code != 0 {
+                return Err(ErrorCode::from_code(data.error_code).expect("a known code"));
+            }
+            if data.records.bytes().is_empty() {
+                return Ok((found, fetch_offset));
+            }
+            let mut aborted: BTreeSet<_> =
+                data.aborted_transactions.iter().flatten().map(|t| (t.producer_id, t.first_offset)).collect();
+            for batch in record_batch::batches(data.records.bytes()) {
+                let (header, bytes) = batch.expect("a batch");
+                assert!(record_batch::check_crc(bytes), "node {node} sent a corrupt batch of {topic}");
+                fetch_offset = header.next_offset();
+                let begun = (header.producer_id, 0)..(header.producer_id, fetch_offset);
+                if header.is_control() {
+                    aborted.retain(|transaction| !begun.contains(transaction));
+                } else if aborted.range(begun).next().is_none() {
+                    for record in record_batch::records(bytes, &mut scratch, 1 << 20).expect("records").flatten() {
+                        let key = String::from_utf8_lossy(record.key.expect("a key")).into_owned();
+                        found.insert(key, header.base_offset + i64::from(record.offset_delta));
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn start_of(topic: &str) -> i64 {
+    if topic == EVENTS { DELETED } else { 0 }
+}
+
+/// The result of ListOffsets, if the broker leads the partition and answers.
+async fn listed(node: usize, name: &str, timestamp: i64) -> Option<i64> {
+    let partitions = vec![ListOffsetsPartition { current_leader_epoch: -1, timestamp, ..Default::default() }];
+    let topics = vec![ListOffsetsTopic { name, partitions, ..Default::default() }];
+    let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+    let response = nodes::connect(node).await?.send(&request).await.ok()?;
+    let found = &response.decode().expect("a response").topics[0].partitions[0];
+    (found.error_code == 0).then_some(found.offset)
+}

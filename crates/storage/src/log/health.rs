@@ -1,0 +1,126 @@
+//! What a log knows about its own losses. The broker uses it to decide whether the replica may lead.
+
+use std::io::ErrorKind;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ottla_env::fs;
+use ottla_env::sync::Mutex;
+
+use super::{Log, OpenOptions};
+use crate::error::StorageError;
+use crate::file_names::{LOG, TXN_INDEX, offset_file};
+use crate::inventory::files_of;
+use crate::manifest::Findings;
+
+/// Whether a log still has the last records that it had before the restart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogEnd {
+    /// The shutdown was graceful, or the replica has caught up with a leader since.
+    Complete,
+    /// The process crashed, so no file records where the log ended.
+    Unconfirmed,
+    /// Recovery removed invalid bytes although the page cache has survived. They may have been a complete batch.
+    Truncated,
+    /// A checkpoint or the manifest proves that the log was longer.
+    Lost,
+}
+
+#[derive(Debug)]
+pub(super) struct Health {
+    end: Mutex<LogEnd>,
+    /// The log is damaged at unknown offsets.
+    is_distrusted: AtomicBool,
+    /// A read found a file missing or too short. A concurrent deletion or truncation has the same effect.
+    is_suspect: AtomicBool,
+}
+
+impl Health {
+    pub(super) fn new() -> Self {
+        Self { end: Mutex::new(LogEnd::Complete), is_distrusted: false.into(), is_suspect: false.into() }
+    }
+}
+
+#[doc(hidden)]
+impl Log {
+    /// Whether records above the log start offset are known to be lost or corrupt.
+    #[must_use]
+    pub fn is_damaged(&self) -> bool {
+        self.dir().damage_found() > 0
+            && (self.is_distrusted() || self.damaged().iter().any(|range| range.end_offset > self.log_start_offset()))
+    }
+
+    #[must_use]
+    pub fn end_state(&self) -> LogEnd {
+        *self.health.end.lock()
+    }
+
+    pub fn set_end_state(&self, end: LogEnd) {
+        *self.health.end.lock() = end;
+    }
+
+    /// The end of the last readable record below `offset`, as far as damage is known.
+    #[must_use]
+    pub fn readable_end(&self, offset: i64) -> i64 {
+        let damaged = if self.dir().damage_found() > 0 { self.damaged() } else { Vec::new() };
+        let end =
+            damaged.iter().rfold(offset, |end, r| if r.end_offset >= end { r.first_offset.min(end) } else { end });
+        end.max(self.log_start_offset()).min(offset)
+    }
+
+    /// Sets the state of a log that has just been loaded.
+    pub(super) fn assess(&self, options: OpenOptions, findings: Findings) {
+        if findings.has_altered_segment {
+            self.distrust("the size of a compacted segment has changed since it was synced");
+        }
+        let end = self.log_end_offset();
+        if findings.lacks_end || options.high_watermark > end || self.readable_end(end) < end {
+            self.set_end_state(LogEnd::Lost);
+        } else if !options.clean_shutdown {
+            let is_truncated = options.is_written && self.report.bytes_truncated > 0;
+            self.set_end_state(if is_truncated { LogEnd::Truncated } else { LogEnd::Unconfirmed });
+        }
+    }
+
+    /// Marks the log as damaged if a read has failed because a file was deleted or truncated while in use. May block.
+    pub(crate) fn check_suspect_files(&self) {
+        if !self.health.is_suspect.swap(false, Ordering::AcqRel) {
+            return;
+        }
+        let _no_removal = self.flushing.lock();
+        for segment in self.all_segments().iter().filter(|_| self.check_usable().is_ok()) {
+            let [(_, size), offsets, times, aborted] = files_of(&segment.files());
+            // The last entries of an unsynced index may be in memory only.
+            let is_synced = segment.next_offset() < self.flushed_offset();
+            let indexes = [offsets, times, aborted].into_iter().filter(|(suffix, _)| {
+                is_synced || *suffix == TXN_INDEX && segment.next_offset() == self.flushed_offset()
+            });
+            for (suffix, expected) in indexes.chain([(LOG, size)]).filter(|(_, expected)| *expected > 0) {
+                let name = offset_file(segment.base_offset(), suffix);
+                let found = fs::file_len(self.folder.file(&name));
+                if found.map_or_else(|error| error.kind() == ErrorKind::NotFound, |len| len < expected) {
+                    return self.distrust(&format!("{name} is missing or too short"));
+                }
+            }
+        }
+    }
+
+    pub(super) fn suspect_files_after(&self, error: &StorageError) {
+        if let StorageError::Io(error) | StorageError::Open(error) = error
+            && matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::NotFound)
+        {
+            self.health.is_suspect.store(true, Ordering::Release);
+            self.folder.dir.request_flush();
+        }
+    }
+
+    pub(crate) fn distrust(&self, reason: &str) {
+        if !self.health.is_distrusted.swap(true, Ordering::AcqRel) {
+            tracing::error!(event = "log_damaged", path = %self.path().display(), reason, "a log is damaged");
+            self.dir().count_damage();
+        }
+    }
+
+    pub(super) fn is_distrusted(&self) -> bool {
+        self.health.is_distrusted.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,75 @@
+//! Keeps the [manifest](crate::manifest) of a log current.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ottla_env::sync::Mutex;
+
+use super::Log;
+use crate::error::StorageError;
+use crate::manifest::{self, Manifest};
+
+#[derive(Debug)]
+pub(super) struct ManifestFile {
+    /// Changes only under the log's `flushing` lock.
+    state: Mutex<State>,
+    is_update_wanted: AtomicBool,
+}
+
+#[derive(Debug)]
+enum State {
+    /// No file exists, and a power failure cannot bring one back.
+    Absent,
+    Unknown,
+    Written(Manifest),
+}
+
+impl ManifestFile {
+    pub(super) fn new(current: Option<Manifest>, is_new_log: bool) -> Self {
+        let state = current.map_or(if is_new_log { State::Absent } else { State::Unknown }, State::Written);
+        Self { state: Mutex::new(state), is_update_wanted: AtomicBool::new(false) }
+    }
+}
+
+impl Log {
+    /// Writes the manifest if it has changed. Returns its checksum, or `None` for a log that has none.
+    pub(crate) fn update_manifest(&self) -> Result<Option<u32>, StorageError> {
+        let _no_removal = self.flushing.lock();
+        let synced = self.log_start_offset()..self.flushed_offset();
+        if synced.end == 0 || self.is_future() || self.is_distrusted() || self.check_usable().is_err() {
+            return Ok(None);
+        }
+        let (epochs, segments) = (self.epochs(), self.all_segments());
+        let mut state = self.manifest.state.lock();
+        let earlier = if let State::Written(earlier) = &*state { Some(earlier) } else { None };
+        let current = self.or_offline_unless_short(Manifest::of(self.topic_id, synced, &epochs, &segments, earlier))?;
+        let checksum = current.checksum();
+        if earlier != Some(&current) {
+            *state = State::Unknown;
+            self.or_offline_unless_full(current.write(&self.path()))?;
+            *state = State::Written(current);
+        }
+        Ok(Some(checksum))
+    }
+
+    /// Removes the manifest before a change that contradicts it. The caller holds `flushing`.
+    pub(super) fn remove_manifest(&self) -> Result<(), StorageError> {
+        let mut state = self.manifest.state.lock();
+        if !matches!(std::mem::replace(&mut *state, State::Unknown), State::Absent) {
+            self.or_offline_unless_full(manifest::remove(&self.path()))?;
+        }
+        *state = State::Absent;
+        self.request_manifest();
+        Ok(())
+    }
+
+    /// Asks the flusher to update the manifest.
+    pub(super) fn request_manifest(&self) {
+        self.manifest.is_update_wanted.store(true, Ordering::Release);
+        self.folder.dir.request_flush();
+    }
+
+    /// Whether an update was requested since the last call.
+    pub(crate) fn take_manifest_request(&self) -> bool {
+        self.manifest.is_update_wanted.swap(false, Ordering::AcqRel)
+    }
+}

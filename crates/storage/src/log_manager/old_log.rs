@@ -1,0 +1,110 @@
+//! The old log of a replica that is being rebuilt. It is a `-stray` directory with a file `.ottla-rebuild`, which
+//! links it to its partition across restarts and holds its entries of the checkpoint files.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use ottla_env::fs;
+use ottla_protocol::Uuid;
+
+use crate::checked_text::{self, Words};
+use crate::checkpoint::{PartitionKey, text_of};
+use crate::error::StorageError;
+use crate::log::{Log, OpenOptions};
+use crate::log_dir::LogDir;
+use crate::log_folder::LogFolder;
+
+pub(super) const FILE_NAME: &str = ".ottla-rebuild";
+const VERSION: &str = "1";
+
+#[derive(Debug)]
+pub(super) struct OldLog {
+    pub(super) dir: Arc<LogDir>,
+    /// The name of the `-stray` directory.
+    pub(super) name: String,
+    pub(super) key: PartitionKey,
+    pub(super) topic_id: Uuid,
+    /// The leader epoch of the last record, and the log end offset.
+    end: (i32, i64),
+    /// The recovery point, log start offset, high watermark, cleaner checkpoint and tombstone offset.
+    pub(super) checkpoints: [i64; 5],
+    pub(super) is_damaged: bool,
+    reader: OnceLock<Arc<Log>>,
+}
+
+impl OldLog {
+    /// Writes the file into a log that is about to be renamed to `name`.
+    pub(super) fn prepare(log: &Log, name: &str) -> Result<Self, StorageError> {
+        let ((epoch, end), cleaned_to) = (end_of(log), log.cleaned_to().unwrap_or(0));
+        let (topic, partition, id, is_damaged) = (log.topic(), log.partition(), log.topic_id(), log.is_damaged());
+        let offsets =
+            [log.flushed_offset(), log.log_start_offset(), log.high_watermark(), cleaned_to, log.tombstones_removed()];
+        let offsets = offsets.map(|offset| offset.to_string()).join(" ");
+        let body = format!("{name} {topic} {partition} {id} {epoch} {end} {offsets} {is_damaged}\n");
+        fs::write_atomically(log.path().join(FILE_NAME), checked_text::seal(VERSION, &body))?;
+        Self::parse(log.dir(), &body)
+            .ok_or_else(|| StorageError::Corrupt { path: log.path(), reason: "invalid topic name".to_owned() })
+    }
+
+    /// `None` for any other `-stray` directory.
+    pub(super) fn read(dir: &Arc<LogDir>, name: &str) -> Option<Self> {
+        let text = text_of(&dir.path().join(name).join(FILE_NAME)).ok()??.ok()?;
+        // The file of an earlier rebuild can remain in a directory that is renamed for another reason.
+        Self::parse(dir, checked_text::body(&text, &[VERSION]).ok()?).filter(|old| old.name == name)
+    }
+
+    fn parse(dir: &Arc<LogDir>, body: &str) -> Option<Self> {
+        let mut w = Words(body.split_ascii_whitespace());
+        Some(Self {
+            dir: Arc::clone(dir),
+            name: w.next()?,
+            key: (w.next::<String>()?.into(), w.next()?),
+            topic_id: w.next()?,
+            end: (w.next()?, w.next()?),
+            checkpoints: [w.next()?, w.next()?, w.next()?, w.next()?, w.next()?],
+            is_damaged: w.next()?,
+            reader: OnceLock::new(),
+        })
+    }
+
+    pub(super) fn path(&self) -> PathBuf {
+        self.dir.path().join(&self.name)
+    }
+
+    pub(super) fn open_options(&self) -> OpenOptions {
+        let [recovery_point, log_start_offset, high_watermark, ..] = self.checkpoints;
+        OpenOptions { recovery_point, log_start_offset, high_watermark, clean_shutdown: false, is_written: false }
+    }
+
+    /// Whether `copy` has reached the end of this log, or a later leader epoch.
+    pub(super) fn is_superseded_by(&self, copy: &Log) -> bool {
+        let (epoch, end) = end_of(copy);
+        !copy.is_deleted() && (end >= self.end.1 || self.end.0 >= 0 && epoch > self.end.0)
+    }
+
+    /// Whether the leader of `copy` has written other records at offsets that were committed here.
+    pub(super) fn diverges_from(&self, copy: &Log) -> bool {
+        (0..self.open_options().high_watermark).contains(&copy.end_offset_for_epoch(self.end.0).end_offset)
+    }
+
+    /// The log, opened for reading.
+    pub(super) fn reader(&self, copy: &Log) -> Result<&Arc<Log>, StorageError> {
+        if let Some(log) = self.reader.get() {
+            return Ok(log);
+        }
+        let (folder, (topic, partition)) = (LogFolder::new(Arc::clone(&self.dir), self.path()), &self.key);
+        let log = Log::open_in(folder, topic, *partition, self.topic_id, copy.config(), self.open_options(), None)?;
+        Ok(self.reader.get_or_init(|| log))
+    }
+}
+
+/// Ends the link between a directory and a rebuild.
+pub(super) fn unlink(folder: &Path) {
+    // A file that remains is ignored, or leads to the same decision after a restart.
+    let _ = fs::remove_file(folder.join(FILE_NAME));
+}
+
+fn end_of(log: &Log) -> (i32, i64) {
+    let end = log.log_end_offset();
+    (log.epoch_at(end - 1).unwrap_or(-1), end)
+}

@@ -1,0 +1,108 @@
+//! The manifest of a log lists what was synced, so that startup detects missing and altered files without reading
+//! segments. Kafka's own files cannot show that: a lost segment looks like retention or compaction.
+//!
+//! ```text
+//! 9r2Xbv… 0               topic ID, log start offset
+//! 2  0 0  3 17            leader epochs and their start offsets
+//! 2                       segments
+//! 0 1900 2 3735928559     base offset, size, entries of the transaction index, and their checksum
+//! 17 -1 0 0               the last one can still grow
+//! ```
+//! Appends keep a manifest true, so it may lag and is written without a sync. It is removed durably before segments
+//! are deleted, truncated or replaced. Apache Kafka and older releases do not do that, but they remove all `.deleted`
+//! files when they load a log. The file has that suffix so that it cannot outlive their changes.
+
+mod check;
+mod describe;
+
+use std::fmt::Write as _;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use ottla_env::fs;
+use ottla_protocol::Uuid;
+
+use crate::checked_text::{self, Words};
+use crate::checkpoint::text_of;
+use crate::error::StorageError;
+use crate::leader_epoch_cache::EpochStart;
+
+pub(crate) use check::Findings;
+
+pub(crate) const FILE_NAME: &str = ".ottla-manifest.deleted";
+const VERSION: &str = "1";
+
+/// The synced part of a log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Manifest {
+    pub(crate) topic_id: Uuid,
+    pub(crate) log_start_offset: i64,
+    epochs: Vec<EpochStart>,
+    segments: Vec<Listed>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Listed {
+    base_offset: i64,
+    /// `None` if the segment can still grow.
+    size: Option<u64>,
+    /// The number of synced entries in the transaction index, and their checksum.
+    aborted: (u64, u32),
+}
+
+impl Manifest {
+    /// Everything below this offset was synced.
+    pub(crate) fn synced_offset(&self) -> i64 {
+        self.segments.last().map_or(0, |last| last.base_offset)
+    }
+
+    /// Identifies the content in the inventory.
+    pub(crate) fn checksum(&self) -> u32 {
+        checked_text::checksum(&self.to_text())
+    }
+
+    fn to_text(&self) -> String {
+        let mut text = format!("{} {}\n{}", self.topic_id, self.log_start_offset, self.epochs.len());
+        // Writing to a string cannot fail.
+        for EpochStart { epoch, start_offset } in &self.epochs {
+            let _ = write!(text, "  {epoch} {start_offset}");
+        }
+        let _ = writeln!(text, "\n{}", self.segments.len());
+        for Listed { base_offset, size, aborted: (entries, crc) } in &self.segments {
+            let _ = writeln!(text, "{base_offset} {} {entries} {crc}", size.map_or(-1, u64::cast_signed));
+        }
+        text
+    }
+
+    fn parse(body: &str) -> Option<Self> {
+        let mut words = Words(body.split_ascii_whitespace());
+        Some(Self {
+            topic_id: words.next()?,
+            log_start_offset: words.next()?,
+            epochs: words.list(|w| Some(EpochStart { epoch: w.next()?, start_offset: w.next()? }))?,
+            segments: words.list(|w| {
+                let (base_offset, size) = (w.next()?, w.next::<i64>()?.try_into().ok());
+                Some(Listed { base_offset, size, aborted: (w.next()?, w.next()?) })
+            })?,
+        })
+    }
+
+    /// `None` if the file is missing or invalid, which is normal after a power failure.
+    pub(crate) fn read(folder: &Path) -> Result<Option<Self>, StorageError> {
+        let Some(Ok(text)) = text_of(&folder.join(FILE_NAME))? else { return Ok(None) };
+        Ok(checked_text::body(&text, &[VERSION]).ok().and_then(Self::parse))
+    }
+
+    pub(crate) fn write(&self, folder: &Path) -> Result<(), StorageError> {
+        Ok(fs::replace_unsynced(folder.join(FILE_NAME), checked_text::seal(VERSION, &self.to_text()))?)
+    }
+}
+
+/// Removes the manifest durably, which also works on a full disk. Syncs even without a file, because an earlier process
+/// may have been killed before its sync.
+pub(crate) fn remove(folder: &Path) -> Result<(), StorageError> {
+    match fs::remove_file(folder.join(FILE_NAME)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
+        Ok(()) | Err(_) => Ok(fs::sync_dir(folder)?),
+    }
+}

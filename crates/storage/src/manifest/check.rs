@@ -1,0 +1,141 @@
+//! Compares the files of a log with its manifest at startup.
+
+use std::collections::BTreeMap;
+
+use ottla_env::fs::File;
+
+use super::{Listed, Manifest};
+use crate::error::StorageError;
+use crate::file_names::{LOG, offset_file, parse_offset_file};
+use crate::leader_epoch_cache::{EpochStart, LeaderEpochCache};
+use crate::loader::Plan;
+use crate::segment::{Around, Segment, Until};
+use crate::segments::Segments;
+
+/// Differences from the manifest, other than lost offsets, which the segments record as damaged ranges.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Findings {
+    /// The first segment whose transaction index must be rebuilt.
+    pub(crate) wrong_transaction_index: Option<i64>,
+    /// A compacted segment has another size. It may be an older version, with records that were deleted since.
+    pub(crate) has_altered_segment: bool,
+    /// The last segment is empty.
+    pub(crate) lacks_end: bool,
+}
+
+impl Manifest {
+    /// The segments that are not entirely below the log start offset.
+    fn needed(&self, log_start_offset: i64) -> &[Listed] {
+        let first =
+            self.segments.partition_point(|listed| listed.base_offset <= log_start_offset.max(self.log_start_offset));
+        self.segments.get(first.saturating_sub(1)..).unwrap_or_default()
+    }
+
+    /// The base offset and the minimum size of each needed segment.
+    pub(crate) fn sizes_from(&self, log_start_offset: i64) -> impl Iterator<Item = (i64, u64)> {
+        self.needed(log_start_offset).iter().map(|listed| (listed.base_offset, listed.size.unwrap_or(1)))
+    }
+
+    /// Creates an empty file for each missing segment. Its offsets then count as lost instead of deleted, so the log
+    /// start offset stays, and followers keep their copies.
+    pub(crate) fn recreate_segments(
+        &self,
+        plan: &Plan<'_>,
+        files: &mut BTreeMap<String, u64>,
+    ) -> Result<(), StorageError> {
+        for listed in self.needed(plan.log_start_offset) {
+            let name = offset_file(listed.base_offset, LOG);
+            if files.contains_key(&name) || self.may_be_merged(&name, files) {
+                continue;
+            }
+            let path = plan.folder.file(&name);
+            tracing::error!(event = "segment_missing", path = %path.display(), "a log segment is missing");
+            File::create_briefly(path).map_err(StorageError::Open)?;
+            files.insert(name, 0);
+        }
+        Ok(())
+    }
+
+    /// Whether the previous file may contain the segment `name`, because it was copied from another replica.
+    fn may_be_merged(&self, name: &str, files: &BTreeMap<String, u64>) -> bool {
+        let previous = files.range(..name.to_owned()).rev().find_map(|(name, size)| match parse_offset_file(name) {
+            Some((base_offset, LOG)) => Some((base_offset, *size)),
+            _ => None,
+        });
+        previous
+            .is_some_and(|(base, size)| !self.segments.iter().any(|l| l.base_offset == base && l.size >= Some(size)))
+    }
+
+    /// Compares the sizes and transaction indexes of the segments. Reads a segment only if its size is wrong.
+    pub(crate) fn check_segments(&self, plan: &Plan<'_>, segments: &Segments) -> Result<Findings, StorageError> {
+        let mut findings = Findings::default();
+        for listed in self.needed(plan.log_start_offset) {
+            let base = listed.base_offset;
+            let Some(segment) = segments.floor(base).filter(|segment| segment.base_offset() == base) else { continue };
+            if listed.aborted.0 > 0 && segment.aborted_checksum(listed.aborted.0, i64::MAX)? != listed.aborted {
+                findings.wrong_transaction_index.get_or_insert(base);
+            }
+            match (listed.size, segments.after(base).map(|next| next.base_offset())) {
+                (Some(size), Some(next)) if size != segment.size() => {
+                    record_lost_end(plan, segment, next)?;
+                    findings.has_altered_segment |= plan.compacted && !segment.is_damaged();
+                }
+                (None, Some(next)) if segment.size() == 0 && next <= plan.recovery_point => {
+                    record_lost_end(plan, segment, next)?;
+                }
+                (None, _) => findings.lacks_end = segment.size() == 0,
+                (Some(_), _) => {}
+            }
+        }
+        Ok(findings)
+    }
+
+    /// The correct leader epochs, if those of the checkpoint file contradict the manifest or the batches.
+    pub(crate) fn correct_epochs(
+        &self,
+        plan: &Plan<'_>,
+        segments: &Segments,
+        of_file: &LeaderEpochCache,
+    ) -> Result<Option<LeaderEpochCache>, StorageError> {
+        let (mut listed, mut found) = (LeaderEpochCache::default(), of_file.clone());
+        for entry in &self.epochs {
+            listed.assign(entry.epoch, entry.start_offset);
+        }
+        listed.truncate_from_start(plan.log_start_offset);
+        found.truncate_from_start(plan.log_start_offset);
+        let later = found.entries().strip_prefix(listed.entries());
+        let (mut is_wrong, synced) = (later.is_none(), plan.log_start_offset + 1..plan.recovery_point);
+        for entry in later.into_iter().flatten().filter(|entry| synced.contains(&entry.start_offset)) {
+            is_wrong |= begins_too_early(entry, segments)?;
+        }
+        if !is_wrong {
+            return Ok(None);
+        }
+        // Epochs may have begun since the manifest was written. Recovery adds those above the recovery point.
+        for segment in segments.from(self.synced_offset()) {
+            segment.each_head(|header| {
+                let (epoch, offset) = (header.partition_leader_epoch, header.base_offset);
+                if offset < plan.recovery_point && listed.latest().is_none_or(|latest| latest.epoch < epoch) {
+                    listed.assign(epoch, offset);
+                }
+            })?;
+        }
+        Ok(Some(listed))
+    }
+}
+
+fn begins_too_early(entry: &EpochStart, segments: &Segments) -> Result<bool, StorageError> {
+    let Some(segment) = segments.floor(entry.start_offset) else { return Ok(false) };
+    Ok(segment.head_at(entry.start_offset)?.is_some_and(|at| at.header.partition_leader_epoch < entry.epoch))
+}
+
+/// Records the offsets between the last batch of a segment and the `next` segment as lost.
+fn record_lost_end(plan: &Plan<'_>, segment: &Segment, next: i64) -> Result<(), StorageError> {
+    segment.verify(Around::Position(0), Until::END, &plan.bounds(Some(next)))?;
+    let mut end = segment.base_offset();
+    segment.each_head(|header| end = header.next_offset())?;
+    if end < next && !segment.ends_damaged() {
+        segment.record_lost_range(end, next, "the size of the segment has changed since it was synced".to_owned());
+    }
+    Ok(())
+}
