@@ -77,7 +77,7 @@ pub async fn visible_topic(
     let topic = Topic {
         name: topic.name.to_string(),
         topic_id: topic.id.to_string(),
-        internal: crate::topics::is_internal(topic),
+        internal: topic.is_internal,
         partitions: topic.partitions.iter().map(partition).collect(),
         configs: configs.into_iter().filter(wanted).map(|c| (c.name, c.value)).collect(),
     };

@@ -62,7 +62,7 @@ impl Counts {
         ListedTopic {
             name: topic.name.to_string(),
             topic_id: topic.id.to_string(),
-            internal: crate::topics::is_internal(topic),
+            internal: topic.is_internal,
             partitions: topic.partitions.len(),
             replication_factor: topic.partitions.iter().map(|p| p.replicas.len()).max().unwrap_or(0),
             healthy: topic.partitions.iter().all(|p| p.leader >= 0 && p.isr.len() >= p.replicas.len()),
@@ -124,7 +124,7 @@ impl TopicPage {
         let part = self.contains.as_deref().map(str::to_lowercase);
         let mut topics = admin.list_topics().await?;
         topics.retain(|topic| {
-            (self.internal || !crate::topics::is_internal(topic))
+            (self.internal || !topic.is_internal)
                 && !(self.hide_underscore && topic.name.starts_with('_'))
                 && part.as_deref().is_none_or(|part| topic.name.to_lowercase().contains(part))
         });
