@@ -34,10 +34,10 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
                 "ottla log info LOG_DIR",
             )
     });
-    disks.flatten().chain(uncleanable).chain(strays).chain(damage(facts).into_iter().flatten()).collect()
+    disks.flatten().chain(uncleanable).chain(strays).chain(damage(facts)).collect()
 }
 
-fn damage(facts: &Facts) -> [Option<Finding>; 3] {
+fn damage(facts: &Facts) -> impl Iterator<Item = Finding> {
     let damaged = facts.flagged("ottla_log_damaged_replicas").map(|on| {
         Finding::serious("damaged-replicas", on, "replicas have missing or corrupt records, and are not being rebuilt")
             .because("A rebuild needs enough other replicas in sync. If none has the records, consumers receive CORRUPT_MESSAGE.")
@@ -56,7 +56,7 @@ fn damage(facts: &Facts) -> [Option<Finding>; 3] {
             .because("The disk may be failing, even if the replicas have been rebuilt.")
             .remedy("on the broker, check for disk errors", "dmesg --level err,warn | tail -n 30")
     });
-    [damaged, rebuilding, found]
+    damaged.chain(rebuilding).chain(found)
 }
 
 fn on(disk: &Disk) -> [String; 1] {
