@@ -166,8 +166,9 @@ impl CheckpointFile {
         let stays = content.iter().filter(|(key, _)| !offsets.contains_key(*key) && keeps(key));
         let stays: Vec<_> = stays.map(|(key, offset)| (key.clone(), *offset)).collect();
         offsets.extend(stays);
-        if *content != offsets {
+        if *content != offsets || self.has_wrong_checksum() {
             self.write(&offsets)?;
+            self.has_wrong_checksum.store(false, Ordering::Relaxed);
         }
         *content = offsets;
         Ok(())

@@ -43,9 +43,14 @@ impl LogFolder {
     }
 
     /// Opens an existing partition directory, and reads the topic id in it. None if it has no topic id.
-    pub(crate) fn find(dir: &Arc<LogDir>, name: &str) -> Result<Option<(Arc<Self>, Uuid)>, StorageError> {
+    pub(crate) fn find(
+        dir: &Arc<LogDir>,
+        name: &str,
+        expected: Option<Uuid>,
+    ) -> Result<Option<(Arc<Self>, Uuid)>, StorageError> {
         let path = dir.path().join(name);
-        Ok(partition_metadata::read_or_restore(&path)?.map(|topic_id| (Self::new(Arc::clone(dir), path), topic_id)))
+        Ok(partition_metadata::read_or_restore(&path, expected)?
+            .map(|topic_id| (Self::new(Arc::clone(dir), path), topic_id)))
     }
 
     /// Whether the directory belongs to a future log.

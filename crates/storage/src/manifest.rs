@@ -8,8 +8,8 @@
 //! 0 1900 2 3735928559     base offset, size, entries of the transaction index, and their checksum
 //! 17 -1 0 0               the last one can still grow
 //! ```
-//! Appends keep a manifest true, so it may lag and is written without a sync. It is removed durably before segments
-//! are deleted, truncated or replaced. Apache Kafka and older releases do not do that, but they remove all `.deleted`
+//! Appends keep a manifest true, so it may lag. It is removed durably before segments are deleted, truncated or
+//! replaced. Apache Kafka and older releases do not do that, but they remove all `.deleted`
 //! files when they load a log. The file has that suffix so that it cannot outlive their changes.
 
 mod check;
@@ -87,14 +87,15 @@ impl Manifest {
         })
     }
 
-    /// `None` if the file is missing or invalid, which is normal after a power failure.
+    /// `None` if the file is missing or invalid.
     pub(crate) fn read(folder: &Path) -> Result<Option<Self>, StorageError> {
         let Some(Ok(text)) = text_of(&folder.join(FILE_NAME))? else { return Ok(None) };
         Ok(checked_text::body(&text, &[VERSION]).ok().and_then(Self::parse))
     }
 
-    pub(crate) fn write(&self, folder: &Path) -> Result<(), StorageError> {
-        Ok(fs::replace_unsynced(folder.join(FILE_NAME), checked_text::seal(VERSION, &self.to_text()))?)
+    pub(crate) fn write(&self, folder: &Path, syncs: bool) -> Result<(), StorageError> {
+        let (path, text) = (folder.join(FILE_NAME), checked_text::seal(VERSION, &self.to_text()));
+        Ok(if syncs { fs::write_atomically(path, text) } else { fs::replace_unsynced(path, text) }?)
     }
 }
 

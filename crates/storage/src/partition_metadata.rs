@@ -22,28 +22,26 @@ pub(crate) const FILE_NAME: &str = "partition.metadata";
 pub(crate) fn write_unsynced(folder: &Path, topic_id: Uuid) -> Result<(), StorageError> {
     let file = File::create_briefly(folder.join(FILE_NAME)).map_err(StorageError::Open)?;
     file.set_len(0)?;
-    Ok(file.write_all_at(to_text(topic_id).as_bytes(), 0)?)
+    Ok(file.write_all_at(format!("version: 0\ntopic_id: {topic_id}\n").as_bytes(), 0)?)
 }
 
-fn to_text(topic_id: Uuid) -> String {
-    format!("version: 0\ntopic_id: {topic_id}\n")
-}
-
-/// As [`read`], but restores a missing or corrupt file from the manifest. `None` if neither has a topic ID.
-pub(crate) fn read_or_restore(folder: &Path) -> Result<Option<Uuid>, StorageError> {
+/// As [`read`], but restores the file from the manifest if it is unreadable, or if only the manifest has the ID that
+/// is `expected` by the cluster metadata.
+pub(crate) fn read_or_restore(folder: &Path, expected: Option<Uuid>) -> Result<Option<Uuid>, StorageError> {
     let found = match read(folder) {
         Err(StorageError::Corrupt { .. }) => None,
         found => found?,
     };
-    let Some(Manifest { topic_id, .. }) = Manifest::read(folder)? else { return Ok(found) };
-    // Topic IDs are random. A similar one is corrupt, whereas an operator has put an unrelated one there on purpose.
-    let equal_bytes = |found: Uuid| found.0.iter().zip(topic_id.0).filter(|(a, b)| **a == *b).count();
-    if found.is_some_and(|found| !(8..16).contains(&equal_bytes(found))) {
+    if found.is_some() && (found == expected || expected.is_none()) {
         return Ok(found);
     }
+    let listed = Manifest::read(folder)?.map(|manifest| manifest.topic_id);
+    let Some(topic_id) = listed.filter(|_| found.is_none() || listed == expected) else { return Ok(found) };
     tracing::warn!(event = "topic_id_restored", path = %folder.display(), %topic_id,
         "partition.metadata is missing or corrupt; restoring it");
-    fs::write_atomically(folder.join(FILE_NAME), to_text(topic_id))?;
+    // The name becomes durable with the removal of the manifest at the latest.
+    write_unsynced(folder, topic_id)?;
+    sync(folder)?;
     Ok(Some(topic_id))
 }
 

@@ -26,6 +26,8 @@ pub enum Reason {
     InRemoteStorage(i64),
     /// Synced segments with the result of their compaction replace them.
     Compacted,
+    /// The leader of a compacted log has no record of their epoch, and its next epoch begins after them.
+    CompactedOnLeader,
     /// This broker has another copy: the other log of a move or of a rebuild, or a `-stray` directory.
     Copied,
     /// A rebuild needs their disk space, and elections do not rely on this replica.
@@ -45,7 +47,7 @@ pub enum Reason {
 pub(crate) enum Doubt {
     /// Its topic ID is unreadable, or the metadata assigns no such replica to this broker.
     NotInMetadata,
-    /// The replica is being copied again.
+    /// It is one of the two logs of a rebuild.
     Rebuild,
     /// A leader lacks these committed records, and no unclean election is known.
     NotOnLeader,
@@ -71,6 +73,7 @@ impl Reason {
             Self::BelowLogStart(end) | Self::InRemoteStorage(end) => offsets.end <= end,
             Self::Empty => false,
             Self::Compacted
+            | Self::CompactedOnLeader
             | Self::Copied
             | Self::SpaceForRebuild
             | Self::ReplicaRemoved

@@ -144,8 +144,8 @@ impl Drop for Copying<'_> {
 async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Result<(), RemoteLogError> {
     let manager = &leading.manager;
     manager.counters.copy_requests.add(1);
-    // Damaged records are copied only if no other replica can restore them first.
-    let with_damage = !leading.partition.has_other_replicas_in_sync();
+    // Followers delete their own copy of a segment once it is in remote storage.
+    let with_damage = leading.partition.has_no_intact_follower();
     let (data, keys) = {
         let (log, closed) = (Arc::clone(log), closed.clone());
         let prepare =

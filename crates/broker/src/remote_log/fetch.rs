@@ -149,7 +149,9 @@ impl RemoteLogManager {
                 "could not read from remote storage");
         }
         match cause {
-            RemoteLogError::Corrupt { .. } => ErrorCode::CorruptMessage,
+            RemoteLogError::Corrupt { .. } | RemoteLogError::Read(ottla_storage::ReadError::Damaged { .. }) => {
+                ErrorCode::CorruptMessage
+            }
             _ => ErrorCode::KafkaStorageError,
         }
     }
@@ -170,8 +172,10 @@ impl RemoteLogManager {
         let limits = Limits { max_bytes: key.max_bytes as usize, at_least_one_batch: key.at_least_one_batch };
         let lineage = Lineage::of(&log);
         let mut offset = key.offset;
+        let is_damaged =
+            |offset| log.is_damaged() && log.damaged().iter().any(|r| (r.first_offset..r.end_offset).contains(&offset));
         // The end of a segment may have no batch, and then the next one has the record.
-        while offset < log.local_log_start_offset() {
+        while offset < log.local_log_start_offset() || is_damaged(offset) {
             let segment = self.segment_of(&log, &id, offset)?;
             let index = self.index(context, &segment, IndexType::Offset).await?;
             let position = remote_indexes::position_of_offset(&index, segment.start_offset, offset);
@@ -188,6 +192,7 @@ impl RemoteLogManager {
                     return Ok(RemoteRecords { records: bytes, aborted_transactions: aborted });
                 }
                 None if !key.at_least_one_batch => return Ok(RemoteRecords::default()),
+                None if is_damaged(offset) => break,
                 None => offset = lineage.end_after(&segment, offset),
             }
         }

@@ -78,14 +78,17 @@ impl Partition {
     }
 
     /// Prepares the log for the first fetch from a leader: a power failure may have removed the last records of a
-    /// segment, and kept the empty segment after it.
+    /// segment, and kept the empty segment after it. Also drops a leader epoch without records, which would make the
+    /// log look more recent than it is.
     ///
     /// # Errors
     /// [`FollowError`].
     pub(crate) fn begin_to_follow(&self, leader_epoch: i32) -> Result<(), FollowError> {
         let _role = self.following(leader_epoch)?;
         let log = self.log();
-        let end = log.take_end_before_hole();
+        let own_end = log.log_end_offset();
+        let has_empty_epoch = log.epoch_at(own_end - 1).is_some_and(|last| Some(last) != log.latest_epoch());
+        let end = log.take_end_before_hole().or(has_empty_epoch.then_some(own_end));
         end.map_or(Ok(()), |end| task::blocking_here(|| self.truncate(&log, end, Reason::Unsynced(end))))
     }
 
@@ -125,7 +128,7 @@ impl Partition {
     /// # Errors
     /// [`FollowError`].
     pub fn truncate_to_leader(&self, leader_epoch: i32, diverging: EpochEnd) -> Result<(), FollowError> {
-        self.yield_from(leader_epoch, self.divergence(diverging), false)
+        self.yield_from(leader_epoch, self.divergence(diverging), self.reason_to_follow(diverging, false))
     }
 
     /// The offset from which this log differs from the leader's.
@@ -141,15 +144,23 @@ impl Partition {
     }
 
     /// Why the records from `offset` on may be truncated; `None` if they must be kept.
-    pub(super) fn reason_to_truncate(&self, offset: i64, is_unclean: bool) -> Option<Reason> {
+    fn reason_to_truncate(&self, offset: i64, is_unclean: bool) -> Option<Reason> {
         let log = self.log();
         Reason::of_truncation(offset, log.log_start_offset()..log.high_watermark(), is_unclean)
     }
 
-    /// Truncates the log at `offset`. Saves committed records first, unless the leader's election `is_unclean`.
-    pub(super) fn yield_from(&self, leader_epoch: i32, offset: i64, is_unclean: bool) -> Result<(), FollowError> {
+    /// As [`Self::reason_to_truncate`], at the divergence from the leader. A replica that has copied a compacted log
+    /// does not know the epochs whose records were all removed.
+    pub(super) fn reason_to_follow(&self, diverging: EpochEnd, is_unclean: bool) -> Option<Reason> {
+        let log = self.log();
+        let is_compacted = log.config().cleanup_policy.compact && diverging.end_offset >= log.high_watermark();
+        self.reason_to_truncate(self.divergence(diverging), is_unclean)
+            .or(is_compacted.then_some(Reason::CompactedOnLeader))
+    }
+
+    /// Truncates the log at `offset`. Without a reason, saves the records first.
+    pub(super) fn yield_from(&self, leader_epoch: i32, offset: i64, reason: Option<Reason>) -> Result<(), FollowError> {
         drop(self.following(leader_epoch)?);
-        let reason = self.reason_to_truncate(offset, is_unclean);
         if reason.is_none() {
             // The copy must not hold the role, which would block metadata changes.
             let path = self.log().set_aside_from(offset)?;
@@ -167,7 +178,7 @@ impl Partition {
     /// [`FollowError`].
     pub fn reset_to_leader(&self, leader_epoch: i32, leader_start: i64, leader_end: i64) -> Result<(), FollowError> {
         if leader_end < self.log().log_end_offset() {
-            return self.yield_from(leader_epoch, leader_end, false);
+            return self.yield_from(leader_epoch, leader_end, self.reason_to_truncate(leader_end, false));
         }
         let _role = self.following(leader_epoch)?;
         let log = self.log();

@@ -21,9 +21,11 @@ use super::succession::{self, Decision, Position};
 
 /// The tagged field of a Fetch request with the [reports](super::reports) of followers about their logs.
 pub(crate) const TAG: u32 = 10_001;
-/// Bits of a report: the log is damaged; the leader's last response would truncate committed records.
+/// Bits of a report: the log is damaged; the leader's last response would truncate committed records; the damage
+/// includes the end of the log.
 pub(super) const DAMAGED: u8 = 1;
 pub(super) const OBJECTS: u8 = 2;
+pub(super) const DAMAGED_END: u8 = 4;
 
 /// An empty tagged field of a diverging partition in a Fetch response: the election of this leader was unclean.
 pub(crate) const UNCLEAN_TAG: u32 = 10_001;
@@ -45,8 +47,8 @@ struct State {
     lacks_end: bool,
     elected_ms: i64,
     suspended_ms: Option<i64>,
-    /// Followers whose logs diverge, and that have not been told to truncate them.
-    diverged: BTreeMap<i32, Position>,
+    /// Followers whose logs diverge, and that have not been told to truncate them; with their log start offsets.
+    diverged: BTreeMap<i32, (i64, Position)>,
     /// The last report of each follower, and when it expires.
     reports: BTreeMap<i32, (u8, i64)>,
 }
@@ -78,6 +80,18 @@ impl Partition {
         self.health.state.lock().has_reported(id, DAMAGED)
     }
 
+    /// Whether this broker leads, and no other replica may be intact, even one that is down.
+    pub(crate) fn has_no_intact_follower(&self) -> bool {
+        matches!(&*self.role.read(), Role::Leader(leader) if leader.followers.keys().all(|id| self.is_follower_damaged(*id)))
+    }
+
+    /// Whether a new leader may not know yet which of its offsets are in remote storage.
+    pub(super) fn awaits_remote_segments(&self) -> bool {
+        let (log, elected_ms) = (self.log(), self.health.state.lock().elected_ms);
+        let is_new = time::monotonic_ms() - elected_ms < succession::WAIT_FOR_REPLICAS_MS;
+        is_new && log.is_remote() && log.highest_offset_in_remote_storage() < 0
+    }
+
     /// Prepares for a role, before any request sees it.
     pub(super) fn assign_health(&self, role: &Role, registration: &PartitionRegistration, is_new_epoch: bool) {
         let (mut state, me) = (self.health.state.lock(), self.context.node_id);
@@ -103,12 +117,18 @@ impl Partition {
 
     /// Records the end of a follower's log that is not a prefix of this one, before the follower is told to truncate.
     #[cold]
-    pub(super) fn record_divergence(&self, leader: &mut Leadership, (id, broker_epoch): (i32, i64), end: Position) {
+    pub(super) fn record_divergence(
+        &self,
+        leader: &mut Leadership,
+        (id, broker_epoch): (i32, i64),
+        start: i64,
+        end: Position,
+    ) {
         if let Some(follower) =
             leader.followers.get_mut(&id).filter(|f| f.log_end_offset < 0 && end.0 < leader.leader_epoch)
         {
             follower.broker_epoch = broker_epoch;
-            self.health.state.lock().diverged.insert(id, end);
+            self.health.state.lock().diverged.insert(id, (start, end));
         }
     }
 
@@ -171,7 +191,9 @@ impl Partition {
         let followers = leader.followers.iter().map(|(&id, follower)| succession::Follower {
             id,
             matched: Some(follower.log_end_offset).filter(|offset| *offset >= 0),
-            diverged: state.diverged.get(&id).copied(),
+            diverged: state.diverged.get(&id).map(|(_, end)| *end),
+            starts_earlier: state.diverged.get(&id).is_some_and(|(start, _)| *start < log.log_start_offset()),
+            has_damaged_end: state.has_reported(id, DAMAGED_END),
             objects: state.has_reported(id, OBJECTS),
             is_damaged: state.has_reported(id, DAMAGED),
             is_active: self.context.is_isr_eligible(id, follower.broker_epoch),

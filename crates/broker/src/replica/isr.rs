@@ -91,7 +91,12 @@ impl Partition {
         if diverging_epoch(&log, read).is_some()
             || !(log.log_start_offset()..=log.log_end_offset()).contains(&read.offset)
         {
-            self.record_divergence(leader, (id, broker_epoch), (read.last_fetched_epoch, read.offset));
+            self.record_divergence(
+                leader,
+                (id, broker_epoch),
+                log_start_offset,
+                (read.last_fetched_epoch, read.offset),
+            );
             drop(role);
             self.review_health();
             return;

@@ -38,9 +38,13 @@ pub(crate) fn read(cause: &ReadError) -> ErrorCode {
     }
 }
 
-/// Replaces CORRUPT_MESSAGE by a retriable error if another replica may have the records.
+/// Replaces CORRUPT_MESSAGE by a retriable error if another replica or remote storage may have the records.
 pub(crate) fn of_replica(partition: &Arc<Partition>, code: ErrorCode) -> ErrorCode {
-    if code == ErrorCode::CorruptMessage && partition.review_health() { ErrorCode::NotLeaderOrFollower } else { code }
+    if code == ErrorCode::CorruptMessage && (partition.review_health() || partition.awaits_remote_segments()) {
+        ErrorCode::NotLeaderOrFollower
+    } else {
+        code
+    }
 }
 
 /// Error code for a refused read of a replica.

@@ -145,6 +145,16 @@ impl Partition {
             match self.read_from(&log, read) {
                 // A future log has replaced the log during the read.
                 Err(ReadRefused::Log(ReadError::Storage(StorageError::Deleted { .. }))) if self.was_replaced(&log) => {}
+                Err(ReadRefused::Log(ReadError::Damaged { end_offset, .. }))
+                    if matches!(read.reader, Reader::Uncommitted | Reader::Committed)
+                        && read.offset <= log.highest_offset_in_remote_storage() =>
+                {
+                    return Err(ReadError::MovedToTieredStorage {
+                        offset: read.offset,
+                        local_log_start_offset: end_offset,
+                    }
+                    .into());
+                }
                 Ok(ReadOutcome::Records(info, log)) if is_one_empty_batch(&info, read) => {
                     return self.skip_empty_batches(info, log, read);
                 }

@@ -18,13 +18,14 @@ type Exclusive<'a> = RwLockWriteGuard<'a, Role>;
 
 impl Partition {
     /// Whether a damaged follower can leave the ISR for a rebuild. It waits for absent replicas rather than block
-    /// writes, and for disk space if the old log cannot be deleted early.
+    /// writes. Without room for both logs the old one is deleted early, which must not leave a single copy.
     pub(super) fn may_begin_rebuild(&self) -> bool {
         let (image, log) = (self.context.metadata.current(), self.log());
         let Some(registration) = image.topics.partition(&self.topic, self.index) else { return false };
         let others = registration.isr.iter().filter(|id| **id != self.context.node_id).count();
-        others >= log.config().min_insync_replicas
-            || others + 1 == registration.replicas.len() && log.has_room_for_copy(log.size_bytes())
+        let min_isr = log.config().min_insync_replicas;
+        others >= min_isr.max(2)
+            || others >= min_isr.min(registration.replicas.len() - 1) && log.has_room_for_copy(log.size_bytes())
     }
 
     /// Replaces the log by an empty one. The leader must have confirmed that the log does not diverge from its own.
@@ -57,7 +58,7 @@ impl Partition {
             Err(ReadError::Storage(error)) if error.may_pass() => return Err(error.into()),
             Ok(None) | Err(_) => {}
         }
-        if self.switch_log(&copy, logs.cancel_rebuild(&copy, || self.exclude(leader_epoch, &copy))?) {
+        if self.switch_log(&copy, logs.cancel_rebuild(&copy, false, || self.exclude(leader_epoch, &copy))?) {
             tracing::error!(event = "rebuild_failed", topic = %self.topic, partition = self.index, offset = copy.log_end_offset(),
                 "records are corrupt on this replica and on its leader; continuing with the damaged log");
         }
@@ -75,7 +76,7 @@ impl Partition {
         self.fetcher.role_changed(self.id());
         drop(role);
         let copy = self.log();
-        self.switch_log(&copy, logs.cancel_rebuild(&copy, || Some(self.role.write()))?);
+        self.switch_log(&copy, logs.cancel_rebuild(&copy, true, || Some(self.role.write()))?);
         Ok(())
     }
 

@@ -10,7 +10,7 @@
 use ottla_storage::LogEnd;
 
 /// How long after its election a leader with a known loss waits for replicas that have not fetched yet.
-const WAIT_FOR_REPLICAS_MS: i64 = 20_000;
+pub(super) const WAIT_FOR_REPLICAS_MS: i64 = 20_000;
 /// How long a damaged leader waits until its in-sync followers have the records that it acknowledged with `acks=1`.
 const DRAIN_MS: i64 = 1_000;
 
@@ -43,6 +43,10 @@ pub(super) struct Follower {
     /// It would have to truncate committed records.
     pub(super) objects: bool,
     pub(super) is_damaged: bool,
+    /// Its last offsets are unreadable, so its position overstates what it has.
+    pub(super) has_damaged_end: bool,
+    /// It has records that the leader has deleted.
+    pub(super) starts_earlier: bool,
     /// Its broker is neither fenced nor shutting down.
     pub(super) is_active: bool,
     pub(super) is_in_isr: bool,
@@ -95,13 +99,13 @@ fn longer_log(leader: &Leader, follower: &Follower) -> Option<Position> {
             Some((epoch, offset)).filter(|_| (leader.readable_end..end).contains(&offset) && !follower.is_damaged)
         }
         None => follower.diverged.filter(|position| {
-            // Without proof of a loss, a change of the leader must not drop any record.
-            let extends = (position.0 == epoch || epoch < 0) && leader.log_end_offset == end;
+            // Without proof of a loss, a change of the leader must neither drop a record nor bring one back.
+            let extends = (position.0 == epoch || end == 0) && leader.log_end_offset == end && !follower.starts_earlier;
             let is_proven = follower.objects || leader.end_state == LogEnd::Lost;
             *position > leader.elected_at && (is_proven || extends && leader.end_state != LogEnd::Complete)
         }),
     };
-    position.filter(|(_, offset)| *offset >= leader.high_watermark)
+    position.filter(|(_, offset)| *offset >= leader.high_watermark && !follower.has_damaged_end)
 }
 
 fn for_damage(leader: &Leader, followers: &[Follower]) -> Option<Decision> {
@@ -148,6 +152,9 @@ mod tests {
         assert_eq!(decide(&crashed, &[longer]), YieldToLongerLog(2));
         assert_eq!(decide(&crashed, &[later]), Lead, "offsets 95 to 99 may be committed");
         assert_eq!(decide(&Leader { log_end_offset: 101, ..crashed }, &[longer]), Lead);
+        assert_eq!(decide(&crashed, &[Follower { starts_earlier: true, ..longer }]), Lead);
+        assert_eq!(decide(&Leader { elected_at: (-1, 100), ..crashed }, &[longer]), Lead, "it may be another history");
+        assert_eq!(decide(&crashed, &[Follower { has_damaged_end: true, ..longer }]), Lead, "it would yield back");
         assert_eq!(decide(&Leader { is_unclean: true, ..crashed }, &[longer]), Lead);
     }
 

@@ -227,6 +227,26 @@ fn an_old_disk_with_a_longer_log_follows_the_recovered_quorum() {
     simulate(1, || run(true));
 }
 
+/// The recovered metadata still lists the survivor as in sync.
+#[test]
+fn records_that_only_a_returning_disk_has_are_served_or_set_aside() {
+    simulate(2, || async {
+        let mut nodes = start(ALL, ALL, random::below(2) == 0).await;
+        nodes.kill(1);
+        write("t", 2).await;
+        nodes.stop(2).await;
+        lose(&mut nodes, &[2, 3]).await;
+        recover(&nodes, 1, &[2, 3], &[]).await.expect("recovered");
+        node(2).enter(|| fs::rename(OLD, DATA)).expect("renamed");
+        nodes.run(1);
+        nodes.run(2);
+        replace(&mut nodes, &[3]).await;
+        until("all replicas are in sync", async || leadership("t").await.is_some_and(|(_, isr)| isr == 3)).await;
+        write("t", 1).await;
+        assert!(count("t").await == 8 || crate::damage::files::has_strays(&node(2)));
+    });
+}
+
 #[test]
 fn an_unclean_election_prefers_a_surviving_replica_to_an_empty_disk() {
     async fn run(is_dynamic: bool) {

@@ -286,3 +286,43 @@ fn doctor_reports_a_store_that_fails_or_hangs_or_lacks_an_object() {
         tiered.reports(&["remote-read"], "does not exist").await;
     });
 }
+
+impl Tiered {
+    /// Stops the brokers, and starts node 1 without the local segment that begins at offset 50.
+    async fn lose_local_segment(&mut self, nodes: &[usize]) {
+        for node in nodes {
+            self.cluster.stop(*node).await;
+        }
+        let path = format!("/data/{NUMBERS}-0/{:020}.log", 50);
+        self.cluster.hosts[0].enter(|| ottla_env::fs::remove_file(path)).expect("removed");
+        self.store.faults.lock().failing_copies = 0;
+        self.cluster.run(0);
+    }
+}
+
+#[test]
+fn a_damaged_segment_is_not_copied_while_an_intact_replica_is_down() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1, 2]).await;
+        tiered.store.faults.lock().failing_copies = usize::MAX;
+        produce(50..100).await;
+        tiered.lose_local_segment(&[1, 0]).await;
+        until("the leader stops waiting", async || tiered.offset(OffsetSpec::Latest).await == Some(100)).await;
+        tiered.cluster.run(1);
+        tiered.fill(100..110).await;
+        consume(0..110).await;
+    });
+}
+
+#[test]
+fn a_lost_local_segment_is_read_from_remote_storage() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        let keep = [("local.retention.ms".to_owned(), ConfigChange::Delete)];
+        tiered.admin.alter_configs(&ConfigResource::Topic(NUMBERS.to_owned()), &keep, false).await.expect("changed");
+        produce(50..100).await;
+        until("a segment is copied", async || tiered.offset(OffsetSpec::LatestTiered).await >= Some(50)).await;
+        tiered.lose_local_segment(&[0]).await;
+        consume(0..100).await;
+    });
+}

@@ -113,7 +113,7 @@ impl Log {
         }
     }
 
-    pub(crate) fn distrust(&self, reason: &str) {
+    fn distrust(&self, reason: &str) {
         if !self.health.is_distrusted.swap(true, Ordering::AcqRel) {
             tracing::error!(event = "log_damaged", path = %self.path().display(), reason, "a log is damaged");
             self.dir().count_damage();

@@ -116,6 +116,9 @@ impl Log {
     /// When the log cannot be used any more.
     pub fn start_leader_epoch(&self, epoch: i32) -> Result<(), StorageError> {
         self.check_usable()?;
+        // A lower epoch replaces epochs that the manifest lists.
+        let no_manifest = (self.latest_epoch() > Some(epoch)).then(|| self.flushing.lock());
+        no_manifest.as_ref().map_or(Ok(()), |_| self.remove_manifest())?;
         let _no_append = self.appender.lock();
         // An unclean election can choose a new copy that has not caught up.
         self.lower_tombstones_removed(self.log_end_offset())?;

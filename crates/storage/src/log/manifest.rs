@@ -33,19 +33,28 @@ impl ManifestFile {
 impl Log {
     /// Writes the manifest if it has changed. Returns its checksum, or `None` for a log that has none.
     pub(crate) fn update_manifest(&self) -> Result<Option<u32>, StorageError> {
+        self.write_manifest(true)
+    }
+
+    /// As [`Self::update_manifest`]. A shutdown cannot afford a sync for each log.
+    pub(super) fn write_manifest(&self, syncs: bool) -> Result<Option<u32>, StorageError> {
         let _no_removal = self.flushing.lock();
         let synced = self.log_start_offset()..self.flushed_offset();
-        if synced.end == 0 || self.is_future() || self.is_distrusted() || self.check_usable().is_err() {
+        if synced.end == 0 || self.is_future() || self.check_usable().is_err() {
             return Ok(None);
         }
         let (epochs, segments) = (self.epochs(), self.all_segments());
         let mut state = self.manifest.state.lock();
+        if self.is_distrusted() && !matches!(*state, State::Absent) {
+            // The old manifest shows the damage to the next process.
+            return Ok(None);
+        }
         let earlier = if let State::Written(earlier) = &*state { Some(earlier) } else { None };
         let current = self.or_offline_unless_short(Manifest::of(self.topic_id, synced, &epochs, &segments, earlier))?;
         let checksum = current.checksum();
         if earlier != Some(&current) {
             *state = State::Unknown;
-            self.or_offline_unless_full(current.write(&self.path()))?;
+            self.or_offline_unless_full(current.write(&self.path(), syncs))?;
             *state = State::Written(current);
         }
         Ok(Some(checksum))

@@ -99,6 +99,8 @@ impl LogManager {
         while !jobs.is_empty() {
             jobs = self.make(jobs, &mut made);
         }
+        // The first call has all replicas that the broker had at startup. Later ones are new.
+        self.missing.lock().clear();
         made.into_iter().map(|made| made.unwrap_or(Err(StorageError::NoDirectory))).collect()
     }
 

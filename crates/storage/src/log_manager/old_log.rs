@@ -28,7 +28,8 @@ pub(super) struct OldLog {
     end: (i32, i64),
     /// The recovery point, log start offset, high watermark, cleaner checkpoint and tombstone offset.
     pub(super) checkpoints: [i64; 5],
-    pub(super) is_damaged: bool,
+    /// The first damaged offset; `None` if the log has only missed tombstones.
+    pub(super) damaged_at: Option<i64>,
     reader: OnceLock<Arc<Log>>,
 }
 
@@ -36,11 +37,13 @@ impl OldLog {
     /// Writes the file into a log that is about to be renamed to `name`.
     pub(super) fn prepare(log: &Log, name: &str) -> Result<Self, StorageError> {
         let ((epoch, end), cleaned_to) = (end_of(log), log.cleaned_to().unwrap_or(0));
-        let (topic, partition, id, is_damaged) = (log.topic(), log.partition(), log.topic_id(), log.is_damaged());
+        let (topic, partition, id, start) = (log.topic(), log.partition(), log.topic_id(), log.log_start_offset());
+        let first = log.damaged().into_iter().find(|range| range.end_offset > start);
+        let damaged_at = if log.is_damaged() { first.map_or(start, |range| range.first_offset.max(start)) } else { -1 };
         let offsets =
             [log.flushed_offset(), log.log_start_offset(), log.high_watermark(), cleaned_to, log.tombstones_removed()];
         let offsets = offsets.map(|offset| offset.to_string()).join(" ");
-        let body = format!("{name} {topic} {partition} {id} {epoch} {end} {offsets} {is_damaged}\n");
+        let body = format!("{name} {topic} {partition} {id} {epoch} {end} {offsets} {damaged_at}\n");
         fs::write_atomically(log.path().join(FILE_NAME), checked_text::seal(VERSION, &body))?;
         Self::parse(log.dir(), &body)
             .ok_or_else(|| StorageError::Corrupt { path: log.path(), reason: "invalid topic name".to_owned() })
@@ -62,7 +65,7 @@ impl OldLog {
             topic_id: w.next()?,
             end: (w.next()?, w.next()?),
             checkpoints: [w.next()?, w.next()?, w.next()?, w.next()?, w.next()?],
-            is_damaged: w.next()?,
+            damaged_at: Some(w.next()?).filter(|offset| *offset >= 0),
             reader: OnceLock::new(),
         })
     }

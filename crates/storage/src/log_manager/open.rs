@@ -39,6 +39,8 @@ struct Job {
     is_future: bool,
     topic: String,
     partition: i32,
+    /// The ID of the topic in the metadata.
+    topic_id: Option<Uuid>,
     config: Arc<LogConfig>,
     options: OpenOptions,
     /// The log's entry in the inventory of the last clean shutdown.
@@ -218,7 +220,7 @@ fn scan(
     let mut inventory = inventory::read(dir.path(), epoch);
     let mut jobs = Vec::new();
     // Cache the configuration by topic: it has many layers, and a topic may have thousands of partitions.
-    let mut configs: BTreeMap<String, Arc<LogConfig>> = BTreeMap::new();
+    let mut configs: BTreeMap<String, (Arc<LogConfig>, Option<Uuid>)> = BTreeMap::new();
     for entry in fs::read_dir(dir.path())?.into_iter().filter(|entry| entry.is_dir) {
         let kind = parse_partition_dir(&entry.name);
         match kind {
@@ -233,14 +235,24 @@ fn scan(
                     clean_shutdown: epoch.is_some(),
                     is_written: registered.is_some(),
                 };
-                let config = match configs.get(topic) {
-                    Some(config) => Arc::clone(config),
-                    None => Arc::clone(configs.entry(topic.to_owned()).or_insert((options.config_of)(topic))),
-                };
+                let (config, topic_id) = configs.get(topic).cloned().unwrap_or_else(|| {
+                    let id = (options.assignment_of)(topic, partition).map(|replica| replica.topic_id);
+                    configs.entry(topic.to_owned()).or_insert(((options.config_of)(topic), id)).clone()
+                });
                 let is_future = matches!(kind, DirKind::Future { .. });
                 let (dir, topic, name) = (Arc::clone(dir), topic.to_owned(), entry.name.clone());
                 let entry = inventory.remove(&name);
-                jobs.push(Job { dir, name, is_future, topic, partition, config, options: options_of_log, entry });
+                jobs.push(Job {
+                    dir,
+                    name,
+                    is_future,
+                    topic,
+                    partition,
+                    topic_id,
+                    config,
+                    options: options_of_log,
+                    entry,
+                });
             }
             DirKind::Deleted => dir.remove_later(dir.path().join(&entry.name), true, 0),
             DirKind::Stray => old_logs.extend(OldLog::read(dir, &entry.name)),
@@ -256,7 +268,7 @@ fn scan(
 
 /// Returns None for a log that cannot be opened, and for a directory without a topic id.
 fn open_log(job: Job, skipped: &Mutex<BTreeSet<PartitionKey>>) -> Option<Arc<Log>> {
-    let Job { dir, name, is_future, topic, partition, config, options, entry } = job;
+    let Job { dir, name, is_future, topic, partition, topic_id, config, options, entry } = job;
     let path = dir.path().join(&name);
     let unchanged = entry.filter(|entry| entry.holds(&path, options.recovery_point));
     let found = match &unchanged {
@@ -264,7 +276,7 @@ fn open_log(job: Job, skipped: &Mutex<BTreeSet<PartitionKey>>) -> Option<Arc<Log
         Some(entry) if entry.has_records() => {
             Ok(Some((LogFolder::new(Arc::clone(&dir), path.clone()), entry.topic_id)))
         }
-        _ => LogFolder::find(&dir, &name),
+        _ => LogFolder::find(&dir, &name, topic_id),
     };
     let opened = match found {
         Ok(None) if is_future => strays::rename_future(&dir, &path).map(|()| None),

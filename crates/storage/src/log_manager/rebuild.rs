@@ -37,6 +37,8 @@ impl LogManager {
         log: &Arc<Log>,
         exclude: impl FnOnce() -> Option<G>,
     ) -> Result<Option<(Arc<Log>, G)>, StorageError> {
+        // No later flush covers the old log. A damaged one may fail to sync, and must still be replaced.
+        let _ = log.flush();
         let _one_at_a_time = self.changing.lock();
         let Some(guard) = exclude() else { return Ok(None) };
         let (dir, topic, partition) = (log.dir(), log.topic(), log.partition());
@@ -62,13 +64,15 @@ impl LogManager {
         Ok(Some((new, guard)))
     }
 
-    /// Reverts [`Self::begin_rebuild`], unless `copy` has caught up with the old log. `exclude` is as there.
+    /// Reverts [`Self::begin_rebuild`], unless `copy` has caught up with the old log. `exclude` is as there. If the
+    /// replica `is_elected`, the source of the copy may be lost, so a copy with repaired records is kept.
     ///
     /// # Errors
     /// When files cannot be changed. `copy` may be unusable then; the old log is never deleted.
     pub fn cancel_rebuild<G>(
         &self,
         copy: &Log,
+        is_elected: bool,
         exclude: impl FnOnce() -> Option<G>,
     ) -> Result<Option<(Arc<Log>, G)>, StorageError> {
         if self.old_log_of(copy).is_none() {
@@ -80,19 +84,28 @@ impl LogManager {
         let (dir, topic, partition) = (&old.dir, copy.topic(), copy.partition());
         self.remove_future(topic, partition)?;
         if !copy.is_deleted() {
-            remove_at_once(copy, Reason::Copied)?;
+            if is_elected && old.damaged_at.is_some_and(|offset| offset < copy.log_end_offset()) {
+                copy.flush()?;
+                let path = copy.rename_away(&Doubt::Rebuild.dir_name(topic, partition))?;
+                tracing::error!(event = "committed_records_set_aside", %topic, partition, path = %path.display(),
+                    "elected during a rebuild; keeping the incomplete copy, which has records that are damaged in the log");
+                sync_names(copy.dir())?;
+            } else {
+                remove_at_once(copy, Reason::Copied)?;
+            }
             self.forget(topic, partition);
+        }
+        for (file, offset) in dir.checkpoints().into_iter().zip(old.checkpoints) {
+            file.set(topic, partition, (offset > 0).then_some(offset))?;
         }
         let path = dir.rename(&old.path(), &partition_dir(topic, partition))?;
         self.old_logs.lock().remove(&old.key);
         sync_names(dir)?;
-        for (file, offset) in dir.checkpoints().into_iter().zip(old.checkpoints) {
-            file.set(topic, partition, (offset > 0).then_some(offset))?;
-        }
         old_log::unlink(&path);
         let restored = Log::open(dir, topic, partition, old.topic_id, copy.config(), old.open_options())?;
-        if old.is_damaged {
-            restored.distrust("its rebuild was canceled");
+        if let Some(offset) = old.damaged_at {
+            // Only a read finds a corrupt batch again.
+            let _damaged = restored.read_verified(offset, READ_BYTES, i64::MAX, true);
         } else {
             tracing::error!(event = "outdated_log_restored", %topic, partition,
                 "unclean election during a rebuild; restored the old log, which may contain deleted or aborted records");
@@ -105,7 +118,7 @@ impl LogManager {
     /// Whether `copy` is being rebuilt because the old log is damaged.
     #[must_use]
     pub fn replaces_damaged_log(&self, copy: &Log) -> bool {
-        self.old_log_of(copy).is_some_and(|old| old.is_damaged)
+        self.old_log_of(copy).is_some_and(|old| old.damaged_at.is_some())
     }
 
     /// The batches of the old log that continue `copy`, for offsets that are corrupt on the leader.

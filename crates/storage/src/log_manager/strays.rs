@@ -38,7 +38,7 @@ pub(super) fn rename_unopened(
         if !fs::exists(&path) {
             continue;
         }
-        let found = match partition_metadata::read_or_restore(&path)? {
+        let found = match partition_metadata::read_or_restore(&path, Some(topic_id))? {
             Some(found) if found == topic_id => continue,
             Some(found) => found,
             None if has_records(&path)?

@@ -56,7 +56,11 @@ fn a_follower_copies_the_log_again_only_if_it_has_missed_a_tombstone() {
         if copies > 0 {
             assert!(fetch(&follower, &leader));
             follower.reopen(false);
-            follower.manager().cancel_rebuild(&follower.log(), || Some(())).unwrap().expect("the old log is longer");
+            follower
+                .manager()
+                .cancel_rebuild(&follower.log(), true, || Some(()))
+                .unwrap()
+                .expect("the old log is longer");
             assert_eq!(state(&follower)["k"].as_deref(), Some("old"), "an unclean election restores the old log");
         }
         assert_eq!(catch_up(&follower, &leader), copies);

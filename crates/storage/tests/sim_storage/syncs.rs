@@ -17,7 +17,7 @@ use ottla_env::sim::hunt::{self, Flaw, on_all_cores, once};
 use parking_lot::Mutex;
 
 use crate::operations::Operation::{self, CreateTopic, DeleteTopic, Flush, Move, VisitCheckpoints};
-use crate::{copy_stories, cut_short, names, remote_stories, run, stories};
+use crate::{copy_stories, cut_short, manifest_stories, names, remote_stories, run, stories};
 
 /// Operations that make a run likely to notice a missing sync.
 pub(crate) const OFTEN: &[(&str, &[Operation])] = &[
@@ -53,6 +53,13 @@ const STORIES: &[(&str, fn())] = &[
     ("log_manager/moves.rs remove_future", names::a_move_is_cancelled),
     ("log_manager/moves.rs remove_unfinished", copy_stories::delete_after_a_failed_move),
     ("log_manager/remove.rs remove_at_once", names::one_of_two_future_logs_is_removed),
+    ("manifest.rs write", manifest_stories::a_segment_is_lost),
+    ("manifest.rs remove", manifest_stories::a_truncation_is_interrupted),
+    ("log_manager/old_log.rs prepare", manifest_stories::a_rebuild_is_interrupted),
+    ("log_manager/rebuild.rs begin_rebuild", manifest_stories::a_rebuild_is_interrupted),
+    ("log/set_aside.rs copy_segments 1", manifest_stories::records_are_set_aside),
+    ("log/set_aside.rs copy_segments 2", manifest_stories::records_are_set_aside),
+    ("log_manager/rebuild.rs cancel_rebuild", manifest_stories::a_rebuild_is_interrupted),
     ("meta_properties.rs write", names::a_directory_is_formatted),
     ("recovery.rs cut", stories::truncate_a_segment_twice),
     ("swap_files.rs finish", cut_short::compactions_are_cut_short),

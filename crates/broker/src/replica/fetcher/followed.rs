@@ -14,7 +14,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use super::Parts;
 use crate::broker_context::BrokerContext;
 use crate::replica::follow::{FetchedRecords, FollowError};
-use crate::replica::health::{DAMAGED, OBJECTS, UNCLEAN_TAG};
+use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, UNCLEAN_TAG};
 use crate::replica::partition::Partition;
 
 /// Pause after the first failure. It doubles up to `replica.fetch.backoff.ms`.
@@ -148,7 +148,12 @@ impl Followed {
 
     /// What the leader must know about the log; 0 if nothing.
     pub(super) fn report(&self, log: &Log) -> u8 {
-        (if log.is_damaged() { DAMAGED } else { 0 }) | if self.agreement == Agreement::Objecting { OBJECTS } else { 0 }
+        let objects = if self.agreement == Agreement::Objecting { OBJECTS } else { 0 };
+        if !log.is_damaged() {
+            return objects;
+        }
+        let end = log.log_end_offset();
+        objects | DAMAGED | if log.readable_end(end) < end { DAMAGED_END } else { 0 }
     }
 
     /// Begins the rebuild of a damaged log, if that is possible now.
@@ -182,13 +187,13 @@ impl Followed {
     #[cold]
     fn diverges(&mut self, diverging: EpochEnd, is_unclean: bool, context: &BrokerContext) -> Result<(), FollowError> {
         let (partition, offset) = (&self.partition, self.partition.divergence(diverging));
-        if partition.reason_to_truncate(offset, is_unclean).is_none() && self.agreement != Agreement::Objecting {
+        if partition.reason_to_follow(diverging, is_unclean).is_none() && self.agreement != Agreement::Objecting {
             self.agreement = Agreement::Objecting;
             return Ok(());
         }
         let config = TopicConfig::resolve(&context.config, &context.image().configs, &partition.topic);
-        let is_unclean = is_unclean || config.unclean_leader_election_enable;
-        task::blocking_here(|| partition.yield_from(self.leader_epoch, offset, is_unclean))?;
+        let reason = partition.reason_to_follow(diverging, is_unclean || config.unclean_leader_election_enable);
+        task::blocking_here(|| partition.yield_from(self.leader_epoch, offset, reason))?;
         self.agreement = Agreement::Unknown;
         Ok(())
     }

@@ -40,7 +40,10 @@ impl ReplicaManager {
     fn needs_space_of_old_log(&self, copy: &Log) -> bool {
         let image = self.context.metadata.current();
         let registration = image.topics.partition(copy.topic(), copy.partition());
+        // A single other replica may be corrupt too, and only the old log could fill that gap.
+        let copies = if self.logs.replaces_damaged_log(copy) { 2 } else { 1 };
         copy.dir().disk_space() != DiskSpace::Enough
-            && registration.is_some_and(|r| r.leader >= 0 && !is_eligible(r, self.config.node_id))
+            && registration
+                .is_some_and(|r| r.leader >= 0 && r.isr.len() >= copies && !is_eligible(r, self.config.node_id))
     }
 }

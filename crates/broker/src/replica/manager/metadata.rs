@@ -128,7 +128,7 @@ impl ReplicaManager {
     ) -> Result<Arc<Partition>, StorageError> {
         let mut log = opened.unwrap_or(Err(StorageError::NoDirectory))?;
         if registration.leader == self.config.node_id {
-            log = self.logs.cancel_rebuild(&log, || Some(()))?.map_or(log, |(old, ())| old);
+            log = self.logs.cancel_rebuild(&log, true, || Some(()))?.map_or(log, |(old, ())| old);
         }
         let name = Arc::clone(&topic.name);
         let partition = Arc::new(self.new_partition(name, (topic.id, index), log, registration)?);
@@ -292,7 +292,8 @@ impl MetadataPublisher for ReplicaManager {
         if is_first || !changes.deleted.is_empty() || !changes.changed.is_empty() {
             // Creates, renames and syncs directories. The worker's other tasks continue on another thread.
             task::blocking_here(|| {
-                if is_first {
+                // A snapshot does not tell a deleted topic from one that a recovered quorum has lost.
+                if is_first || delta.is_snapshot() {
                     self.logs.rename_strays(|log| self.is_stray(log, image));
                 }
                 self.apply(changes, image, is_first);

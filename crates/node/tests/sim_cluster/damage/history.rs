@@ -17,7 +17,7 @@ use crate::{copier, load, nodes};
 pub(crate) const EVENTS: &str = "events";
 /// Compacted, with a key index and `min.insync.replicas=1`, so that only its last leader is eligible.
 pub(crate) const TABLE: &str = "table";
-const ALL: [&str; 4] = [EVENTS, TABLE, "__consumer_offsets", "__transaction_state"];
+pub(crate) const ALL: [&str; 4] = [EVENTS, TABLE, "__consumer_offsets", "__transaction_state"];
 /// The log start offset of [`EVENTS`], within its first segment.
 const DELETED: i64 = 2;
 
@@ -95,6 +95,16 @@ impl History {
             self.leaders().await == [(leader, NODES); ALL.len()]
         };
         until("the broker leads, and all replicas are in sync", leads).await;
+    }
+
+    /// Elects any replica for those of the topics that have no leader.
+    pub(crate) async fn elect_uncleanly(&self, topics: &[&str]) {
+        let partitions: Vec<_> = topics.iter().map(|topic| TopicPartition::new(*topic, 0)).collect();
+        let are_online = async || {
+            let _ = self.admin.elect_leaders(ElectionType::Unclean, &partitions).await;
+            self.leaders().await.iter().filter(|(_, isr)| *isr > 1).count() == ALL.len()
+        };
+        until("all partitions are online", are_online).await;
     }
 
     /// Whether the leaders and coordinators return everything. Panics on a wrong answer.

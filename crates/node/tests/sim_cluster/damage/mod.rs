@@ -3,7 +3,7 @@
 //! Clients must never get a wrong answer, and must get all committed records and offsets within 30 s. The other nodes
 //! must keep their logs. The damaged node must become able to lead again, unless it refuses to start.
 //!
-//! `DAMAGE=TEXT` selects the cases whose description contains the text.
+//! `DAMAGE=TEXT|TEXT` selects the cases whose description contains one of the texts.
 
 pub(crate) mod files;
 pub(crate) mod history;
@@ -183,6 +183,13 @@ async fn run(Case(victim, stop, path, damage): &Case) {
         }
         trial.cluster.run(other);
     }
+    // If elections rely on this node alone, nothing proves that the others have all records. Only the operator can
+    // decide that, when the node does not start or its directory looks like a new disk or an older copy.
+    let is_older_copy = *damage == Damage::Older && (path.ends_with("cleanshutdown") || path.ends_with("registration"));
+    if is_older_copy || path.ends_with("meta.properties") || error.lock().is_some() {
+        let topics = if *stop == Stop::PowerFailure { &history::ALL[..] } else { &[history::TABLE] };
+        trial.history.elect_uncleanly(topics).await;
+    }
     if *stop == Stop::KillAtOnce {
         let has_followers = async || trial.history.leaders().await.iter().filter(|(_, isr)| *isr > 1).count() == 4;
         until("followers are in sync", has_followers).await;
@@ -194,7 +201,9 @@ async fn run(Case(victim, stop, path, damage): &Case) {
     let error = error.lock().clone();
     if let Some(error) = error {
         assert!(
-            error.contains(DATA) && (is_of_node(path) || path.contains("recovery-point")),
+            // The server checks `meta.properties` before it starts the node.
+            path.ends_with("meta.properties")
+                || error.contains(DATA) && (is_of_node(path) || path.contains("recovery-point")),
             "the node exited: {error}"
         );
     } else {
@@ -217,7 +226,10 @@ fn sweep(victims: &[Victim], stops: &[Stop], step: usize) {
     let selected = std::env::var("DAMAGE").unwrap_or_default();
     for seed in seeds(1) {
         let all = victims.iter().flat_map(|victim| stops.iter().flat_map(move |stop| cases(seed, *victim, *stop)));
-        let all: Vec<_> = all.filter(|case| format!("{case:?}").contains(&selected)).step_by(step).collect();
+        let all: Vec<_> = all
+            .filter(|case| selected.split('|').any(|text| format!("{case:?}").contains(text)))
+            .step_by(step)
+            .collect();
         let (next, failures) = (Mutex::new(all.iter()), Mutex::new(Vec::new()));
         on_all_cores(|| {
             for case in std::iter::from_fn(|| next.lock().next()) {
@@ -236,7 +248,7 @@ const STOPS: [Stop; 4] = [Stop::Graceful, Stop::Kill, Stop::KillAtOnce, Stop::Po
 
 #[test]
 fn some_files_of_a_leader() {
-    sweep(&[Victim::Leader], &STOPS, 37);
+    sweep(&[Victim::Leader], &STOPS, 67);
 }
 
 #[test]

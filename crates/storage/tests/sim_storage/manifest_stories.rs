@@ -1,0 +1,102 @@
+//! Power failures around manifests, rebuilds and records that are set aside. `syncs.rs` also runs each scenario without
+//! the directory syncs that it depends on.
+
+use std::sync::Arc;
+
+use ottla_env::sim::{Sim, crash, die_at_effect};
+use ottla_env::{fs, random};
+use ottla_storage::{AppendOrigin, Log, LogConfig, LogManager};
+
+use crate::model::read_all;
+use crate::stories::{NOW, TOPIC, formatted, process_of, record};
+
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
+const RECORDS: i64 = 7;
+
+#[test]
+fn power_failures_neither_hide_nor_invent_a_loss() {
+    for scenario in [a_segment_is_lost, a_truncation_is_interrupted, a_rebuild_is_interrupted, records_are_set_aside] {
+        (1..=100).for_each(|seed| Sim::new(seed).run(async { scenario() }));
+    }
+}
+
+fn open() -> (Arc<LogManager>, Arc<Log>) {
+    let config = LogConfig { segment_bytes: 350, ..LogConfig::default() };
+    let manager = process_of(&["/data"], config.clone());
+    let log = manager.create(TOPIC.0, 0, TOPIC.1, Arc::new(config)).expect("opened");
+    (manager, log)
+}
+
+/// A log with several segments and a manifest.
+fn written(epoch: i32) -> (Arc<LogManager>, Arc<Log>) {
+    formatted();
+    let (manager, log) = open();
+    (0..RECORDS).for_each(|_| append(&log, epoch));
+    log.set_high_watermark(RECORDS);
+    manager.visit_checkpoints();
+    assert!(log.segment_count() > 1);
+    (manager, log)
+}
+
+fn append(log: &Log, epoch: i32) {
+    log.append_as_leader(&mut record(NOW, 30), epoch, AppendOrigin::Client, NOW).expect("appended");
+}
+
+pub(crate) fn a_segment_is_lost() {
+    let path = written(0).1.path();
+    crash();
+    fs::remove_file(path.join(FIRST_SEGMENT)).expect("removed");
+    // The second process must know it too.
+    for _ in 0..2 {
+        let (manager, log) = open();
+        assert_eq!((log.log_start_offset(), log.is_damaged()), (0, true));
+        manager.stop(1).expect("stopped");
+    }
+}
+
+pub(crate) fn a_truncation_is_interrupted() {
+    let (manager, log) = written(0);
+    die_at_effect(1 + random::below(30));
+    let _ = log.truncate_to(1);
+    drop((log, manager));
+    crash();
+    assert!(!open().1.is_damaged());
+}
+
+pub(crate) fn a_rebuild_is_interrupted() {
+    let (manager, log) = written(0);
+    die_at_effect(1 + random::below(40));
+    let _ = manager.begin_rebuild(&log, || Some(()));
+    drop((log, manager));
+    crash();
+    let (manager, log) = open();
+    let log = manager.cancel_rebuild(&log, true, || Some(())).expect("restored").map_or(log, |(old, ())| old);
+    assert_eq!((read_all(&log, 0).len() as i64, log.flushed_offset()), (RECORDS, RECORDS));
+    drop((log, manager));
+    crash();
+    assert_eq!(open().1.log_end_offset(), RECORDS);
+}
+
+pub(crate) fn records_are_set_aside() {
+    let (manager, log) = written(0);
+    let (saved, size) = (log.set_aside_from(1).expect("saved"), log.size_bytes());
+    drop((log, manager));
+    crash();
+    let files = fs::read_dir(saved).expect("listed");
+    let bytes: u64 = files.iter().filter(|file| file.name.ends_with(".log")).map(|file| file.len).sum();
+    assert_eq!(bytes, size - record(NOW, 30).len() as u64);
+}
+
+/// Leader epochs fall when the cluster metadata is restored from an older copy.
+#[test]
+fn the_manifest_does_not_undo_a_lower_leader_epoch() {
+    Sim::new(1).run(async {
+        let (manager, log) = written(5);
+        log.start_leader_epoch(2).expect("elected");
+        append(&log, 2);
+        log.flush().expect("flushed");
+        drop((log, manager));
+        crash();
+        assert_eq!(open().1.log_end_offset(), RECORDS + 1);
+    });
+}
