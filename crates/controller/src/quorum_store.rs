@@ -178,6 +178,15 @@ fn check_election(
     if voters.contains(local) && !voters.is_only(local) {
         return Err(ControllerError::LostVote { path, epoch, last_epoch });
     }
+    if epoch > 0 && voters.iter().next().is_some() && voters.iter().all(|voter| voter.key.id != local.id) {
+        // No checksum covers the epoch of the last batch. If it is too high, no leader would accept this observer.
+        return Err(ControllerError::Broken(format!(
+            "{} has epoch {epoch}, but the metadata log ends in epoch {last_epoch}, so one of them is corrupt; this node is \
+             not a voter: move {} elsewhere and restart, to copy the metadata again",
+            path.display(),
+            dir.display()
+        )));
+    }
     tracing::warn!(
         event = "quorum_state_outdated", path = %path.display(), epoch, last_epoch,
         "quorum-state is missing or older than the log; using the epoch of the log, without a vote"

@@ -150,7 +150,8 @@ fn scan(
         let behind = |at: BatchAt| Start::behind(&at, credible_epoch(known, &at, scope.durable).max(*last_epoch));
         let start = indexed.map_or(Start::of(segment, *last_epoch), behind);
         let (mut epoch, mut found) = (start.epoch, epochs.clone());
-        let start = Start { by_epoch, by_heads, ..start };
+        let synced_end = bounds.next_segment.filter(|next| *next <= scope.durable);
+        let start = Start { by_epoch, by_heads, synced_end, ..start };
         let scanned = adopt(plan, segment, &start, size, scope, (known, &mut found), &mut epoch)?;
         if plan.is_written {
             segment.verify_at_reads();
@@ -187,15 +188,24 @@ struct Start {
     by_epoch: bool,
     /// Whether to read only the headers of batches, without their checksums.
     by_heads: bool,
+    /// The base offset of the next segment, if everything before it was synced.
+    synced_end: Option<i64>,
 }
 
 impl Start {
     fn of(segment: &Segment, epoch: i32) -> Self {
-        Self { position: 0, offset: segment.base_offset(), epoch, by_epoch: true, by_heads: false }
+        Self { position: 0, offset: segment.base_offset(), epoch, by_epoch: true, by_heads: false, synced_end: None }
     }
 
     fn behind(at: &BatchAt, epoch: i32) -> Self {
-        Self { position: at.end(), offset: at.header.next_offset(), epoch, by_epoch: true, by_heads: false }
+        Self {
+            position: at.end(),
+            offset: at.header.next_offset(),
+            epoch,
+            by_epoch: true,
+            by_heads: false,
+            synced_end: None,
+        }
     }
 }
 
@@ -215,7 +225,7 @@ fn adopt(
     let mut reader = BatchReader::new(&file, start.position, size).only_heads(start.by_heads);
     let (mut next_offset, mut before) = (start.offset, start.offset);
     // Whether the last batch followed a gap. A batch with a damaged base offset looks the same.
-    let mut leapt = false;
+    let (mut leapt, mut last_position) = (false, start.position);
     // The epoch that the last batch states, credible or not. If two batches contradict each other, verification
     // decides which one is damaged.
     let mut stated_epoch = start.epoch;
@@ -231,7 +241,10 @@ fn adopt(
             && !begins_lower_epoch(scope.checkpointed, at, next_offset);
         let leftover = is_lower && is_leftover(at, scope.durable, last_epoch);
         let wrong_epoch = is_lower && durable && start.by_epoch && at.header.partition_leader_epoch < stated_epoch;
+        let overlaps_next =
+            gap && start.synced_end.is_some_and(|end| next_offset < end && end < at.header.next_offset());
         follows
+            && !overlaps_next
             && (!gap
                 || may_have_gap
                 || (next_offset >= scope.durable && !leaps && !is_refuted(&file, at, next_offset, size)))
@@ -251,7 +264,7 @@ fn adopt(
             Step::Batch(at) if may_follow(&at, next_offset, *last_epoch, stated_epoch) => {
                 stated_epoch = at.header.partition_leader_epoch;
                 *last_epoch = credible_epoch(known, &at, scope.durable);
-                leapt = at.header.base_offset > next_offset;
+                (leapt, last_position) = (at.header.base_offset > next_offset, position);
                 (before, next_offset) = (next_offset, at.header.next_offset());
                 if *last_epoch == stated_epoch {
                     epochs.assign(*last_epoch, at.header.base_offset);
@@ -265,6 +278,15 @@ fn adopt(
                 if leapt && before < scope.durable && (before..next_offset).contains(&at.header.base_offset) =>
             {
                 return Ok(Scanned::Damaged { position, offset: next_offset });
+            }
+            // The same above the recovery point, where the log ends before the damaged batch.
+            Step::Batch(at)
+                if leapt
+                    && (before..next_offset).contains(&at.header.base_offset)
+                    && at.header.partition_leader_epoch >= stated_epoch =>
+            {
+                segment.rewind(last_position, before, scope.durable)?;
+                return Ok(Scanned::Torn);
             }
             Step::Batch(_) | Step::Broken if next_offset < scope.durable => {
                 return Ok(Scanned::Damaged { position, offset: next_offset });

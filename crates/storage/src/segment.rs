@@ -128,6 +128,8 @@ struct Tail {
     jitter_ms: i64,
     /// Batches were appended since the time index got its closing entry.
     lacks_closing_entry: bool,
+    /// Where the last batch that recovery has read was expected to begin, and its base offset.
+    last_recovered: Option<(i64, i64)>,
 }
 
 impl Segment {
@@ -148,6 +150,7 @@ impl Segment {
             created_ms,
             jitter_ms,
             lacks_closing_entry: false,
+            last_recovered: None,
         };
         Self {
             offsets: OffsetIndex::new(Arc::clone(&folder), base_offset, files.offset_entries),
@@ -334,9 +337,16 @@ impl Segment {
 
     /// Adds a batch that recovery has read to the segment and its indexes.
     pub(crate) fn adopt(&self, at: &BatchAt, index_interval_bytes: usize) -> Result<(), StorageError> {
-        self.index_batch(&mut self.tail.lock(), at, index_interval_bytes)?;
+        let mut tail = self.tail.lock();
+        self.index_batch(&mut tail, at, index_interval_bytes)?;
+        tail.last_recovered = Some((self.next_offset(), at.header.base_offset));
         self.publish_end(at.end(), at.header.next_offset());
         Ok(())
+    }
+
+    /// See [`Tail::last_recovered`].
+    pub(crate) fn last_recovered(&self) -> Option<(i64, i64)> {
+        self.tail.lock().last_recovered
     }
 
     /// Adds a damaged range to the segment, so that later appends do not overwrite it.

@@ -183,7 +183,15 @@ impl FetchResult {
                     if let Err(cause) = log.verify(info)
                         && let Some(data) = self.partitions.get_mut(index)
                     {
-                        *data = FetchPartitionData::Failed(partition_errors::read(&cause));
+                        *data = FetchPartitionData::Failed(match cause {
+                            // The client retries, and the next read uses remote storage.
+                            ReadError::Damaged { first_offset, .. }
+                                if first_offset <= log.highest_offset_in_remote_storage() =>
+                            {
+                                ErrorCode::KafkaStorageError
+                            }
+                            cause => partition_errors::read(&cause),
+                        });
                     }
                 }
                 self.bytes = self.partitions.iter().map(FetchPartitionData::bytes).sum();

@@ -84,6 +84,11 @@ impl Partition {
     /// # Errors
     /// [`FollowError`].
     pub(crate) fn begin_to_follow(&self, leader_epoch: i32) -> Result<(), FollowError> {
+        let log = self.log();
+        // No leader could find where a log diverges whose last epoch has not begun yet.
+        if let Some(start) = log.unconfirmed_epoch_start().filter(|start| log.epoch_at(*start) > Some(leader_epoch)) {
+            task::blocking_here(|| self.yield_from(leader_epoch, start, None))?;
+        }
         let _role = self.following(leader_epoch)?;
         let log = self.log();
         let own_end = log.log_end_offset();
@@ -169,7 +174,12 @@ impl Partition {
                 "the leader lacks committed records; saved them before truncating the log");
         }
         let _role = self.following(leader_epoch)?;
-        self.truncate(&self.log(), offset, reason.unwrap_or(Reason::Copied))
+        let log = self.log();
+        match log.gap_before_end().filter(|gap| (*gap..log.log_end_offset()).contains(&offset)) {
+            // The last batch is removed either way. The leader may have records in the gap before it.
+            Some(gap) => self.truncate(&log, gap, Reason::Unsynced(gap)),
+            None => self.truncate(&log, offset, reason.unwrap_or(Reason::Copied)),
+        }
     }
 
     /// Applies the range of the leader's log after an OFFSET_OUT_OF_RANGE error.

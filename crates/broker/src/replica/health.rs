@@ -22,10 +22,11 @@ use super::succession::{self, Decision, Position};
 /// The tagged field of a Fetch request with the [reports](super::reports) of followers about their logs.
 pub(crate) const TAG: u32 = 10_001;
 /// Bits of a report: the log is damaged; the leader's last response would truncate committed records; the damage
-/// includes the end of the log.
+/// includes the end of the log; the last response had a corrupt batch.
 pub(super) const DAMAGED: u8 = 1;
 pub(super) const OBJECTS: u8 = 2;
 pub(super) const DAMAGED_END: u8 = 4;
+pub(super) const RECEIVED_CORRUPT: u8 = 8;
 
 /// An empty tagged field of a diverging partition in a Fetch response: the election of this leader was unclean.
 pub(crate) const UNCLEAN_TAG: u32 = 10_001;
@@ -110,8 +111,11 @@ impl Partition {
     /// Records the report of a follower, which repeats it with each fetch.
     pub(crate) fn record_report(&self, id: i32, bits: u8, until_ms: i64) {
         let role = self.role.read();
-        if matches!(&*role, Role::Leader(leader) if leader.followers.contains_key(&id)) {
-            self.health.state.lock().reports.insert(id, (bits, until_ms));
+        let Role::Leader(leader) = &*role else { return };
+        let Some(follower) = leader.followers.get(&id) else { return };
+        self.health.state.lock().reports.insert(id, (bits, until_ms));
+        if bits & RECEIVED_CORRUPT != 0 {
+            self.log().verify_again(follower.log_end_offset);
         }
     }
 
@@ -165,7 +169,7 @@ impl Partition {
         let decision = match role {
             Role::Leader(leader) if self.is_resigning(leader) => return None,
             Role::Leader(leader) => {
-                let is_doubtful = is_damaged || log.end_state() >= LogEnd::Truncated || !state.diverged.is_empty();
+                let is_doubtful = is_damaged || log.end_state() >= LogEnd::Doubtful || !state.diverged.is_empty();
                 let may_resign = is_doubtful && self.context.isr_updates.may_resign();
                 Some(if may_resign { self.decide(leader, &log, &state) } else { Decision::Lead })
             }
@@ -203,7 +207,7 @@ impl Partition {
         let own = succession::Leader {
             end_state: log.end_state(),
             elected_at: (log.epoch_at(leader.start_offset - 1).unwrap_or(-1), leader.start_offset),
-            readable_end: log.readable_end(leader.start_offset),
+            readable_end: log.gap_before_end().map_or_else(|| log.readable_end(leader.start_offset), |gap| gap + 1),
             damage_end: log.is_damaged().then(|| log.damaged().last().map_or(0, |range| range.end_offset)),
             high_watermark: log.high_watermark(),
             log_end_offset: log.log_end_offset(),

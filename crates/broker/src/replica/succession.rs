@@ -76,7 +76,7 @@ fn for_lost_end(leader: &Leader, followers: &[Follower]) -> Option<Decision> {
     let longest =
         longer.max_by_key(|(position, f)| (*position, f.is_active, !f.is_damaged)).map(|(_, follower)| follower);
     let is_awaited = |f: &Follower| {
-        let may_have_more = leader.end_state >= LogEnd::Truncated || longest.is_some() && f.is_active;
+        let may_have_more = leader.end_state >= LogEnd::Doubtful || longest.is_some() && f.is_active;
         may_have_more && f.matched.is_none() && f.diverged.is_none()
     };
     let has_all = longest.is_some_and(|follower| follower.is_in_isr || follower.is_in_elr);
@@ -101,7 +101,7 @@ fn longer_log(leader: &Leader, follower: &Follower) -> Option<Position> {
         None => follower.diverged.filter(|position| {
             // Without proof of a loss, a change of the leader must neither drop a record nor bring one back.
             let extends = (position.0 == epoch || end == 0) && leader.log_end_offset == end && !follower.starts_earlier;
-            let is_proven = follower.objects || leader.end_state == LogEnd::Lost;
+            let is_proven = follower.objects && position.1 >= end || leader.end_state == LogEnd::Lost;
             *position > leader.elected_at && (is_proven || extends && leader.end_state != LogEnd::Complete)
         }),
     };

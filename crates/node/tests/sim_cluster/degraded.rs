@@ -280,6 +280,10 @@ impl Watcher for NoFindings {
     fn begin(&mut self, _: &str) {}
     fn read(&mut self, _: u64) {}
     fn found(&mut self, finding: Finding) {
-        assert!(finding.severity <= Severity::Note, "{finding:?}");
+        // Producer snapshots are not synced, so a power failure can tear one that startup does not need.
+        let is_torn = finding.severity == Severity::Repairable
+            && finding.problem.starts_with("it is corrupt")
+            && finding.path.extension().is_some_and(|suffix| suffix == "snapshot");
+        assert!(finding.severity <= Severity::Note || is_torn, "{finding:?}");
     }
 }

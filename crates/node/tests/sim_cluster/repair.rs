@@ -158,3 +158,28 @@ fn an_unclean_election_truncates_the_former_leader() {
         assert!(!trial.cluster.hosts.iter().any(files::has_strays));
     });
 }
+
+#[test]
+fn a_follower_that_receives_a_corrupt_batch_makes_the_leader_verify_it() {
+    simulate(1, || async {
+        let mut trial = Trial::start(Voters::Apart, Stop::Graceful).await;
+        corrupt(&trial.cluster.hosts[0], 1);
+        trial.cluster.replace_disk(2);
+        trial.cluster.run(2);
+        trial.history.check_replicas([3, 2, 1]).await;
+    });
+}
+
+#[test]
+fn a_reassignment_keeps_the_only_intact_log() {
+    simulate(1, || async {
+        let mut trial = stopped(Stop::Graceful).await;
+        let hosts = trial.cluster.hosts.clone();
+        Damage::Deleted.apply(&hosts[1], &files::segments(&hosts[1], EVENTS)[0], None);
+        (0..2).for_each(|node| trial.cluster.run(node));
+        until("the intact replica leads", async || trial.history.leaders().await.first() == Some(&(1, 2))).await;
+        let wanted = [(TopicPartition::new(EVENTS, 0), Some(vec![2]))].into();
+        trial.history.admin.alter_partition_reassignments(&wanted).await.expect("reassigned");
+        until("the log is set aside", async || files::has_strays(&hosts[0])).await;
+    });
+}

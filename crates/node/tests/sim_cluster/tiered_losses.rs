@@ -326,3 +326,16 @@ fn a_lost_local_segment_is_read_from_remote_storage() {
         consume(0..100).await;
     });
 }
+
+#[test]
+fn a_segment_that_decays_before_its_copy_is_copied_by_another_replica() {
+    simulate(1, || async {
+        let tiered = Tiered::start(&[1, 2]).await;
+        tiered.store.faults.lock().failing_copies = usize::MAX;
+        produce(50..100).await;
+        tiered.cluster.hosts[0].rot_file(format!("/data/{NUMBERS}-0/{:020}.log", 50), 65, &[0x55]).expect("a segment");
+        tiered.store.faults.lock().failing_copies = 0;
+        tiered.fill(100..110).await;
+        consume(0..110).await;
+    });
+}

@@ -11,6 +11,7 @@ use crate::error::StorageError;
 use crate::file_names::{LOG, TXN_INDEX, offset_file};
 use crate::inventory::files_of;
 use crate::manifest::Findings;
+use crate::segment::Segment;
 
 /// Whether a log still has the last records that it had before the restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,8 +20,8 @@ pub enum LogEnd {
     Complete,
     /// The process crashed, so no file records where the log ended.
     Unconfirmed,
-    /// Recovery removed invalid bytes although the page cache has survived. They may have been a complete batch.
-    Truncated,
+    /// Recovery removed invalid bytes although the page cache has survived, or found a [gap](Log::gap_before_end).
+    Doubtful,
     /// A checkpoint or the manifest proves that the log was longer.
     Lost,
 }
@@ -32,11 +33,18 @@ pub(super) struct Health {
     is_distrusted: AtomicBool,
     /// A read found a file missing or too short. A concurrent deletion or truncation has the same effect.
     is_suspect: AtomicBool,
+    /// See [`Segment::last_recovered`]; with the log end offset of that time.
+    unsynced_end: Mutex<Option<((i64, i64), i64)>>,
 }
 
 impl Health {
     pub(super) fn new() -> Self {
-        Self { end: Mutex::new(LogEnd::Complete), is_distrusted: false.into(), is_suspect: false.into() }
+        Self {
+            end: Mutex::new(LogEnd::Complete),
+            is_distrusted: false.into(),
+            is_suspect: false.into(),
+            unsynced_end: Mutex::default(),
+        }
     }
 }
 
@@ -56,6 +64,7 @@ impl Log {
 
     pub fn set_end_state(&self, end: LogEnd) {
         *self.health.end.lock() = end;
+        self.health.unsynced_end.lock().take_if(|_| end == LogEnd::Complete);
     }
 
     /// The end of the last readable record below `offset`, as far as damage is known.
@@ -67,17 +76,57 @@ impl Log {
         end.max(self.log_start_offset()).min(offset)
     }
 
+    /// The start of a gap before the last batch, if that was recovered after a crash. No checksum covers its base
+    /// offset, so the log may really end within the gap.
+    #[must_use]
+    pub fn gap_before_end(&self) -> Option<i64> {
+        self.recovered_end().filter(|(expected, base)| expected < base).map(|(expected, _)| expected)
+    }
+
+    /// The base offset of the last batch, if that was recovered after a crash and is the only one of its leader epoch.
+    /// No checksum covers that epoch.
+    #[must_use]
+    pub fn unconfirmed_epoch_start(&self) -> Option<i64> {
+        self.recovered_end().map(|(_, base)| base).filter(|base| self.epoch_at(*base) != self.epoch_at(base - 1))
+    }
+
+    fn recovered_end(&self) -> Option<(i64, i64)> {
+        self.health.unsynced_end.lock().filter(|(_, end)| *end == self.log_end_offset()).map(|(last, _)| last)
+    }
+
+    /// Lets the next read at `offset` verify its batches, because a reader has found one corrupt.
+    pub fn verify_again(&self, offset: i64) {
+        self.segments.read().from(offset).take(2).for_each(|segment| segment.verify_at_reads());
+    }
+
+    /// Fails if the transaction index of a closed and synced segment has changed on disk.
+    pub(super) fn check_transaction_index(&self, segment: &Segment) -> Result<(), StorageError> {
+        let _no_removal = self.flushing.lock();
+        let found = self.or_offline_unless_short(segment.aborted_checksum(u64::MAX, i64::MAX))?;
+        let listed = self.listed_aborted(segment.base_offset()).filter(|listed| listed.0 == found.0);
+        if found.0 == segment.files().transaction_entries && listed.is_none_or(|listed| listed == found) {
+            return Ok(());
+        }
+        let reason = "a transaction index is corrupt; a restart of the broker restores it".to_owned();
+        self.distrust(&reason);
+        Err(StorageError::Corrupt { path: segment.log_path(), reason })
+    }
+
     /// Sets the state of a log that has just been loaded.
     pub(super) fn assess(&self, options: OpenOptions, findings: Findings) {
         if findings.has_altered_segment {
             self.distrust("the size of a compacted segment has changed since it was synced");
         }
         let end = self.log_end_offset();
+        let last = self.segments.read().active().and_then(|active| active.last_recovered());
+        *self.health.unsynced_end.lock() =
+            last.filter(|(expected, _)| *expected >= self.flushed_offset()).map(|last| (last, end));
+        let has_gap = self.gap_before_end().is_some();
         if findings.lacks_end || options.high_watermark > end || self.readable_end(end) < end {
             self.set_end_state(LogEnd::Lost);
         } else if !options.clean_shutdown {
             let is_truncated = options.is_written && self.report.bytes_truncated > 0;
-            self.set_end_state(if is_truncated { LogEnd::Truncated } else { LogEnd::Unconfirmed });
+            self.set_end_state(if is_truncated || has_gap { LogEnd::Doubtful } else { LogEnd::Unconfirmed });
         }
     }
 

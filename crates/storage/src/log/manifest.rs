@@ -71,6 +71,11 @@ impl Log {
         Ok(())
     }
 
+    /// The number and the checksum of the entries that the manifest lists for a transaction index.
+    pub(super) fn listed_aborted(&self, base_offset: i64) -> Option<(u64, u32)> {
+        if let State::Written(manifest) = &*self.manifest.state.lock() { manifest.aborted(base_offset) } else { None }
+    }
+
     /// Asks the flusher to update the manifest.
     pub(super) fn request_manifest(&self) {
         self.manifest.is_update_wanted.store(true, Ordering::Release);

@@ -168,7 +168,7 @@ impl Log {
         Ok(closed)
     }
 
-    /// Prepares the files of a closed segment for a copy. Reads and syncs the segment if that was not done before.
+    /// Prepares the files of a closed segment for a copy. Verifies and syncs the segment.
     ///
     /// # Errors
     /// [`ReadError::Damaged`] unless `with_damage`: another replica may have the records. Or when files cannot be used.
@@ -183,6 +183,7 @@ impl Log {
             self.flush()?;
         }
         self.or_offline_unless_full(segment.write_indexes())?;
+        self.check_transaction_index(segment)?;
         self.write_pending_snapshots()?;
         let (offset_index, time_index, transaction_index) = segment.index_paths();
         let mut epochs = self.epochs.read().clone();
@@ -198,7 +199,8 @@ impl Log {
     }
 
     fn check_damage_of(&self, segment: &Segment) -> Result<(), ReadError> {
-        if !segment.is_verified() {
+        // Even bytes that this process wrote may have decayed, and the copy will replace those of all replicas.
+        if !segment.is_damaged() {
             let verified = segment.verify(Around::Position(0), Until::END, &self.bounds(segment));
             self.or_offline_if_broken(verified)?;
         }

@@ -45,6 +45,8 @@ const PREFETCH_MS: i64 = 250;
 const TICK_MIN_MS: i64 = 10;
 const RETENTION_DELAY_MS: i64 = 30_000;
 const IDLE_INTERVAL_MS: i64 = 60_000;
+/// How long reads trust bytes that this process has written or verified.
+const VERIFIED_MS: i64 = 600_000;
 
 /// When each maintenance task is due next, in ms of the monotonic clock.
 struct Schedule {
@@ -52,6 +54,7 @@ struct Schedule {
     log_starts: i64,
     retention: i64,
     idle: i64,
+    verification: i64,
 }
 
 impl LogManager {
@@ -100,6 +103,7 @@ impl LogManager {
             log_starts: now + self.options.log_start_checkpoint_interval_ms,
             retention: now + RETENTION_DELAY_MS.min(self.options.retention_check_interval_ms),
             idle: now + IDLE_INTERVAL_MS,
+            verification: now + VERIFIED_MS,
         };
         let checkpoints_ms =
             self.options.high_watermark_checkpoint_interval_ms.min(self.options.log_start_checkpoint_interval_ms);
@@ -140,10 +144,17 @@ impl LogManager {
         if is_due(&mut due.retention, self.options.retention_check_interval_ms) {
             self.delete_old_segments(time::wall_clock_ms());
         }
+        if is_due(&mut due.verification, VERIFIED_MS) {
+            self.expire_verification();
+        }
         if is_due(&mut due.idle, IDLE_INTERVAL_MS) {
             self.close_idle_files();
             release_idle_space(&self.logs(), IDLE_INTERVAL_MS);
         }
+    }
+
+    pub(super) fn expire_verification(&self) {
+        self.logs().iter().flat_map(|log| log.all_segments()).for_each(|segment| segment.expire_verification());
     }
 
     pub(super) fn close_idle_files(&self) {

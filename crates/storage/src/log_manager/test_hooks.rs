@@ -37,9 +37,10 @@ impl LogManager {
         self.index_keys_once(tail_max);
     }
 
-    /// Completes rebuilds, removes deleted files that are due and closes unused descriptors.
+    /// Completes rebuilds, expires verifications, removes deleted files that are due and closes unused descriptors.
     pub fn visit_idle(&self, now_ms: i64) {
         self.finish_rebuilds();
+        self.expire_verification();
         self.online().for_each(|dir| dir.remove_due(now_ms));
         self.close_idle_files();
     }

@@ -51,6 +51,8 @@ struct State {
     damaged: Vec<DamagedRange>,
     /// Number of truncations and repairs. A verification that ran during one may have read old and new bytes.
     cuts: u64,
+    /// The size of the segment at the last [`Integrity::expire`].
+    aged: u64,
 }
 
 /// Result of a verification. It counts only if the file was not truncated meanwhile.
@@ -99,6 +101,13 @@ impl Integrity {
         // Before known damage, `sound_from` adds a range instead of a longer suffix.
         state.checked.clear();
         self.suffix.store(end, Ordering::Release);
+    }
+
+    /// Lets reads verify the bytes again that already existed at the previous call.
+    pub(super) fn expire(&self, size: u64) {
+        let mut state = self.state.lock();
+        state.checked.clear();
+        self.suffix.fetch_max(std::mem::replace(&mut state.aged, size).min(size), Ordering::AcqRel);
     }
 
     /// Whether any damaged range is known.

@@ -76,6 +76,7 @@ impl Segment {
         let largest = if position > 0 { Some(self.largest_before(position)?) } else { None };
         let mut tail = self.tail.lock();
         (tail.bytes_since_index, tail.largest, tail.first_timestamp) = (0, largest, None);
+        tail.last_recovered = None;
         Ok(())
     }
 

@@ -155,6 +155,11 @@ impl Segment {
         }
     }
 
+    /// Lets reads verify all but the newest bytes again, because they can decay on the disk.
+    pub(crate) fn expire_verification(&self) {
+        self.integrity.expire(self.size());
+    }
+
     /// Records that the end of the segment is missing, although it was synced.
     pub(crate) fn record_lost_range(&self, first_offset: i64, end_offset: i64, reason: String) {
         self.record_damage(self.size(), first_offset, end_offset, reason);

@@ -100,3 +100,13 @@ fn the_manifest_does_not_undo_a_lower_leader_epoch() {
         assert_eq!(open().1.log_end_offset(), RECORDS + 1);
     });
 }
+
+#[test]
+fn old_records_of_the_running_process_are_verified_again() {
+    Sim::new(1).run(async {
+        let (manager, log) = written(0);
+        ottla_env::sim::host("main").rot_file(log.path().join(FIRST_SEGMENT), 70, &[0x55]).expect("a segment");
+        (0..2).for_each(|_| manager.visit_idle(NOW));
+        assert!(log.read_verified(0, 1 << 20, RECORDS, true).is_err() && log.is_damaged());
+    });
+}

@@ -24,7 +24,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
     let uncleanable = facts.flagged(UNCLEANABLE).map(|on| {
         Finding::serious("compaction", on, "the log cleaner cannot read some partitions")
             .because("They are no longer compacted, and grow until the disk is full.")
-            .remedy("find the partitions in the broker's log, under", "could not compact a log")
+            .remedy("find the partitions in the broker's log, under", "records_damaged\ncould not compact a log")
     });
     let strays = facts.flagged("ottla_log_stray_partitions").map(|on| {
         Finding::warning("stray-partitions", on, "a log directory contains partitions that the broker does not use")

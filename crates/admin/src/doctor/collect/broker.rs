@@ -18,7 +18,7 @@ use crate::configs;
 use crate::node_http;
 
 /// The subjects of the checks that need metrics.
-const FROM_METRICS: &str = "clock, disk stalls, stray logs, compaction, audit log and identity provider";
+const FROM_METRICS: &str = "clock, disk stalls, stray and damaged logs, compaction, audit log and identity provider";
 
 /// A disk that hangs must not delay the report for long.
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -196,7 +196,10 @@ impl Seen {
     async fn read_metrics(&mut self, address: &Address, is_local: bool, config: &ClientConfig) -> Option<String> {
         let listener = self.node.as_ref().and_then(|node| node.config.get("ottla.http.listener")).unwrap_or_default();
         let Some(target) = node_http::target(listener, &address.host, is_local) else {
-            if self.node.as_ref().is_some_and(|node| node.config.0.keys().any(|name| name.starts_with("ottla."))) {
+            if self.node.is_none() {
+                self.skip(FROM_METRICS, &"its configuration cannot be read");
+            } else if self.node.as_ref().is_some_and(|node| node.config.0.keys().any(|name| name.starts_with("ottla.")))
+            {
                 self.skip(FROM_METRICS, &"it has no ottla.http.listener that is reachable from here");
             }
             return None;

@@ -8,13 +8,13 @@ use ottla_metadata::config::TopicConfig;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::fetch_request::FetchPartition;
 use ottla_protocol::messages::fetch_response::PartitionData;
-use ottla_storage::{EpochEnd, Log, LogEnd, LogManager};
+use ottla_storage::{AppendError, EpochEnd, Log, LogEnd, LogManager};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::Parts;
 use crate::broker_context::BrokerContext;
 use crate::replica::follow::{FetchedRecords, FollowError};
-use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, UNCLEAN_TAG};
+use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, RECEIVED_CORRUPT, UNCLEAN_TAG};
 use crate::replica::partition::Partition;
 
 /// Pause after the first failure. It doubles up to `replica.fetch.backoff.ms`.
@@ -54,8 +54,9 @@ pub(super) struct Followed {
     pub(super) starting: Option<oneshot::Receiver<Result<(), String>>>,
     pub(super) backoff: Backoff,
     agreement: Agreement,
-    /// No rebuild begins before this time of the monotonic clock.
-    rebuild_from_ms: i64,
+    has_received_corrupt: bool,
+    /// When the last rebuild failed, and at which offset.
+    failed_rebuild: Option<(i64, i64)>,
 }
 
 /// How the log compares with the leader's.
@@ -94,7 +95,8 @@ impl Followed {
             starting: None,
             backoff,
             agreement: Agreement::Unknown,
-            rebuild_from_ms: i64::MIN,
+            has_received_corrupt: false,
+            failed_rebuild: None,
         }
     }
 
@@ -148,19 +150,24 @@ impl Followed {
 
     /// What the leader must know about the log; 0 if nothing.
     pub(super) fn report(&self, log: &Log) -> u8 {
-        let objects = if self.agreement == Agreement::Objecting { OBJECTS } else { 0 };
-        if !log.is_damaged() {
-            return objects;
-        }
-        let end = log.log_end_offset();
-        objects | DAMAGED | if log.readable_end(end) < end { DAMAGED_END } else { 0 }
+        let (is_damaged, end) = (log.is_damaged(), log.log_end_offset());
+        let bit = |bit, is_set| if is_set { bit } else { 0 };
+        let has_unconfirmed_gap = self.agreement < Agreement::Matched && log.gap_before_end().is_some();
+        bit(DAMAGED, is_damaged)
+            | bit(DAMAGED_END, has_unconfirmed_gap || is_damaged && log.readable_end(end) < end)
+            | bit(OBJECTS, self.agreement == Agreement::Objecting)
+            | bit(RECEIVED_CORRUPT, self.has_received_corrupt)
     }
 
     /// Begins the rebuild of a damaged log, if that is possible now.
     #[cold]
     pub(super) fn rebuild(&mut self, parts: &Parts) {
         let (now_ms, partition) = (time::monotonic_ms(), &self.partition);
-        let is_due = self.agreement >= Agreement::Matched && now_ms >= self.rebuild_from_ms && self.starting.is_none();
+        let may_succeed =
+            |(at_ms, offset)| now_ms - at_ms >= REBUILD_AGAIN_MS || offset < partition.log().log_start_offset();
+        let is_due = self.agreement >= Agreement::Matched
+            && self.failed_rebuild.is_none_or(may_succeed)
+            && self.starting.is_none();
         if !is_due || !partition.log().is_damaged() || !partition.may_begin_rebuild() {
             return;
         }
@@ -174,11 +181,12 @@ impl Followed {
     #[cold]
     pub(super) fn leader_is_damaged(&mut self, logs: &LogManager) -> Result<(), String> {
         if logs.replaces_damaged_log(&self.partition.log()) {
+            let offset = self.partition.log().log_end_offset();
             let continued = task::blocking_here(|| self.partition.continue_from_old_log(self.leader_epoch, logs));
             if continued.map_err(|cause| cause.to_string())? {
                 return Ok(());
             }
-            self.rebuild_from_ms = time::monotonic_ms() + REBUILD_AGAIN_MS;
+            self.failed_rebuild = Some((time::monotonic_ms(), offset));
         }
         Err(ErrorCode::CorruptMessage.to_string())
     }
@@ -212,7 +220,12 @@ impl Followed {
             high_watermark: data.high_watermark,
             log_start_offset: data.log_start_offset,
         };
-        self.partition.append_as_follower(self.leader_epoch, &fetched)?;
+        let appended = self.partition.append_as_follower(self.leader_epoch, &fetched);
+        self.has_received_corrupt = matches!(
+            appended,
+            Err(FollowError::Append(AppendError::Corrupt(_) | AppendError::UnexpectedOffset { .. }))
+        );
+        appended?;
         if self.agreement != Agreement::CaughtUp {
             self.agreement = Agreement::Matched;
             let log = self.partition.log();

@@ -9,6 +9,7 @@ use ottla_storage::{DiskSpace, Log};
 
 use super::ReplicaManager;
 use crate::replica::health::is_eligible;
+use crate::replica::partition::Partition;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -33,6 +34,17 @@ impl ReplicaManager {
                 let logs = Arc::clone(&self.logs);
                 task::blocking("delete an old log", move || logs.make_room_for_rebuild(&copy)).await;
             }
+        }
+    }
+
+    /// Retires a replica that a reassignment has removed. Keeps its log if all remaining replicas have reported damage.
+    pub(super) fn retire_removed(&self, partition: &Partition, remaining: &[i32]) {
+        partition.retire();
+        if !remaining.is_empty() && remaining.iter().all(|id| partition.is_follower_damaged(*id)) {
+            let removed = partition.log();
+            self.logs.rename_strays(|log| std::ptr::eq(log, &*removed));
+            tracing::error!(event = "committed_records_set_aside", topic = %partition.topic, partition = partition.index,
+                path = %removed.path().display(), "a reassignment has left only damaged replicas; keeping the removed log");
         }
     }
 

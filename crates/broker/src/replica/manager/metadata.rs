@@ -60,7 +60,8 @@ impl ReplicaManager {
                     updated.to_mut().partitions.insert(*index, hosted);
                 }
             } else if let Some(before) = before {
-                before.online().inspect(|partition| partition.retire());
+                let remaining = topic.partitions.get(index).map(|registration| &registration.replicas);
+                before.online().inspect(|partition| self.retire_removed(partition, remaining.map_or(&[], |ids| ids)));
                 updated.to_mut().partitions.remove(index);
                 done.removed.push((Arc::clone(&topic.name), *index));
             }

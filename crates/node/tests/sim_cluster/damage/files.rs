@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ottla_env::fs::{self, File};
 use ottla_env::random;
 use ottla_env::sim::{Host, note};
+use ottla_protocol::record_batch;
 
 use crate::cluster::DATA;
 
@@ -47,11 +48,24 @@ pub(crate) enum Damage {
     Zeroed,
     Flipped,
     Older,
+    /// A flipped bit in a field of a batch that no checksum covers, by its distance from the last batch.
+    BaseOffset(usize),
+    LeaderEpoch(usize),
 }
 
 impl Damage {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Deleted, Self::Emptied, Self::Cut, Self::Zeroed, Self::Flipped, Self::Older];
+    pub(crate) const ALL: [Self; 10] = [
+        Self::Deleted,
+        Self::Emptied,
+        Self::Cut,
+        Self::Zeroed,
+        Self::Flipped,
+        Self::Older,
+        Self::BaseOffset(0),
+        Self::BaseOffset(1),
+        Self::LeaderEpoch(0),
+        Self::LeaderEpoch(1),
+    ];
 
     /// Changes a file in place. `older` is an earlier version of it.
     pub(crate) fn apply(self, host: &Host, path: &str, older: Option<&Vec<u8>>) {
@@ -66,6 +80,11 @@ impl Damage {
             // The low bits turn a digit into another one, which is harder to detect than invalid text.
             Self::Flipped => content[at] ^= 1 << random::below(3),
             Self::Older => content.clone_from(older.expect("an older version")),
+            Self::BaseOffset(n) | Self::LeaderEpoch(n) => {
+                let sizes: Vec<_> = record_batch::batches(&content).flatten().map(|(_, bytes)| bytes.len()).collect();
+                let batch: usize = sizes.iter().rev().skip(n + 1).sum();
+                content[batch + if self == Self::BaseOffset(n) { 7 } else { 15 }] ^= 1 << random::below(8);
+            }
         }
         host.enter(|| {
             let file = File::open_rw(path)?;

@@ -148,6 +148,7 @@ fn cases(seed: u64, victim: Victim, stop: Stop) -> Vec<Case> {
             let changes = |damage: &Damage| match damage {
                 Damage::Deleted => true,
                 Damage::Older => trial.older(node, &path, &content).is_some(),
+                Damage::BaseOffset(_) | Damage::LeaderEpoch(_) => path.ends_with(".log") && !content.is_empty(),
                 _ => !content.is_empty(),
             };
             cases
@@ -211,7 +212,11 @@ async fn run(Case(victim, stop, path, damage): &Case) {
         trial.history.elect(node as i32 + 1).await;
         until("the healed node serves everything", async || trial.history.is_served().await).await;
         crate::within("clients write to the healed node", trial.history.round()).await;
-        until("the old logs are deleted", async || !files::has_strays(&host)).await;
+        // A last batch with another offset or epoch looks like a committed one that the leader lacks.
+        let may_keep = path.ends_with(".log")
+            && matches!(damage, Damage::Flipped | Damage::BaseOffset(_) | Damage::LeaderEpoch(_));
+        let is_old_log = |path: &String| path.contains("-stray/") && (!may_keep || path.ends_with(".ottla-rebuild"));
+        until("the old logs are deleted", async || !files::list(&host).keys().any(is_old_log)).await;
     }
     trial.history.check_replicas(others.clone().map(|other| other + 1)).await;
     for other in others.map(|other| &trial.cluster.hosts[other]) {

@@ -72,7 +72,8 @@ pub(super) async fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     args.output.show(&Outcome { plan: &plan, executed: args.execute }, || match &plan {
         Plan::Recover(quorum) => tables(quorum),
         Plan::Format => vec![Table::new(&[]).titled(format!(
-            "Node {} gets an empty metadata log, and copies the metadata from the recovered quorum when it starts.",
+            "Node {} gets an empty metadata log, and copies the metadata from the recovered quorum when it starts.\n\
+             If all voters are lost, the first one needs a broker's copy of the metadata in --from.",
             config.node_id
         ))],
     })?;
@@ -118,7 +119,10 @@ fn tables(quorum: &RecoveredQuorum) -> Vec<Table> {
     let mut tables = vec![nodes, Table::new(&[]).titled(summary)];
     for (names, title) in [
         (&partitions.out_of_sync, "The surviving replicas may lack records, and lead only after an unclean election:"),
-        (&partitions.without_replica, "All replicas were on the lost nodes:"),
+        (
+            &partitions.without_replica,
+            "All replicas were on the lost nodes; an unclean election continues with only their remote segments:",
+        ),
     ] {
         let mut table = Table::new(&["PARTITION"]).titled(title);
         names.iter().take(NAMED_MAX).for_each(|name| table.row([name.clone()]));

@@ -117,7 +117,7 @@ impl Broken<'_> {
             None => format!("offsets {} and later", self.offset),
         };
         format!(
-            "{range} cannot be read here; if another replica has the partition, replicate it again: stop the broker, remove the partition directory and restart; otherwise consumers must skip them"
+            "{range} cannot be read here; if another replica has the partition and passes this check, replicate it again: stop the broker, move the partition directory elsewhere and restart; otherwise consumers must skip them"
         )
     }
 }

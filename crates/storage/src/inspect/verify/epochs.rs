@@ -122,7 +122,7 @@ impl EpochCheck {
         };
         let finding = Finding::new(Severity::Damage, path, problem).at(wrong.position).offset(wrong.header.base_offset);
         reporter.found(finding.remedy(
-            "a truncation was lost, the file is an older copy, or a bit was flipped; if another replica has the partition, replicate it again: stop the broker, remove the partition directory and restart",
+            "a truncation was lost, the file is an older copy, or a bit was flipped; if another replica has the partition and passes this check, replicate it again: stop the broker, move the partition directory elsewhere and restart",
         ));
     }
 

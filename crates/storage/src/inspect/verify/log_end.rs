@@ -6,7 +6,7 @@ use super::reporter::Reporter;
 use crate::inspect::directory::{Checkpoints, Ended};
 use crate::inspect::finding::{Finding, Severity, Watcher};
 
-const COPY_AGAIN: &str = "a .log file was lost, truncated or replaced by an older copy; if another replica has the partition, replicate it again: stop the broker, remove the partition directory and restart";
+const COPY_AGAIN: &str = "a .log file was lost, truncated or replaced by an older copy; if another replica has the partition and passes this check, replicate it again: stop the broker, move the partition directory elsewhere and restart";
 const NOT_SYNCED: &str = "the last shutdown was unclean, and unsynced records were lost: a follower fetches them from its leader again; without another replica they cannot be recovered";
 
 /// Explains why a log ends below a recorded offset.

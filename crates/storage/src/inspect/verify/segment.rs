@@ -19,7 +19,7 @@ use crate::inspect::finding::{Finding, Severity, Watcher};
 use crate::inspect::partition_files::SegmentEntry;
 use crate::inspect::window::first_not_zero;
 
-const COPY_AGAIN: &str = "if another replica has the partition, replicate it again: stop the broker, remove the partition directory and restart";
+const COPY_AGAIN: &str = "if another replica has the partition and passes this check, replicate it again: stop the broker, move the partition directory elsewhere and restart";
 
 /// State while a segment is read.
 struct Walk<'p, 'r, 'w> {
@@ -84,7 +84,7 @@ fn follows(p: &mut Partition, log: &Path, base: i64, reporter: &mut Reporter<'_>
     } else if base > end {
         let problem = format!("offsets {end} to {} are missing between this segment and the previous one", base - 1);
         p.hole(Finding::new(Severity::Damage, log, problem).offset(end).remedy(
-            "a segment or the end of one was lost; if another replica has the partition, replicate it again: stop the broker, remove the partition directory and restart",
+            "a segment or the end of one was lost; if another replica has the partition and passes this check, replicate it again: stop the broker, move the partition directory elsewhere and restart",
         ));
     }
 }
