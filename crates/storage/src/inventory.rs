@@ -205,8 +205,7 @@ impl Entry {
         epochs.truncate_from_end(self.end);
         epochs.truncate_from_start(log_start_offset);
         let (synced, all) = (log_start_offset..self.end, Vec::from_iter(segments.iter().cloned()));
-        let manifest =
-            self.manifest.map(|_| Manifest::of(self.topic_id, synced, &self.epochs, &all, None)).transpose()?;
+        let manifest = self.manifest.map(|_| Manifest::of(self.topic_id, synced, &self.epochs, &all)).transpose()?;
         if manifest.as_ref().map(Manifest::checksum) != self.manifest {
             return loader::load(plan);
         }
@@ -228,7 +227,7 @@ impl Entry {
             epochs_changed: epochs != recorded,
             epochs,
             report: RecoveryReport::default(),
-            manifest,
+            manifest: self.manifest,
             findings: Findings::default(),
         })
     }

@@ -136,8 +136,8 @@ pub(crate) struct Loaded {
     /// Whether the epochs differ from those in the file.
     pub(crate) epochs_changed: bool,
     pub(crate) report: RecoveryReport,
-    /// The manifest, if it describes the log as it was loaded.
-    pub(crate) manifest: Option<Manifest>,
+    /// The checksum of the manifest, if that describes the log as it was loaded.
+    pub(crate) manifest: Option<u32>,
     pub(crate) findings: Findings,
 }
 

@@ -56,10 +56,6 @@ impl Manifest {
         self.segments.last().map_or(0, |last| last.base_offset)
     }
 
-    pub(crate) fn aborted(&self, base_offset: i64) -> Option<(u64, u32)> {
-        self.segments.iter().find(|listed| listed.base_offset == base_offset).map(|listed| listed.aborted)
-    }
-
     /// Identifies the content in the inventory.
     pub(crate) fn checksum(&self) -> u32 {
         checked_text::checksum(&self.to_text())

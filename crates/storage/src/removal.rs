@@ -26,7 +26,7 @@ pub enum Reason {
     InRemoteStorage(i64),
     /// Synced segments with the result of their compaction replace them.
     Compacted,
-    /// The leader of a compacted log has no record of their epoch, and its next epoch begins after them.
+    /// The leader has compacted their offsets, and no record of their epoch is left.
     CompactedOnLeader,
     /// This broker has another copy: the other log of a move or of a rebuild, or a `-stray` directory.
     Copied,

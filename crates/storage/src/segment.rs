@@ -130,6 +130,8 @@ struct Tail {
     lacks_closing_entry: bool,
     /// Where the last batch that recovery has read was expected to begin, and its base offset.
     last_recovered: Option<(i64, i64)>,
+    /// See [`Segment::known_aborted`].
+    known_aborted: (u64, u32),
 }
 
 impl Segment {
@@ -151,6 +153,7 @@ impl Segment {
             jitter_ms,
             lacks_closing_entry: false,
             last_recovered: None,
+            known_aborted: (0, 0),
         };
         Self {
             offsets: OffsetIndex::new(Arc::clone(&folder), base_offset, files.offset_entries),

@@ -217,11 +217,10 @@ fn answer(
             let _ = response.unknown_tagged_fields.push(tombstones::TAG, field.as_flattened());
         }
         let replica = || cx.broker.replicas.find(topic, partition.index);
-        if matches!(data, FetchPartitionData::Diverging { .. })
-            && is_follower
-            && replica().is_ok_and(|r| r.was_elected_uncleanly())
+        if let (FetchPartitionData::Diverging { end_offset, .. }, true) = (data, is_follower)
+            && let Some(reason) = replica().ok().and_then(|r| r.reason_field(partition.fetch_offset, *end_offset))
         {
-            let _ = response.unknown_tagged_fields.push(health::UNCLEAN_TAG, &[]);
+            let _ = response.unknown_tagged_fields.push(health::REASON_TAG, reason);
         }
         count_bytes(cx, topic, partition.index, data, reader);
         if let Some(code) = data.error() {

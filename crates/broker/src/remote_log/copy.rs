@@ -145,7 +145,7 @@ async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Resu
     let manager = &leading.manager;
     manager.counters.copy_requests.add(1);
     // Followers delete their own copy of a segment once it is in remote storage.
-    let with_damage = leading.partition.has_no_intact_follower();
+    let with_damage = leading.partition.status().leader.is_some_and(|leader| leader.replicas == 1);
     let (data, keys) = {
         let (log, closed) = (Arc::clone(log), closed.clone());
         let prepare =

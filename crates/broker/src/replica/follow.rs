@@ -133,7 +133,8 @@ impl Partition {
     /// # Errors
     /// [`FollowError`].
     pub fn truncate_to_leader(&self, leader_epoch: i32, diverging: EpochEnd) -> Result<(), FollowError> {
-        self.yield_from(leader_epoch, self.divergence(diverging), self.reason_to_follow(diverging, false))
+        let offset = self.divergence(diverging);
+        self.yield_from(leader_epoch, offset, self.reason_to_truncate(offset, false))
     }
 
     /// The offset from which this log differs from the leader's.
@@ -149,18 +150,9 @@ impl Partition {
     }
 
     /// Why the records from `offset` on may be truncated; `None` if they must be kept.
-    fn reason_to_truncate(&self, offset: i64, is_unclean: bool) -> Option<Reason> {
+    pub(super) fn reason_to_truncate(&self, offset: i64, is_unclean: bool) -> Option<Reason> {
         let log = self.log();
         Reason::of_truncation(offset, log.log_start_offset()..log.high_watermark(), is_unclean)
-    }
-
-    /// As [`Self::reason_to_truncate`], at the divergence from the leader. A replica that has copied a compacted log
-    /// does not know the epochs whose records were all removed.
-    pub(super) fn reason_to_follow(&self, diverging: EpochEnd, is_unclean: bool) -> Option<Reason> {
-        let log = self.log();
-        let is_compacted = log.config().cleanup_policy.compact && diverging.end_offset >= log.high_watermark();
-        self.reason_to_truncate(self.divergence(diverging), is_unclean)
-            .or(is_compacted.then_some(Reason::CompactedOnLeader))
     }
 
     /// Truncates the log at `offset`. Without a reason, saves the records first.

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use ottla_env::sync::Mutex;
 use ottla_env::time;
 use ottla_metadata::image::PartitionRegistration;
+use ottla_storage::removal::Reason;
 use ottla_storage::{Log, LogEnd};
 
 use super::partition::{NotLeader, Partition};
@@ -28,8 +29,18 @@ pub(super) const OBJECTS: u8 = 2;
 pub(super) const DAMAGED_END: u8 = 4;
 pub(super) const RECEIVED_CORRUPT: u8 = 8;
 
-/// An empty tagged field of a diverging partition in a Fetch response: the election of this leader was unclean.
-pub(crate) const UNCLEAN_TAG: u32 = 10_001;
+/// The tagged field of a diverging partition in a Fetch response: why the follower may truncate committed records.
+pub(crate) const REASON_TAG: u32 = 10_001;
+const UNCLEAN_ELECTION: &[u8] = &[1];
+const COMPACTED: &[u8] = &[2];
+
+pub(super) fn decode_reason(field: &[u8]) -> Option<Reason> {
+    match field {
+        UNCLEAN_ELECTION => Some(Reason::UncleanElection),
+        COMPACTED => Some(Reason::CompactedOnLeader),
+        _ => None,
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Health {
@@ -43,6 +54,7 @@ pub(super) struct Health {
 struct State {
     /// In the last registration, only an unclean election could choose this replica.
     was_ineligible: bool,
+    /// An operator has requested or enabled the unclean election of this replica.
     is_unclean: bool,
     /// Whether another replica may have a longer log.
     lacks_end: bool,
@@ -72,18 +84,18 @@ impl Partition {
         self.check_not_suspended().is_err() && self.health.state.lock().lacks_end
     }
 
-    /// Whether an operator has requested or enabled an unclean election that chose this replica.
-    pub(crate) fn was_elected_uncleanly(&self) -> bool {
-        self.health.state.lock().is_unclean
+    /// The [`REASON_TAG`] for a follower whose log diverges in an epoch that ends at `epoch_end` here.
+    #[cold]
+    pub(crate) fn reason_field(&self, fetch_offset: i64, epoch_end: i64) -> Option<&'static [u8]> {
+        if self.health.state.lock().is_unclean {
+            return Some(UNCLEAN_ELECTION);
+        }
+        // A replica that has copied a compacted log does not know the epochs whose records were all removed.
+        (fetch_offset <= epoch_end && self.log().is_compacted_to(fetch_offset)).then_some(COMPACTED)
     }
 
     pub(super) fn is_follower_damaged(&self, id: i32) -> bool {
         self.health.state.lock().has_reported(id, DAMAGED)
-    }
-
-    /// Whether this broker leads, and no other replica may be intact, even one that is down.
-    pub(crate) fn has_no_intact_follower(&self) -> bool {
-        matches!(&*self.role.read(), Role::Leader(leader) if leader.followers.keys().all(|id| self.is_follower_damaged(*id)))
     }
 
     /// Whether a new leader may not know yet which of its offsets are in remote storage.

@@ -100,8 +100,10 @@ fn longer_log(leader: &Leader, follower: &Follower) -> Option<Position> {
         }
         None => follower.diverged.filter(|position| {
             // Without proof of a loss, a change of the leader must neither drop a record nor bring one back.
-            let extends = (position.0 == epoch || end == 0) && leader.log_end_offset == end && !follower.starts_earlier;
-            let is_proven = follower.objects && position.1 >= end || leader.end_state == LogEnd::Lost;
+            // A clean election could choose an eligible follower anyway, with its log start offset.
+            let revives = follower.starts_earlier && !follower.is_in_isr && !follower.is_in_elr;
+            let extends = (position.0 == epoch || end == 0) && leader.log_end_offset == end && !revives;
+            let is_proven = follower.objects || leader.end_state == LogEnd::Lost;
             *position > leader.elected_at && (is_proven || extends && leader.end_state != LogEnd::Complete)
         }),
     };
@@ -155,6 +157,11 @@ mod tests {
         assert_eq!(decide(&crashed, &[Follower { starts_earlier: true, ..longer }]), Lead);
         assert_eq!(decide(&Leader { elected_at: (-1, 100), ..crashed }, &[longer]), Lead, "it may be another history");
         assert_eq!(decide(&crashed, &[Follower { has_damaged_end: true, ..longer }]), Lead, "it would yield back");
+        assert_eq!(
+            decide(&crashed, &[Follower { starts_earlier: true, is_in_elr: true, ..longer }]),
+            YieldToLongerLog(2)
+        );
+        assert_eq!(decide(&HEALTHY, &[Follower { objects: true, ..later }]), YieldToLongerLog(2));
         assert_eq!(decide(&Leader { is_unclean: true, ..crashed }, &[longer]), Lead);
     }
 

@@ -103,8 +103,7 @@ impl Log {
     pub(super) fn check_transaction_index(&self, segment: &Segment) -> Result<(), StorageError> {
         let _no_removal = self.flushing.lock();
         let found = self.or_offline_unless_short(segment.aborted_checksum(u64::MAX, i64::MAX))?;
-        let listed = self.listed_aborted(segment.base_offset()).filter(|listed| listed.0 == found.0);
-        if found.0 == segment.files().transaction_entries && listed.is_none_or(|listed| listed == found) {
+        if found.0 == segment.files().transaction_entries && found == segment.known_aborted(i64::MAX)? {
             return Ok(());
         }
         let reason = "a transaction index is corrupt; a restart of the broker restores it".to_owned();

@@ -15,16 +15,17 @@ pub(super) struct ManifestFile {
     is_update_wanted: AtomicBool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 enum State {
     /// No file exists, and a power failure cannot bring one back.
     Absent,
     Unknown,
-    Written(Manifest),
+    /// With its checksum.
+    Written(u32),
 }
 
 impl ManifestFile {
-    pub(super) fn new(current: Option<Manifest>, is_new_log: bool) -> Self {
+    pub(super) fn new(current: Option<u32>, is_new_log: bool) -> Self {
         let state = current.map_or(if is_new_log { State::Absent } else { State::Unknown }, State::Written);
         Self { state: Mutex::new(state), is_update_wanted: AtomicBool::new(false) }
     }
@@ -49,13 +50,12 @@ impl Log {
             // The old manifest shows the damage to the next process.
             return Ok(None);
         }
-        let earlier = if let State::Written(earlier) = &*state { Some(earlier) } else { None };
-        let current = self.or_offline_unless_short(Manifest::of(self.topic_id, synced, &epochs, &segments, earlier))?;
+        let current = self.or_offline_unless_short(Manifest::of(self.topic_id, synced, &epochs, &segments))?;
         let checksum = current.checksum();
-        if earlier != Some(&current) {
+        if *state != State::Written(checksum) {
             *state = State::Unknown;
             self.or_offline_unless_full(current.write(&self.path(), syncs))?;
-            *state = State::Written(current);
+            *state = State::Written(checksum);
         }
         Ok(Some(checksum))
     }
@@ -69,11 +69,6 @@ impl Log {
         *state = State::Absent;
         self.request_manifest();
         Ok(())
-    }
-
-    /// The number and the checksum of the entries that the manifest lists for a transaction index.
-    pub(super) fn listed_aborted(&self, base_offset: i64) -> Option<(u64, u32)> {
-        if let State::Written(manifest) = &*self.manifest.state.lock() { manifest.aborted(base_offset) } else { None }
     }
 
     /// Asks the flusher to update the manifest.

@@ -49,6 +49,13 @@ impl Log {
         (offset < removed).then(|| CompactedOffsets { removed, cleaned: self.cleaned_to().unwrap_or(0) })
     }
 
+    /// Whether the log cleaner has compacted everything below `offset`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_compacted_to(&self, offset: i64) -> bool {
+        self.cleaned_to() >= Some(offset)
+    }
+
     /// Prepares a follower for the records of a response. Returns false if its log must be
     /// [rebuilt](crate::LogManager::begin_rebuild) instead.
     ///

@@ -42,7 +42,8 @@ impl LogManager {
         }
         self.finish_rebuilds();
         self.write_key_tails();
-        // Apache Kafka and older releases would not restore an old log, so their elections must not rely on this broker.
+        // Apache Kafka and older releases would not restore an old log, so their elections must not rely on this
+        // broker.
         let is_rebuilding = self.rebuilding().iter().any(|copy| self.replaces_damaged_log(copy));
         let broker_epoch = if is_rebuilding { clean_shutdown::NO_BROKER_EPOCH } else { broker_epoch };
         let mut first_error = None;

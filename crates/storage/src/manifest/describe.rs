@@ -10,13 +10,12 @@ use crate::leader_epoch_cache::EpochStart;
 use crate::segment::Segment;
 
 impl Manifest {
-    /// Describes the `synced` offsets of a log. Reads the transaction indexes that have grown since `earlier`.
+    /// Describes the `synced` offsets of a log. Reads the transaction indexes that have grown.
     pub(crate) fn of(
         topic_id: Uuid,
         synced: std::ops::Range<i64>,
         epochs: &[EpochStart],
         all: &[Arc<Segment>],
-        earlier: Option<&Self>,
     ) -> Result<Self, StorageError> {
         let mut segments = Vec::with_capacity(all.len());
         for (n, segment) in all.iter().enumerate().take_while(|(_, segment)| segment.base_offset() < synced.end) {
@@ -26,9 +25,7 @@ impl Manifest {
             if !is_closed && segment.size() == 0 {
                 break;
             }
-            let known = earlier.and_then(|earlier| earlier.segments.get(n)).map_or((0, 0), |listed| listed.aborted);
-            let has_grown = known.0 != segment.files().transaction_entries;
-            let aborted = if has_grown { segment.aborted_checksum(u64::MAX, synced.end)? } else { known };
+            let aborted = segment.known_aborted(synced.end)?;
             let size = is_closed.then(|| segment.size() + u64::from(is_short));
             segments.push(Listed { base_offset, size, aborted });
         }

@@ -55,6 +55,18 @@ impl Segment {
         Ok((below as u64, crc_fast::crc32_iscsi(entries.as_flattened())))
     }
 
+    /// As [`Self::aborted_checksum`], for the entries as they were first read. It covers no further entries once those
+    /// have changed on disk. The caller prevents truncations.
+    pub(crate) fn known_aborted(&self, end: i64) -> Result<(u64, u32), StorageError> {
+        let known = self.tail.lock().known_aborted;
+        if known.0 == self.aborted.file().len() || known.0 > 0 && self.aborted_checksum(known.0, i64::MAX)? != known {
+            return Ok(known);
+        }
+        let current = self.aborted_checksum(u64::MAX, end)?;
+        self.tail.lock().known_aborted = current;
+        Ok(current)
+    }
+
     /// Drops the aborted transactions in memory, so that they can be added again. The file stays until
     /// [`Self::replace_aborted`].
     pub(crate) fn forget_aborted(&self) {

@@ -162,6 +162,9 @@ impl Segment {
         self.offsets.truncate_to_position(position)?;
         self.times.truncate_to_offset(offset)?;
         self.aborted.truncate_to_offset(offset)?;
+        if self.tail.lock().known_aborted.0 > self.aborted.file().len() {
+            self.tail.lock().known_aborted = (0, 0);
+        }
         self.offsets.file().sync_written()?;
         self.times.file().sync_written()?;
         if had_aborted { self.aborted.file().sync_written() } else { Ok(()) }

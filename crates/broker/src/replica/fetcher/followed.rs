@@ -8,13 +8,14 @@ use ottla_metadata::config::TopicConfig;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::fetch_request::FetchPartition;
 use ottla_protocol::messages::fetch_response::PartitionData;
+use ottla_storage::removal::Reason;
 use ottla_storage::{AppendError, EpochEnd, Log, LogEnd, LogManager};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::Parts;
 use crate::broker_context::BrokerContext;
 use crate::replica::follow::{FetchedRecords, FollowError};
-use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, RECEIVED_CORRUPT, UNCLEAN_TAG};
+use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, REASON_TAG, RECEIVED_CORRUPT, decode_reason};
 use crate::replica::partition::Partition;
 
 /// Pause after the first failure. It doubles up to `replica.fetch.backoff.ms`.
@@ -155,7 +156,7 @@ impl Followed {
         let has_unconfirmed_gap = self.agreement < Agreement::Matched && log.gap_before_end().is_some();
         bit(DAMAGED, is_damaged)
             | bit(DAMAGED_END, has_unconfirmed_gap || is_damaged && log.readable_end(end) < end)
-            | bit(OBJECTS, self.agreement == Agreement::Objecting)
+            | bit(OBJECTS, self.agreement == Agreement::Objecting && log.unconfirmed_epoch_start().is_none())
             | bit(RECEIVED_CORRUPT, self.has_received_corrupt)
     }
 
@@ -193,14 +194,20 @@ impl Followed {
 
     /// Truncates the log. If that would remove committed records, the leader first gets one chance to resign.
     #[cold]
-    fn diverges(&mut self, diverging: EpochEnd, is_unclean: bool, context: &BrokerContext) -> Result<(), FollowError> {
+    fn diverges(
+        &mut self,
+        diverging: EpochEnd,
+        of_leader: Option<Reason>,
+        context: &BrokerContext,
+    ) -> Result<(), FollowError> {
         let (partition, offset) = (&self.partition, self.partition.divergence(diverging));
-        if partition.reason_to_follow(diverging, is_unclean).is_none() && self.agreement != Agreement::Objecting {
+        if partition.reason_to_truncate(offset, false).or(of_leader).is_none() && self.agreement != Agreement::Objecting
+        {
             self.agreement = Agreement::Objecting;
             return Ok(());
         }
         let config = TopicConfig::resolve(&context.config, &context.image().configs, &partition.topic);
-        let reason = partition.reason_to_follow(diverging, is_unclean || config.unclean_leader_election_enable);
+        let reason = partition.reason_to_truncate(offset, config.unclean_leader_election_enable).or(of_leader);
         task::blocking_here(|| partition.yield_from(self.leader_epoch, offset, reason))?;
         self.agreement = Agreement::Unknown;
         Ok(())
@@ -210,7 +217,11 @@ impl Followed {
         let diverging = &data.diverging_epoch;
         if diverging.epoch >= 0 {
             let diverging = EpochEnd { epoch: diverging.epoch, end_offset: diverging.end_offset };
-            return self.diverges(diverging, data.unknown_tagged_fields.get(UNCLEAN_TAG).is_some(), &parts.context);
+            return self.diverges(
+                diverging,
+                data.unknown_tagged_fields.get(REASON_TAG).and_then(decode_reason),
+                &parts.context,
+            );
         }
         if self.partition.reset_if_outdated(self.leader_epoch, data, &parts.logs)? {
             return Ok(());
