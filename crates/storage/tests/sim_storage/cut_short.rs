@@ -24,7 +24,7 @@ const PRODUCERS: [i64; 2] = [7, 8];
 /// Number of transaction pairs. The first one of each pair is aborted.
 const PAIRS: usize = 5;
 /// The directory sync of a pass just before the last `.swap` name, when no old file is gone.
-const DECIDED: [u64; 3] = [3, 8, 13];
+const DECIDED: [u64; 3] = [4, 11, 18];
 /// Number of disk effects of a pass before its first important write.
 const FIRST_EFFECTS: u64 = 6;
 
@@ -44,7 +44,7 @@ pub(crate) fn compactions_are_cut_short() {
         0 => die_at_effect(1 + random::below(120)),
         1 => die_at_effect(1 + random::below(50)),
         2..4 => die_at_dir_sync(DECIDED[crate::chance(3)]),
-        4..7 => die_at_dir_sync(1 + random::below(16)),
+        4..7 => die_at_dir_sync(1 + random::below(22)),
         _ => {}
     }
     manager.clean_once(NOW);
@@ -58,6 +58,25 @@ pub(crate) fn compactions_are_cut_short() {
     die_at_effect(1 + random::below(FIRST_EFFECTS));
     manager.clean_once(NOW);
     story.check(&story.next(manager));
+}
+
+#[test]
+fn a_swap_survives_a_power_failure_while_startup_completes_it() {
+    seeds(30).into_iter().for_each(|seed| Sim::new(seed).run(async { interrupt_the_last_renames() }));
+}
+
+/// The process is killed before it syncs the new `.log` names. The power fails while the next one renames the indexes.
+pub(crate) fn interrupt_the_last_renames() {
+    let story = Story::begin();
+    let manager = story.start();
+    die_at_dir_sync(DECIDED[crate::chance(3)] + 2);
+    manager.clean_once(NOW);
+    drop(manager);
+    kill();
+    die_at_dir_sync(2 + random::below(3));
+    drop(LogManager::open(story.options()));
+    crash();
+    story.check(&story.next_process());
 }
 
 #[test]

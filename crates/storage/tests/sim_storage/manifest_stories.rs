@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ottla_env::sim::{Sim, crash, die_at_effect};
+use ottla_env::sim::{Sim, crash, die_at_dir_sync, die_at_effect};
 use ottla_env::{fs, random};
 use ottla_storage::{AppendOrigin, Log, LogConfig, LogManager};
 
@@ -56,10 +56,17 @@ pub(crate) fn a_segment_is_lost() {
 
 pub(crate) fn a_truncation_is_interrupted() {
     let (manager, log) = written(0);
-    die_at_effect(1 + random::below(30));
+    match random::below(2) {
+        0 => die_at_effect(1 + random::below(30)),
+        _ => die_at_dir_sync(1 + random::below(5)),
+    }
+    let (path, segments) = (log.path(), log.segment_count());
     let _ = log.truncate_to(1);
     drop((log, manager));
     crash();
+    let files = fs::read_dir(path).expect("listed");
+    let count = |suffix: &str| files.iter().filter(|file| file.name.ends_with(suffix)).count();
+    assert!(count(".log") == segments || count(".ottla-manifest.deleted") == 0, "the manifest lists a removed segment");
     assert!(!open().1.is_damaged());
 }
 

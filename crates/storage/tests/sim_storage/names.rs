@@ -127,9 +127,14 @@ pub(crate) fn an_epoch_begins() {
     log.start_leader_epoch(1).expect("it leads again");
     append(&log, 3, 1);
     log.flush().expect("flushed");
-    manager.visit_checkpoints();
+    // Writing the manifest also syncs the directory, and the flush must not depend on that.
+    if random::below(2) == 0 {
+        manager.visit_checkpoints();
+    }
+    let epochs = log.path().join("leader-epoch-checkpoint");
     drop((log, manager));
     crash();
+    assert_eq!(fs::read(epochs).expect("read"), b"0\n2\n0 0\n1 3\n");
     let log = process_of(&["/data"], config).get(TOPIC.0, 0).expect("the log is there");
     assert_eq!((log.epoch_at(2), log.epoch_at(3)), (Some(0), Some(1)));
 }

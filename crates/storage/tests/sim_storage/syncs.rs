@@ -37,12 +37,10 @@ const STORIES: &[(&str, fn())] = &[
     ("log/copy.rs become_current", names::a_log_moves_from_a_directory_that_fails),
     ("log/flush.rs sync_before_roll", stories::roll_twice_before_a_flush),
     ("log/flush.rs write_epochs", names::an_epoch_begins),
-    ("log/replace.rs swap 1", cut_short::compactions_are_cut_short),
     ("log/replace.rs swap 2", cut_short::compactions_are_cut_short),
     ("log/replace.rs swap 3", cut_short::compactions_are_cut_short),
     ("log/replace.rs swap 4", cut_short::compactions_are_cut_short),
     ("log/replace.rs swap 5", cut_short::compactions_are_cut_short),
-    ("log/replace.rs swap 6", cut_short::compactions_are_cut_short),
     ("log/truncate.rs truncate_segments", names::a_log_is_truncated),
     ("log/truncate.rs delete_old_segments 1", names::retention_on_a_full_disk),
     ("log/truncate.rs delete_old_segments 2", remote_stories::copied_segments_are_deleted),
@@ -62,7 +60,7 @@ const STORIES: &[(&str, fn())] = &[
     ("log_manager/rebuild.rs cancel_rebuild", manifest_stories::a_rebuild_is_interrupted),
     ("meta_properties.rs write", names::a_directory_is_formatted),
     ("recovery.rs cut", stories::truncate_a_segment_twice),
-    ("swap_files.rs finish", cut_short::compactions_are_cut_short),
+    ("swap_files.rs finish", cut_short::interrupt_the_last_renames),
     ("swap_files.rs put_in_place 1", cut_short::compactions_are_cut_short),
     ("swap_files.rs put_in_place 2", cut_short::compactions_are_cut_short),
     ("swap_files.rs put_in_place 3", cut_short::compactions_are_cut_short),
@@ -70,6 +68,10 @@ const STORIES: &[(&str, fn())] = &[
     ("swap_files.rs undo 1", cut_short::take_a_damaged_half_back_twice),
     ("swap_files.rs undo 2", cut_short::compactions_are_cut_short),
 ];
+
+/// Syncs next to a sync of the same directory for the manifest. They matter only if the log has no manifest or cannot
+/// write it, which no story reaches during a compaction.
+const REPEATED: [&str; 2] = ["log/replace.rs swap 1", "log/replace.rs swap 6"];
 
 /// Number of seeds. Most missing syncs are noticed within the first hundred.
 const SEEDS_MAX: u64 = 2_000;
@@ -91,10 +93,11 @@ fn every_directory_sync_is_missed() {
     every_sync_was_met(&places);
     the_table_is_complete(&places);
     let known = OFTEN.iter().map(|(name, _)| *name).chain(STORIES.iter().map(|(name, _)| *name));
-    for name in known {
+    for name in known.chain(REPEATED) {
         assert!(places.contains_key(name), "{name} does not sync a directory");
     }
-    let flaws: Vec<Flaw<'_>> = places.iter().map(|(name, place)| flaw(name, *place)).collect();
+    let searched = places.iter().filter(|(name, _)| !REPEATED.contains(&name.as_str()));
+    let flaws: Vec<Flaw<'_>> = searched.map(|(name, place)| flaw(name, *place)).collect();
     hunt::all("syncs of directories", SEEDS_MAX, &flaws);
 }
 
