@@ -27,6 +27,7 @@ mod executor;
 mod faults;
 mod file;
 pub(crate) mod fs;
+pub(crate) mod hang;
 mod host;
 pub mod hunt;
 pub(crate) mod lock;
@@ -98,6 +99,14 @@ impl Sim {
         let mut state = self.world.state.lock();
         (state.parallelism, state.shared_pages) = (100, Some(content::SharedPages::new()));
         drop(state);
+        self.with_descriptors(65_536)
+    }
+
+    /// Sets the number of file descriptors of each process.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_descriptors(self, limit: u64) -> Self {
+        self.world.state.lock().descriptor_limit = limit;
         self
     }
 

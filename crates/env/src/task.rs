@@ -183,6 +183,17 @@ pub fn blocking_here<T>(work: impl FnOnce() -> T) -> T {
     platform::blocking_here(work)
 }
 
+/// Runs file operations, and then drops `guard`. A simulated disk that hangs delays the drop, as a real one does.
+#[doc(hidden)]
+pub fn holding<T>(guard: impl Send + 'static, work: impl FnOnce() -> T) -> T {
+    #[cfg(debug_assertions)]
+    if crate::sim::is_running() {
+        return crate::sim::hang::holding(guard, work);
+    }
+    let _guard = guard;
+    work()
+}
+
 /// Waits for a future on the calling thread, for code that is not async and runs where blocking is allowed: in
 /// [`blocking_here`], or on a [`thread`]. A future that is ready at once costs no more than its work.
 pub fn wait<F: Future>(future: F) -> F::Output {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_env::task::BlockingPool;
+use ottla_env::task::{self, BlockingPool};
 use ottla_env::time;
 use parking_lot::Mutex;
 
@@ -37,17 +37,12 @@ impl DiskPool {
     /// As [`ottla_env::task::blocking`].
     pub async fn run<T: Send + 'static>(&self, name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> T {
         let pending = self.begin();
-        let measured = move || {
-            let _until_done = pending;
-            work()
-        };
-        self.pool.run(name, measured).await
+        self.pool.run(name, move || task::holding(pending, work)).await
     }
 
     /// Runs work on the calling thread, and includes it in [`Self::wait_ms`].
     pub fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
-        let _until_done = self.begin();
-        work()
+        task::holding(self.begin(), work)
     }
 
     fn begin(&self) -> Pending {

@@ -96,6 +96,25 @@ const ARROWS: [(&str, &[&str]); 39] = [
         ],
     ),
     (
+        "simulator",
+        &[
+            "node",
+            "admin",
+            "sql",
+            "streams",
+            "connect",
+            "connect-api",
+            "delay",
+            "remote-log",
+            "controller",
+            "storage",
+            "metadata",
+            "client",
+            "http",
+            "security",
+        ],
+    ),
+    (
         "testkit",
         &[
             "server",

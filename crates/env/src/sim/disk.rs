@@ -14,6 +14,7 @@
 //! bytes. A rename is atomic. A file is lost with its name, even if it was synced.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use super::content::{Content, SharedPages};
 use super::faults::Faults;
@@ -31,6 +32,9 @@ pub(super) const ROOT: NodeId = 0;
 pub(super) struct Disk {
     pub(super) faults: Faults,
     pub(super) capacity: u64,
+    /// Top-level directories on nearly full devices, with the bytes that their files can have.
+    filled: BTreeMap<String, u64>,
+    pub(super) ignores_preallocation: bool,
     /// Counts events that invalidate all open files.
     pub(super) generation: u64,
     /// Locked nodes.
@@ -109,6 +113,8 @@ impl Default for Disk {
         Self {
             faults: Faults::default(),
             capacity: UNBOUNDED,
+            filled: BTreeMap::new(),
+            ignores_preallocation: false,
             generation: 0,
             locks: BTreeSet::new(),
             nodes: BTreeMap::from([(ROOT, Node::Dir(DirNode::default()))]),
@@ -277,14 +283,30 @@ impl Disk {
         }
     }
 
-    /// Free bytes.
-    pub(super) fn free(&self) -> u64 {
-        if self.capacity >= UNBOUNDED { self.capacity } else { self.capacity.saturating_sub(self.used()) }
+    /// Free bytes on the device of `path`.
+    pub(super) fn free(&self, path: &Path) -> u64 {
+        match self.filled.iter().find(|(dir, _)| path.starts_with(dir)) {
+            Some((dir, limit)) => limit.saturating_sub(self.used_in(dir)),
+            None if self.capacity >= UNBOUNDED => self.capacity,
+            None => self.capacity.saturating_sub(self.used(ROOT)),
+        }
     }
 
-    /// Bytes of files with a name.
-    fn used(&self) -> u64 {
-        self.reachable()
+    pub(super) fn fill(&mut self, dir: &str, available: Option<u64>) {
+        match available {
+            Some(available) => self.filled.insert(dir.to_owned(), self.used_in(dir) + available),
+            None => self.filled.remove(dir),
+        };
+    }
+
+    fn used_in(&self, dir: &str) -> u64 {
+        let node = self.dir(ROOT).and_then(|root| root.current.get(dir.trim_start_matches('/')));
+        node.map_or(0, |node| self.used(*node))
+    }
+
+    /// Bytes of the files below a directory.
+    fn used(&self, dir: NodeId) -> u64 {
+        self.reachable(dir)
             .into_iter()
             .map(|id| match self.nodes.get(&id) {
                 Some(Node::File(file)) => file.allocated(),
@@ -411,12 +433,12 @@ impl Disk {
                 Node::Dir(dir) => dir.current.clone_from(&dir.synced),
             }
         }
-        let reachable = self.reachable();
+        let reachable = self.reachable(ROOT);
         self.nodes.retain(|id, _| reachable.contains(id));
     }
 
-    fn reachable(&self) -> BTreeSet<NodeId> {
-        let (mut found, mut open) = (BTreeSet::new(), vec![ROOT]);
+    fn reachable(&self, from: NodeId) -> BTreeSet<NodeId> {
+        let (mut found, mut open) = (BTreeSet::new(), vec![from]);
         while let Some(id) = open.pop() {
             if found.insert(id)
                 && let Some(dir) = self.dir(id)

@@ -23,6 +23,8 @@ pub(super) struct Task {
     /// The future; `None` while it is polled.
     pub(super) future: Option<BoxFuture>,
     pub(super) aborted: bool,
+    /// Virtual time until which the task waits for a hung device.
+    resumes_ns: u64,
 }
 
 impl std::fmt::Debug for Task {
@@ -61,7 +63,7 @@ pub(super) fn add(world: &World, name: &'static str, host: usize, future: BoxFut
     let task = state.next_task;
     state.next_task += 1;
     let life = state.hosts[host].life;
-    state.tasks.insert(task, Task { name, host, life, future: Some(future), aborted: false });
+    state.tasks.insert(task, Task { name, host, life, future: Some(future), aborted: false, resumes_ns: 0 });
     state.note(format_args!("spawn {task} {name} on {host}"));
     world.ready.push(task);
     task
@@ -153,7 +155,7 @@ fn poll_task(world: &Arc<World>, id: u64) {
     let (mut future, context, aborted, caller) = {
         let state = &mut *world.state.lock();
         let Some(task) = state.tasks.get_mut(&id) else { return };
-        let resumes_ns = state.hosts[task.host].paused_until_ns;
+        let resumes_ns = state.hosts[task.host].paused_until_ns.max(task.resumes_ns);
         if state.now_ns < resumes_ns {
             state.next_timer += 1;
             state.timers.insert((resumes_ns, state.next_timer), waker);
@@ -181,9 +183,10 @@ fn poll_task(world: &Arc<World>, id: u64) {
         let state = &mut *world.state.lock();
         state.switch_to(caller);
         let woken = state.woken_meanwhile.remove(&id);
+        let resumes_ns = std::mem::take(&mut state.task_resumes_ns);
         match state.tasks.get_mut(&id) {
             Some(task) if !done && !task.aborted => {
-                task.future = Some(future);
+                (task.future, task.resumes_ns) = (Some(future), resumes_ns);
                 if woken {
                     world.ready.push(id);
                 }

@@ -59,6 +59,12 @@ pub(super) struct Faults {
     below: Option<PathBuf>,
     /// Whether the current operation is in that directory.
     here: bool,
+    /// A directory on a device that hangs, and the virtual time at which it recovers.
+    pub(super) hung: Option<(PathBuf, u64)>,
+    /// Whether the current operation is in that directory.
+    is_on_hung: bool,
+    /// Number of effects in that directory.
+    pub(super) hung_effects: u64,
     /// Scheduled failures: remaining operations by type.
     appointments: BTreeMap<DiskOperation, u64>,
     /// Files that are not opened for want of a descriptor.
@@ -79,6 +85,7 @@ impl Faults {
     /// Begins an operation on `path`.
     pub(super) fn begin(&mut self, path: &Path) -> Result<(), Errno> {
         self.here = self.below.as_ref().is_none_or(|below| path.starts_with(below));
+        self.is_on_hung = self.hung.as_ref().is_some_and(|(dir, _)| path.starts_with(dir));
         if self.stopped { Err(Errno::IO) } else { Ok(()) }
     }
 
@@ -90,6 +97,7 @@ impl Faults {
     /// Counts an effect. Fails if the disk stops here.
     pub(super) fn effect(&mut self) -> Result<(), Errno> {
         self.effects += 1;
+        self.hung_effects += u64::from(self.is_on_hung);
         self.stopped |= self.stop_at.is_some_and(|at| self.effects >= at);
         if self.stopped { Err(Errno::IO) } else { Ok(()) }
     }

@@ -136,7 +136,7 @@ impl File {
     /// Maximum length of the file.
     fn room(&self, disk: &mut Disk) -> Result<u64, Errno> {
         let allocated = self.file(disk)?.allocated();
-        Ok(allocated.saturating_add(disk.free()))
+        Ok(allocated.saturating_add(disk.free(&self.path)))
     }
 
     /// Reads once. Returns the number of bytes, which may be fewer than available; 0 at the end of the file.
@@ -305,8 +305,10 @@ impl File {
             if end > self.room(disk)? {
                 return Err(Errno::NOSPC);
             }
-            let file = self.file(disk)?;
-            file.reserved = file.reserved.max(end);
+            if !disk.ignores_preallocation {
+                let file = self.file(disk)?;
+                file.reserved = file.reserved.max(end);
+            }
             Ok(())
         })
     }

@@ -361,6 +361,6 @@ pub fn space(path: impl AsRef<Path>) -> io::Result<Space> {
     let path = path.as_ref();
     on_disk("stat", path, |disk, _, _| {
         find(disk, path)?;
-        Ok(Space { total: disk.capacity, available: disk.free() })
+        Ok(Space { total: disk.capacity, available: disk.free(path) })
     })
 }

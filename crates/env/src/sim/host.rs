@@ -237,6 +237,28 @@ impl Host {
         state.hosts[self.index].frozen_until_ns = state.now_ns + duration.as_nanos() as u64;
     }
 
+    /// Lets the device of one directory hang for some time. Blocking work, threads and [`crate::task::holding`] wait if
+    /// they write there. Other writes only reach the page cache, and return.
+    #[doc(hidden)]
+    pub fn hang_disk(&self, dir: impl AsRef<Path>, duration: Duration) {
+        let state = &mut *self.world.state.lock();
+        let until_ns = state.now_ns + duration.as_nanos() as u64;
+        state.hosts[self.index].disk.faults.hung = Some((dir.as_ref().to_owned(), until_ns));
+    }
+
+    /// Fills the device of a top-level directory, as another process would, until `available` bytes are left. `None`
+    /// frees that space.
+    #[doc(hidden)]
+    pub fn fill_disk(&self, dir: &str, available: Option<u64>) {
+        self.world.state.lock().hosts[self.index].disk.fill(dir, available);
+    }
+
+    /// Makes the preallocation of space succeed without effect, as on ZFS.
+    #[doc(hidden)]
+    pub fn ignore_preallocation(&self) {
+        self.world.state.lock().hosts[self.index].disk.ignores_preallocation = true;
+    }
+
     /// Resets the connections of `from` to a port of this host and refuses new ones, as a proxy that is down does.
     /// `is_refused: false` accepts them again.
     #[doc(hidden)]

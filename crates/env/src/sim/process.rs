@@ -3,7 +3,7 @@
 use super::context::Context;
 
 pub(crate) fn descriptor_limit() -> u64 {
-    if Context::current().world.state.lock().parallelism > 1 { 65_536 } else { 64 }
+    Context::current().world.state.lock().descriptor_limit
 }
 
 /// A simulated process uses nothing of its own.

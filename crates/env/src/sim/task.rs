@@ -155,7 +155,11 @@ pub(crate) async fn blocking<T: Send + 'static>(name: &'static str, work: impl F
         let frozen_until_ns = Context::current().with_host(|host, _| host.frozen_until_ns);
         let frozen = Duration::from_nanos(frozen_until_ns.saturating_sub(Context::current().world.state.lock().now_ns));
         super::time::sleep(BLOCKING_HOP + disk_delay + frozen).await;
-        catch_unwind(AssertUnwindSafe(work))
+        let (result, hang) = super::hang::detect(|| catch_unwind(AssertUnwindSafe(work)));
+        if let Some(duration) = hang {
+            super::time::sleep(duration).await;
+        }
+        result
     });
     match outcome.await {
         Ok(Ok(value)) => value,

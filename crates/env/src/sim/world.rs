@@ -64,6 +64,9 @@ pub(super) struct State {
     /// `None` if files share no pages.
     pub(super) shared_pages: Option<SharedPages>,
     pub(super) meter: Meter,
+    pub(super) descriptor_limit: u64,
+    /// Virtual time before which the task that is being polled must not be polled again.
+    pub(super) task_resumes_ns: u64,
 }
 
 impl World {
@@ -86,6 +89,8 @@ impl World {
             parallelism: 1,
             shared_pages: None,
             meter: Meter::new(|| 0, MAIN),
+            descriptor_limit: 64,
+            task_resumes_ns: 0,
         };
         Arc::new(Self {
             seed,
