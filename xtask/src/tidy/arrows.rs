@@ -4,7 +4,7 @@ use super::source::Tree;
 
 /// Each crate with those of ours that it may depend on, beside those that have a rule of their own (below).
 /// The order is that of the layers; an entry here without a crate in the tree, and the reverse, is a complaint.
-const ARROWS: [(&str, &[&str]); 39] = [
+const ARROWS: [(&str, &[&str]); 40] = [
     ("protocol", &[]),
     ("protocol-gen", &[]),
     ("env", &[]),

@@ -1,0 +1,69 @@
+//! Clients of the simulated cluster. Each constructor waits until a broker answers.
+
+use std::time::Duration;
+
+use ottla_client::admin::NewTopic;
+use ottla_client::{Admin, ClientConfig, Consumer, ConsumerConfig, Error, Producer, ProducerConfig};
+use ottla_env::time;
+
+use crate::laws::Law;
+use crate::world::World;
+
+pub(crate) const BOOTSTRAP: &str = "node-1:9092,node-2:9092,node-3:9092";
+
+impl World {
+    pub(crate) fn client_config(&self) -> ClientConfig {
+        let mut config = ClientConfig::default();
+        config.set("bootstrap.servers", BOOTSTRAP).expect("addresses");
+        if !self.plan.deployment.has_default_timeouts {
+            config.set("request.timeout.ms", "5000").expect("a property");
+        }
+        config
+    }
+
+    pub(crate) async fn admin(&self) -> Admin {
+        let config = self.client_config();
+        retry(|| Admin::connect(&config)).await
+    }
+
+    pub(crate) async fn producer(&self, properties: &[(&str, &str)]) -> Producer {
+        let mut config = ProducerConfig { client: self.client_config(), ..ProducerConfig::default() };
+        properties.iter().for_each(|(name, value)| config.set(name, value).expect("a property"));
+        retry(|| Producer::connect(config.clone())).await
+    }
+
+    /// A consumer that reads committed records from the beginning.
+    pub(crate) async fn consumer(&self, properties: &[(&str, &str)]) -> Consumer {
+        let mut config = ConsumerConfig { client: self.client_config(), ..ConsumerConfig::default() };
+        let defaults = [
+            ("auto.offset.reset", "earliest"),
+            ("enable.auto.commit", "false"),
+            ("isolation.level", "read_committed"),
+            ("fetch.max.wait.ms", "2000"),
+        ];
+        defaults.iter().chain(properties).for_each(|(name, value)| config.set(name, value).expect("a property"));
+        retry(|| Consumer::connect(config.clone())).await
+    }
+
+    /// Creates a topic in a healthy cluster.
+    pub(crate) async fn create_topic(&self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
+        let admin = self.admin().await;
+        let create = || async { Ok(admin.create_topic_if_missing(new_topic(name, partitions, configs), false).await?) };
+        Law::Progress.eventually("topic creation", create).await;
+    }
+}
+
+pub(crate) fn new_topic(name: &str, partitions: i32, configs: &[(&str, &str)]) -> NewTopic {
+    let configs = configs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    NewTopic { name: name.to_owned(), partitions: Some(partitions), configs, ..NewTopic::default() }
+}
+
+/// Repeats an operation until it succeeds.
+pub(crate) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn() -> F) -> T {
+    loop {
+        match attempt().await {
+            Ok(value) => return value,
+            Err(_) => time::sleep(Duration::from_millis(500)).await,
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The faults so far, and what clients may expect despite them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_env::time::Instant;
+
+use crate::deployment::is_broker;
+use crate::plan::Fault;
+use crate::servers::{Role, Server};
+use crate::world::{World, seconds};
+
+/// After a fault ends, its server needs this long to restart and to rejoin the ISRs.
+const RECOVERY: Duration = seconds(20);
+
+impl Fault {
+    /// For how long this fault may delay a client.
+    fn tolerance(self) -> Duration {
+        seconds(match self {
+            Self::WrongClock | Self::DnsOutage | Self::FailingStore => 0,
+            Self::FullDisk | Self::Restart => 10,
+            Self::Crash | Self::PowerFailure | Self::Replace | Self::StalledClients => 15,
+            Self::Outage | Self::DamagedFile | Self::SlowDisk => 30,
+            // The server is silent, so clients wait for their request timeouts.
+            Self::Freeze | Self::Isolation | Self::OneWayCut | Self::StaleDns => 70,
+            // As above, after `log.dir.failure.timeout.ms`.
+            Self::HungDisk => 90,
+        })
+    }
+
+    /// Whether the server may be unable to do its work.
+    fn disables(self) -> bool {
+        !matches!(self, Self::WrongClock | Self::FailingStore | Self::StalledClients)
+    }
+
+    /// Whether a server can reach the controller but not a peer. As in Apache Kafka, it then keeps its work.
+    fn is_partial(self) -> bool {
+        matches!(self, Self::OneWayCut | Self::StaleDns | Self::DnsOutage)
+    }
+}
+
+struct Entry {
+    fault: Fault,
+    servers: Vec<Arc<Server>>,
+    began: Instant,
+    ended: Option<Instant>,
+}
+
+impl Entry {
+    fn affects(&self, server: &Server) -> bool {
+        self.servers.iter().any(|own| own.name == server.name)
+    }
+
+    fn lasted_until(&self, ago: Duration) -> bool {
+        self.ended.is_none_or(|ended| ended.elapsed() < ago)
+    }
+}
+
+pub(crate) struct History {
+    entries: Vec<Entry>,
+    /// By role, the last time at which too few servers were healthy.
+    insufficient_at: [Instant; 3],
+    /// Whether too many nodes have failed at once since all were healthy. The only eligible replica of a partition can
+    /// then be on any of them.
+    needs_all_nodes: bool,
+    /// Whether a fault has destroyed data that may not have been copied again.
+    pub(super) has_lost_copies: bool,
+}
+
+impl Default for History {
+    fn default() -> Self {
+        Self {
+            entries: Vec::new(),
+            insufficient_at: [Instant::now(); 3],
+            needs_all_nodes: false,
+            has_lost_copies: false,
+        }
+    }
+}
+
+impl History {
+    pub(super) fn begin(&mut self, fault: Fault, servers: Vec<Arc<Server>>) -> usize {
+        self.entries.push(Entry { fault, servers, began: Instant::now(), ended: None });
+        self.entries.len() - 1
+    }
+
+    pub(super) fn end(&mut self, index: usize) {
+        self.entries[index].ended = Some(Instant::now());
+    }
+
+    /// Whether a fault of this kind has happened.
+    pub(crate) fn contains(&self, fault: Fault) -> bool {
+        self.entries.iter().any(|entry| entry.fault == fault)
+    }
+
+    /// The faults that a server has now.
+    pub(crate) fn of(&self, server: &Server) -> Vec<Fault> {
+        self.current().filter(|entry| entry.affects(server)).map(|entry| entry.fault).collect()
+    }
+
+    /// Whether a server has had the time to recover from all faults that can disable it.
+    pub(crate) fn is_healthy(&self, server: &Server) -> bool {
+        !self
+            .entries
+            .iter()
+            .any(|entry| entry.fault.disables() && entry.affects(server) && entry.lasted_until(RECOVERY))
+    }
+
+    pub(crate) fn affected_nodes(&self) -> BTreeSet<i32> {
+        let servers = self.current().flat_map(|entry| &entry.servers);
+        servers.filter(|server| server.role == Role::Node).map(|server| server.id).collect()
+    }
+
+    pub(super) fn is_present(&self, fault: Fault) -> bool {
+        self.current().any(|entry| entry.fault == fault)
+    }
+
+    fn current(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|entry| entry.ended.is_none())
+    }
+
+    pub(crate) fn last_change(&self) -> Instant {
+        self.entries.iter().map(|entry| entry.ended.unwrap_or(entry.began)).max().unwrap_or_else(Instant::now)
+    }
+
+    /// Determines whether enough servers are healthy now.
+    pub(crate) fn update(&mut self, world: &World) {
+        let nodes = world.servers(Role::Node);
+        let failed: Vec<i32> = nodes.iter().filter(|node| !self.is_healthy(node)).map(|node| node.id).collect();
+        let voters = world.plan.deployment.voters;
+        let has_majority = failed.iter().filter(|id| voters.contains(id)).count() * 2 < voters.len();
+        let has_min_isr = failed.iter().filter(|id| is_broker(**id)).count() <= 1;
+        self.needs_all_nodes = !failed.is_empty() && (self.needs_all_nodes || !has_majority || !has_min_isr);
+        for role in [Role::Node, Role::Connect, Role::Sql] {
+            let is_partial = self.current().any(|entry| entry.fault.is_partial() && entry.servers[0].role == role);
+            if self.needs_all_nodes || is_partial || !world.servers(role).iter().any(|server| self.is_healthy(server)) {
+                self.insufficient_at[role as usize] = Instant::now();
+            }
+        }
+    }
+
+    /// Since when enough nodes and enough servers of a role are healthy.
+    pub(crate) fn sufficient_since(&self, role: Role) -> Instant {
+        self.insufficient_at[Role::Node as usize].max(self.insufficient_at[role as usize])
+    }
+
+    /// The delay that the faults since a time may cause for the clients of a role.
+    pub(crate) fn tolerance(&self, role: Role, since: Instant) -> Duration {
+        let matters = |entry: &&Entry| {
+            entry.lasted_until(since.elapsed() + RECOVERY + entry.fault.tolerance())
+                && [Role::Node, role].contains(&entry.servers[0].role)
+        };
+        self.entries.iter().filter(matters).map(|entry| entry.fault.tolerance()).sum()
+    }
+
+    /// A server may exit because of a fault of its own, or because it cannot reach the cluster.
+    pub(crate) fn explains_exit(&self, server: &Server) -> bool {
+        !self.is_healthy(server)
+            || !self.entries.is_empty() && self.sufficient_since(Role::Node).elapsed() < seconds(60)
+    }
+}

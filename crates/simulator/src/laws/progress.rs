@@ -1,0 +1,119 @@
+//! Every activity of a workload must succeed repeatedly, also while faults last. An idle cluster sends few bytes.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_env::task;
+use ottla_env::time::{self, Instant};
+use parking_lot::Mutex;
+
+use super::{Law, truth};
+use crate::servers::Role;
+use crate::world::{Input, World, seconds};
+
+/// After a pause of this length, monitoring must show the cause.
+const MUST_BE_REPORTED: Duration = seconds(60);
+/// Heartbeats, empty fetches and their responses.
+const IDLE_BYTES_PER_SECOND: u64 = 20_000;
+
+/// Something that a client does repeatedly.
+#[derive(Clone)]
+pub(crate) struct Activity(Arc<Mutex<State>>);
+
+struct State {
+    name: String,
+    law: Law,
+    role: Role,
+    limit: Duration,
+    succeeded: Instant,
+    last_error: String,
+}
+
+impl Activity {
+    /// Registers an activity that needs the cluster and a server of `role`. It must succeed at least every `limit`,
+    /// plus the tolerances of the faults in that time.
+    pub(crate) fn new(world: &World, law: Law, name: &str, role: Role, limit: Duration) -> Self {
+        let (name, last_error) = (name.to_owned(), String::new());
+        let activity =
+            Self(Arc::new(Mutex::new(State { name, law, role, limit, succeeded: Instant::now(), last_error })));
+        world.activities.lock().push(activity.clone());
+        activity
+    }
+
+    pub(crate) fn succeeded(&self) {
+        let state = &mut *self.0.lock();
+        state.succeeded = Instant::now();
+        state.last_error.clear();
+    }
+
+    pub(crate) fn failed(&self, error: impl Display) {
+        let state = &mut *self.0.lock();
+        state.last_error = format!("; last error: {error:#}");
+        tracing::info!(activity = state.name, "{error:#}");
+    }
+
+    pub(crate) fn record<T>(&self, outcome: Result<T, impl Display>) -> Option<T> {
+        outcome.inspect(|_| self.succeeded()).map_err(|error| self.failed(error)).ok()
+    }
+}
+
+/// Watches all activities until the input ends.
+pub(crate) async fn monitor(world: &'static World) {
+    let (mut resumed, mut examined) = (Instant::now(), Instant::now());
+    loop {
+        time::sleep(seconds(1)).await;
+        match *world.input.borrow() {
+            Input::Running => {}
+            Input::Paused => resumed = Instant::now(),
+            Input::Ended => return,
+        }
+        let mut faults = world.faults.lock();
+        faults.update(world);
+        for activity in world.activities.lock().iter() {
+            let State { name, law, role, limit, succeeded, last_error } = &*activity.0.lock();
+            let paused = resumed.max(*succeeded);
+            let due_since = paused.max(faults.sufficient_since(*role));
+            if due_since.elapsed() > *limit + faults.tolerance(*role, due_since) {
+                law.violated(name, format_args!("no success for {:.0?}{last_error}", paused.elapsed()));
+            }
+            if *role == Role::Node && paused.max(faults.last_change()).max(examined).elapsed() > MUST_BE_REPORTED {
+                examined = Instant::now();
+                let (activity, name) = (activity.clone(), name.clone());
+                task::spawn("examination", async move {
+                    let reported = truth::check_reported(world).await;
+                    let changed = world.faults.lock().last_change().max(activity.0.lock().succeeded);
+                    if let (Err(error), true) = (reported, changed < examined) {
+                        Law::Truth.violated("a stall is not reported", format_args!("{name}: {error:#}"));
+                    }
+                });
+            }
+        }
+    }
+}
+
+/// Waits until every activity has succeeded once more.
+pub(crate) async fn all_succeed(world: &World) {
+    let began = Instant::now();
+    while world.activities.lock().iter().any(|activity| activity.0.lock().succeeded <= began) {
+        time::sleep(seconds(1)).await;
+    }
+}
+
+/// Waits until no node sends more than an idle one does.
+pub(crate) async fn check_idle(world: &World) {
+    const WINDOW: u64 = 5;
+    let (nodes, began) = (world.servers(Role::Node), Instant::now());
+    loop {
+        let before: Vec<u64> = nodes.iter().map(|node| node.host.usage().sent_bytes).collect();
+        time::sleep(seconds(WINDOW)).await;
+        let mut rates =
+            nodes.iter().zip(before).map(|(node, sent)| (node, (node.host.usage().sent_bytes - sent) / WINDOW));
+        let Some((node, rate)) = rates.find(|(_, rate)| *rate > IDLE_BYTES_PER_SECOND) else { return };
+        let faults = world.faults.lock();
+        // Clients repeat their requests while the cluster is unavailable, and replicas catch up after a fault.
+        if began.max(faults.last_change()).max(faults.sufficient_since(Role::Node)).elapsed() > seconds(40) {
+            Law::Progress.violated("idle traffic", format_args!("{} sends {rate} bytes/s", node.name));
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! What operators do to the cluster. A request may fail, because faults can be present.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use ottla_client::admin::{ConfigChange, ConfigResource, ElectionType};
+use ottla_client::{Admin, TopicPartition};
+use ottla_env::time;
+
+use crate::clients::{new_topic, retry};
+use crate::cluster;
+use crate::dice::Dice;
+use crate::laws::progress;
+use crate::plan::{Operation, Step, name};
+use crate::world::{Input, World, event, seconds};
+
+/// Changes that leave the guarantees of every topic intact.
+const TOPIC_CHANGES: [(&str, &str); 6] = [
+    ("segment.ms", "3000"),
+    ("flush.messages", "1"),
+    ("compression.type", "lz4"),
+    ("index.interval.bytes", "100"),
+    ("min.insync.replicas", "2"),
+    ("min.cleanable.dirty.ratio", "0.01"),
+];
+
+pub(crate) async fn perform(world: &'static World, operation: Operation, Step { number, lasts, mut dice, .. }: Step) {
+    event!("step {number}: {}", name(&operation));
+    if let Err(error) = attempt(world, operation, lasts, &mut dice).await {
+        event!("step {number} fails: {error:#}");
+    }
+}
+
+async fn attempt(world: &'static World, operation: Operation, lasts: Duration, dice: &mut Dice) -> anyhow::Result<()> {
+    let (admin, brokers) = (world.admin().await, cluster::brokers(world));
+    let topic = dice.sample(&admin.list_topics().await?, 1).pop().context("no topics")?;
+    let view = dice.sample(&topic.partitions, 1).pop().context("no partitions")?;
+    let partition = TopicPartition::new(&*topic.name, view.partition);
+    match operation {
+        Operation::CreateOrDeleteTopic => create_or_delete(world, &admin, format!("managed-{}", dice.below(2))).await?,
+        Operation::ChangeTopic => {
+            let (property, value) = dice.pick(&TOPIC_CHANGES);
+            event!("{} gets {property}={value}", topic.name);
+            let change = (property.to_owned(), ConfigChange::Set(value.to_owned()));
+            admin.alter_configs(&ConfigResource::Topic(topic.name.to_string()), &[change], false).await?;
+        }
+        Operation::Reassign => {
+            let replicas = dice.sample(&brokers, 3);
+            event!("{partition} moves from {:?} to {replicas:?}", view.replicas);
+            let rate = dice.pick(&[50_000, 1_000_000]);
+            retry(|| throttle(&admin, &topic.name, &brokers, Some(rate))).await;
+            let moved = admin.alter_partition_reassignments(&[(partition, Some(replicas))].into()).await;
+            time::sleep(lasts.min(seconds(20))).await;
+            retry(|| throttle(&admin, &topic.name, &brokers, None)).await;
+            moved?;
+        }
+        Operation::MoveDirectory => {
+            let (broker, dir) = (dice.pick(&view.replicas), dice.pick(world.plan.deployment.log_dirs));
+            event!("{partition} moves to {dir} of node-{broker}");
+            admin.alter_replica_log_dirs(broker, &[(partition, dir.to_owned())].into()).await?;
+        }
+        Operation::ElectLeaders => {
+            let all: Vec<_> = topic.partitions.iter().map(|p| TopicPartition::new(&*topic.name, p.partition)).collect();
+            admin.elect_leaders(ElectionType::Preferred, &all).await?;
+        }
+        Operation::AddBroker => {
+            let count = cluster::brokers(world).len() as i32;
+            ensure!(count < 6, "enough brokers");
+            cluster::add_node(world, count + 1);
+        }
+        Operation::Idle => {
+            ensure!(world.input.send_replace(Input::Paused) == Input::Running, "already idle");
+            progress::check_idle(world).await;
+            world.input.send_replace(Input::Running);
+        }
+    }
+    Ok(())
+}
+
+/// Sets or removes the replication throttle of a topic.
+async fn throttle(admin: &Admin, topic: &str, brokers: &[i32], rate: Option<u64>) -> Result<(), ottla_client::Error> {
+    let both = |suffix: &str, value: Option<String>| {
+        let change = value.map_or(ConfigChange::Delete, ConfigChange::Set);
+        ["leader", "follower"].map(|side| (format!("{side}.replication.throttled.{suffix}"), change.clone()))
+    };
+    // The topic may have been deleted. Without a rate, its list of replicas has no effect.
+    let replicas = both("replicas", rate.map(|_| "*".to_owned()));
+    let _ = admin.alter_configs(&ConfigResource::Topic(topic.to_owned()), &replicas, false).await;
+    let rates = both("rate", rate.map(|rate| rate.to_string()));
+    for broker in brokers {
+        admin.alter_configs(&ConfigResource::Broker(Some(*broker)), &rates, false).await?;
+    }
+    Ok(())
+}
+
+async fn create_or_delete(world: &World, admin: &Admin, name: String) -> anyhow::Result<()> {
+    let known = world.managed_topics.lock().insert(name.clone(), None);
+    let (exists, began) = (known.unwrap_or(Some(false)).context("an earlier change is pending")?, time::Instant::now());
+    if exists {
+        admin.delete_topics(std::slice::from_ref(&name)).await?.remove(&name).context("no result")??;
+    } else {
+        admin.create_topics(&[new_topic(&name, 3, &[])], false).await?.remove(&name).context("no result")??;
+    }
+    // After a timeout the client repeats its request, and the first one can still arrive.
+    world.managed_topics.lock().insert(name, (began.elapsed() < seconds(4)).then_some(!exists));
+    Ok(())
+}
+
+/// Succeeds if the acknowledged creations and deletions of topics are in effect.
+pub(crate) async fn check_topics(world: &World) -> anyhow::Result<()> {
+    let topics = world.admin().await.list_topics().await?;
+    for (name, expected) in world.managed_topics.lock().iter() {
+        let exists = topics.iter().any(|topic| *topic.name == **name);
+        ensure!(*expected != Some(!exists), "{name} exists: {exists}");
+    }
+    Ok(())
+}

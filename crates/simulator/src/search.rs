@@ -1,0 +1,85 @@
+//! Runs many seeds. Each gets a process, so that no state of one run reaches the next, and a deadlock can be ended.
+#![allow(clippy::disallowed_methods, reason = "this code runs outside the simulation")]
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use parking_lot::Mutex;
+
+use crate::coverage::Coverage;
+use crate::laws::FAILED;
+use crate::plan::{Plan, Selection};
+
+/// A run that takes this much real time is in a deadlock or a busy loop.
+const TIMEOUT: Duration = Duration::from_secs(900);
+
+/// The result of one seed.
+pub(crate) struct Report {
+    pub(crate) output: String,
+    failure: Option<String>,
+}
+
+impl Report {
+    pub(crate) fn of(seed: u64, selection: &Selection) -> Self {
+        let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
+        command.args(["replay", &seed.to_string()]).args(selection.flags()).stdout(Stdio::piped());
+        let mut child = command.spawn().expect("the program starts");
+        let (stdout, (reading, ended)) = (child.stdout.take().expect("a pipe"), mpsc::sync_channel::<()>(0));
+        let reader = std::thread::spawn(move || {
+            let _until_the_end = reading;
+            std::io::read_to_string(stdout)
+        });
+        if ended.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
+            child.kill().expect("the process is a child");
+        }
+        let (status, output) = (child.wait().expect("a status"), reader.join().expect("no panic").expect("text"));
+        let cause = output.lines().find_map(|line| line.strip_prefix(FAILED));
+        let failure =
+            (!status.success()).then(|| cause.map_or_else(|| format!("timeout or crash: {status}"), str::to_owned));
+        Self { output, failure }
+    }
+
+    /// The law and the subject of the failure.
+    pub(crate) fn kind(&self) -> Option<&str> {
+        self.failure.as_ref()?.split(": ").next()
+    }
+}
+
+/// Starts seeds until the time is over. With a planted bug, it stops at the first seed that fails only with the bug.
+pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, selection: &Selection) -> anyhow::Result<()> {
+    let (began, first, seeds) = (Instant::now(), seeds.start, Mutex::new(seeds));
+    let (coverage, failures) = (Mutex::new(Coverage::default()), Mutex::new(BTreeMap::<String, Vec<u64>>::new()));
+    let is_planted = selection.planted.is_some();
+    let work = || {
+        while began.elapsed() < time && (!is_planted || failures.lock().is_empty()) {
+            let Some(seed) = seeds.lock().next() else { return };
+            let report = Report::of(seed, selection);
+            coverage.lock().add(&Plan::new(seed, selection).features, &report.output);
+            let (Some(kind), Some(failure)) = (report.kind(), &report.failure) else { continue };
+            if !is_planted || Report::of(seed, &Selection { planted: None, ..selection.clone() }).kind().is_none() {
+                println!("seed {seed} after {:.0?}: {failure:.400}", began.elapsed());
+                failures.lock().entry(kind.to_owned()).or_default().push(seed);
+            }
+        }
+    };
+    let jobs = jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
+    std::thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
+    let (count, failures) = (seeds.into_inner().start - first, failures.into_inner());
+    println!("{count} seeds from {first} in {:.0?}", began.elapsed());
+    if is_planted {
+        ensure!(!failures.is_empty(), "no seed detected the planted bug");
+        return Ok(());
+    }
+    print!("{}", coverage.into_inner());
+    failures.iter().for_each(|(kind, seeds)| println!("{kind}: {seeds:?}"));
+    ensure!(
+        failures.is_empty(),
+        "seeds failed; continue with `cargo xtask simulate reduce SEED {}`",
+        selection.flags().join(" ")
+    );
+    Ok(())
+}
