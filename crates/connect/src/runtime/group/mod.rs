@@ -192,6 +192,7 @@ impl Membership {
                         return;
                     }
                     tokio::select! {
+                        biased;
                         Ok(()) = state.changed() => {}
                         Ok(()) = self.running.changed() => {}
                         else => std::future::pending().await,

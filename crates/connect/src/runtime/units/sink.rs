@@ -132,6 +132,7 @@ pub(super) async fn run(
     stalls.retries.get_or_init(|| sink.task.health());
     let probe = stalls.probe(sink.metadata.clone());
     let outcome = tokio::select! {
+        biased;
         outcome = sink.follow(&mut wishes, &mut revocations) => outcome,
         never = probe => match never {},
     };
