@@ -150,6 +150,7 @@ impl Engine {
     pub(crate) async fn run(&self) {
         let mut phases = self.phase.subscribe();
         tokio::select! {
+            biased;
             _ = phases.wait_for(|phase| *phase == Phase::Stopping) => {}
             () = self.follow() => {}
             () = self.queries.watch() => {}

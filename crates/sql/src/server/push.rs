@@ -250,6 +250,7 @@ fn item(OutputRow { key, window, row }: OutputRow, shown: &[String], keys: &[Str
 /// Sends the last item, unless somebody ends the query first: the client may read no further.
 async fn finish(sender: &mpsc::Sender<Item>, stopped: &mut watch::Receiver<bool>, last: Item) {
     tokio::select! {
+        biased;
         // The client may have gone.
         _ = sender.send(last) => {}
         _ = stopped.changed() => {}
@@ -361,6 +362,7 @@ impl Push {
                 continue;
             }
             let polled = tokio::select! {
+                biased;
                 () = self.sender.closed() => return Ok(None),
                 _ = self.stopped.changed() => return Ok(None),
                 polled = self.streams.poll(POLL) => polled,
@@ -408,6 +410,7 @@ impl Push {
             drop(counted);
         };
         tokio::select! {
+            biased;
             () = sent => {}
             // The client may read no further.
             _ = self.stopped.changed() => return Ok(false),

@@ -34,6 +34,7 @@ pub(crate) async fn run(application: Arc<Application>) {
         }
         let pause = time::sleep(delay.clamp(PAUSES.0, PAUSES.1));
         tokio::select! {
+            biased;
             _ = orders.wait_for(|orders| orders.stops) => {}
             () = pause => {}
         }

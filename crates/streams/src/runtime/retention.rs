@@ -20,6 +20,7 @@ const UNLIMITED: &str = "-1";
 pub(crate) async fn run(application: Arc<Application>) {
     let mut orders = application.orders.subscribe();
     tokio::select! {
+        biased;
         _ = orders.wait_for(|orders| orders.stops) => {}
         () = keep_all(&application) => {}
     }

@@ -115,6 +115,7 @@ impl Printer {
     ) -> Result<(), Fault> {
         while self.print.limit.is_none_or(|limit| self.printed < limit) {
             let records = tokio::select! {
+                biased;
                 () = client.closed() => return Ok(()),
                 records = consumer.poll(POLL) => records?,
             };

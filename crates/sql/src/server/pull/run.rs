@@ -126,6 +126,7 @@ impl Work {
         };
         let mut work = Box::pin(work);
         tokio::select! {
+            biased;
             done = &mut work => done,
             () = timer => work.await,
         }

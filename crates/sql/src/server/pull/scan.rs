@@ -258,6 +258,7 @@ impl Engine {
             Box::pin(self.prepare_scan(asked, query, origin, &progress)).await.map(|prepared| (prepared, warnings))
         };
         let (prepared, mut warnings) = tokio::select! {
+            biased;
             prepared = prepare => prepared?,
             _ = stopped.changed() => return Err(canceled()),
             never = progress.report(asked.progress) => match never {},
@@ -285,9 +286,10 @@ impl Engine {
         let run = Run { engine: Arc::clone(self), actor: asked.actor.clone(), source, reader, sender };
         task::spawn("scan", async move {
             let outcome = tokio::select! {
-                outcome = Box::pin(run.serve(scan, snapshot)) => Some(outcome),
+                biased;
                 () = run.sender.closed() => None,
                 _ = stopped.changed() => None,
+                outcome = Box::pin(run.serve(scan, snapshot)) => Some(outcome),
             };
             drop((listing, place));
             let outcome = outcome.unwrap_or_else(|| Err(canceled()));

@@ -327,6 +327,7 @@ impl Snapshot {
             }
         };
         let chunk = tokio::select! {
+            biased;
             chunk = Box::pin(self.fetch(cursor, prefetched)) => chunk,
             fault = deleted => Err(fault),
         };

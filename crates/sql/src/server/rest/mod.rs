@@ -166,6 +166,7 @@ impl Rest {
             body.select(&engine, &user, login.as_deref(), form, extensions.progress.then_some(&progress)).await
         });
         let selected = tokio::select! {
+            biased;
             selected = &mut start => selected?,
             Some(first) = reports.recv() => {
                 return Ok(preparation::reply(start, first, reports, form, extensions, self.engine.budget.memory()));

@@ -36,6 +36,7 @@ pub(super) fn reply(
                 let _ = sender.try_send(Bytes::from(format!("{}{json}{separator}", std::mem::take(&mut opening))));
             }
             report = tokio::select! {
+                biased;
                 selected = &mut start => break selected,
                 Some(next) = reports.recv() => next,
                 () = sender.closed() => return,

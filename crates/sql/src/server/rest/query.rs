@@ -277,6 +277,7 @@ pub(super) async fn send_rows(
         held
     } else if rows.is_pull && !extensions.warnings && matches!(writer.form, Form::Delimited | Form::Array) {
         tokio::select! {
+            biased;
             held = rows.hold(writer.form, extensions, &peak.memory) => held,
             () = sender.closed() => return,
         }
@@ -299,6 +300,7 @@ pub(super) async fn send_rows(
             _ if is_refused => None,
             Some(item) => Some(item),
             None => tokio::select! {
+                biased;
                 next = rows.items.recv() => next,
                 () = sender.closed() => return,
             },

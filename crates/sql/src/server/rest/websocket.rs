@@ -89,6 +89,7 @@ async fn serve(
     let statement = statement.ok_or_else(|| Fault::request("The URL has no `request` parameter"))?;
     let body: Body = super::read(statement.as_bytes())?;
     let selected = tokio::select! {
+        biased;
         selected = body.select(engine, actor, login, Form::Objects, None) => selected?,
         () = client.sender.closed() => return Ok(()),
     };
@@ -105,6 +106,7 @@ async fn serve(
                     continue;
                 }
                 let next = tokio::select! {
+                    biased;
                     next = rows.items.recv() => next,
                     () = client.sender.closed() => return Ok(()),
                 };
@@ -131,6 +133,7 @@ async fn serve(
             let mut printed = client.expiry.limit(printed, |error| vec![Line::Error(error)]);
             loop {
                 let next = tokio::select! {
+                    biased;
                     next = printed.recv() => next,
                     () = client.sender.closed() => None,
                 };
