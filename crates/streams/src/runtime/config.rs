@@ -96,9 +96,6 @@ const COMMIT_INTERVAL_EXACTLY_ONCE: Duration = Duration::from_millis(100);
 /// partition are in flight at most.
 const PRODUCER_BATCH_BYTES: &str = "262144";
 
-/// How long compaction keeps tombstones by default (`delete.retention.ms` of topics).
-const TOMBSTONE_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// How often a record takes effect (`processing.guarantee`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ProcessingGuarantee {
@@ -338,12 +335,6 @@ impl StreamsConfig {
 
     pub(crate) fn is_exactly_once(&self) -> bool {
         self.processing_guarantee == ProcessingGuarantee::ExactlyOnceV2
-    }
-
-    /// How long changelogs keep tombstones.
-    pub(crate) fn tombstone_retention(&self) -> Duration {
-        let given = self.topic_configs.get("delete.retention.ms").and_then(|given| given.parse().ok());
-        given.map_or(TOMBSTONE_RETENTION, Duration::from_millis)
     }
 
     /// `max.poll.interval.ms` of the main consumer: the longest time that a thread works on records.

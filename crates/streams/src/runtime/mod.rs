@@ -25,6 +25,7 @@ mod relay;
 mod retention;
 mod slice_clock;
 mod sources;
+mod stale;
 mod state;
 mod streams;
 mod supervisor;

@@ -281,6 +281,7 @@ impl Tasks {
     pub(crate) fn checkpoint(
         &mut self,
         id: TaskId,
+        synced_ms: i64,
         offset: impl Fn(&TopicPartition) -> Option<i64>,
     ) -> Result<(), RuntimeError> {
         let Some(live) = self.live.get_mut(&id) else { return Ok(()) };
@@ -291,7 +292,7 @@ impl Tasks {
             let restored = live.restored.get(&tp).copied();
             offsets.extend(offset(&tp).max(restored).map(|offset| (store.name().to_owned(), offset)));
         }
-        guarded(|| live.task.checkpoint(time::wall_clock_ms(), |store| offsets.get(store).copied()))
+        guarded(|| live.task.checkpoint(synced_ms, |store| offsets.get(store).copied()))
     }
 
     /// Closes tasks.

@@ -137,7 +137,7 @@ pub struct Checkpoint {
     pub observed_ms: i64,
     /// The last number that was given to a row.
     pub sequence: i32,
-    /// When the checkpoint was made, in milliseconds since the Unix epoch.
+    /// When the store was last known to be up to date, in milliseconds since the Unix epoch.
     pub written_ms: i64,
 }
 

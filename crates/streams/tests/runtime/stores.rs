@@ -239,3 +239,33 @@ fn a_record_cache_hands_on_the_last_update_before_a_commit() {
         assert_eq!(cluster.counts("counts").await["be"], [3]);
     });
 }
+
+#[test]
+fn a_store_that_is_behind_for_longer_than_its_changelog_keeps_tombstones_is_restored_in_full() {
+    with_node(|cluster| async move {
+        cluster.create("lines", 1).await;
+        cluster.create("counts", 1).await;
+        let directory = tempfile::tempdir().unwrap();
+        let on_disk = [("state.dir", directory.path().to_str().unwrap())];
+        // Runs an instance until it has counted a word. Returns the number of records that it has restored.
+        let restored = async |properties: &[(&str, &str)], word: &str| {
+            let streams = cluster.start(properties, Handlers::default()).await;
+            cluster.produce("lines", [("a", word)]).await;
+            eventually("the word is counted", async || read(&streams, word, Freshness::Active).await == [1]).await;
+            streams.close(PATIENCE).await.unwrap();
+            let metrics = streams.metrics();
+            let line = metrics.lines().find(|line| line.starts_with("ottla_streams_restored_records_total")).unwrap();
+            line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+        };
+        restored(&on_disk, "one").await;
+        restored(&[], "two").await;
+        assert_eq!(restored(&on_disk, "three").await, 1);
+
+        let changelog = ConfigResource::Topic("word-count-counts-changelog".to_owned());
+        let change = ("delete.retention.ms".to_owned(), ConfigChange::Set("1".to_owned()));
+        cluster.admin().await.alter_configs(&changelog, &[change], false).await.unwrap();
+        assert_eq!(restored(&on_disk, "four").await, 0, "the changelog has not grown");
+        restored(&[], "five").await;
+        assert_eq!(restored(&on_disk, "six").await, 5);
+    });
+}

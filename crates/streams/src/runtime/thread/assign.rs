@@ -13,6 +13,7 @@ use crate::runtime::application::Application;
 use crate::runtime::error::{Fault, RuntimeError};
 use crate::runtime::group::task_ids;
 use crate::runtime::sources::Sources;
+use crate::runtime::stale;
 use crate::runtime::tasks::{LiveTask, TaskPhase};
 use crate::{Task, TaskId};
 
@@ -112,7 +113,8 @@ impl StreamThread {
         }
         let sources =
             Sources::new(source_partitions(&self.application, id).await?, self.application.config.max_task_idle);
-        let task = task::blocking_here(|| open(&self.application, id)).map_err(Fault::Fatal)?;
+        let (task, synced_ms) = open(&self.application, id).await?;
+        self.synced.set(id, synced_ms);
         let logged = task.stores().iter().filter_map(|store| {
             let changelog = TopicPartition::new(Arc::clone(store.changelog()?), id.partition);
             Some((changelog, store.name().to_owned(), store.offset()))
@@ -123,24 +125,26 @@ impl StreamThread {
     }
 }
 
-/// Opens the stores of a task. Those on disk are deleted if they are so old that compaction may have removed tombstones
-/// which they have not read: their rows would come back.
-fn open(application: &Application, id: TaskId) -> Result<Task, RuntimeError> {
+/// Opens the stores of a task, and deletes stale ones on disk. Also returns when they were last up to date.
+async fn open(application: &Application, id: TaskId) -> Result<(Task, i64), Fault> {
     let now_ms = time::wall_clock_ms();
     let new = || {
         let (config, globals) = (Arc::clone(&application.task_config), Arc::clone(&application.globals));
-        Task::new(&application.topology, id, config, globals, now_ms)
+        task::blocking_here(|| Task::new(&application.topology, id, config, globals, now_ms))
     };
-    let (task, retention) = (new()?, application.config.tombstone_retention());
-    let oldest_ms = now_ms.saturating_sub(i64::try_from(retention.as_millis()).unwrap_or(i64::MAX));
-    let Some(disk) = application.disk.as_ref().filter(|_| task.stores().iter().any(|s| s.is_older_than(oldest_ms)))
-    else {
-        return Ok(task);
+    let opened = new()?;
+    let checkpoints = stale::checkpoints(application, &opened);
+    let is_stale = Box::pin(stale::may_miss_tombstones(application, &checkpoints)).await?;
+    let Some(disk) = application.disk.as_ref().filter(|_| is_stale) else {
+        return Ok((opened, checkpoints.iter().map(|(_, checkpoint)| checkpoint.written_ms).fold(now_ms, i64::min)));
     };
     tracing::info!(task = %id, "the on-disk stores are stale and will be restored");
-    drop(task);
-    disk.remove(id).map_err(|error| RuntimeError::StateDirectory(Arc::new(error)))?;
-    Ok(new()?)
+    let removed = task::blocking_here(|| {
+        drop(opened);
+        disk.remove(id)
+    });
+    removed.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
+    Ok((new()?, now_ms))
 }
 
 /// The source partitions of a task. Topics that are not joined may have fewer partitions than there are tasks.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ottla_client::{Error, OffsetAndMetadata, TopicPartition};
 use ottla_env::task;
-use ottla_env::time::Instant;
+use ottla_env::time::{self, Instant};
 use ottla_protocol::ErrorCode;
 
 use super::StreamThread;
@@ -32,6 +32,7 @@ impl StreamThread {
         if !self.tasks.is_dirty {
             return Ok(());
         }
+        let began_ms = time::wall_clock_ms();
         let mut output = task::blocking_here(|| self.tasks.prepare_commit()).map_err(Fault::Fatal)?;
         self.collector.write(&mut output).await?;
         let offsets = self.offsets()?;
@@ -49,6 +50,8 @@ impl StreamThread {
                 outcome => outcome?,
             }
         }
+        // Only the owner of the tasks can commit, so no other member has changed their stores.
+        self.tasks.in_phase(TaskPhase::Running).for_each(|(id, _)| self.synced.set(id, began_ms));
         self.purge_if_due(&offsets);
         (self.tasks.is_dirty, self.failures) = (false, None);
         self.backoff.reset();
@@ -80,7 +83,8 @@ impl StreamThread {
         }
         let (changelogs, collector, tasks) = (&self.changelogs, &self.collector, &mut self.tasks);
         let offset = |tp: &TopicPartition| changelogs.position(tp).or_else(|| collector.written(tp));
-        task::blocking_here(|| ids.iter().try_for_each(|id| tasks.checkpoint(*id, offset))).map_err(Fault::Fatal)
+        task::blocking_here(|| ids.iter().try_for_each(|id| tasks.checkpoint(*id, self.synced.get(*id), offset)))
+            .map_err(Fault::Fatal)
     }
 
     /// Deletes the stores of a task that its changelogs do not explain. The task begins again with empty ones.

@@ -34,6 +34,7 @@ use super::collector::Collector;
 use super::error::{Fault, RuntimeError};
 use super::group::group_task;
 use super::sources::Readiness;
+use super::stale::SyncTimes;
 use super::tasks::{TaskPhase, Tasks, Work};
 use crate::OutputRecord;
 use start::{Preparation, finished};
@@ -54,6 +55,7 @@ pub(crate) struct StreamThread {
     collector: Collector,
     changelogs: Changelogs,
     tasks: Tasks,
+    synced: SyncTimes,
     /// The memory for what tasks put out in a slice of time.
     output: Vec<OutputRecord>,
     /// What the coordinator wants; `None` before the first assignment.
@@ -96,6 +98,7 @@ impl StreamThread {
                 config.statestore_cache_max_bytes / config.num_stream_threads.max(1),
                 &config.state_budget,
             ),
+            synced: SyncTimes::default(),
             output: Vec::new(),
             assigned: None,
             is_reconciled: true,
@@ -264,6 +267,7 @@ impl StreamThread {
         self.application.report(self.number, ThreadReport { is_running, tasks, endpoints: self.member.endpoints() });
         let mut offsets = self.application.dormant_offsets();
         for (id, (position, end)) in self.changelogs.offsets() {
+            self.synced.follow(id, position, end, time::wall_clock_ms());
             offsets.positions.insert(group_task(id), position);
             offsets.ends.insert(group_task(id), end);
         }
