@@ -14,12 +14,15 @@ mod key_set;
 mod memory;
 mod output;
 mod placement;
+mod retention;
 mod sample;
 
 pub(crate) use bounds::Bounds;
 pub(crate) use decoder::Record;
 pub(crate) use memory::{MEMORY_MAX, Memory};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};
+
+use std::time::Duration;
 
 use hashbrown::HashMap;
 
@@ -39,6 +42,7 @@ use groups::Groups;
 use memory::weight;
 use output::Output;
 use placement::Placement;
+use retention::Retention;
 
 /// The size of the ready rows at which the caller should take them.
 const OUTPUT_BYTES: usize = 512 << 10;
@@ -54,6 +58,8 @@ pub(crate) struct Options {
     /// For a topic without a stream or table.
     pub(crate) inferred: Option<Inferred>,
     pub(crate) memory: Memory,
+    /// How long the query that writes a windowed table retains its windows.
+    pub(crate) retention: Option<Duration>,
 }
 
 pub(crate) struct Scan {
@@ -69,6 +75,7 @@ pub(crate) struct Scan {
     /// The table rows of a completed partition, in descending order of offsets.
     pending: Vec<(i64, Row)>,
     placement: Placement,
+    retention: Option<Retention>,
     filter: Option<Compiled>,
     table_functions: Vec<Compiled>,
     groups: Option<Groups>,
@@ -105,7 +112,7 @@ impl Scan {
         environment: &Environment<'_>,
         options: Options,
     ) -> Result<Self, StatementError> {
-        let Options { is_standard, fails_on_invalid, inferred, memory } = options;
+        let Options { is_standard, fails_on_invalid, inferred, memory, retention } = options;
         let mut scope = Columns { fields: plan.input.clone(), functions: environment.functions, is_standard };
         let filter = scope.condition("WHERE", plan.filter.as_ref())?;
         let mut table_functions = Vec::new();
@@ -138,6 +145,7 @@ impl Scan {
             latest: (source.kind == SourceKind::Table).then(HashMap::new),
             pending: Vec::new(),
             placement: Placement::default(),
+            retention: retention.map(|retention| Retention::new(retention, source)),
             filter,
             table_functions,
             groups,
@@ -176,6 +184,15 @@ impl Scan {
 
     fn process(&mut self, record: &Record<'_>) -> Result<(), Failure> {
         self.decoder.read_key(record, &mut self.row)?;
+        if let Some(retention) = &mut self.retention {
+            retention.observe(record.partition, &self.row);
+            if retention.is_expired(&self.row) {
+                return Ok(());
+            }
+            if self.latest.as_ref().is_some_and(|latest| latest.len() >= retention.sweep_at) {
+                self.remove_expired();
+            }
+        }
         if self.latest.is_some() {
             return self.update_table(record);
         }
@@ -186,6 +203,27 @@ impl Scan {
             self.forward()?;
         }
         Ok(())
+    }
+
+    pub(crate) fn expires_windows(&self) -> bool {
+        self.retention.is_some()
+    }
+
+    /// Looks at a record from the end of the next partition, so that windows that have expired by then take no memory.
+    pub(crate) fn preview(&mut self, record: &Record<'_>) {
+        if let Some(retention) = &mut self.retention
+            && limit::of_row(|| self.decoder.read_key(record, &mut self.row)).is_ok()
+        {
+            retention.observe(record.partition, &self.row);
+        }
+    }
+
+    fn remove_expired(&mut self) {
+        let (Some(retention), Some(latest)) = (&mut self.retention, &mut self.latest) else { return };
+        for (key, (_, row)) in latest.extract_if(|key, _| retention.is_expired(key)) {
+            self.memory.shrink(table_key_weight(&key) + weight(&row));
+        }
+        retention.sweep_at = (2 * latest.len()).max(latest.capacity() / 2);
     }
 
     /// Replaces or deletes the row of a key. Rows that the filter rejects are not kept.
@@ -239,6 +277,7 @@ impl Scan {
 
     /// Processes one row of a table after the last record of a partition. Returns false if there is none left.
     pub(crate) fn drain_partition(&mut self) -> Result<bool, String> {
+        self.remove_expired();
         if let Some(latest) = self.latest.as_mut().filter(|latest| !latest.is_empty()) {
             for (key, row) in std::mem::take(latest) {
                 self.memory.shrink(table_key_weight(&key));

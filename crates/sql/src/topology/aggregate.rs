@@ -317,13 +317,23 @@ pub(super) fn aggregate_table(
     state.results(&table, &aggregator)
 }
 
-/// `retention` is for windows without one, as far as they are not open for longer.
+fn grace(window: &Window, size: Duration) -> Duration {
+    window.grace.unwrap_or_else(|| DEFAULT_GRACE.saturating_sub(size))
+}
+
+/// How long the store retains a window. Without `RETENTION`, that is `default`, and at least until the window closes.
+pub(super) fn retention(window: &Window, default: Option<Duration>) -> Duration {
+    let (WindowKind::Tumbling { size } | WindowKind::Hopping { size, .. } | WindowKind::Session { gap: size }) =
+        window.kind;
+    window.retention.unwrap_or_else(|| size.saturating_add(grace(window, size)).max(default.unwrap_or_default()))
+}
+
 pub(super) fn aggregate_windows(
     groups: &KGroupedStream<Key, Row>,
     aggregator: Arc<Aggregator>,
     state: &State,
     window: &Window,
-    retention: Option<Duration>,
+    retention: Duration,
     is_final: bool,
 ) -> KTable<Windowed<Key>, Row> {
     let (first, next, merging) = (Arc::clone(&aggregator), Arc::clone(&aggregator), Arc::clone(&aggregator));
@@ -334,10 +344,8 @@ pub(super) fn aggregate_windows(
         WindowKind::Tumbling { size } | WindowKind::Session { gap: size } => (size, size),
         WindowKind::Hopping { size, advance } => (size, advance),
     };
-    let grace = window.grace.unwrap_or_else(|| DEFAULT_GRACE.saturating_sub(size));
-    let retention = window.retention.or_else(|| Some(retention?.max(size.saturating_add(grace))));
-    let store = state.materialized(&aggregator);
-    let store = if let Some(retention) = retention { store.with_retention(retention) } else { store };
+    let grace = grace(window, size);
+    let store = state.materialized(&aggregator).with_retention(retention);
     let table = if matches!(window.kind, WindowKind::Session { .. }) {
         let merge = move |_: &Key, left: Row, right: Row| merging.merge(&left, &right);
         let sessions = groups.windowed_by_session(SessionWindows::of_inactivity_gap(size).with_grace(grace));

@@ -420,14 +420,17 @@ impl Build<'_> {
         };
         let is_final = step.window.is_some_and(|window| window.is_final);
         let aggregator = Arc::new(aggregator);
-        let view = Some(aggregate::view(&state, &aggregator, window.as_ref()));
+        let mut view = Some(aggregate::view(&state, &aggregator, window.as_ref()));
         Ok(match (groups, window) {
             (Node::Groups(groups), None) => {
                 Node::Table(Table { table: aggregate::aggregate_stream(groups, aggregator, &state), view })
             }
             (Node::Groups(groups), Some(window)) => {
                 check_overlap(&window.kind)?;
-                let retention = self.settings.window_retention();
+                let retention = aggregate::retention(window, self.settings.window_retention());
+                if let Some(view) = &mut view {
+                    view.retention = Some(retention);
+                }
                 let table = aggregate::aggregate_windows(groups, aggregator, &state, window, retention, is_final);
                 Node::WindowedTable(Table { table, view })
             }

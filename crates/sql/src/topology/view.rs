@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_streams::{BoxError, StateStore, Window, Windowed};
 
@@ -40,6 +41,8 @@ pub struct View {
     store: Arc<str>,
     form: Form,
     changes: Vec<Change>,
+    /// How long the store retains windows.
+    pub(crate) retention: Option<Duration>,
 }
 
 impl fmt::Debug for View {
@@ -50,7 +53,7 @@ impl fmt::Debug for View {
 
 impl View {
     pub(super) fn new(store: impl Into<Arc<str>>, form: Form) -> Self {
-        Self { store: store.into(), form, changes: Vec::new() }
+        Self { store: store.into(), form, changes: Vec::new(), retention: None }
     }
 
     /// The rows after another step.

@@ -308,3 +308,32 @@ fn sums_are_exact_beyond_64_bits_and_zeros_are_one_group() {
         sql.server.stop().await;
     });
 }
+
+#[test]
+fn a_scan_omits_the_windows_that_the_store_has_expired() {
+    with_node(async |cluster| {
+        let row = |key: &str, time: i64| json!({ "k": key, "t": time }).to_string();
+        let mut rows = Vec::from_iter((0..2_000).map(|key| row(&key.to_string(), 0)));
+        rows.extend([row("a", 480_000), row("b", 540_000), row("c", 600_000)]);
+        topic(&cluster, "events", &rows).await;
+        let sql = cluster.sql(&[]).await;
+        sql.execute(
+            "CREATE STREAM e (k STRING, t BIGINT) WITH (KAFKA_TOPIC='events', VALUE_FORMAT='JSON', TIMESTAMP='t');",
+        )
+        .await;
+        for (table, window) in [("buckets", "TUMBLING (SIZE 1 MINUTE"), ("visits", "SESSION (1 MINUTE")] {
+            sql.execute(&format!(
+                "CREATE TABLE {table} WITH (RETENTION_MS=9000000000000) AS SELECT k, COUNT(*) n FROM e
+                 WINDOW {window}, RETENTION 2 MINUTES, GRACE PERIOD 0 SECONDS) GROUP BY k;"
+            ))
+            .await;
+            for order in ["", "ORDER BY k"] {
+                sql.has(&format!("SELECT k FROM {table} {order};"), &[json!(["b"]), json!(["c"])]).await;
+            }
+            // The expired windows would exceed this limit.
+            let limit = json!({ "ottla.sql.query.memory.max.bytes": 100_000 });
+            check(&sql, limit, &[(&format!("COUNT(*) FROM {table}"), "[2]")]).await;
+        }
+        sql.server.stop().await;
+    });
+}

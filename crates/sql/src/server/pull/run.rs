@@ -27,8 +27,12 @@ const TIME_SLICE: Duration = Duration::from_millis(100);
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Smaller chunks go to the blocking pool together, because waking a thread costs more than processing them.
 pub(super) const BATCH_BYTES: usize = 256 << 10;
+/// The offsets at the end of a partition in which a scan looks for the newest window.
+const PREVIEW_OFFSETS: i64 = 100;
 
 enum Input {
+    /// The last records of the next partition.
+    Preview(Box<Chunk>),
     /// Records, with the index of the next one.
     Records(Box<Chunk>, usize),
     EndOfPartition,
@@ -40,6 +44,7 @@ enum Input {
 async fn fetch(
     snapshot: &Snapshot,
     is_table: bool,
+    previews: bool,
     inputs: &mpsc::Sender<Result<VecDeque<Input>, Fault>>,
 ) -> Result<VecDeque<Input>, Fault> {
     let (mut ahead, mut batch, mut bytes) = (ReadAhead::default(), VecDeque::new(), 0);
@@ -47,6 +52,13 @@ async fn fetch(
     for (index, cursor) in snapshot.cursors.iter().enumerate() {
         snapshot.prefetch(&snapshot.cursors[index..], &mut ahead).await;
         let (mut cursor, end, mut has_gaps) = (cursor.clone(), cursor.offsets.end, false);
+        let mut tail = cursor.clone();
+        tail.offsets.start = end - PREVIEW_OFFSETS;
+        while previews && tail.offsets.start > cursor.offsets.start && tail.remaining() > 0 {
+            let chunk = Box::pin(snapshot.read(&mut tail, &mut ReadAhead::default())).await?;
+            batch.push_back(Input::Preview(Box::new(chunk)));
+            inputs.send(Ok(std::mem::take(&mut batch))).await.map_err(Fault::server)?;
+        }
         while cursor.remaining() > 0 {
             let is_continued = cursor.offsets.start > snapshot.cursors[index].offsets.start;
             let chunk = snapshot.read(&mut cursor, &mut ahead).await?;
@@ -88,6 +100,10 @@ impl Work {
                     *next += 1;
                     self.read += if record.is_some() { 1 } else { chunk.passed };
                     record.map(|record| self.scan.add(&record)).transpose()?.is_some()
+                }
+                Input::Preview(chunk) => {
+                    (0..).map_while(|index| chunk.record(index)).for_each(|record| self.scan.preview(&record));
+                    false
                 }
                 Input::EndOfPartition => self.scan.drain_partition()?,
                 Input::End(_) => self.scan.drain()?,
@@ -147,8 +163,9 @@ impl Run {
         let total: u64 = snapshot.cursors.iter().map(Cursor::remaining).sum();
         let (fetched, mut inputs) = mpsc::channel(1);
         let is_table = self.source.kind == SourceKind::Table;
+        let previews = scan.expires_windows();
         let fetcher = async move {
-            let last = fetch(&snapshot, is_table, &fetched).await;
+            let last = fetch(&snapshot, is_table, previews, &fetched).await;
             // The query may have ended.
             let _ = fetched.send(last).await;
         };

@@ -24,6 +24,7 @@ use crate::server::fault::Fault;
 use crate::server::policy::{PULL_QUERIES, fails_on_deserialization};
 use crate::server::rest::{Item, Rows};
 use crate::server::waiting::Peak;
+use crate::topology::view;
 
 const DEFAULT_MEMORY: usize = 128 << 20;
 const DEFAULT_SAMPLE: u64 = 10_000;
@@ -151,6 +152,16 @@ impl Engine {
         task::blocking("topic columns", list).await
     }
 
+    /// How long the query that writes a table retains its windows. May block on the schema registry.
+    fn window_retention(&self, source: &Source) -> Result<Option<Duration>, Fault> {
+        let state = self.journal.state();
+        let writer = state.catalog.writers(&source.name).find_map(|id| state.queries.get(id));
+        let Some(query) = writer.filter(|_| source.kind == SourceKind::Table && source.is_windowed()) else {
+            return Ok(None);
+        };
+        Ok(view(&query.plan, &self.environment(&query.settings))?.and_then(|view| view.retention))
+    }
+
     /// Whether ksqlDB has this query. Such a query keeps ksqlDB's rules and errors.
     fn is_ksqldb(&self, asked: Asked<'_>, query: &Query, origin: &Origin) -> bool {
         matches!(origin, Origin::Declared(source) if source.kind == SourceKind::Stream)
@@ -221,7 +232,8 @@ impl Engine {
             })?;
             let fails_on_invalid = fails_on_deserialization(&engine.config.properties);
             let reader = inferred.as_ref().and_then(|inferred| inferred.reader.clone());
-            let options = Options { is_standard: !is_ksqldb, fails_on_invalid, inferred, memory };
+            let retention = engine.window_retention(&source)?;
+            let options = Options { is_standard: !is_ksqldb, fails_on_invalid, inferred, memory, retention };
             let scan = Scan::new(&plan, &source, &engine.environment(&settings), options).map_err(|mut error| {
                 if error.0.contains("KEY (BYTES)") {
                     error.0.push_str(
