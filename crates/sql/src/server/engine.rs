@@ -22,6 +22,7 @@ use super::access;
 use super::begin::{self, BEGIN};
 use super::command::{Command, CommandId, is_planned};
 use super::config::SqlConfig;
+use super::discovery::Membership;
 use super::fault::Fault;
 use super::log::ServerLog;
 use super::metastore::{CommandStatus, Metastore};
@@ -149,13 +150,15 @@ impl Engine {
     /// Runs the queries of the metastore until the server stops.
     pub(crate) async fn run(&self) {
         let mut phases = self.phase.subscribe();
+        let mut membership = Membership::new(&self.config.service_id, self.config.host(), self.config.command_topic());
         tokio::select! {
             biased;
             _ = phases.wait_for(|phase| *phase == Phase::Stopping) => {}
             () = self.follow() => {}
             () = self.queries.watch() => {}
+            () = membership.maintain(self.admin.cluster(), self.journal.clone()) => {}
         }
-        self.queries.stop().await;
+        futures_util::future::join(self.queries.stop(), membership.leave()).await;
         self.phase.send_replace(Phase::Stopped);
     }
 

@@ -1,5 +1,6 @@
 //! `DESCRIBE` and `EXPLAIN`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::rights::{Actor, Operation};
@@ -19,6 +20,7 @@ use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
 use crate::server::metastore::{Metastore, PersistentQuery};
 use crate::server::pull::Asked;
+use crate::server::reports::Reports;
 use crate::server::running::Running;
 use crate::topology::build;
 
@@ -60,7 +62,13 @@ pub(super) fn fields(columns: &[Column]) -> Vec<Json> {
 const NOT_A_QUERY: &str = "Cannot EXPLAIN something that does not run a ksql query";
 
 /// `DESCRIBE`.
-pub(super) async fn source(engine: &Engine, actor: &Actor, name: &str, is_extended: bool) -> Result<Json, Fault> {
+async fn source(
+    engine: &Engine,
+    reports: &Reports,
+    actor: &Actor,
+    name: &str,
+    is_extended: bool,
+) -> Result<Json, Fault> {
     let state = engine.journal.state();
     let Some(source) = state.catalog.source(name) else {
         let hint = state.catalog.alternatives(name, None);
@@ -68,7 +76,7 @@ pub(super) async fn source(engine: &Engine, actor: &Actor, name: &str, is_extend
     };
     access::check(actor, Operation::Describe, [source.topic.name.as_str()])?;
     let running =
-        |ids: Vec<String>| ids.iter().filter_map(|id| self::running(engine, actor, &state, id)).collect::<Vec<Json>>();
+        |ids: Vec<String>| ids.iter().filter_map(|id| self::running(reports, actor, &state, id)).collect::<Vec<Json>>();
     let readers = running(state.catalog.readers(name).map(str::to_owned).collect());
     let writers = running(state.catalog.writers(name).map(str::to_owned).collect());
     let (mut partitions, mut replication) = (0, 0);
@@ -103,7 +111,8 @@ pub(super) async fn named(
     request: &Request,
 ) -> Result<Json, Fault> {
     let is_declared = engine.journal.state().catalog.source(name).is_some();
-    let mut described = source(engine, &request.actor, name, is_extended).await;
+    let reports = engine.local_reports(&request.actor).await;
+    let mut described = source(engine, &reports, &request.actor, name, is_extended).await;
     if !is_declared && let Err(fault) = &mut described {
         let settings = engine.settings(&request.session);
         if let Some(hint) = Box::pin(engine.topic_hint(name, &parsed.text, settings, &request.actor)).await {
@@ -122,36 +131,37 @@ pub(super) async fn sources(
     is_extended: bool,
 ) -> Result<Json, Fault> {
     let state = engine.journal.state();
-    let mut descriptions = Vec::new();
+    let (reports, mut descriptions) = (engine.local_reports(actor).await, Vec::new());
     let seen = state.catalog.sources().filter(|source| source.kind == kind && access::sees(actor, source));
     for name in seen.map(|source| &source.name) {
-        descriptions.push(source(engine, actor, name, is_extended).await?);
+        descriptions.push(source(engine, &reports, actor, name, is_extended).await?);
     }
     Ok(entity("source_descriptions", parsed, json!({ "sourceDescriptions": descriptions })))
 }
 
-/// The state of a query on this server.
-fn status(engine: &Engine, id: &str) -> &'static str {
-    engine.queries.get(id).map_or("RUNNING", |running| running.status())
-}
-
-/// The state in a word that clients of ksqlDB know.
-fn known(status: &'static str) -> &'static str {
-    if status == "STOPPED" { "ERROR" } else { status }
+/// The state in a word that clients of ksqlDB know. ksqlDB omits a server that has not started the query.
+fn known(status: &str) -> Option<&str> {
+    match status {
+        "STARTING" => None,
+        "STOPPED" => Some("ERROR"),
+        status => Some(status),
+    }
 }
 
 /// A query in a list, if the user sees it.
-pub(super) fn running(engine: &Engine, actor: &Actor, state: &Metastore, id: &str) -> Option<Json> {
+pub(super) fn running(reports: &Reports, actor: &Actor, state: &Metastore, id: &str) -> Option<Json> {
     let query = state.queries.get(id).filter(|_| state.sees_query(actor, id))?;
     let entry = state.catalog.queries().get(id)?;
     let topic = |name: &String| state.catalog.source(name).map(|source| source.topic.name.clone());
     let topics: Vec<String> = entry.sink.iter().filter_map(topic).collect();
-    let status = status(engine, id);
-    let mut count = serde_json::Map::new();
-    count.insert(known(status).to_owned(), 1.into());
+    let mut count = BTreeMap::<&str, usize>::new();
+    for status in reports.states(id).filter_map(|(_, status)| known(status)) {
+        *count.entry(status).or_default() += 1;
+    }
+    let states = Vec::from_iter(reports.counts(id).iter().map(|(status, servers)| format!("{status}:{servers}")));
     Some(json!({
         "queryString": query.text, "sinks": entry.sink.iter().collect::<Vec<_>>(), "sinkKafkaTopics": topics, "id": id, "statusCount": count,
-        "queryType": "PERSISTENT", "state": format!("{status}:1"),
+        "queryType": "PERSISTENT", "state": states.join(","),
     }))
 }
 
@@ -177,21 +187,28 @@ pub(super) fn tasks(running: &Running) -> Json {
 }
 
 /// The description of a persistent query.
-pub(super) fn query_description(engine: &Engine, query: &PersistentQuery) -> Json {
+pub(super) fn query_description(engine: &Engine, reports: &Reports, query: &PersistentQuery) -> Json {
     let id = &query.plan.id;
     let state = engine.journal.state();
     let entry = state.catalog.queries().get(id).cloned();
-    let error = engine.queries.get(id).and_then(|running| running.error());
-    let errors: Vec<Json> =
-        error.into_iter().map(|message| json!({ "errorMessage": message, "type": "UNKNOWN" })).collect();
+    let (mut errors, mut tasks) = (Vec::new(), Vec::new());
+    for (host, report) in reports.of(id) {
+        errors.extend(
+            report.error.iter().map(|error| json!({ "errorMessage": reports.located(host, error), "type": "UNKNOWN" })),
+        );
+        tasks.extend(report.tasks.iter().map(|task| {
+            json!({ "taskId": task.id, "topicOffsets": [], "timeCurrentIdlingStarted": null, "host": host, "state": task.state })
+        }));
+    }
     let mut description = description(engine, &query.plan, &query.text, &query.settings.properties().clone());
-    let status = status(engine, id);
     description["sinks"] = json!(entry.as_ref().and_then(|entry| entry.sink.clone()).into_iter().collect::<Vec<_>>());
     description["queryType"] = "PERSISTENT".into();
     description["queryErrors"] = errors.into();
     description["consumerGroupId"] = query.settings.application_id(id).into();
-    description["state"] = status.into();
-    description["ksqlHostQueryStatus"] = json!({ engine.config.host(): known(status) });
+    description["tasksMetadata"] = tasks.into();
+    description["state"] = reports.counts(id).first().map(|(status, _)| *status).into();
+    description["ksqlHostQueryStatus"] =
+        reports.states(id).filter_map(|(host, status)| Some((host, known(status)?))).collect();
     description
 }
 
@@ -211,12 +228,16 @@ fn description(engine: &Engine, plan: &QueryPlan, text: &str, session: &Session)
 }
 
 /// `EXPLAIN` with the id of a query.
-pub(super) fn query(engine: &Engine, actor: &Actor, parsed: &Parsed, id: &str) -> Result<Json, Fault> {
-    let state = engine.journal.state();
+pub(super) async fn query(engine: &Engine, request: &Request, parsed: &Parsed, id: &str) -> Result<Json, Fault> {
+    let (state, actor) = (engine.journal.state(), &request.actor);
     let query = state.queries.get(id).filter(|_| state.sees_query(actor, id)).map(Arc::clone);
     let query =
         query.ok_or_else(|| Fault::statement(format!("No query has the ID {id}. SHOW QUERIES lists the IDs.")))?;
-    Ok(entity("queryDescription", parsed, json!({ "queryDescription": query_description(engine, &query) })))
+    let reports = engine.reports(actor, request.login.as_deref()).await;
+    let warnings = reports.warnings.iter().cloned().chain(reports.warnings_of(id));
+    let warnings = Vec::from_iter(warnings.map(|message| json!({ "message": message })));
+    let description = query_description(engine, &reports, &query);
+    Ok(entity("queryDescription", parsed, json!({ "queryDescription": description, "warnings": warnings })))
 }
 
 /// Describes a pull query that reads an undeclared topic, aggregates or sorts.

@@ -18,6 +18,7 @@ use crate::server::access;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::metastore::Metastore;
+use crate::server::reports::Reports;
 use crate::server::session;
 use crate::value::Value;
 
@@ -50,15 +51,18 @@ pub(super) async fn answer(
             }
         }
         Listing::Queries if is_extended => {
+            let reports = engine.reports(actor, request.login.as_deref()).await;
             let seen = state.queries.iter().filter(|(id, _)| state.sees_query(actor, id));
-            let list: Vec<Json> = seen.map(|(_, query)| describe::query_description(engine, query)).collect();
-            entity("query_descriptions", parsed, json!({ "queryDescriptions": list }))
+            let list: Vec<Json> = seen.map(|(_, query)| describe::query_description(engine, &reports, query)).collect();
+            let warnings = warnings(engine, &reports, actor, &state);
+            entity("query_descriptions", parsed, json!({ "queryDescriptions": list, "warnings": warnings }))
         }
         Listing::Queries => {
+            let reports = engine.reports(actor, request.login.as_deref()).await;
             let pushes = engine.pushes.texts(actor).into_iter().map(describe::running_push);
-            let persistent = state.queries.keys().filter_map(|id| describe::running(engine, actor, &state, id));
+            let persistent = state.queries.keys().filter_map(|id| describe::running(&reports, actor, &state, id));
             let list: Vec<Json> = persistent.chain(pushes).collect();
-            entity("queries", parsed, json!({ "queries": list, "warnings": warnings(engine, actor, &state) }))
+            entity("queries", parsed, json!({ "queries": list, "warnings": warnings(engine, &reports, actor, &state) }))
         }
         Listing::Topics { all } => topics(engine, actor, parsed, all, is_extended).await?,
         Listing::Functions => {
@@ -85,19 +89,17 @@ pub(super) async fn answer(
 }
 
 /// Tells about queries that wait for a `RESUME`, why others cannot go on, and whose results are incomplete.
-fn warnings(engine: &Engine, actor: &Actor, state: &Metastore) -> Vec<Json> {
-    let seen = state.queries.keys().filter(|id| state.sees_query(actor, id));
-    let seen: Vec<_> = seen.filter_map(|id| Some((id, engine.queries.get(id)?))).collect();
-    let failed = seen.iter().filter(|(_, running)| running.status() == "ERROR");
-    let failed = failed
-        .filter_map(|(id, running)| Some(json!({ "message": format!("{id} cannot continue: {}", running.error()?) })));
-    let count = seen.iter().filter(|(_, running)| running.status() == "STOPPED").count();
+fn warnings(engine: &Engine, reports: &Reports, actor: &Actor, state: &Metastore) -> Vec<Json> {
+    let seen = Vec::from_iter(state.queries.keys().filter(|id| state.sees_query(actor, id)));
+    let failed = seen.iter().flat_map(|id| reports.warnings_of(id)).chain(reports.warnings.iter().cloned());
+    let failed = failed.map(|message| json!({ "message": message }));
+    let count = seen.iter().filter(|id| reports.states(id).any(|(_, status)| status == "STOPPED")).count();
     let message = format!(
         "{count} queries are stopped because the process crashed repeatedly soon after starting its queries. Use RESUME with a query ID to restart a query"
     );
     let stopped = (count > 0).then(|| json!({ "message": message }));
     let pushes = engine.pushes.texts(actor);
-    let ids = seen.iter().map(|(id, _)| *id).chain(pushes.iter().map(|(id, _)| id));
+    let ids = seen.iter().copied().chain(pushes.iter().map(|(id, _)| id));
     let incomplete = ids.flat_map(|id| engine.log.warnings_of(id)).map(|message| json!({ "message": message }));
     stopped.into_iter().chain(failed).chain(incomplete).collect()
 }

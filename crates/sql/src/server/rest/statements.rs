@@ -157,7 +157,7 @@ async fn one(engine: &Arc<Engine>, parsed: &Parsed, request: &mut Request) -> Re
         Statement::Describe(Description::All { kind, is_extended }) => {
             Some(describe::sources(engine, &request.actor, parsed, *kind, *is_extended).await?)
         }
-        Statement::ExplainQuery(id) => Some(describe::query(engine, &request.actor, parsed, id)?),
+        Statement::ExplainQuery(id) => Some(describe::query(engine, request, parsed, id).await?),
         Statement::ExplainStatement(explained) => Some(describe::explain(engine, parsed, explained, request).await?),
         Statement::Assert(assertion @ (Assertion::Topic { .. } | Assertion::Schema { .. })) => {
             Some(list::assert(engine, &request.actor, parsed, assertion).await?)

@@ -1,0 +1,212 @@
+//! [`Reports`]: the state of the persistent queries on each server of the service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ottla_client::rights::Actor;
+use ottla_env::time::{self, Instant};
+use ottla_streams::runtime::{KafkaStreams, TaskPhase, TaskStatus};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::discovery;
+use super::engine::Engine;
+use super::fault::Fault;
+use super::others::Forwarded;
+use super::running::Running;
+
+/// The member of `/clusterStatus?own` that has a server's [`QueryReport`]s.
+pub(super) const QUERIES: &str = "queryReports";
+/// The time for another server to describe itself.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a report waits for new queries to start.
+const START_TIMEOUT: Duration = Duration::from_secs(1);
+const START_PAUSE: Duration = Duration::from_millis(10);
+/// The first of these states that a query has on any server is its overall state.
+const STATES: [&str; 6] = ["ERROR", "STOPPED", "PAUSED", "RUNNING", "STARTING", "UNRESPONSIVE"];
+
+/// A query on one server.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct QueryReport {
+    pub(super) state: String,
+    pub(super) error: Option<String>,
+    pub(super) tasks: Vec<TaskReport>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct TaskReport {
+    pub(super) id: String,
+    pub(super) state: TaskState,
+    /// The partition of the query's table that the task stores.
+    pub(super) partition: Option<i32>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub(super) enum TaskState {
+    Created,
+    Restoring,
+    Running,
+    Standby,
+}
+
+impl QueryReport {
+    pub(super) fn of(running: &Running) -> Self {
+        let task = |task: TaskStatus| {
+            let has_table = task.lags.keys().any(|input| running.sources.iter().any(|topic| **topic == *input.topic));
+            let state = match task.phase {
+                TaskPhase::Created => TaskState::Created,
+                TaskPhase::Restoring => TaskState::Restoring,
+                TaskPhase::Running => TaskState::Running,
+                TaskPhase::Standby => TaskState::Standby,
+            };
+            TaskReport { id: task.id.to_string(), state, partition: has_table.then_some(task.id.partition) }
+        };
+        let tasks = running.streams.iter().flat_map(KafkaStreams::tasks).map(task).collect();
+        Self { state: running.status().to_owned(), error: running.error(), tasks }
+    }
+}
+
+/// The state of the persistent queries on each server of the service.
+#[derive(Debug)]
+pub(super) struct Reports {
+    /// The queries of each `HOST:PORT` by ID, or `None` if the server has not reported them.
+    servers: BTreeMap<String, Option<BTreeMap<String, QueryReport>>>,
+    /// Why the reports may be incomplete.
+    pub(super) warnings: Vec<String>,
+}
+
+impl Reports {
+    /// The servers that have started a query.
+    pub(super) fn of(&self, id: &str) -> impl Iterator<Item = (&str, &QueryReport)> {
+        self.servers.iter().filter_map(move |(host, queries)| Some((host.as_str(), queries.as_ref()?.get(id)?)))
+    }
+
+    /// The state of a query on every server.
+    pub(super) fn states(&self, id: &str) -> impl Iterator<Item = (&str, &str)> {
+        self.servers.iter().map(move |(host, queries)| match queries {
+            Some(queries) => (host.as_str(), queries.get(id).map_or("STARTING", |query| query.state.as_str())),
+            None => (host.as_str(), "UNRESPONSIVE"),
+        })
+    }
+
+    /// The number of servers in each state. The overall state is first.
+    pub(super) fn counts(&self, id: &str) -> Vec<(&'static str, usize)> {
+        let counts = STATES.map(|state| (state, self.states(id).filter(|(_, found)| *found == state).count()));
+        counts.into_iter().filter(|(_, count)| *count > 0).collect()
+    }
+
+    /// Adds the server to a message, unless it is the only one.
+    pub(super) fn located(&self, host: &str, message: &str) -> String {
+        if self.servers.len() > 1 { format!("On {host}: {message}") } else { message.to_owned() }
+    }
+
+    /// Warnings about the servers on which a query has failed or is restoring its state.
+    pub(super) fn warnings_of(&self, id: &str) -> impl Iterator<Item = String> {
+        self.of(id).filter_map(move |(host, query)| {
+            let restoring = query.tasks.iter().filter(|task| task.state == TaskState::Restoring);
+            let restoring = Vec::from_iter(restoring.map(|task| task.id.as_str())).join(", ");
+            let message = match &query.error {
+                Some(error) if query.state == "ERROR" => format!("{id} cannot continue: {error}"),
+                _ if restoring.is_empty() => return None,
+                _ => format!("{id} is restoring the state of the tasks {restoring}"),
+            };
+            Some(self.located(host, &message))
+        })
+    }
+}
+
+impl Engine {
+    /// The queries on this server that a user may see.
+    pub(super) async fn query_reports(&self, actor: &Actor) -> BTreeMap<String, QueryReport> {
+        let began = Instant::now();
+        let is_starting = || self.journal.state().queries.keys().any(|id| self.queries.get(id).is_none());
+        while is_starting() && began.elapsed() < START_TIMEOUT {
+            time::sleep(START_PAUSE).await;
+        }
+        let state = self.journal.state();
+        let seen = state.queries.keys().filter(|id| state.sees_query(actor, id));
+        seen.filter_map(|id| Some((id.clone(), QueryReport::of(&*self.queries.get(id)?)))).collect()
+    }
+
+    /// The report of this server alone.
+    pub(super) async fn local_reports(&self, actor: &Actor) -> Reports {
+        Reports { servers: [(self.config.host(), Some(self.query_reports(actor).await))].into(), warnings: Vec::new() }
+    }
+
+    /// The reports of all servers.
+    pub(super) async fn reports(&self, actor: &Actor, login: Option<&str>) -> Reports {
+        let (others, warning) = Box::pin(self.statuses_of_others(login)).await;
+        let mut reports = self.local_reports(actor).await;
+        reports.warnings.extend(warning);
+        for (host, status) in others {
+            let queries = status.and_then(|status| {
+                BTreeMap::deserialize(&status[QUERIES]).map_err(|_| {
+                    Fault::server(format!("The version of server {host} does not report the state of its queries"))
+                })
+            });
+            reports.warnings.extend(queries.as_ref().err().map(Fault::to_string));
+            reports.servers.insert(host, queries.ok());
+        }
+        reports
+    }
+
+    /// Asks each other server for its entry of `/clusterStatus`. Also returns a warning if servers may be missing.
+    pub(super) async fn statuses_of_others(
+        &self,
+        login: Option<&str>,
+    ) -> (Vec<(String, Result<Json, Fault>)>, Option<String>) {
+        let state = self.journal.state();
+        if state.queries.is_empty() {
+            return (Vec::new(), None);
+        }
+        let (mut hosts, warning) = match discovery::servers(&self.config.service_id, &self.admin).await {
+            Ok(hosts) => (hosts, None),
+            Err(cause) => (BTreeSet::new(), Some(format!("The list of servers may be incomplete: {cause}"))),
+        };
+        // Servers of earlier versions are members only of the groups of queries.
+        for running in state.queries.keys().filter_map(|id| self.queries.get(id)) {
+            let Ok(streams) = &running.streams else { continue };
+            hosts.extend(streams.endpoints().iter().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port)));
+        }
+        hosts.remove(&self.config.host());
+        let mut requests = Vec::new();
+        for host in &hosts {
+            requests.push(self.status_of(host, login));
+        }
+        let statuses = join_all(requests).await;
+        (hosts.into_iter().zip(statuses).collect(), warning)
+    }
+
+    async fn status_of(&self, host: &str, login: Option<&str>) -> Result<Json, Fault> {
+        let forwarded =
+            Forwarded { path: "/clusterStatus?own", media: "application/json", body: None, login, patience: TIMEOUT };
+        let status: Json = serde_json::from_str(&self.ask(host, forwarded).await?).unwrap_or_default();
+        let own = status["clusterStatus"].get(host).filter(|own| own.is_object()).cloned();
+        own.ok_or_else(|| Fault::server(format!("The server at {host} does not advertise that address")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_server_counts_and_failures_and_restorations_are_named() {
+        let servers = json!({
+            "a:1": { "Q": { "state": "RUNNING", "tasks": [{ "id": "0_1", "state": "RESTORING" }] } },
+            "b:1": { "Q": { "state": "ERROR", "error": "no space", "tasks": [] } },
+            "c:1": {},
+            "d:1": null,
+        });
+        let reports = Reports { servers: serde_json::from_value(servers).unwrap(), warnings: Vec::new() };
+        assert_eq!(reports.counts("Q"), [("ERROR", 1), ("RUNNING", 1), ("STARTING", 1), ("UNRESPONSIVE", 1)]);
+        assert_eq!(
+            Vec::from_iter(reports.warnings_of("Q")),
+            ["On a:1: Q is restoring the state of the tasks 0_1", "On b:1: Q cannot continue: no space"]
+        );
+    }
+}
