@@ -242,8 +242,11 @@ impl Queries {
 
     /// A query that does not start before a `RESUME`.
     fn stopped(&self, query: &Arc<PersistentQuery>, since: u64) -> Running {
-        let view = view(&query.plan, &self.environment(&query.settings)).ok().flatten();
-        Running { view, ..Running::stopped(query, since) }
+        let environment = self.environment(&query.settings);
+        let table = view(&query.plan, &environment).ok().flatten().zip(build(&query.plan, &environment).ok());
+        let (sources, view) =
+            table.map(|(view, topology)| (sources(&topology, &query.application(), view.store()), view)).unzip();
+        Running { view, sources: sources.unwrap_or_default(), ..Running::stopped(query, since) }
     }
 
     fn start(&self, query: &Arc<PersistentQuery>, since: u64, fetched: Result<(), String>) -> Running {

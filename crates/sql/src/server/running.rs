@@ -93,6 +93,11 @@ impl Running {
         }
     }
 
+    /// Whether the query has started and not ended.
+    pub(super) fn is_live(&self) -> bool {
+        self.streams.as_ref().is_ok_and(|streams| !streams.state().has_ended())
+    }
+
     /// Why the query does not run.
     pub(crate) fn error(&self) -> Option<String> {
         match &self.streams {

@@ -258,3 +258,38 @@ fn a_terminated_cluster_leaves_no_topics() {
         second.server.stop().await;
     });
 }
+
+#[test]
+fn a_server_whose_query_has_failed_is_listed_and_forwards_pull_queries() {
+    with_node(async |cluster| {
+        let failed = cluster.sql(&[("ottla.sql.state.memory.max.bytes", "1")]).await;
+        failed.execute(STOCK).await;
+        for item in ITEMS {
+            failed.execute(&format!("INSERT INTO orders VALUES (1, '{item}', 1);")).await;
+        }
+        let listed = async |sql: &crate::server::support::Sql| sql.execute("SHOW QUERIES;").await.remove(0);
+        eventually("the query fails", async || listed(&failed).await["queries"][0]["state"] == "ERROR:1").await;
+        let healthy = cluster.sql(&[("ksql.streams.num.stream.threads", "2")]).await;
+        for sql in [&healthy, &failed] {
+            eventually("both count", async || listed(sql).await["queries"][0]["state"] == "ERROR:1,RUNNING:1").await;
+            let warnings = listed(sql).await["warnings"].to_string();
+            assert!(warnings.contains(&format!("On {}: CTAS_STOCK", failed.server.address())), "{warnings}");
+            assert_eq!(sql.client.get("/clusterStatus").await["clusterStatus"].as_object().unwrap().len(), 2);
+            sql.has("SELECT item FROM stock WHERE item = 'tea';", &[json!(["tea"])]).await;
+            eventually("each row appears once", async || sql.rows("SELECT * FROM stock;").await.len() == 5).await;
+        }
+        let forwarded = async |partitions: &str| {
+            let properties = json!({ "request.ksql.query.pull.skip.forwarding": true, "request.ksql.query.pull.partition": partitions });
+            let body = json!({ "sql": "SELECT * FROM stock;", "properties": properties });
+            healthy.post("/query-stream", &body, "application/vnd.ksqlapi.delimited.v1").await.1
+        };
+        eventually("only the requested partitions are read", async || {
+            let both = forwarded("0,1").await + &forwarded("2,3").await;
+            both.lines().filter(|line| line.starts_with('[')).count() == 5
+        })
+        .await;
+        assert!(forwarded("3,4").await.contains("4] are unavailable"));
+        failed.server.stop().await;
+        healthy.server.stop().await;
+    });
+}

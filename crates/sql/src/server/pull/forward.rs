@@ -8,19 +8,41 @@ use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
+use twox_hash::XxHash3_64;
 
 use super::Asked;
 use super::lag::upstream;
-use crate::server::engine::Engine;
+use super::routes::Routes;
+use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
+use crate::server::metastore::PersistentQuery;
 use crate::server::others::Forwarded;
 use crate::server::rest::Form;
 
 /// The property of a request that comes from another server.
 pub(super) const IS_FORWARDED: &str = "request.ksql.query.pull.skip.forwarding";
+/// The partitions that a forwarded request reads, separated by commas, as in ksqlDB.
+const PARTITIONS: &str = "request.ksql.query.pull.partition";
+/// The [`version`] of the query whose stores a forwarded request reads.
+const VERSION: &str = "request.ksql.ottla.query.version";
 /// Time for the rows of a server.
 const PATIENCE: Duration = Duration::from_secs(30);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Distinguishes a query from the one that it has replaced, and from that of a dropped table with the same name.
+fn version(query: &PersistentQuery) -> String {
+    format!("{}/{:x}", query.plan.id, XxHash3_64::oneshot(query.text.as_bytes()))
+}
+
+/// The partitions that another server requests from the stores of `query`.
+pub(super) fn requested_partitions(session: &Session, query: &PersistentQuery) -> Result<Option<BTreeSet<i32>>, Fault> {
+    let Some(list) = session.get(PARTITIONS).filter(|_| session.contains_key(IS_FORWARDED)) else { return Ok(None) };
+    if session.get(VERSION).is_some_and(|expected| *expected != version(query)) {
+        return Err(Fault::server("The table was replaced, and not all servers run its new query yet"));
+    }
+    let partitions = list.split(',').map(|partition| partition.trim().parse()).collect::<Result<_, _>>();
+    partitions.map(Some).map_err(|_| Fault::request(format!("{PARTITIONS}={list}: expected a list of partitions")))
+}
 
 impl Engine {
     /// The warnings of the other servers that run tasks of `keeper`, or of the queries upstream of a topic.
@@ -57,22 +79,25 @@ impl Engine {
     /// The rows of the servers at `HOST:PORT` as texts of JSON. With `has_one_key` one of them has all rows.
     pub(super) async fn rows_of_others(
         &self,
-        others: &[String],
+        query: &PersistentQuery,
+        routes: &Routes,
         has_one_key: bool,
         asked: Asked<'_>,
     ) -> Result<Vec<String>, Fault> {
-        let mut properties = asked.session.clone();
-        properties.insert(IS_FORWARDED.to_owned(), "true".to_owned());
-        let body = json!({ "sql": asked.parsed.text, "properties": properties }).to_string();
         let form = if asked.form == Form::Protobuf { Form::Protobuf } else { Form::Delimited };
-        let forwarded = Forwarded {
-            path: "/query-stream",
-            media: form.media(),
-            body: Some(&body),
-            login: asked.login,
-            patience: PATIENCE,
-        };
-        let answers = others.iter().map(async |host| {
+        let answers = routes.keys().map(async |host| {
+            let mut properties = asked.session.clone();
+            properties.insert(IS_FORWARDED.to_owned(), "true".to_owned());
+            properties.insert(PARTITIONS.to_owned(), Vec::from_iter(routes[host].iter().map(i32::to_string)).join(","));
+            properties.insert(VERSION.to_owned(), version(query));
+            let body = json!({ "sql": asked.parsed.text, "properties": properties }).to_string();
+            let forwarded = Forwarded {
+                path: "/query-stream",
+                media: form.media(),
+                body: Some(&body),
+                login: asked.login,
+                patience: PATIENCE,
+            };
             let answer = self.ask(host, forwarded).await.map_err(|fault| {
                 Fault::server(format!(
                     "Another server hosts a part of the table. If it is down, retry in a minute. {fault}"

@@ -11,6 +11,7 @@ mod decimals;
 mod forward;
 mod keys;
 mod lag;
+mod routes;
 mod run;
 mod sample;
 mod scan;
@@ -152,7 +153,9 @@ impl Engine {
             .flat_map(columns)
             .any(|(_, name)| matches!(name.as_str(), ROWPARTITION | ROWOFFSET));
         match &origin {
-            Origin::Topic { name, is_lookup: true } if !uses_position => {
+            Origin::Topic { name, is_lookup: true }
+                if !uses_position && !asked.session.contains_key(forward::IS_FORWARDED) =>
+            {
                 if let Some(rows) = Box::pin(self.look_up(asked, query, name.clone())).await? {
                     return Ok(rows);
                 }
@@ -164,10 +167,6 @@ impl Engine {
                 {
                     return self.read_stores(asked, query, table, keeper, settings).await;
                 }
-                // The server that forwarded the query wants only the rows in the stores of this one.
-                if asked.session.contains_key(forward::IS_FORWARDED) {
-                    return Err(Fault::statement(format!("Table `{}` has no state store on this server", table.name)));
-                }
                 if is_off(&settings, TABLE_SCAN) {
                     return Err(Fault::statement(format!(
                         "This query would scan the whole table. Set {TABLE_SCAN}=true"
@@ -175,6 +174,11 @@ impl Engine {
                 }
             }
             _ => {}
+        }
+        // The server that forwarded the query wants only the rows in the stores of this one, where the name may already
+        // refer to a stream or a topic.
+        if asked.session.contains_key(forward::IS_FORWARDED) {
+            return Err(Fault::statement(format!("Table `{}` has no state store on this server", query.from.source)));
         }
         Box::pin(self.scan(asked, query, origin)).await
     }
@@ -218,8 +222,8 @@ impl Engine {
         }
         let limit = usize::try_from(query.limit.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
         let memory = self.budget.memory().clone();
-        let (is_too_large, is_found) = (false.into(), false.into());
-        let wanted = Arc::new(Wanted { view, keys, selection, limit, memory, is_too_large, is_found });
+        let is_too_large = false.into();
+        let wanted = Arc::new(Wanted { view, keys, selection, limit, memory, is_too_large });
         let (mut found, others) = self.rows_of(&running, &wanted, asked).await?;
         let (sender, items) = mpsc::channel(MAX_WAITING);
         task::spawn("pull query", async move {

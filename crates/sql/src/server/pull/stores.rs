@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use ottla_env::time::{self, Instant};
 use ottla_http::{Counted, Memory};
+use ottla_streams::BoxError;
 use ottla_streams::runtime::{Freshness, QueryError, TaskPhase};
-use ottla_streams::{BoxError, TaskId};
 
 use super::Asked;
-use super::forward::IS_FORWARDED;
-use crate::server::engine::{Engine, Session};
+use super::forward::{IS_FORWARDED, requested_partitions};
+use super::routes::{Routes, routes, unavailable};
+use crate::server::engine::Engine;
 use crate::server::fault::Fault;
+use crate::server::reports::QueryReport;
 use crate::server::running::Running;
 use crate::topology::{Key, Row, Selection, View};
 use crate::value::Value;
@@ -23,6 +25,7 @@ const MAX_ROWS: usize = if cfg!(test) { 3 } else { 1_000_000 };
 /// Time for tasks to start, move or restore their stores.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
+const MAX_PAUSE: Duration = Duration::from_millis(500);
 
 /// What a query wants of a store.
 pub(super) struct Wanted {
@@ -36,8 +39,6 @@ pub(super) struct Wanted {
     pub(super) memory: Memory,
     /// Whether the result is too large. Another try would not help.
     pub(super) is_too_large: AtomicBool,
-    /// Whether a store of this server has one of the keys.
-    pub(super) is_found: AtomicBool,
 }
 
 impl Wanted {
@@ -52,6 +53,10 @@ impl Wanted {
 pub(super) struct Found {
     pub(super) rows: Vec<Row>,
     counted: Vec<Counted>,
+    /// The partitions that were read.
+    partitions: BTreeSet<i32>,
+    /// Whether they have one of the keys, even if the filter rejects its row.
+    has_key: bool,
 }
 
 /// Why the rows of a task cannot be read.
@@ -70,12 +75,22 @@ impl Engine {
         wanted: &Arc<Wanted>,
         asked: Asked<'_>,
     ) -> Result<(Found, Vec<String>), Fault> {
-        let began = Instant::now();
+        if let Some(partitions) = requested_partitions(asked.session, &running.query)? {
+            return Ok((self.requested(running, wanted, &partitions).await?, Vec::new()));
+        }
+        let (began, mut pause) = (Instant::now(), PAUSE);
         loop {
-            let failure = match self.stored(running, wanted, asked.session).await {
-                Ok((rows, others)) => match self.rows_of_others(&others, wanted.has_one_key(), asked).await {
+            // A server on which the query has ended receives no assignments.
+            let needs_reports = pause > PAUSE || !running.is_live();
+            let failure = match self.stored(running, wanted, asked, needs_reports).await {
+                Ok((rows, routes)) => match self
+                    .rows_of_others(&running.query, &routes, wanted.has_one_key(), asked)
+                    .await
+                {
                     Ok(others) => return Ok((rows, others)),
-                    Err(fault) if self.others.have_gone(&others, Instant::now()) => return Err(fault),
+                    Err(fault) if self.others.have_gone(&Vec::from_iter(routes.keys().cloned()), Instant::now()) => {
+                        return Err(fault);
+                    }
                     Err(fault) => fault,
                 },
                 Err(fault) => fault,
@@ -83,50 +98,58 @@ impl Engine {
             if began.elapsed() > PATIENCE || wanted.is_too_large.load(Ordering::Relaxed) {
                 return Err(failure);
             }
-            time::sleep(PAUSE).await;
+            time::sleep(pause).await;
+            pause = MAX_PAUSE.min(pause * 2);
         }
     }
 
-    /// The rows in the stores of this server, and the `HOST:PORT` of the servers that have the others.
+    /// The rows of exactly the partitions that another server has requested. That server retries after an error.
+    async fn requested(
+        &self,
+        running: &Running,
+        wanted: &Arc<Wanted>,
+        partitions: &BTreeSet<i32>,
+    ) -> Result<Found, Fault> {
+        let found = read(running, Arc::clone(wanted), Some(partitions)).await?;
+        let missing = partitions - &found.partitions;
+        if missing.is_empty() || wanted.has_one_key() && found.has_key {
+            return Ok(found);
+        }
+        Err(unreadable(unavailable(
+            &running.query.plan.id,
+            &missing,
+            &[(&self.config.host(), &QueryReport::of(running))],
+        )))
+    }
+
+    /// The rows in the stores of this server, and the servers that have the other partitions.
     async fn stored(
         &self,
         running: &Running,
         wanted: &Arc<Wanted>,
-        session: &Session,
-    ) -> Result<(Found, Vec<String>), Fault> {
-        let streams = running.streams.as_ref().map_err(Fault::server)?;
-        let failed = |cause: &dyn std::fmt::Display| Fault::server(format!("The table cannot be read now: {cause}"));
-        let (own, rows) = read(running, Arc::clone(wanted)).await.map_err(|error| failed(&error))?;
-        if wanted.has_one_key() && wanted.is_found.load(Ordering::Relaxed) {
-            return Ok((rows, Vec::new()));
+        asked: Asked<'_>,
+        needs_reports: bool,
+    ) -> Result<(Found, Routes), Fault> {
+        let found = read(running, Arc::clone(wanted), None).await?;
+        if wanted.has_one_key() && found.has_key {
+            return Ok((found, Routes::new()));
         }
-        if session.contains_key(IS_FORWARDED) {
-            // The other server has asked those that have the other tasks.
-            let waits = |phase| matches!(phase, TaskPhase::Created | TaskPhase::Restoring);
-            return match streams.tasks().iter().any(|task| waits(task.phase)) {
-                true => Err(failed(&"tasks are restoring their stores")),
-                false => Ok((rows, Vec::new())),
+        if asked.session.contains_key(IS_FORWARDED) {
+            // A server of an earlier version names no partitions. It asks only servers that it expects to have some.
+            let mut tasks = running.streams.iter().flat_map(|streams| streams.tasks());
+            let is_restoring = tasks.any(|task| matches!(task.phase, TaskPhase::Created | TaskPhase::Restoring));
+            return match is_restoring || found.partitions.is_empty() {
+                true => Err(unreadable("tasks are moving or restoring their stores")),
+                false => Ok((found, Routes::new())),
             };
         }
-        let mut covered: BTreeSet<i32> = own.iter().map(|task| task.partition).collect();
-        let mut others = Vec::new();
-        for endpoint in streams.endpoints().iter() {
-            let host = format!("{}:{}", endpoint.host, endpoint.port);
-            let is_source = |topic: &str| running.sources.iter().any(|source| source == topic);
-            let partitions = endpoint.active.iter().filter(|partition| is_source(&partition.topic));
-            let partitions: BTreeSet<i32> = partitions.map(|partition| partition.partition).collect();
-            if host != self.config.host() && !partitions.is_subset(&covered) {
-                covered.extend(partitions);
-                others.push(host);
-            }
+        let remote = &BTreeSet::from_iter(0..self.partitions(running).await?) - &found.partitions;
+        if remote.is_empty() {
+            return Ok((found, Routes::new()));
         }
-        let missing = (0..self.partitions(running).await?).filter(|partition| !covered.contains(partition));
-        let missing: Vec<i32> = missing.collect();
-        if missing.is_empty() {
-            return Ok((rows, others));
-        }
-        let error = streams.error().map(|error| format!(": {error}")).unwrap_or_default();
-        Err(failed(&format!("no server hosts the partitions {missing:?}{error}")))
+        let reports = if needs_reports { Some(self.reports(asked.actor, asked.login).await) } else { None };
+        let reports = Vec::from_iter(reports.iter().flat_map(|reports| reports.of(&running.query.plan.id)));
+        Ok((found, routes(running, &self.config.host(), &remote, &reports).map_err(unreadable)?))
     }
 
     /// The number of tasks that have a part of the table.
@@ -137,19 +160,22 @@ impl Engine {
             let found = cluster.topic(topic, false, cluster.config().default_api_timeout).await?;
             partitions = partitions.max(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX));
         }
-        Ok(partitions)
+        if partitions == 0 { Err(unreadable("its partitions are unknown")) } else { Ok(partitions) }
     }
 }
 
-/// Reads the rows of some keys, or all rows, from the tasks that run here. Only those of the result are kept.
-async fn read(running: &Running, wanted: Arc<Wanted>) -> Result<(Vec<TaskId>, Found), String> {
-    let streams = running.streams.as_ref().map_err(Clone::clone)?;
+fn unreadable(cause: impl std::fmt::Display) -> Fault {
+    Fault::server(format!("The table cannot be read now: {cause}"))
+}
+
+/// Reads the rows of some keys, or all rows, from the tasks that run here, or from those of the partitions in `only`.
+async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32>>) -> Result<Found, Fault> {
+    let Ok(streams) = &running.streams else { return Ok(Found::default()) };
     let store = wanted.view.store().to_owned();
-    wanted.is_found.store(false, Ordering::Relaxed);
     let found = streams.query(&store, Freshness::Active, move |store| {
-        let (mut rows, mut counted, mut full) = (Vec::new(), Counted::default(), None);
+        let (mut rows, mut counted, mut full, mut has_key) = (Vec::new(), Counted::default(), None, false);
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
-            wanted.is_found.store(true, Ordering::Relaxed);
+            has_key = true;
             if let Some(row) = wanted.selection.apply(&found) {
                 let bytes = row.iter().map(Value::weight).sum();
                 full = match rows.len() {
@@ -165,7 +191,7 @@ async fn read(running: &Running, wanted: Arc<Wanted>) -> Result<(Vec<TaskId>, Fo
         })?;
         wanted.is_too_large.fetch_or(full.is_some(), Ordering::Relaxed);
         match full {
-            None => Ok((rows, counted)),
+            None => Ok((rows, counted, has_key)),
             Some(Full::Rows) => Err(BoxError::from(format!(
                 "a pull query is limited to {MAX_ROWS} rows per partition: specify the key, or set a LIMIT"
             ))),
@@ -174,20 +200,18 @@ async fn read(running: &Running, wanted: Arc<Wanted>) -> Result<(Vec<TaskId>, Fo
             )),
         }
     });
-    let found = found.await.map_err(|error| {
-        let id = &running.query.plan.id;
-        match error {
-            QueryError::NotRunning(state) => {
-                format!("its query {id} is in the state {state}. Run EXPLAIN {id}; for details")
-            }
-            error => error.to_string(),
-        }
-    })?;
-    let tasks = found.iter().map(|(task, _)| *task).collect();
+    let found = match found.await {
+        Err(QueryError::NotRunning(_)) => Vec::new(),
+        found => found.map_err(unreadable)?,
+    };
     let mut all = Found::default();
-    for (_, (rows, counted)) in found {
-        all.rows.extend(rows);
-        all.counted.push(counted);
+    for (task, (rows, counted, has_key)) in found {
+        // A task that moves between two threads can answer in both.
+        if only.is_none_or(|only| only.contains(&task.partition)) && all.partitions.insert(task.partition) {
+            all.rows.extend(rows);
+            all.counted.push(counted);
+            all.has_key |= has_key;
+        }
     }
-    Ok((tasks, all))
+    Ok(all)
 }
