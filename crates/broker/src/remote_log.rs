@@ -70,6 +70,7 @@ pub struct RemoteLogManager {
     indexes: IndexCache,
     /// Counters.
     pub counters: RemoteLogCounters,
+    checkpoints: Slots,
     copies: Slots,
     expirations: Slots,
     readers: Slots,
@@ -135,6 +136,7 @@ impl RemoteLogManager {
             metadata,
             indexes: IndexCache::new(Path::new(log_dir), config.remote_log_index_file_cache_ttl_ms),
             counters: RemoteLogCounters::default(),
+            checkpoints: Slots::default(),
             copies: Slots::default(),
             expirations: Slots::default(),
             readers: Slots::default(),

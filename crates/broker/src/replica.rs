@@ -1,6 +1,7 @@
 //! The replicas of this broker.
 
 pub mod assignments;
+mod deferral;
 mod disk_wait;
 pub mod fetcher;
 mod fetcher_link;

@@ -65,7 +65,7 @@ pub fn log_config(broker: &BrokerConfig, image: &MetadataImage, topic: &str) -> 
 /// The settings of remote storage, if the topic uses it. Internal topics do not: brokers need them to find remote
 /// segments.
 ///
-/// Only the topic's own `remote.storage.enable` decides. A log without these settings forgets its remote part, so no
+/// Only the topic's own `remote.storage.enable` decides. A log without these settings can lose its remote part, so no
 /// property of the broker may remove them.
 fn remote_config(broker: &BrokerConfig, t: &TopicConfig, topic: &str) -> Option<RemoteConfig> {
     if !t.remote_storage_enable || is_internal(topic) || topic == REMOTE_LOG_METADATA_TOPIC {

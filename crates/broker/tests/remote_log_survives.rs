@@ -191,6 +191,7 @@ fn lost_leader_epochs_are_restored_before_segments_expire_or_are_read() {
         fs::remove_file(cluster.host(1).partition().log().path().join("leader-epoch-checkpoint")).unwrap();
         cluster.store.faults.lock().failing_indexes = true;
         cluster.restart(1, true).await;
+        until("the replica leads", || cluster.host(1).partition().check_leader(-1).is_ok()).await;
         let client = cluster.host(1).connect().await;
         let early = cluster.host(1).fetch(&client, 0, ALL).await;
         assert_eq!((early.error, early.records), (0, vec![]), "remote storage does not answer yet");

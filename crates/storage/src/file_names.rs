@@ -28,6 +28,9 @@ pub(crate) const DELETE_DIR: &str = "-delete";
 pub(crate) const FUTURE_DIR: &str = "-future";
 /// Suffix of the directory of a partition that the metadata does not know.
 pub(crate) const STRAY_DIR: &str = "-stray";
+/// An empty file that marks a log with a remote part. Apache Kafka and older releases do not maintain it, and
+/// remove it because of its suffix.
+pub(crate) const REMOTE_MARKER: &str = ".ottla-remote.deleted";
 
 /// Maximum length of a file name in bytes.
 const NAME_BYTES_MAX: usize = 255;

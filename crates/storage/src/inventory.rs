@@ -222,6 +222,7 @@ impl Entry {
             log_start_offset,
             log_end_offset: self.end,
             recovery_point: self.end,
+            checkpointed_epoch: None,
             producers,
             snapshots,
             epochs_changed: epochs != recorded,

@@ -60,6 +60,8 @@ use crate::{offset_index, time_index, transaction_index};
 pub(crate) struct Plan<'a> {
     pub(crate) folder: &'a Arc<LogFolder>,
     pub(crate) config: &'a LogConfig,
+    /// Whether remote storage may have records below the first segment.
+    pub(crate) is_remote: bool,
     /// Whether compaction may have removed offsets, under the current cleanup policy or an earlier one.
     pub(crate) compacted: bool,
     /// The cleaner checkpoint: the offset up to which the log is compacted.
@@ -99,7 +101,7 @@ impl Plan<'_> {
 
     /// The log start offset of a log with these local segments. Only remote storage has records below them.
     pub(crate) fn log_start(&self, first_segment: i64, log_end_offset: i64) -> i64 {
-        let lowest = if self.config.remote.is_some() { 0 } else { first_segment };
+        let lowest = if self.is_remote { 0 } else { first_segment };
         self.log_start_offset.clamp(lowest, log_end_offset)
     }
 
@@ -135,6 +137,8 @@ pub(crate) struct Loaded {
     pub(crate) epochs: LeaderEpochCache,
     /// Whether the epochs differ from those in the file.
     pub(crate) epochs_changed: bool,
+    /// The last epoch in the file, if the log reaches its start. It may have no records.
+    pub(crate) checkpointed_epoch: Option<i32>,
     pub(crate) report: RecoveryReport,
     /// The checksum of the manifest, if that describes the log as it was loaded.
     pub(crate) manifest: Option<u32>,
@@ -181,7 +185,7 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
     let first = segments.first().map_or(0, |segment| segment.base_offset());
     let start = plan.log_start_offset.max(first);
     // No batch shows the epochs of remote segments.
-    let remote_end = if plan.config.remote.is_some() { first } else { i64::MIN };
+    let remote_end = if plan.is_remote { first } else { i64::MIN };
     if broken.is_none() {
         // Compare the file with the batches before recovery adds epochs to it.
         let offsets = [start, plan.recovery_point - 1];
@@ -238,6 +242,7 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
         snapshots,
         epochs,
         epochs_changed,
+        checkpointed_epoch: epochs_of_file.latest().filter(|e| e.start_offset <= log_end_offset).map(|e| e.epoch),
         report,
         manifest: None,
         findings,

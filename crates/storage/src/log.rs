@@ -31,7 +31,10 @@ mod mirror;
 mod read;
 mod recompress;
 mod remote;
+mod remote_damage;
+mod remote_election;
 mod remote_keys;
+mod remote_part;
 mod repair;
 mod replace;
 mod set_aside;
@@ -54,12 +57,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::task::Waker;
 
 use ottla_env::sync::{Mutex, RwLock};
-use ottla_env::time;
+use ottla_env::{fs, time};
 use ottla_protocol::Uuid;
 
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::file_names::partition_dir;
+use crate::file_names::{REMOTE_MARKER, partition_dir};
 use crate::inventory::Entry;
 use crate::key_index::KeyIndex;
 use crate::leader_epoch_cache::LeaderEpochCache;
@@ -124,6 +127,10 @@ pub struct Log {
     flushed_offset: AtomicI64,
     /// Offset of the last record in remote storage.
     highest_copied: AtomicI64,
+    /// Whether offsets below the first segment are in remote storage, whatever the configuration says.
+    is_marked_remote: AtomicBool,
+    /// The last leader epoch of the checkpoint at startup, if the log reached its start.
+    checkpointed_epoch: Option<i32>,
     unflushed_bytes: AtomicU64,
     bytes_since_checkpoint: AtomicU64,
     batches_since_checkpoint: AtomicU64,
@@ -211,9 +218,11 @@ impl Log {
         dir.check_online()?;
         let cleaned_to = dir.cleaned.get(topic, partition).unwrap_or(0);
         let may_lack_records = !options.clean_shutdown && !options.is_written;
+        let is_marked_remote = fs::exists(folder.file(REMOTE_MARKER));
         let plan = Plan {
             folder: &folder,
             config: &config,
+            is_remote: config.remote.is_some() || is_marked_remote,
             compacted: config.cleanup_policy.compact || cleaned_to > 0,
             cleaned_to,
             recovery_point: options.recovery_point,
@@ -255,6 +264,8 @@ impl Log {
             first_unstable: AtomicI64::new(producers.first_unstable_offset().unwrap_or(STABLE)),
             flushed_offset: AtomicI64::new(loaded.recovery_point),
             highest_copied: AtomicI64::new(remote::NOTHING_COPIED),
+            is_marked_remote: AtomicBool::new(is_marked_remote),
+            checkpointed_epoch: loaded.checkpointed_epoch,
             unflushed_bytes: AtomicU64::new(0),
             bytes_since_checkpoint: AtomicU64::new(0),
             batches_since_checkpoint: AtomicU64::new(0),
@@ -292,6 +303,9 @@ impl Log {
             folder,
         });
         log.assess(options, loaded.findings);
+        if !is_marked_remote && log.log_start_offset() < log.first_segment_offset() {
+            log.mark_remote_part()?;
+        }
         if log.is_flush_due() {
             // Recovered records may not be on the device yet, and no append may follow that would flush them.
             log.flush()?;
@@ -351,7 +365,8 @@ impl Log {
         let is_local = config.remote.is_none();
         let before = std::mem::replace(&mut *self.config.write(), Arc::new(Arc::unwrap_or_clone(config)));
         if is_local && before.remote.is_some() {
-            self.forget_remote_part();
+            let _no_deletion = self.appender.lock();
+            self.highest_copied.store(remote::NOTHING_COPIED, Ordering::Release);
         }
     }
 

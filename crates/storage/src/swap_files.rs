@@ -17,7 +17,9 @@ use std::ops::Range;
 use ottla_env::fs::{self, DirEntry};
 
 use crate::error::StorageError;
-use crate::file_names::{CLEANED, DELETED, INDEX, LOG, SWAP, TEMPORARY, TIME_INDEX, TXN_INDEX, parse_offset_file};
+use crate::file_names::{
+    CLEANED, DELETED, INDEX, LOG, REMOTE_MARKER, SWAP, TEMPORARY, TIME_INDEX, TXN_INDEX, parse_offset_file,
+};
 use crate::log_folder::LogFolder;
 use verdict::Verdict;
 
@@ -32,7 +34,8 @@ pub(crate) fn sweep(folder: &LogFolder) -> Result<BTreeMap<String, u64>, Storage
     }
     // Remove leftovers last: while a log cannot be opened, a `.deleted` segment may hold the only copy of its records.
     let is_leftover = |name: &str| {
-        name != crate::manifest::FILE_NAME && [DELETED, TEMPORARY].iter().any(|suffix| name.ends_with(suffix))
+        ![crate::manifest::FILE_NAME, REMOTE_MARKER].contains(&name)
+            && [DELETED, TEMPORARY].iter().any(|suffix| name.ends_with(suffix))
     };
     let leftovers: Vec<_> = found.keys().filter(|name| is_leftover(name)).cloned().collect();
     if is_unsynced || leftovers.iter().any(|name| name.ends_with(DELETED)) {

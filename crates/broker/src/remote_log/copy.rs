@@ -146,16 +146,26 @@ async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Resu
     manager.counters.copy_requests.add(1);
     // Followers delete their own copy of a segment once it is in remote storage.
     let with_damage = leading.partition.status().leader.is_some_and(|leader| leader.replicas == 1);
-    let (data, keys) = {
+    let (mut data, rewritten, keys) = {
         let (log, closed) = (Arc::clone(log), closed.clone());
-        let prepare =
-            move || log.segment_data(&closed, with_damage).map(|data| (data, keys::of_segment(&log, &closed)));
+        let prepare = move || {
+            let rewritten = if with_damage { log.rewrite_if_damaged(&closed)? } else { None };
+            log.segment_data(&closed, with_damage).map(|data| (data, rewritten, keys::of_segment(&log, &closed)))
+        };
         task::blocking("prepare a copy", prepare).await?
     };
+    let mut closed = closed.clone();
+    if let Some(rewritten) = &rewritten {
+        (data.log, data.offset_index) = (rewritten.log.clone(), rewritten.offset_index.clone());
+        closed.size_bytes = rewritten.size_bytes;
+    }
     let copying = Copying::begin(manager);
-    let segment = describe(leading, log, closed, copying.1, &data)?;
+    let segment = describe(leading, log, &closed, copying.1, &data)?;
     manager.metadata.add_remote_log_segment_metadata(segment.clone()).await?;
     let copied = manager.storage.copy_log_segment_data(&segment, &files(data, keys)).await;
+    if let Some(rewritten) = rewritten {
+        task::blocking_here(|| drop(rewritten));
+    }
     let max = leading.context.config.remote_log_metadata_custom_metadata_max_bytes;
     let refused = match &copied {
         Err(cause) => Some(cause.clone().into()),

@@ -24,8 +24,8 @@ use crate::replica::manager::ReplicaManager;
 
 type Segment = Arc<RemoteLogSegmentMetadata>;
 
-/// Longest wait for the segment metadata if the log has records. Such a log is usually complete, as after a power
-/// failure, and must not depend on another topic for longer. An empty log waits without a limit.
+/// Longest wait for the segment metadata if there is other evidence that the log has all copied offsets. Such a
+/// replica must not depend on another topic for longer. Any other replica waits without a limit.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time between two checks of whether the wait can end without the metadata.
 const RECHECK: Duration = Duration::from_millis(200);
@@ -113,6 +113,19 @@ async fn lead(
     Ok(task::blocking("complete an election", move || replicas.complete_election(&partition, epoch, prepare)).await?)
 }
 
+/// Stores the evidence with which this leader can return after a power failure without the segment metadata.
+pub(super) async fn checkpoint(leading: &Leading) {
+    let limit = || leading.context.dynamic_config.load().remote_log_manager_copier_thread_pool_size;
+    let _slot = leading.manager.checkpoints.take(limit).await;
+    let log = leading.partition.log();
+    if leading.is_current()
+        && let Err(cause) = task::blocking("checkpoint a leader epoch", move || log.checkpoint_leader_epoch()).await
+    {
+        tracing::debug!(topic = %leading.id.topic, partition = leading.id.partition, %cause,
+            "could not checkpoint the leader epoch");
+    }
+}
+
 /// Waits for the segment metadata. Returns false if the replica leads without it.
 async fn await_metadata(leading: &Leading) -> bool {
     let Leading { manager, id, partition, context, .. } = leading;
@@ -125,8 +138,8 @@ async fn await_metadata(leading: &Leading) -> bool {
         if context.image().topics.by_name(REMOTE_LOG_METADATA).is_none() {
             break;
         }
-        let log = partition.log();
-        if log.log_start_offset() < log.log_end_offset() && began.elapsed() >= METADATA_TIMEOUT {
+        if began.elapsed() >= METADATA_TIMEOUT && partition.has_copied_offsets() {
+            let log = partition.log();
             tracing::warn!(topic = %id.topic, partition = id.partition, log_end_offset = log.log_end_offset(),
                 "the remote log metadata is unavailable; the new leader continues at the end of its local log");
             break;

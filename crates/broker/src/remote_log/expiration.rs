@@ -131,7 +131,7 @@ fn missing(facts: &Facts, segments: &[Segment]) -> Option<Range<i64>> {
 }
 
 fn facts(log: &Log, config: &LogConfig) -> Facts {
-    let limit = |limit| if config.cleanup_policy.delete { limit } else { -1 };
+    let limit = |limit| if config.cleanup_policy.delete && config.remote.is_some() { limit } else { -1 };
     Facts {
         lineage: Lineage::of(log),
         log_start_offset: log.log_start_offset(),

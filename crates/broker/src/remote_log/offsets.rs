@@ -77,8 +77,11 @@ impl RemoteLogManager {
         let limits = Limits { max_bytes: READ_BYTES, at_least_one_batch: true };
         while offset <= segment.end_offset {
             let position = remote_indexes::position_of_offset(&offsets, segment.start_offset, offset);
-            let is_wanted =
-                |header: &record_batch::BatchHeader| header.last_offset() >= offset && lineage.has_batch(header);
+            let is_wanted = |header: &record_batch::BatchHeader| {
+                // As in the local log, the search finds the first readable record.
+                let is_placeholder = header.record_count == 0 && header.max_timestamp == record_batch::NO_TIMESTAMP;
+                header.last_offset() >= offset && lineage.has_batch(header) && !is_placeholder
+            };
             let Some(Batches { bytes, next_offset }) = self.read_batches(segment, position, limits, is_wanted).await?
             else {
                 break;

@@ -36,10 +36,12 @@ pub(super) enum Problem {
     MissingSegments,
     /// Finished segments are not part of the log.
     UnknownSegments,
+    /// The log has a remote part, but its topic does not have `remote.storage.enable=true`.
+    NotEnabled,
 }
 
 /// The names in the metric and in the field.
-const NAMES: [(Problem, &str); 7] = [
+const NAMES: [(Problem, &str); 8] = [
     (Problem::Copy, "copy"),
     (Problem::Read, "read"),
     (Problem::Delete, "delete"),
@@ -47,6 +49,7 @@ const NAMES: [(Problem, &str); 7] = [
     (Problem::Election, "election"),
     (Problem::MissingSegments, "missing-segments"),
     (Problem::UnknownSegments, "unknown-segments"),
+    (Problem::NotEnabled, "not-enabled"),
 ];
 
 #[derive(Debug)]

@@ -94,10 +94,13 @@ fn look(bytes: &[u8], limits: Limits, is_wanted: impl Fn(&BatchHeader) -> bool) 
             (false, Some(_)) => break,
             (true, None) if batch.len() > limits.max_bytes && !limits.at_least_one_batch => return Ok(Found::TooLarge),
             (true, Some(from)) if at + batch.len() - from > limits.max_bytes => break,
+            // The next read begins at this batch, and fails.
+            (true, Some(_)) if !record_batch::check_crc(batch) => break,
+            (true, None) if !record_batch::check_crc(batch) => {
+                let (first, last) = (header.base_offset, header.last_offset());
+                return Err(format!("offsets {first} to {last} are lost or corrupt: checksum mismatch"));
+            }
             (true, _) => {
-                if !record_batch::check_crc(batch) {
-                    return Err(format!("checksum mismatch in the batch at offset {}", header.base_offset));
-                }
                 from.get_or_insert(at);
                 next_offset = header.next_offset();
             }

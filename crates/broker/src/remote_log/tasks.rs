@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use super::copy::millis;
 use super::leading::Leading;
 use super::metadata::id_of;
+use super::problems::Problem;
 use super::{RemoteLogManager, copy, deleted_topics, election, expiration, keys};
 use crate::broker_context::BrokerContext;
 use crate::replica::manager::ReplicaManager;
@@ -96,6 +97,7 @@ pub(crate) async fn run(
     loop {
         update(&context, &replicas, &manager, &mut partitions);
         begin_deletions(&context, &manager, &mut partitions, &stopping);
+        partitions.by_id.values().for_each(|tiered| report_config(&manager, &tiered.partition));
         manager.problems.expire(|id| partitions.has_task(id));
         manager.reads.expire();
         let max_bytes = context.dynamic_config.load().remote_log_index_file_cache_total_size_bytes;
@@ -141,13 +143,20 @@ fn begin_deletions(
     }
 }
 
+/// Reports the remote part of a log whose topic is not tiered.
+fn report_config(manager: &RemoteLogManager, partition: &Partition) {
+    let log = partition.log();
+    let offsets = || format!("offsets {} to {}", log.log_start_offset(), log.local_log_start_offset() - 1);
+    manager.problems.set(&id_of(partition), Problem::NotEnabled, log.lacks_remote_config().then(offsets));
+}
+
 fn role_of(partition: &Partition) -> Option<Role> {
     if let Some(leader_epoch) = partition.deferred_epoch() {
         return Some(Role::Elected { leader_epoch });
     }
-    let remote = partition.log().config().remote?;
-    let led = partition.check_leader(-1).ok();
-    Some(led.map_or(Role::Follower, |leader_epoch| Role::Leader { leader_epoch, copies: !remote.copy_disable }))
+    let log = Some(partition.log()).filter(|log| log.is_remote())?;
+    let copies = log.config().remote.is_some_and(|remote| !remote.copy_disable);
+    Some(partition.check_leader(-1).map_or(Role::Follower, |leader_epoch| Role::Leader { leader_epoch, copies }))
 }
 
 /// Compares the roles with the running tasks.
@@ -220,6 +229,7 @@ fn begin(
 
 /// Takes over the log of a partition that this broker leads. Then copies its segments, and deletes those that expire.
 async fn lead(mut leading: Leading, copies: bool) {
+    election::checkpoint(&leading).await;
     if !leading.is_ready().await {
         return;
     }

@@ -14,6 +14,7 @@ mod directories;
 mod health;
 mod isr;
 mod metadata;
+mod remote_part;
 mod retry;
 
 use std::collections::BTreeMap;

@@ -21,6 +21,7 @@ use ottla_protocol::Uuid;
 use ottla_protocol::record_batch::HEADER_BYTES;
 use ottla_storage::{AppendError, AppendInfo, AppendOrigin, DiskSpace, Log, Promotion, StorageError};
 
+use super::deferral::Deferral;
 use super::disk_wait::DiskWait;
 use super::fetcher_link::FetcherLink;
 use super::follower_state::FollowerState;
@@ -104,7 +105,7 @@ pub struct Partition {
     pub(super) idle_fetches: Arc<IdleFetches>,
     pub(super) fetcher: FetcherLink,
     /// An election of this replica that waits for a comparison with remote storage.
-    pub(super) deferred: Mutex<Option<Box<PartitionRegistration>>>,
+    pub(super) deferred: Mutex<Deferral>,
 }
 
 /// This broker does not lead, or not in the epoch of the request.

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use ottla_env::fs;
 
 use crate::file_names::{
-    CLEANED, DELETED, INDEX, LOG, SNAPSHOT, SWAP, TEMPORARY, TIME_INDEX, TXN_INDEX, offset_file, parse_offset_file,
+    CLEANED, DELETED, INDEX, LOG, REMOTE_MARKER, SNAPSHOT, SWAP, TEMPORARY, TIME_INDEX, TXN_INDEX, offset_file,
+    parse_offset_file,
 };
 
 /// Suffix of a metadata snapshot.
@@ -52,7 +53,8 @@ impl PartitionFiles {
     pub fn list(path: &Path) -> io::Result<Self> {
         let mut files = Self { path: path.to_owned(), ..Self::default() };
         let entries = fs::read_dir(path)?;
-        for entry in entries.iter().filter(|entry| !entry.is_dir && entry.name != crate::manifest::FILE_NAME) {
+        let ignored = [crate::manifest::FILE_NAME, REMOTE_MARKER];
+        for entry in entries.iter().filter(|entry| !entry.is_dir && !ignored.contains(&entry.name.as_str())) {
             let name = entry.name.as_str();
             if [DELETED, CLEANED, SWAP, TEMPORARY].iter().any(|suffix| name.ends_with(suffix)) {
                 files.leftovers.push(entry.name.clone());

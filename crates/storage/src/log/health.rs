@@ -29,6 +29,8 @@ pub enum LogEnd {
 #[derive(Debug)]
 pub(super) struct Health {
     end: Mutex<LogEnd>,
+    /// The machine has crashed, and the replica has neither led nor caught up since.
+    lost_page_cache: AtomicBool,
     /// The log is damaged at unknown offsets.
     is_distrusted: AtomicBool,
     /// A read found a file missing or too short. A concurrent deletion or truncation has the same effect.
@@ -41,6 +43,7 @@ impl Health {
     pub(super) fn new() -> Self {
         Self {
             end: Mutex::new(LogEnd::Complete),
+            lost_page_cache: false.into(),
             is_distrusted: false.into(),
             is_suspect: false.into(),
             unsynced_end: Mutex::default(),
@@ -62,7 +65,14 @@ impl Log {
         *self.health.end.lock()
     }
 
+    /// Whether the log may be shorter than before the restart, if only by unsynced records.
+    #[must_use]
+    pub fn may_be_shorter(&self) -> bool {
+        self.end_state() >= LogEnd::Doubtful || self.health.lost_page_cache.load(Ordering::Acquire)
+    }
+
     pub fn set_end_state(&self, end: LogEnd) {
+        self.health.lost_page_cache.store(false, Ordering::Release);
         *self.health.end.lock() = end;
         self.health.unsynced_end.lock().take_if(|_| end == LogEnd::Complete);
     }
@@ -126,6 +136,7 @@ impl Log {
         } else if !options.clean_shutdown {
             let is_truncated = options.is_written && self.report.bytes_truncated > 0;
             self.set_end_state(if is_truncated || has_gap { LogEnd::Doubtful } else { LogEnd::Unconfirmed });
+            self.health.lost_page_cache.store(!options.is_written, Ordering::Release);
         }
     }
 

@@ -6,7 +6,7 @@ use ottla_env::fs;
 
 use super::Log;
 use crate::error::StorageError;
-use crate::file_names::{SNAPSHOT, TXN_INDEX, offset_file};
+use crate::file_names::{REMOTE_MARKER, SNAPSHOT, TXN_INDEX, offset_file};
 use crate::inventory::{Entry, files_of};
 use crate::key_index::range_of;
 use crate::{leader_epoch_cache, manifest, partition_metadata};
@@ -49,7 +49,7 @@ impl Log {
         for file in fs::read_dir(self.path())? {
             let is_beside = [partition_metadata::FILE_NAME, leader_epoch_cache::FILE_NAME, manifest::FILE_NAME]
                 .contains(&file.name.as_str());
-            let is_beside = is_beside || range_of(&file.name).is_some();
+            let is_beside = is_beside || file.name == REMOTE_MARKER || range_of(&file.name).is_some();
             if !is_beside && known.remove(&file.name) != Some(file.len) && !snapshots.contains(&file.name) {
                 return Ok(false);
             }

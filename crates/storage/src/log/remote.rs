@@ -29,7 +29,7 @@ pub(super) const NOTHING_COPIED: i64 = -1;
 /// A closed segment of a log.
 #[derive(Debug, Clone)]
 pub struct ClosedSegment {
-    segment: Arc<Segment>,
+    pub(super) segment: Arc<Segment>,
     /// Base offset of the next segment.
     pub next_offset: i64,
     /// Bytes of its batches.
@@ -97,7 +97,7 @@ impl Log {
     /// Whether the log has segments in remote storage, or will have them.
     #[must_use]
     pub fn is_remote(&self) -> bool {
-        self.config.read().remote.is_some()
+        self.config.read().remote.is_some() || self.has_remote_part()
     }
 
     /// Offset of the first record on the local disk; equal to the log start offset without remote storage.
@@ -292,21 +292,11 @@ impl Log {
     /// directories are renamed.
     pub(super) fn copy_remote_part_of(&self, source: &Self) -> Result<(), StorageError> {
         let start = source.log_start_offset();
+        self.mark_remote_part()?;
         self.highest_copied.store(source.highest_offset_in_remote_storage(), Ordering::Release);
         self.log_start_offset.store(start, Ordering::Release);
         let checkpointed = self.folder.dir.log_starts.set(self.topic(), self.partition(), Some(start));
         self.or_offline_unless_full(checkpointed)
-    }
-
-    /// Raises the log start offset to the first local record, because the topic does not use remote storage any more.
-    pub(super) fn forget_remote_part(&self) {
-        let _no_truncation = self.appender.lock();
-        self.log_start_offset.fetch_max(self.first_segment_offset(), Ordering::AcqRel);
-        self.notify_removal();
-        self.highest_copied.store(NOTHING_COPIED, Ordering::Release);
-        if self.epochs.write().truncate_from_start(self.log_start_offset()) {
-            self.epochs_dirty.store(true, Ordering::Release);
-        }
     }
 
     /// The error for a read below the local log start; Ok without remote storage.

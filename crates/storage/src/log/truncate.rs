@@ -105,11 +105,12 @@ impl Log {
             self.set_cleaned_to(Some(1))?;
         }
         let active = self.segments.read().active().cloned().ok_or_else(|| self.no_segment())?;
+        let has_remote_part = self.has_remote_part();
         let rolled = self.roll_at(appender, &active, offset, &self.config(), time::wall_clock_ms());
         self.or_offline_unless_full(rolled)?;
         self.or_offline(fs::sync_dir(self.path()).map_err(StorageError::from))?;
         // If no record is left before the gap, the log starts after it.
-        self.raise_log_start(self.first_segment_offset())
+        if has_remote_part { Ok(()) } else { self.raise_log_start(self.first_segment_offset()) }
     }
 
     /// Runs the writes of a truncation that need disk space. No record is removed yet, so a full disk leaves the log
@@ -186,7 +187,7 @@ impl Log {
     #[doc(hidden)]
     pub fn restart_for_reason(&self, offset: i64, reason: Reason) -> Result<(), StorageError> {
         self.restart_at(offset, Kept { log_start_offset: offset, ..Kept::default() }, reason)?;
-        if self.is_remote() {
+        if self.may_start_before_segments() {
             // Without the checkpoint, the next process would look for the lower offsets in remote storage.
             self.checkpoint_log_start()?;
         }
@@ -255,6 +256,7 @@ impl Log {
             self.snapshots.write_synced(offset, &producer_snapshot::encode(producers), |_| true)?;
         }
         if kept.log_start_offset < offset {
+            self.mark_remote_part()?;
             // The new segment does not show where the remote part begins, nor its epochs and producers. So all three
             // are durable before it exists: the sync of the epochs' name also covers that of the producer snapshot.
             self.folder.dir.log_starts.set(&self.topic, self.partition, Some(kept.log_start_offset))?;
@@ -366,6 +368,10 @@ impl Log {
             // Once the segments are deleted, only the checkpoint has their epochs. If a crash follows on a full disk,
             // the next leader restores them from remote storage.
             self.done_unless_full(self.write_epochs())?;
+            self.mark_remote_part()?;
+        } else {
+            // The log will start at its first segment.
+            self.unmark_remote_part()?;
         }
         let gone = all.get(..count).unwrap_or_default();
         let mut segments = self.segments.write();
@@ -455,6 +461,7 @@ impl Log {
         };
         // A segment that is copied can go whatever the policy is: remote storage keeps its records.
         let may_expire = config.cleanup_policy.delete || config.copied().is_some();
+        let may_expire = may_expire && (config.remote.is_some() || !self.has_remote_part());
         Limits {
             now_ms: self.dir().expiration_time(now_ms),
             retention_ms: if may_expire { retention_ms } else { -1 },
@@ -470,7 +477,7 @@ impl Log {
     }
 
     /// Whether a step of a deletion was done. A full disk must not prevent a deletion that frees space.
-    fn done_unless_full<T>(&self, result: Result<T, StorageError>) -> Result<bool, StorageError> {
+    pub(super) fn done_unless_full<T>(&self, result: Result<T, StorageError>) -> Result<bool, StorageError> {
         match self.or_offline_unless_full(result) {
             Err(error) if error.may_pass() => Ok(false),
             result => result.map(|_| true),

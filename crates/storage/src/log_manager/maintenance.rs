@@ -315,7 +315,12 @@ impl LogManager {
         let moved = |log: &Log| Some(log.log_start_offset()).filter(|start| *start > log.first_segment_offset());
         dir.log_starts.replace_beside(
             |key| is_unopened(dir, &logs, key),
-            || offsets(&logs, |log| if log.is_remote() { Some(log.log_start_offset()) } else { moved(log) }),
+            || {
+                offsets(
+                    &logs,
+                    |log| if log.may_start_before_segments() { Some(log.log_start_offset()) } else { moved(log) },
+                )
+            },
         )
     }
 

@@ -51,6 +51,12 @@ fn finding(problems: &[&RemoteProblem]) -> Option<Finding> {
         "unknown-segments" => Finding::warning("remote-segments-unknown", on, seen("remote segments are not part of the log"))
             .because("A leader that lacked their records has reused their offsets. They may be the only copy, and stay until retention expires them.")
             .remedy("if you need the records, copy the partition's objects before then; to see the retention, run", "ottla topic explain TOPIC"),
+        "not-enabled" => Finding::serious("remote-not-enabled", on, seen("a topic that is not tiered has remote records"))
+            .because("The cluster metadata may be older than the log. Retention is suspended, and new replicas cannot catch up.")
+            .remedy(
+                "check the topic's retention settings, then enable remote storage again",
+                "ottla topic alter TOPIC --set remote.storage.enable=true",
+            ),
         _ => return None,
     })
 }

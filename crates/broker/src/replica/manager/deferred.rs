@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_metadata::image::{NO_LEADER, PartitionRegistration};
 use ottla_protocol::Uuid;
-use ottla_storage::{Log, StorageError};
+use ottla_storage::{Log, LogEnd, StorageError};
 
 use super::ReplicaManager;
 use crate::replica::partition::Partition;
@@ -14,7 +14,15 @@ use crate::replica::partition::Partition;
 impl Partition {
     /// The leader epoch of the deferred election.
     pub(crate) fn deferred_epoch(&self) -> Option<i32> {
-        self.deferred.lock().as_ref().map(|registration| registration.leader_epoch)
+        self.deferred.lock().registration.as_ref().map(|registration| registration.leader_epoch)
+    }
+
+    /// Whether there is evidence, apart from the segment metadata, that no remote segment ends after the log of this
+    /// elected replica.
+    pub(crate) fn has_copied_offsets(&self) -> bool {
+        let log = self.log();
+        let (end_state, may_be_shorter, reached_epoch) = (log.end_state(), log.may_be_shorter(), log.reached_epoch());
+        end_state < LogEnd::Doubtful && self.deferred.lock().has_copied_offsets(may_be_shorter, reached_epoch)
     }
 }
 
@@ -27,7 +35,9 @@ impl ReplicaManager {
             && registration.leader_epoch > 0
             && registration.isr.len() == 1
             && log.is_remote()
-            && (registration.leader_recovery_state != 0 || log.log_start_offset() == log.log_end_offset());
+            && (registration.leader_recovery_state != 0
+                || log.may_be_shorter()
+                || log.log_start_offset() == log.log_end_offset());
         is_deferred.then(|| PartitionRegistration {
             leader: NO_LEADER,
             leader_epoch: registration.leader_epoch - 1,
@@ -46,7 +56,7 @@ impl ReplicaManager {
         let deferral = self.deferral(&log, registration);
         let first = deferral.as_ref().unwrap_or(registration);
         let partition = Partition::new(topic, topic_id, index, Arc::clone(&self.context), log, first)?;
-        *partition.deferred.lock() = deferral.map(|_| Box::new(registration.clone()));
+        partition.deferred.lock().update(registration, self.config.node_id, deferral.is_some());
         Ok(partition)
     }
 
@@ -59,7 +69,7 @@ impl ReplicaManager {
         let still_leads = || partition.check_leader(-1).is_ok_and(|epoch| epoch >= registration.leader_epoch - 1);
         let deferral = self.deferral(&partition.log(), registration).filter(|_| !still_leads());
         partition.assign(deferral.as_ref().unwrap_or(registration))?;
-        *partition.deferred.lock() = deferral.map(|_| Box::new(registration.clone()));
+        partition.deferred.lock().update(registration, self.config.node_id, deferral.is_some());
         Ok(())
     }
 
@@ -72,7 +82,7 @@ impl ReplicaManager {
     ) -> Result<(), StorageError> {
         let _one_at_a_time = self.changing.lock();
         let is_online = self.find(&partition.topic, partition.index).is_ok_and(|now| Arc::ptr_eq(&now, partition));
-        let deferred = partition.deferred.lock().clone();
+        let deferred = partition.deferred.lock().registration.clone();
         let Some(registration) = deferred.filter(|r| is_online && r.leader_epoch == leader_epoch) else {
             return Ok(());
         };
@@ -80,7 +90,7 @@ impl ReplicaManager {
         prepare(&partition.log())?;
         drop(no_promotion);
         partition.assign(&registration)?;
-        *partition.deferred.lock() = None;
+        partition.deferred.lock().registration = None;
         Ok(())
     }
 }

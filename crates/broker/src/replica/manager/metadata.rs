@@ -17,6 +17,7 @@ use ottla_metadata::{MetadataDelta, MetadataPublisher};
 use ottla_protocol::Uuid;
 use ottla_storage::{Log, Placement, StorageError, WantedLog};
 
+use super::remote_part::forget_if_disabled;
 use super::{HostedPartition, ReplicaManager, Topic, Topics};
 use crate::broker_context::changes_broker;
 use crate::replica::mirror_rule::Owner;
@@ -170,7 +171,9 @@ impl ReplicaManager {
                 });
             }
         }
-        partitions.into_iter().zip(self.logs.create_all(wanted)).collect()
+        let logs = self.logs.create_all(wanted);
+        logs.iter().flatten().for_each(|log| forget_if_disabled(&self.config, image, log));
+        partitions.into_iter().zip(logs).collect()
     }
 
     /// Retires the partitions of deleted topics and deletes their logs, all at once. The topics are no longer in the
@@ -235,6 +238,7 @@ impl ReplicaManager {
         let config = Arc::new(log_config(&self.config, image, name));
         for partition in topic.partitions.values().filter_map(HostedPartition::online) {
             partition.log().set_config(Arc::clone(&config));
+            forget_if_disabled(&self.config, image, &partition.log());
             self.syncs.check(partition);
             if let Some(future) = self.logs.future(name, partition.index) {
                 future.set_config(Arc::clone(&config));
