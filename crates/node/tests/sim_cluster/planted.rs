@@ -12,6 +12,7 @@ use ottla_env::sim::{Sim, seeds};
 
 use crate::{
     disks, former_leaders, late_proposals, lookups, markers, members, metadata, power, quorum, run, succession,
+    tiered_losses,
 };
 
 /// Number of seeds. Most bugs are noticed within the first five.
@@ -142,7 +143,7 @@ const POWER_BUGS: &[&str] = &["a follower reports records before its sync"];
 const SINGLE_WRITE_BUGS: &[&str] = &["internal topics are not synced", "a leader commits records before its sync"];
 
 /// The scenarios, each with the bugs that it notices.
-const SCENARIOS: [(Scenario, &[&str]); 13] = [
+const SCENARIOS: [(Scenario, &[&str]); 16] = [
     (|sim| sim.run(run()), BUGS),
     (|sim| sim.run(metadata::run()), METADATA_BUGS),
     (|sim| sim.run(quorum::run()), QUORUM_BUGS),
@@ -156,6 +157,12 @@ const SCENARIOS: [(Scenario, &[&str]); 13] = [
     (|sim| sim.run(former_leaders::run()), FORMER_LEADER_BUGS),
     (|sim| sim.run(power::run()), POWER_BUGS),
     (|sim| sim.run(power::run_single_writes()), SINGLE_WRITE_BUGS),
+    (
+        |sim| sim.run(tiered_losses::run_lost_offsets()),
+        &["a damaged segment is copied without a record of its lost offsets"],
+    ),
+    (|sim| sim.run(tiered_losses::run_outdated_replica()), &["a short replica leads without the segment metadata"]),
+    (|sim| sim.run(tiered_losses::run_older_metadata()), &["older cluster metadata raises the start of a tiered log"]),
 ];
 
 type Scenario = fn(&Sim);

@@ -8,11 +8,13 @@ use std::time::Duration;
 use ottla_admin::doctor::{checks, collect};
 use ottla_client::admin::{ConfigChange, ConfigResource, ElectionType, NewTopic, OffsetSpec};
 use ottla_client::{Admin, ErrorCode, ProducerRecord, TopicPartition};
-use ottla_env::time;
+use ottla_env::sim::host;
+use ottla_env::{fs, time};
 use ottla_metadata::topic_name::REMOTE_LOG_METADATA;
 use ottla_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use ottla_protocol::record_batch;
 
-use crate::cluster::{Cluster, NODES, Voters, admin};
+use crate::cluster::{Cluster, DATA, NODES, Voters, admin};
 use crate::load::{self, NUMBERS};
 use crate::remote_store::{Faults, RemoteStore};
 use crate::tiered::{PROPERTIES, TOPIC};
@@ -68,12 +70,17 @@ struct Tiered {
 impl Tiered {
     /// Only remote storage has the numbers below 50.
     async fn start(replicas: &[i32]) -> Self {
-        let store = Arc::new(RemoteStore::default());
-        let cluster = Cluster::start_with_storage(Voters::Apart, PROPERTIES, Arc::clone(&store) as _);
-        let tiered = Self { cluster, store, admin: admin().await };
-        until("the metadata topic exists", async || tiered.has_metadata_topic().await).await;
+        let tiered = Self::without_topic(PROPERTIES).await;
         tiered.create(replicas).await;
         tiered.fill(0..50).await;
+        tiered
+    }
+
+    async fn without_topic(properties: &'static str) -> Self {
+        let store = Arc::new(RemoteStore::default());
+        let cluster = Cluster::start_with_storage(Voters::Apart, properties, Arc::clone(&store) as _);
+        let tiered = Self { cluster, store, admin: admin().await };
+        until("the metadata topic exists", async || tiered.has_metadata_topic().await).await;
         tiered
     }
 
@@ -125,9 +132,18 @@ impl Tiered {
         self.cluster.run(0);
     }
 
+    async fn configure(&self, configs: &[(&str, &str)]) {
+        let changes = Vec::from_iter(configs.iter().map(|&(name, to)| (name.to_owned(), ConfigChange::Set(to.into()))));
+        self.admin.alter_configs(&ConfigResource::Topic(NUMBERS.to_owned()), &changes, false).await.expect("set");
+    }
+
     async fn fetch(&self) -> ErrorCode {
+        self.fetch_at(0).await.0
+    }
+
+    async fn fetch_at(&self, offset: i64) -> (ErrorCode, Vec<u8>) {
         let topic_id = self.admin.describe_topics(&[NUMBERS.to_owned()]).await.expect("a response")[0].id;
-        direct::fetch_bytes(&nodes::connect(1).await.expect("connected"), topic_id, 0, 0).await.0
+        direct::fetch_bytes(&nodes::connect(1).await.expect("connected"), topic_id, 0, offset).await
     }
 
     /// Waits until `doctor` has exactly these findings about remote storage, each with this text.
@@ -294,7 +310,7 @@ impl Tiered {
             self.cluster.stop(*node).await;
         }
         let path = format!("/data/{NUMBERS}-0/{:020}.log", 50);
-        self.cluster.hosts[0].enter(|| ottla_env::fs::remove_file(path)).expect("removed");
+        self.cluster.hosts[0].enter(|| fs::remove_file(path)).expect("removed");
         self.store.faults.lock().failing_copies = 0;
         self.cluster.run(0);
     }
@@ -337,5 +353,223 @@ fn a_segment_that_decays_before_its_copy_is_copied_by_another_replica() {
         tiered.store.faults.lock().failing_copies = 0;
         tiered.fill(100..110).await;
         consume(0..110).await;
+    });
+}
+
+#[test]
+fn lost_offsets_of_the_only_replica_fail_in_remote_storage_too() {
+    simulate(1, run_lost_offsets);
+}
+
+pub(crate) async fn run_lost_offsets() {
+    let mut tiered = Tiered::start(&[1]).await;
+    tiered.store.faults.lock().failing_copies = usize::MAX;
+    tiered.configure(&[("local.retention.ms", "3600000"), ("internal.segment.bytes", "5000")]).await;
+    produce(50..60).await;
+    // The first segment has two leader epochs.
+    tiered.restart().await;
+    produce(60..400).await;
+    tiered.cluster.stop(0).await;
+    let lost = tiered.cluster.hosts[0].enter(|| {
+        let (mut base, mut lost) = (50, Vec::new());
+        for fault in ["deleted", "cut", "length", "checksum"] {
+            let path = format!("{DATA}/{NUMBERS}-0/{base:020}.log");
+            let mut bytes = fs::read(&path).expect("a segment");
+            let sizes = Vec::from_iter(record_batch::batches(&bytes).flatten().map(|(_, batch)| batch.len()));
+            let next = base + sizes.len() as i64;
+            match fault {
+                "cut" => bytes.truncate(sizes[0]),
+                "length" => bytes[sizes[0]..sizes[0] + sizes[1]].fill(0xff),
+                _ => bytes[sizes[0] + 65] ^= 1,
+            }
+            if fault == "deleted" {
+                lost.extend(base..next);
+                fs::remove_file(path).expect("removed");
+            } else {
+                lost.extend(base + 1..if fault == "cut" { next } else { base + 2 });
+                fs::write_atomically(path, bytes).expect("written");
+            }
+            base = next;
+        }
+        lost
+    });
+    tiered.store.faults.lock().failing_copies = 0;
+    tiered.cluster.run(0);
+    tiered.configure(&[("local.retention.ms", "1000")]).await;
+    tiered.fill(400..401).await;
+    tiered.cluster.replace_disk(0);
+    tiered.cluster.run(0);
+    tiered.fill(401..402).await;
+    for offset in 49..402 {
+        let (code, bytes) = tiered.fetch_at(offset).await;
+        let read = Vec::from_iter(record_batch::batches(&bytes).flatten().map(|(header, _)| header.base_offset));
+        if lost.contains(&offset) {
+            assert_eq!((code, read), (ErrorCode::CorruptMessage, vec![]), "offset {offset}");
+        } else {
+            assert_eq!(read, Vec::from_iter((offset..).take(read.len().max(1))), "{code:?}");
+            assert!(!read.iter().any(|offset| lost.contains(offset)), "{read:?}");
+        }
+    }
+    tiered.reports(&["remote-read"], "are lost or corrupt").await;
+}
+
+impl Tiered {
+    /// Starts node 1 and stops the others, so that the segment metadata has no leader.
+    async fn start_without_segment_metadata(&mut self) {
+        until("node 1 has left the ISR", async || {
+            let topics = self.admin.describe_topics(&[REMOTE_LOG_METADATA.to_owned()]).await;
+            topics.is_ok_and(|topics| topics[0].partitions.iter().all(|p| p.isr.len() == 2 && !p.isr.contains(&1)))
+        })
+        .await;
+        self.cluster.stop(2).await;
+        self.cluster.stop(1).await;
+        self.cluster.run(0);
+        self.admin = admin().await;
+    }
+
+    /// Checks that the elected node 1 serves nothing until the segment metadata returns, also after restarts.
+    async fn waits_for_segment_metadata(&mut self, end: i64) {
+        for is_graceful in [true, false, true] {
+            self.reports(&["remote-election"], "no response").await;
+            assert_eq!(self.fetch().await, ErrorCode::NotLeaderOrFollower);
+            if !is_graceful {
+                self.cluster.cut_power(0);
+            }
+            self.restart().await;
+        }
+        self.cluster.run(2);
+        produce(end..end + 1).await;
+        consume(0..end + 1).await;
+    }
+}
+
+#[test]
+fn an_outdated_replica_does_not_lead_without_segment_metadata() {
+    simulate(1, run_outdated_replica);
+}
+
+pub(crate) async fn run_outdated_replica() {
+    let mut tiered = Tiered::start(&[2, 1]).await;
+    tiered.cluster.stop(0).await;
+    tiered.fill(50..100).await;
+    tiered.configure(&[("unclean.leader.election.enable", "true")]).await;
+    tiered.start_without_segment_metadata().await;
+    tiered.waits_for_segment_metadata(100).await;
+}
+
+/// The paths and contents of all files below a directory.
+fn files_in(dir: &str) -> Vec<(String, Vec<u8>)> {
+    let entries = fs::read_dir(dir).expect("listed").into_iter().map(|e| (format!("{dir}/{}", e.name), e.is_dir));
+    let file = |path: &str| vec![(path.to_owned(), fs::read(path).expect("read"))];
+    entries.flat_map(|(path, is_dir)| if is_dir { files_in(&path) } else { file(&path) }).collect()
+}
+
+fn restore(dir: &str, files: &[(String, Vec<u8>)]) {
+    fs::remove_dir_all(dir).expect("removed");
+    for (path, bytes) in files {
+        fs::create_dir_durably(path.rsplit_once('/').expect("a parent").0).expect("created");
+        fs::write_atomically(path, bytes).expect("written");
+    }
+}
+
+#[test]
+fn the_last_leader_does_not_lead_without_segment_metadata_if_it_has_lost_records() {
+    simulate(1, || async {
+        let (mut tiered, dir) = (Tiered::start(&[1]).await, format!("{DATA}/{NUMBERS}-0"));
+        let files = tiered.cluster.hosts[0].enter(|| files_in(&dir));
+        tiered.fill(50..100).await;
+        tiered.cluster.stop(0).await;
+        tiered.cluster.hosts[0].enter(|| {
+            restore(&dir, &files);
+            fs::remove_file(format!("{DATA}/recovery-point-offset-checkpoint")).expect("removed");
+        });
+        tiered.start_without_segment_metadata().await;
+        tiered.waits_for_segment_metadata(100).await;
+    });
+}
+
+#[test]
+fn the_last_leader_returns_after_a_power_failure_without_segment_metadata() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        (0..NODES).for_each(|node| tiered.cluster.cut_power(node));
+        tiered.cluster.power_cycle_controller();
+        (0..NODES).for_each(|node| tiered.cluster.run(node));
+        consume(0..50).await;
+        until("the leader has taken over", async || tiered.offset(OffsetSpec::LatestTiered).await == Some(49)).await;
+        // Its leader epoch has no records.
+        tiered.cluster.cut_power(0);
+        tiered.start_without_segment_metadata().await;
+        produce(50..51).await;
+        tiered.reports(&["remote-metadata"], "no response").await;
+    });
+}
+
+#[test]
+fn an_empty_partition_accepts_writes_after_a_restart_without_segment_metadata() {
+    simulate(1, || async {
+        let mut tiered = Tiered::without_topic(PROPERTIES).await;
+        tiered.create(&[1]).await;
+        until("node 1 leads", async || tiered.offset(OffsetSpec::Latest).await == Some(0)).await;
+        tiered.cluster.stop(0).await;
+        tiered.start_without_segment_metadata().await;
+        produce(0..1).await;
+        tiered.reports(&["remote-metadata"], "no response").await;
+    });
+}
+
+impl Tiered {
+    /// As [`Self::start`], and returns all nodes to cluster metadata in which the topic has a short retention time and
+    /// no remote storage.
+    async fn start_with_older_metadata() -> Self {
+        let mut tiered =
+            Self::without_topic(format!("{PROPERTIES}log.dirs=/more\nmetadata.log.dir={DATA}\n").leak()).await;
+        tiered.create(&[1, 2]).await;
+        tiered.configure(&[("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")]).await;
+        tiered.configure(&[("remote.log.delete.on.disable", "false"), ("retention.ms", "1000")]).await;
+        let hosts = ["node-1", "node-2", "node-3", "controller"].map(host);
+        let copies = hosts.map(|host| (host.enter(|| files_in(DATA)), host));
+        tiered.configure(&[("remote.storage.enable", "true"), ("retention.ms", "-1")]).await;
+        tiered.fill(0..50).await;
+        (0..NODES).for_each(|node| tiered.cluster.kill(node));
+        for (files, host) in copies {
+            host.kill();
+            host.enter(|| restore(DATA, &files));
+        }
+        tiered.cluster.power_cycle_controller();
+        (0..NODES).for_each(|node| tiered.cluster.run(node));
+        tiered.admin = admin().await;
+        produce(50..80).await;
+        assert_eq!(tiered.offset(OffsetSpec::Earliest).await, Some(0));
+        tiered.reports(&["remote-not-enabled"], "offsets 0 to ").await;
+        tiered
+    }
+}
+
+#[test]
+fn metadata_from_before_a_topic_was_tiered_deletes_nothing() {
+    simulate(1, run_older_metadata);
+}
+
+pub(crate) async fn run_older_metadata() {
+    let mut tiered = Tiered::start_with_older_metadata().await;
+    // Retention would delete all records in this time.
+    time::sleep(Duration::from_mins(1)).await;
+    tiered.restart().await;
+    consume(0..80).await;
+    tiered.configure(&[("remote.storage.enable", "true"), ("retention.ms", "-1")]).await;
+    tiered.fill(80..90).await;
+    consume(0..90).await;
+    tiered.reports(&[], "").await;
+}
+
+#[test]
+fn an_operator_can_delete_the_remote_segments_of_a_topic_that_is_not_tiered() {
+    simulate(1, || async {
+        let tiered = Tiered::start_with_older_metadata().await;
+        tiered.configure(&[("remote.log.delete.on.disable", "true")]).await;
+        until("the store is empty", async || tiered.store.len() == 0).await;
+        until("retention resumes", async || tiered.offset(OffsetSpec::Earliest).await == Some(80)).await;
+        tiered.reports(&[], "").await;
     });
 }
