@@ -14,7 +14,10 @@ impl Log {
     pub fn checkpoint_leader_epoch(&self) -> Result<(), StorageError> {
         let _no_flush = self.flushing.lock();
         self.check_usable()?;
-        self.epochs_dirty.store(true, Ordering::Release);
+        // The first record of an epoch has marked the checkpoint as changed.
+        if self.epochs.read().latest().is_some_and(|latest| latest.start_offset >= self.log_end_offset()) {
+            self.epochs_dirty.store(true, Ordering::Release);
+        }
         self.write_epochs_now()
     }
 

@@ -32,7 +32,7 @@ impl Log {
         self.has_remote_part() && self.config.read().remote.is_none()
     }
 
-    /// Creates the marker durably. On a full disk, the next call does.
+    /// Creates the marker, which the next sync of the directory makes durable. On a full disk, the next call does.
     pub(super) fn mark_remote_part(&self) -> Result<(), StorageError> {
         self.is_marked_remote.store(true, Ordering::Release);
         let path = self.folder.file(REMOTE_MARKER);
@@ -40,23 +40,25 @@ impl Log {
             return Ok(());
         }
         let created = File::create_briefly(path).map_err(StorageError::Open);
-        self.done_unless_full(created.and_then(|_| Ok(fs::sync_dir(self.path())?))).map(drop)
+        self.names_dirty.store(true, Ordering::Release);
+        self.done_unless_full(created).map(drop)
     }
 
-    /// Removes the marker durably. The caller holds `appender`.
+    /// Removes the marker. The caller holds `appender`.
     pub(super) fn unmark_remote_part(&self) -> Result<(), StorageError> {
         if !self.is_marked_remote.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
         let removed = match fs::remove_file(self.folder.file(REMOTE_MARKER)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            removed => removed.and_then(|()| fs::sync_dir(self.path())),
+            removed => removed,
         };
+        self.names_dirty.store(true, Ordering::Release);
         self.done_unless_full(removed.map_err(StorageError::from)).map(drop)
     }
 
     /// Raises the log start offset to the first local record, because an operator has disabled remote storage with
-    /// `remote.log.delete.on.disable=true`. Blocks for a sync.
+    /// `remote.log.delete.on.disable=true`. Blocks for the disk.
     ///
     /// # Errors
     /// When the marker cannot be removed; the log directory is offline then.
