@@ -22,7 +22,7 @@ use ottla_protocol::compression::Compression;
 use crate::coordinator_driver::CoordinatorDriver;
 use crate::producer_ids::ProducerIds;
 use crate::replica::manager::ReplicaManager;
-pub(crate) use join::{Membership, TransactionPartitions, join};
+pub(crate) use join::{Membership, TransactionPartitions, check_conclusive, join};
 
 /// The transactional ids of this broker.
 pub type Transactions = CoordinatorDriver<TransactionShard>;

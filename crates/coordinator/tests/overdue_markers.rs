@@ -113,6 +113,22 @@ fn an_abort_does_not_take_the_earlier_commit_with_it() {
 }
 
 #[test]
+fn a_partition_gets_its_missing_marker_before_it_joins_an_open_transaction() {
+    let mut c = reads([faulty(5, 0, true, 100), vec![record(TransactionState::Ongoing, 5, &[1], 300)]].concat());
+    let (producer, zero) = (Producer { id: 7, epoch: 5 }, BTreeSet::from([place(0)]));
+    done(c.add(producer, 2, 2));
+    for _ in 0..2 {
+        assert_eq!(c.add(producer, 0, 2), refused(ErrorCode::ConcurrentTransactions));
+    }
+    let effects = c.shard.markers_written(ID, producer, &zero, c.now);
+    c.carry_out(effects);
+    done(c.add(producer, 0, 2));
+    done(c.end(producer, false, 2));
+    let markers: Vec<_> = c.markers.iter().map(|m| (m.partitions.clone(), m.commit, m.is_overdue)).collect();
+    assert_eq!(markers, [(zero, true, true), ([0, 1, 2].map(place).into(), false, false)]);
+}
+
+#[test]
 fn an_id_with_records_of_unknown_outcome_is_served() {
     let mut c = reads(faulty(5, 0, true, 100));
     let effects = c.shard.markers_disputed(ID, &BTreeSet::from([place(0)]), c.now);

@@ -110,12 +110,9 @@ fn the_coordinator_writes_a_marker_that_an_earlier_release_left_out() {
             node.server.stop().await.unwrap();
             end_without_marker(&node.server.data(), &state, commit, time::wall_clock_ms());
             node.server.start().await.unwrap();
-            // A record that arrives before the marker has an unknown outcome, as in the next test.
-            let server = node.server.address().to_string();
-            let explained = || ottla(["txn", "explain", "-b", &server]).stdout;
-            eventually("the marker is written", async || explained().contains("no transaction is open")).await;
-            // The program has lived on.
+            // The program has lived on, and its next record may arrive before the marker.
             hand.carry_out(&[Step::Write(3), Step::Commit]).await;
+            assert_eq!(hand.answers.last().unwrap(), "3: produce None commit None");
             committed(&node, if commit { &["1", "2", "3"] } else { &["3"] }).await;
         });
     }

@@ -202,8 +202,8 @@ pub(crate) struct ProducerState {
     unreplicated: BTreeMap<i64, i64>,
     /// Producers that the transaction coordinator is asked about.
     verifying: HashMap<i64, Verifying>,
-    /// Producers whose open transaction the log had when it was loaded. The transaction coordinator is asked before
-    /// more records come: it may have ended that transaction without a marker here.
+    /// Producers whose open transaction the log had when it was loaded or elected. The transaction coordinator is asked
+    /// before more records come: it may have ended that transaction without a marker here.
     unconfirmed: HashSet<i64>,
     /// Producers without state whose first batch was refused, and comes again.
     awaited: HashMap<i64, Awaited>,
@@ -223,6 +223,8 @@ struct Verifying {
     requests: u32,
     /// A marker came meanwhile, so the answer may be outdated.
     has_ended: bool,
+    /// A marker ended an unconfirmed transaction, which may be an earlier one than that of the request.
+    has_ended_unconfirmed: bool,
 }
 
 impl ProducerState {
@@ -257,6 +259,10 @@ impl ProducerState {
     /// Watches for markers of a producer until [`Self::end_verification`].
     pub(crate) fn begin_verification(&mut self, producer_id: i64) {
         self.verifying.entry(producer_id).or_default().requests += 1;
+    }
+
+    pub(crate) fn is_verification_inconclusive(&self, producer_id: i64) -> bool {
+        self.verifying.get(&producer_id).is_some_and(|verifying| verifying.has_ended_unconfirmed)
     }
 
     pub(crate) fn end_verification(&mut self, producer_id: i64) {
@@ -411,6 +417,7 @@ impl ProducerState {
             // Late records are refused for their epoch then.
             if !raises_epoch && let Some(verifying) = self.verifying.get_mut(&header.producer_id) {
                 verifying.has_ended = true;
+                verifying.has_ended_unconfirmed |= self.unconfirmed.contains(&header.producer_id);
             }
             return self.end_transaction(header, marker?);
         }

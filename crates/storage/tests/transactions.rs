@@ -290,3 +290,20 @@ fn a_fenced_coordinator_writes_no_marker_after_a_restart() {
     assert!(matches!(late, Err(AppendError::InvalidProducerEpoch { epoch: 0, current: 0, .. })), "{late:?}");
     marker(&pair.log, 1, 1, false, 7, 2).expect("its epoch is the next one");
 }
+
+/// The previous leader may have omitted the marker of a transaction that is open in the log.
+#[test]
+fn a_new_leader_has_open_transactions_confirmed() {
+    let root = tempfile::tempdir().expect("a directory");
+    let mut pair = Pair::new(root.path(), 1 << 20);
+    pair.data(1, 1);
+    pair.data(2, 1);
+    pair.log.start_leader_epoch(0).expect("leads");
+    pair.data(2, 1);
+    assert_eq!([1, 2].map(|id| pair.log.has_open_transaction(id, pair.model.next_sequence(id).0)), [false, true]);
+    let verifications = [1, 2].map(|id| pair.log.begin_verification(id));
+    pair.marker(1, true);
+    pair.marker(2, true);
+    assert_eq!(verifications.map(|verification| verification.is_inconclusive()), [true, false]);
+    assert!(!pair.log.begin_verification(1).is_inconclusive(), "the retry succeeds");
+}

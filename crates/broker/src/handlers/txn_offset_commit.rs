@@ -117,6 +117,7 @@ async fn join(
         verification = Some(log.begin_verification(producer.id));
     };
     let refused = transactions::join(&broker.context, &broker.transactions, joining, watch).await?;
+    transactions::check_conclusive(verification.as_slice())?;
     refused.into_values().next().map_or(Ok(verification), Err)
 }
 

@@ -14,6 +14,7 @@ use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
+use ottla_storage::Verification;
 
 use super::Transactions;
 use crate::broker_context::BrokerContext;
@@ -86,6 +87,16 @@ pub(crate) async fn join(
             _ => {}
         }
         time::sleep(pause.advance()).await;
+    }
+}
+
+/// Makes the client retry if the marker of an earlier transaction may have arrived during [`join`]. The log would take
+/// it for the end of the client's transaction, and reject the records with a fatal error.
+pub(crate) fn check_conclusive(verifications: &[Verification]) -> Result<(), ErrorCode> {
+    if verifications.iter().any(Verification::is_inconclusive) {
+        Err(ErrorCode::ConcurrentTransactions)
+    } else {
+        Ok(())
     }
 }
 

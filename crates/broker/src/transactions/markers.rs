@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use ottla_coordinator::transaction::api::{TopicPartition, TransactionMarkers};
-use ottla_coordinator::transaction::{TransactionCoordinator, TransactionShard};
+use ottla_coordinator::transaction::{TransactionCoordinator, TransactionShard, TransactionState};
 use ottla_coordinator::{GroupCoordinator, GroupShard};
 use ottla_env::log_limit::LogLimit;
 use ottla_env::supervisor;
@@ -148,7 +148,11 @@ async fn settle(
     markers: &TransactionMarkers,
     partition: &TopicPartition,
 ) -> Result<(), Obstacle> {
-    let settled = overdue::settle(channels, partition, &markers.decisions, markers.coordinator_epoch).await;
+    let state = |shard: &TransactionShard| shard.get(&markers.transactional_id).map(|transaction| transaction.state);
+    let state = coordinating(channels, markers).and_then(|slot| slot.read(state).ok().flatten());
+    let may_be_open = state.is_none_or(|state| state == TransactionState::Ongoing);
+    let settled =
+        overdue::settle(channels, partition, &markers.decisions, may_be_open, markers.coordinator_epoch).await;
     if let Err(cause) = &settled {
         let (topic, index) = partition;
         tracing::warn!(transactional_id = %markers.transactional_id, %topic, partition = index, commit = markers.commit, %cause,

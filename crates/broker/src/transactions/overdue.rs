@@ -63,11 +63,12 @@ struct Open {
 }
 
 /// Writes the missing marker of a producer into a partition. Does nothing if the partition has no open transaction of
-/// the producer.
+/// the producer. With `may_be_open`, records after the last decision may belong to a transaction that has not ended.
 pub(super) async fn settle(
     channels: &MarkerChannels,
     (topic, index): &TopicPartition,
     decisions: &[Decision],
+    may_be_open: bool,
     coordinator_epoch: i32,
 ) -> Result<(), Obstacle> {
     let Some(last) = decisions.last() else { return Ok(()) };
@@ -81,7 +82,8 @@ pub(super) async fn settle(
     let open = open_transaction(channels, leader, topic, *index, last.producer.id).await?;
     log_start_offset(channels, leader, leader_epoch, topic, *index).await?;
     let Some(open) = open else { return Ok(()) };
-    let commit = match outcome(channels, leader, topic, *index, open, decisions).await? {
+    let decided_to_ms = if may_be_open { last.decided_ms } else { i64::MAX };
+    let commit = match outcome(channels, leader, topic, *index, open, decisions, decided_to_ms).await? {
         Outcome::Commit => true,
         Outcome::Abort => false,
         // Retention has deleted them.
@@ -139,6 +141,7 @@ async fn outcome(
     index: i32,
     open: Open,
     decisions: &[Decision],
+    decided_to_ms: i64,
 ) -> Result<Outcome, Obstacle> {
     let topic_id = channels.context.image().topics.by_name(topic).map(|topic| topic.id).unwrap_or_default();
     let (mut outcome, mut offset) = (Outcome::default(), open.first_offset);
@@ -169,6 +172,9 @@ async fn outcome(
         for (header, _) in record_batch::batches(partition.records.bytes()).flatten() {
             offset = header.next_offset();
             if header.producer_id == open.producer.id && !header.is_control() {
+                if header.max_timestamp > decided_to_ms {
+                    return Ok(Outcome::Unknown);
+                }
                 outcome = outcome.with_batch(decisions, header.producer_epoch, header.max_timestamp);
                 last_sequence = Some((header.producer_epoch, header.last_sequence()));
             }

@@ -75,7 +75,7 @@ impl TransactionCoordinator {
     ) -> Vec<TransactionEffect> {
         self.act(now, |shard, _| {
             shard.looked_into(id, partitions);
-            shard.disputed.insert(id.into());
+            shard.disputed.entry(id.into()).or_default().extend(partitions.iter().cloned());
         })
     }
 }
@@ -138,8 +138,8 @@ pub struct TransactionShard {
     pub(super) overdue: Overdue,
     /// Partitions where the driver looks for the records that lack such a marker, by transactional id.
     looking_into: BTreeMap<Arc<str>, BTreeSet<TopicPartition>>,
-    /// Ids that have records whose end nobody knows.
-    disputed: BTreeSet<Arc<str>>,
+    /// Partitions with records of unknown outcome, by transactional id.
+    disputed: BTreeMap<Arc<str>, BTreeSet<TopicPartition>>,
     /// The next id to look at, while expired ids are being removed.
     pub(super) expire_from: Option<Arc<str>>,
 }
@@ -174,10 +174,16 @@ impl TransactionShard {
         }
     }
 
-    fn add_partitions(&self, request: &AddPartitionsRequest, now: Now) -> Result<Decided, ErrorCode> {
-        let known = self.known(&request.transactional_id, request.producer)?;
+    fn add_partitions(&mut self, request: &AddPartitionsRequest, cx: &mut Context<'_>) -> Result<Decided, ErrorCode> {
+        let id = &request.transactional_id;
+        if self.overdue.of(id).next().is_some() {
+            // A partition gets its missing marker before it joins: afterward, one marker would end both transactions.
+            let joining = &request.partitions - &self.known(id, request.producer)?.partitions;
+            self.request_overdue(id, |partition| joining.contains(partition), cx);
+        }
+        let known = self.known(id, request.producer)?;
         let response = TransactionResponse::Done(request.producer);
-        Ok(match known.add_partitions(request, now.wall_ms)? {
+        Ok(match known.add_partitions(request, cx.now.wall_ms)? {
             Some(next) => Decided::Write(Arc::clone(&request.transactional_id), next, response),
             None => Decided::Reply(response),
         })
@@ -356,11 +362,17 @@ impl TransactionShard {
     /// records there.
     fn look_into_overdue(&mut self, id: &Arc<str>, cx: &mut Context<'_>) {
         let is_open = |t: &Transaction| t.state == TransactionState::Ongoing || t.state.is_ending();
-        if self.disputed.contains(id) || self.get(id).is_some_and(is_open) {
-            return;
+        if !self.get(id).is_some_and(is_open) {
+            self.request_overdue(id, |_| true, cx);
         }
+    }
+
+    /// Asks once for the missing markers of the chosen partitions. The id is busy until the driver has reported them.
+    fn request_overdue(&mut self, id: &Arc<str>, is_chosen: impl Fn(&TopicPartition) -> bool, cx: &mut Context<'_>) {
+        let requested = [self.disputed.get(id), self.looking_into.get(id)];
+        let is_due = |partition| is_chosen(partition) && !requested.iter().flatten().any(|set| set.contains(partition));
         let mut by_past: BTreeMap<&[Decision], BTreeSet<TopicPartition>> = BTreeMap::new();
-        for (partition, past) in self.overdue.of(id) {
+        for (partition, past) in self.overdue.of(id).filter(|(partition, _)| is_due(partition)) {
             by_past.entry(past).or_default().insert(partition.clone());
         }
         for (past, partitions) in by_past {
@@ -470,7 +482,7 @@ impl CoordinatorShard for TransactionShard {
     fn decide(&mut self, request: TransactionRequest, token: Token, cx: &mut Context<'_>) {
         let decided = match &request {
             TransactionRequest::Init(request) => self.init(request, cx),
-            TransactionRequest::AddPartitions(request) => self.add_partitions(request, cx.now),
+            TransactionRequest::AddPartitions(request) => self.add_partitions(request, cx),
             TransactionRequest::End(request) => self.end(request, cx.now),
         };
         match decided {

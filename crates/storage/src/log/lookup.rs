@@ -119,7 +119,9 @@ impl Log {
         // A lower epoch replaces epochs that the manifest lists.
         let no_manifest = (self.latest_epoch() > Some(epoch)).then(|| self.flushing.lock());
         no_manifest.as_ref().map_or(Ok(()), |_| self.remove_manifest())?;
-        let _no_append = self.appender.lock();
+        let mut appender = self.appender.lock();
+        // The previous leader may have run a release that omitted markers.
+        appender.producers.doubt_open_transactions();
         // An unclean election can choose a new copy that has not caught up.
         self.lower_tombstones_removed(self.log_end_offset())?;
         // Mark the file as changed at the first record of the epoch. Each restart elects all leaders, and idle logs

@@ -33,6 +33,15 @@ impl Log {
     }
 }
 
+impl Verification {
+    /// Whether the coordinator must be asked again: a marker has arrived that may belong to an earlier transaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_inconclusive(&self) -> bool {
+        self.log.appender.lock().producers.is_verification_inconclusive(self.producer_id)
+    }
+}
+
 impl Drop for Verification {
     fn drop(&mut self) {
         self.log.appender.lock().producers.end_verification(self.producer_id);

@@ -15,7 +15,7 @@ use ottla_coordinator::transaction::Producer;
 use ottla_coordinator::transaction::api::TopicPartition;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::record_batch::BatchHeader;
-use ottla_storage::{Log, Verification};
+use ottla_storage::{ActiveProducer, Log, Verification};
 
 use super::{Outcome, Plan};
 use crate::broker::Broker;
@@ -85,6 +85,7 @@ impl Joining {
             membership,
         };
         let refused = transactions::join(&broker.context, &broker.transactions, joining, watch).await;
+        let refused = transactions::check_conclusive(&verifications).and(refused);
         let verdict = |partition: &TopicPartition| match &refused {
             Ok(refused) => refused.get(partition).copied().unwrap_or(ErrorCode::None),
             Err(code) => *code,
@@ -109,9 +110,12 @@ pub(super) fn check(
         return Err(Outcome::explained(ErrorCode::PolicyViolation, reason));
     }
     let verdict = verdicts.get(&(replica.topic.clone(), replica.index)).copied();
+    let is_own = |open: &ActiveProducer| (open.producer_id, open.epoch) == (header.producer_id, header.producer_epoch);
     let code = match verdict {
         Some(code) => code,
         None if replica.log().has_open_transaction(header.producer_id, header.producer_epoch) => ErrorCode::None,
+        // An election since `Joining::of` has made the transaction unconfirmed.
+        None if replica.log().open_transactions().iter().any(is_own) => ErrorCode::ConcurrentTransactions,
         None => ErrorCode::TransactionAbortable,
     };
     if code.is_none() {
