@@ -385,7 +385,7 @@ impl Running {
             tokio::select! {
                 biased;
                 () = self.controlled_shutdown() => {}
-                () = self.quorum_lost() => tracing::info!("most voters are unreachable; stopping without a controlled shutdown"),
+                () = self.quorum_lost() => tracing::info!("the quorum is unreachable; stopping without a controlled shutdown"),
                 () = time::sleep(patience) => tracing::warn!(?patience, "controlled shutdown timed out; stopping anyway"),
             }
         }

@@ -10,7 +10,8 @@
 //!
 //! A response with records is sent once the records are published on this node: a client that created a topic finds its
 //! partitions on this node's broker. Kafka replies at the commit. A response without records is sent at the commit, so
-//! a publisher that creates ten thousand directories does not delay it.
+//! a publisher that creates ten thousand directories does not delay it. So are all responses while the loader is
+//! stalled, because its publishers may be waiting for a hung data disk.
 //!
 //! There are two states. The *decided* state holds every appended record, committed or not. Deciders read it, so two
 //! requests in a row cannot both create one topic. The *committed* state is the loader's image. A controller that loses
@@ -60,11 +61,12 @@ use crate::raft::{Endpoint, Event};
 use crate::raft_driver::{Outcome, RaftDriver, Report};
 use crate::sessions::Sessions;
 use crate::snapshot_schedule::SnapshotSchedule;
+use crate::stall::{Expected, LoaderLag};
 use crate::timeline::{Cause, Change, Known};
 use crate::{activation, describe_cluster, describe_quorum};
 
-/// Longest sleep of an idle controller.
-const IDLE_MS: i64 = 3_600_000;
+/// Longest sleep of an idle controller. The node detects a blocked event loop by its missing steps.
+const IDLE_MS: i64 = 2_000;
 
 /// Delay before the recovery point is checkpointed, so that several syncs share one write. Recovery truncates damage
 /// after the recovery point as a torn append.
@@ -129,6 +131,8 @@ pub(crate) struct Outputs {
     pub(crate) earlier_cluster: watch::Sender<bool>,
     /// For metrics.
     pub(crate) status: watch::Sender<QuorumStatus>,
+    /// For health checks.
+    pub(crate) expected: watch::Sender<Expected>,
     /// Keeps the causes of events for the timeline.
     pub(crate) known: Arc<Known>,
     /// Follows the voters.
@@ -152,8 +156,9 @@ pub(crate) struct EventLoop {
     outcomes: VecDeque<Outcome>,
     pending: Pending,
     loaded: LoadProgress,
-    /// When the high watermark or the loader last advanced.
-    progress_ms: i64,
+    lag: LoaderLag,
+    /// When this node last became the leader of the quorum.
+    elected_ms: i64,
     /// The quorum's high watermark when this node first learned it. The controller has caught up once the loader
     /// reaches it.
     catch_up_to: Option<i64>,
@@ -199,7 +204,8 @@ impl EventLoop {
             outcomes: VecDeque::new(),
             pending: Pending::default(),
             loaded: LoadProgress { offset: end_offset, bytes: 0 },
-            progress_ms: 0,
+            lag: LoaderLag::default(),
+            elected_ms: 0,
             catch_up_to: None,
             is_stopping: false,
             outputs,
@@ -273,6 +279,7 @@ impl EventLoop {
             self.on_tick().await?;
         }
         let planned_ms = time::monotonic_ms() + wait_ms;
+        self.publish_expected(planned_ms);
         tokio::select! {
             biased;
             Some(report) = reports.recv() => self.on_report(report).await?,
@@ -291,6 +298,7 @@ impl EventLoop {
         let late_ms = time::monotonic_ms() - planned_ms;
         if late_ms > STALL_MS {
             self.sessions.extend(late_ms);
+            self.lag.extend(late_ms, time::monotonic_ms());
         }
         Ok(())
     }
@@ -365,6 +373,7 @@ impl EventLoop {
             match outcome {
                 Outcome::LeaderChanged { leader_id, epoch } if leader_id == Some(self.options.node_id) => {
                     self.role = Role::Claiming { epoch, load_to: None };
+                    self.elected_ms = time::monotonic_ms();
                 }
                 Outcome::LeaderChanged { .. } => self.deactivate(),
                 Outcome::Committed(high_watermark) => self.on_committed(high_watermark).await?,
@@ -392,8 +401,9 @@ impl EventLoop {
 
     /// Lets the loader continue, and activates, replies and writes snapshots as far as it is.
     async fn on_loaded(&mut self) -> Result<(), ControllerError> {
-        self.progress_ms = time::monotonic_ms();
-        self.driver.load_committed(self.driver.core().high_watermark().unwrap_or(0));
+        let high_watermark = self.driver.core().high_watermark().unwrap_or(0);
+        self.lag.update(self.loaded.offset, high_watermark, time::monotonic_ms());
+        self.driver.load_committed(high_watermark);
         self.outputs.keepalives.update(self.driver.core(), &self.loader.current());
         if self.catch_up_to.is_some_and(|offset| offset <= self.loaded.offset) {
             self.outputs.caught_up.send_replace(true);
@@ -492,7 +502,8 @@ impl EventLoop {
         let of_brokers = [ApiKey::BrokerRegistration, ApiKey::BrokerHeartbeat, ApiKey::AlterPartition];
         let is_of_other_broker = client.is_some() && of_brokers.iter().any(|api| api.code() == api_key);
         let has_records = !decided.decision.records.is_empty() || !decided.control.is_empty();
-        let until = if has_records && !is_of_other_broker { Until::Loaded } else { Until::Committed };
+        let is_local = client.is_none() || self.options.listeners.iter().all(|own| own.endpoint.listener != listener);
+        let until = if has_records && !is_of_other_broker { Until::Loaded { is_local } } else { Until::Committed };
         self.append_and_reply(epoch, decided, until, reply, now_ms).await
     }
 

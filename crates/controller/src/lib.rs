@@ -17,6 +17,7 @@
 //! | `quorum_transport`, `quorum_client` | its requests to other replicas |
 //! | `forwarder` | requests for the active controller on another node |
 //! | `failover` | keepalives, and the detection of failed nodes |
+//! | `stall` | detects that this node no longer writes or applies metadata |
 //! | `log_check` | checks the metadata log at the start, before recovery may truncate it |
 //! | `batches`, `control_records`, `snapshot_file`, `quorum_wire`, `voter_wire` | encoding of the log, of snapshots and of the quorum's responses |
 //! | `quorum_controller`, `commands`, `event_loop`, `decided_state`, `activation`, `snapshot_schedule`, `operations`, `pending` | the handle, the event loop, its state, its first records, its snapshots, its table of APIs, its waiting responses |
@@ -92,6 +93,7 @@ pub mod scram;
 mod sessions;
 mod snapshot_file;
 mod snapshot_schedule;
+mod stall;
 #[cfg(test)]
 mod testing;
 pub mod timeline;
@@ -110,3 +112,5 @@ pub use quorum_controller::QuorumController;
 pub use quorum_status::QuorumStatus;
 pub use quorum_wire::METADATA_TOPIC;
 pub use snapshot_file::SnapshotError;
+#[doc(hidden)]
+pub use stall::Stall;

@@ -5,6 +5,13 @@ use std::collections::VecDeque;
 use ottla_metadata::controller_channel::ChannelError;
 use tokio::sync::oneshot;
 
+use crate::stall::LoaderLag;
+
+/// For how long a loader that does not advance delays the responses to other nodes and their clients.
+const REMOTE_WAIT_MS: i64 = 500;
+/// The same for this node's broker, whose clients expect to find the partitions that they have created.
+const LOCAL_WAIT_MS: i64 = 5_000;
+
 /// Sends the response to the caller.
 pub(crate) type Reply = oneshot::Sender<Result<Vec<u8>, ChannelError>>;
 
@@ -13,8 +20,9 @@ pub(crate) type Reply = oneshot::Sender<Result<Vec<u8>, ChannelError>>;
 pub(crate) enum Until {
     /// The commit. For another broker, and for a response without records: it may still describe uncommitted ones.
     Committed,
-    /// The publication of the response's records on this node.
-    Loaded,
+    /// The publication of the response's records on this node, or their commit if the loader has stalled. `is_local` is
+    /// true for a request that came through this node's broker.
+    Loaded { is_local: bool },
 }
 
 #[derive(Debug)]
@@ -29,7 +37,9 @@ struct Response {
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     until_committed: VecDeque<Response>,
-    until_loaded: VecDeque<Response>,
+    local: VecDeque<Response>,
+    remote: VecDeque<Response>,
+    high_watermark: i64,
 }
 
 impl Pending {
@@ -37,25 +47,45 @@ impl Pending {
     pub(crate) fn add(&mut self, until: Until, end_offset: i64, reply: Reply, body: Vec<u8>) {
         let waiting = match until {
             Until::Committed => &mut self.until_committed,
-            Until::Loaded => &mut self.until_loaded,
+            Until::Loaded { is_local: true } => &mut self.local,
+            Until::Loaded { is_local: false } => &mut self.remote,
         };
         waiting.push_back(Response { end_offset, reply, body });
     }
 
     /// Sends the responses whose records below `offset` are committed.
     pub(crate) fn on_committed(&mut self, offset: i64) {
+        self.high_watermark = offset;
         answer(&mut self.until_committed, offset);
     }
 
     /// Sends the responses whose records below `offset` are loaded.
     pub(crate) fn on_loaded(&mut self, offset: i64) {
-        answer(&mut self.until_loaded, offset);
+        answer(&mut self.local, offset);
+        answer(&mut self.remote, offset);
+    }
+
+    /// When [`Self::on_tick`] has responses to send.
+    pub(crate) fn next_deadline_ms(&self, lag: &LoaderLag) -> Option<i64> {
+        let due_ms = |(waiting, limit_ms): (&VecDeque<Response>, i64)| {
+            waiting.front().filter(|first| first.end_offset <= self.high_watermark).and(lag.reaches_ms(limit_ms))
+        };
+        [(&self.local, LOCAL_WAIT_MS), (&self.remote, REMOTE_WAIT_MS)].into_iter().filter_map(due_ms).min()
+    }
+
+    /// Sends the responses whose records are committed, if the loader has stalled.
+    pub(crate) fn on_tick(&mut self, lag: &LoaderLag, now_ms: i64) {
+        for (waiting, limit_ms) in [(&mut self.local, LOCAL_WAIT_MS), (&mut self.remote, REMOTE_WAIT_MS)] {
+            if lag.exceeds(limit_ms, now_ms) {
+                answer(waiting, self.high_watermark);
+            }
+        }
     }
 
     /// Answers every waiting request with NOT_CONTROLLER: this controller lost leadership, so its records may be
     /// truncated.
     pub(crate) fn fail_all(&mut self) {
-        for response in self.until_committed.drain(..).chain(self.until_loaded.drain(..)) {
+        for response in self.until_committed.drain(..).chain(self.local.drain(..)).chain(self.remote.drain(..)) {
             // A caller that has gone away needs no response.
             let _ = response.reply.send(Err(ChannelError::NotController));
         }
@@ -66,5 +96,33 @@ fn answer(waiting: &mut VecDeque<Response>, offset: i64) {
     while let Some(Response { reply, body, .. }) = waiting.pop_front_if(|response| response.end_offset <= offset) {
         // A caller that has gone away needs no response.
         let _ = reply.send(Ok(body));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stalled_loader_releases_only_committed_responses() {
+        let (mut pending, mut lag) = (Pending::default(), LoaderLag::default());
+        let mut responses = [(false, 1), (true, 2), (false, 3)].map(|(is_local, end_offset)| {
+            let (reply, response) = oneshot::channel();
+            pending.add(Until::Loaded { is_local }, end_offset, reply, Vec::new());
+            response
+        });
+        pending.on_committed(2);
+        lag.update(0, 2, 0);
+        for (now_ms, sent, next_ms) in [
+            (499, [false, false, false], Some(500)),
+            (500, [true, false, false], Some(5_000)),
+            (5_000, [false, true, false], None),
+        ] {
+            pending.on_tick(&lag, now_ms);
+            assert_eq!(responses.each_mut().map(|response| response.try_recv().is_ok()), sent);
+            assert_eq!(pending.next_deadline_ms(&lag), next_ms);
+        }
+        pending.on_committed(3);
+        assert_eq!(pending.next_deadline_ms(&lag), Some(500), "later responses do not wait again");
     }
 }

@@ -27,6 +27,7 @@ use crate::quorum_store::{self, Opened};
 use crate::quorum_wire::QuorumApi;
 use crate::raft::ReplicaKey;
 use crate::raft_driver::RaftDriver;
+use crate::stall::{Expected, Stall};
 use crate::timeline::History;
 
 /// Requests in the queue of the event loop. Further callers wait for a place, and each still holds the memory of its
@@ -58,6 +59,7 @@ pub struct QuorumController {
     caught_up: watch::Receiver<bool>,
     active: watch::Receiver<ActiveController>,
     status: watch::Receiver<QuorumStatus>,
+    expected: watch::Receiver<Expected>,
     earlier_cluster: watch::Receiver<bool>,
     loaded: watch::Receiver<Loaded>,
     /// How long this node's event loop took to answer, in microseconds.
@@ -130,7 +132,10 @@ impl QuorumController {
         let (metadata, heartbeat_timeout_ms) = (loader.view(), options.session_timeout_ms / 2);
         let (membership_sender, next) = watch::channel(None);
         let (earlier_cluster_sender, earlier_cluster) = watch::channel(false);
+        let (expected_sender, expected) =
+            watch::channel(Expected { step_ms: Some(time::monotonic_ms()), ..Expected::default() });
         let outputs = Outputs {
+            expected: expected_sender,
             earlier_cluster: earlier_cluster_sender,
             caught_up: caught_up_sender,
             active: active_sender,
@@ -153,7 +158,11 @@ impl QuorumController {
         let inputs = Inputs { commands: received, reports, loaded: loaded.clone() };
         supervisor::spawn("controller", async move {
             let result = event_loop.run(inputs).await;
-            sender.stop();
+            // After a failure, keepalives continue until the node closes its listeners. The voters take it for an exit
+            // only if both end together.
+            if result.is_ok() {
+                sender.stop();
+            }
             // Wait for the loader: nothing is published after the controller has ended. The event loop already reported
             // a panic of the loader.
             let _ = loading.await;
@@ -170,6 +179,7 @@ impl QuorumController {
             caught_up,
             active,
             status,
+            expected,
             earlier_cluster,
             loaded,
             answer_times,
@@ -197,10 +207,23 @@ impl QuorumController {
         self.publishing.lock().await
     }
 
-    /// This node's replica of the metadata log.
+    /// This node's replica of the metadata log. While the event loop is blocked, no leader is known.
     #[must_use]
     pub fn status(&self) -> QuorumStatus {
-        *self.status.borrow()
+        let status = *self.status.borrow();
+        if self.is_blocked() { QuorumStatus { is_leader: false, leader_id: None, ..status } } else { status }
+    }
+
+    /// What keeps this node from writing or applying metadata, if anything does.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stall(&self) -> Option<Stall> {
+        self.expected.borrow().stall(time::monotonic_ms()).filter(|_| self.is_running())
+    }
+
+    /// Whether the event loop has taken no step for so long that it may have missed an election.
+    fn is_blocked(&self) -> bool {
+        self.expected.borrow().stall(time::monotonic_ms()) == Some(Stall::EventLoop)
     }
 
     /// Offset of the last metadata record that all publishers of this node have applied; -1 if there is none, or if the
@@ -233,7 +256,7 @@ impl QuorumController {
     /// Whether this node knows the active controller.
     #[must_use]
     pub fn knows_active(&self) -> bool {
-        *self.active.borrow() != ActiveController::Unknown
+        !self.is_blocked() && *self.active.borrow() != ActiveController::Unknown
     }
 
     /// Waits until the event loop has ended: after [`Self::stop`], or with a fatal error.
@@ -255,7 +278,15 @@ impl QuorumController {
     pub async fn stop(&self) -> Result<(), Arc<ControllerError>> {
         // An event loop that has ended needs no command.
         let _ = self.commands.send(Command::Stop).await;
-        self.ended().await
+        let ended = self.ended().await;
+        self.keepalives.stop();
+        ended
+    }
+}
+
+impl Drop for QuorumController {
+    fn drop(&mut self) {
+        self.keepalives.stop();
     }
 }
 
@@ -403,7 +434,7 @@ impl ControllerChannel for QuorumController {
     }
 
     fn is_active(&self) -> bool {
-        *self.active.borrow() == ActiveController::Local
+        !self.is_blocked() && *self.active.borrow() == ActiveController::Local
     }
 
     fn on_keepalive(&self, peer: SocketAddr, version: i16, body: &[u8]) -> bool {
@@ -415,7 +446,8 @@ impl ControllerChannel for QuorumController {
     }
 
     fn has_lost_quorum(&self) -> bool {
-        self.keepalives.has_lost_quorum()
+        // Without its event loop, this node can reach no active controller.
+        self.commands.is_closed() || self.keepalives.has_lost_quorum()
     }
 
     fn timeline(&self) -> Timeline<'_> {
@@ -453,6 +485,7 @@ mod tests {
                 caught_up: watch::channel(false).1,
                 active: watch::channel(ActiveController::Local).1,
                 status: watch::channel(QuorumStatus::default()).1,
+                expected: watch::channel(Expected::default()).1,
                 loaded: watch::channel(Ok(LoadProgress { offset: 0, bytes: 0 })).1,
                 answer_times: Histogram::default(),
                 forwarder: Forwarder::new(1, None, Workers::current()),

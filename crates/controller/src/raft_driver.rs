@@ -96,7 +96,8 @@ pub(crate) struct RaftDriver {
     reads: Arc<Semaphore>,
     contacts: Contacts,
     leaderless: LeaderlessWarning,
-    syncing: bool,
+    /// The start of the running sync.
+    sync_began_ms: Option<i64>,
     /// The log was written since the running sync began.
     sync_again: bool,
     writing_snapshot: bool,
@@ -127,7 +128,7 @@ impl RaftDriver {
             reads: Arc::new(Semaphore::new(READS_MAX)),
             contacts: Contacts::default(),
             leaderless: LeaderlessWarning::default(),
-            syncing: false,
+            sync_began_ms: None,
             sync_again: false,
             writing_snapshot: false,
             checkpoint: None,
@@ -144,6 +145,15 @@ impl RaftDriver {
         &self.contacts
     }
 
+    pub(crate) fn sync_began_ms(&self) -> Option<i64> {
+        self.sync_began_ms
+    }
+
+    /// Sets whether the other voters should be elected first.
+    pub(crate) fn defer_elections(&mut self, defers: bool) {
+        self.core.defers_elections = defers;
+    }
+
     /// Fails if so many replicas belong to another cluster that the others can elect no leader.
     pub(crate) fn check_cluster(&self, own: &str) -> Result<(), ControllerError> {
         if self.contacts.allow_majority(&self.core) {
@@ -154,7 +164,7 @@ impl RaftDriver {
 
     /// Whether a sync or a snapshot is running, or its event is not handled yet.
     pub(crate) fn is_writing(&self) -> bool {
-        self.syncing || self.writing_snapshot
+        self.sync_began_ms.is_some() || self.writing_snapshot
     }
 
     /// Whether a snapshot is being written, or its event is not handled yet.
@@ -217,7 +227,7 @@ impl RaftDriver {
         let mut events = vec![event];
         while let Some(event) = events.pop() {
             match event {
-                Event::Synced { .. } => self.syncing = false,
+                Event::Synced { .. } => self.sync_began_ms = None,
                 Event::SnapshotWritten(_) => self.writing_snapshot = false,
                 _ => {}
             }
@@ -319,10 +329,10 @@ impl RaftDriver {
 
     /// Starts a sync of all appended records, unless one is running. The next sync then starts when that one ends.
     fn maybe_sync(&mut self) {
-        if self.syncing || !self.sync_again {
+        if self.sync_began_ms.is_some() || !self.sync_again {
             return;
         }
-        (self.syncing, self.sync_again) = (true, false);
+        (self.sync_began_ms, self.sync_again) = (Some(time::monotonic_ms()), false);
         let (log, reports) = (Arc::clone(&self.log), self.reports.clone());
         let (end_offset, generation) = (self.core.log().end_offset(), self.core.log().generation());
         supervisor::spawn("metadata-sync", async move {

@@ -62,6 +62,8 @@ pub(crate) fn quorum(controller: &QuorumController, out: &mut Exposition) {
         "1 if a node of another cluster expects this controller.",
     )
     .plain(*controller.earlier_cluster().borrow());
+    out.metric("ottla_metadata_stalled", Kind::Gauge, "1 if this node has stopped writing or applying metadata.")
+        .plain(controller.stall().is_some());
     let times = controller.answer_times().distribution();
     let mut answers = out.metric(
         "ottla_controller_answer_time_ms",

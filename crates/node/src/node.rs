@@ -39,6 +39,8 @@ use crate::{audit, cargo_features, controller, listeners, remote_log, schema_reg
 
 /// Time for the controller to end its log.
 const CONTROLLER_PATIENCE: Duration = Duration::from_secs(30);
+/// Time for the embedded services to stop after the metadata log has failed.
+const FAILED_PATIENCE: Duration = Duration::from_secs(5);
 /// Interval of the log lines that name a step which takes long.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -280,29 +282,41 @@ impl Node {
     pub async fn stop(self) -> anyhow::Result<()> {
         tracing::info!("stopping");
         self.http.status().mark_stopping();
-        if let Some(delay) = self.delay {
-            delay.stop().await;
-        }
-        if let Some(rest_proxy) = self.rest_proxy {
-            rest_proxy.stop().await;
-        }
-        if let Some(sql) = self.sql {
-            sql.stop().await;
-        }
-        if let Some(connect) = self.connect {
-            connect.stop().await;
-        }
-        if let Some(schema_registry) = self.schema_registry {
-            schema_registry.stop().await;
-        }
-        let stopped = match self.broker {
-            Some(broker) => Some(broker.disconnect().await),
-            None => None,
+        let services = async {
+            if let Some(delay) = self.delay {
+                delay.stop().await;
+            }
+            if let Some(rest_proxy) = self.rest_proxy {
+                rest_proxy.stop().await;
+            }
+            if let Some(sql) = self.sql {
+                sql.stop().await;
+            }
+            if let Some(connect) = self.connect {
+                connect.stop().await;
+            }
+            if let Some(schema_registry) = self.schema_registry {
+                schema_registry.stop().await;
+            }
         };
-        let controller = time::timeout(CONTROLLER_PATIENCE, self.controller.stop()).await;
-        // Other nodes take a closed controller listener for the end of this process.
-        let _ = self.stopping.send(true);
-        self.server.connections.close_all();
+        let cluster = async {
+            let stopped = match self.broker {
+                Some(broker) => Some(broker.disconnect().await),
+                None => None,
+            };
+            let controller = time::timeout(CONTROLLER_PATIENCE, self.controller.stop()).await;
+            // Other nodes take a closed controller listener for the end of this process.
+            let _ = self.stopping.send(true);
+            self.server.connections.close_all();
+            (stopped, controller)
+        };
+        let (stopped, controller) = if self.controller.is_running() && self.metadata_dir.check_online().is_ok() {
+            services.await;
+            cluster.await
+        } else {
+            // The other nodes take over only after the listeners have closed, and the services may be waiting for that.
+            tokio::join!(cluster, time::timeout(FAILED_PATIENCE, services)).0
+        };
         // Acknowledged records are flushed even if the controller failed to stop.
         if let Some(broker) = stopped {
             broker.flush().await?;

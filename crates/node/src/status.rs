@@ -248,6 +248,9 @@ impl Status {
     }
 
     fn controller_runs(&self) -> Check {
+        if let Some(stall) = self.controller.get().and_then(|controller| controller.stall()) {
+            return Check { name: "controller", ok: false, detail: stall.to_string() };
+        }
         let (ok, detail) = match self.controller.get() {
             None => (true, "recovering its log"),
             Some(controller) if controller.is_running() => (true, "running"),

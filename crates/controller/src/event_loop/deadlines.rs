@@ -20,7 +20,8 @@ impl EventLoop {
             self.driver.core().next_deadline_ms(),
             session.flatten(),
             self.check_failures_at_ms,
-            self.activation_deadline_ms(),
+            self.resignation_deadline_ms(),
+            self.pending.next_deadline_ms(&self.lag),
             snapshot,
             self.expire_tokens_at_ms,
             self.elections.next_ms(),
@@ -32,17 +33,17 @@ impl EventLoop {
 
     pub(super) async fn on_tick(&mut self) -> Result<(), ControllerError> {
         let now_ms = time::monotonic_ms();
+        self.pending.on_tick(&self.lag, now_ms);
+        self.driver.defer_elections(self.lag.exceeds(self.stall_timeout_ms(), now_ms));
         if self.driver.core().next_deadline_ms().is_some_and(|deadline| deadline <= now_ms) {
             self.drive(Event::Tick).await?;
         }
-        if self.activation_deadline_ms().is_some_and(|at_ms| at_ms <= now_ms) {
+        if self.resignation_deadline_ms().is_some_and(|at_ms| at_ms <= now_ms) {
             let offset = self.loaded.offset;
-            tracing::warn!(
-                event = "activation_stalled",
-                offset,
-                "resigning: the metadata cannot be applied on this node"
-            );
+            let event = if matches!(self.role, Role::Active { .. }) { "loader_stalled" } else { "activation_stalled" };
+            tracing::warn!(event, offset, "resigning: the metadata cannot be applied on this node");
             self.drive(Event::Resign).await?;
+            self.handle_outcomes().await?;
         }
         if self.check_failures_at_ms.is_some_and(|at_ms| at_ms <= now_ms) {
             self.check_failures().await?;

@@ -1,4 +1,5 @@
-//! How the event loop reacts to failed nodes: it fences brokers, and replaces a quorum leader that has exited.
+//! How the event loop reacts to failed nodes: it fences brokers, and replaces a quorum leader that has exited or
+//! cannot apply metadata.
 
 use ottla_env::time;
 use ottla_metadata::image::BrokerRegistration;
@@ -8,7 +9,11 @@ use crate::brokers;
 use crate::error::ControllerError;
 use crate::failover::Failure;
 use crate::raft::Event;
+use crate::stall::Expected;
 use crate::timeline::{Cause, Change};
+
+/// The default of `log.dir.failure.timeout.ms`.
+const LOAD_TIMEOUT_MS: i64 = 30_000;
 
 impl EventLoop {
     /// Starts the broker sessions of a controller that becomes active.
@@ -40,13 +45,39 @@ impl EventLoop {
         }
     }
 
-    /// When a new leader of the quorum resigns if its loader makes no progress. Publishers may wait for a disk of the
-    /// broker, and another voter can become active meanwhile.
-    pub(super) fn activation_deadline_ms(&self) -> Option<i64> {
+    /// When the leader of the quorum resigns if its loader makes no progress: publishers may wait for a disk of the
+    /// broker. A new leader cannot decide anything without its loader. An active controller can, but with outdated ACLs
+    /// and credentials; it waits longer, because a large change keeps the loaders of all voters busy.
+    pub(super) fn resignation_deadline_ms(&self) -> Option<i64> {
         let core = self.driver.core();
-        let may_resign = core.is_leader() && !core.voters().latest().is_only(core.local());
-        let waits = may_resign && matches!(self.role, Role::Claiming { load_to: Some(_), .. });
-        waits.then(|| self.progress_ms + self.failover.timing.stall_timeout.as_millis() as i64)
+        if !core.is_leader() || core.voters().latest().is_only(core.local()) {
+            return None;
+        }
+        match self.role {
+            Role::Claiming { load_to: Some(_), .. } => {
+                let timeout_ms = self.stall_timeout_ms();
+                self.lag.reaches_ms(timeout_ms).map(|at_ms| at_ms.max(self.elected_ms + timeout_ms))
+            }
+            Role::Active { .. } => self.load_due_ms(),
+            Role::Claiming { .. } | Role::Inactive => None,
+        }
+    }
+
+    pub(super) fn stall_timeout_ms(&self) -> i64 {
+        self.failover.timing.stall_timeout.as_millis() as i64
+    }
+
+    /// When a loader that does not advance counts as failed.
+    fn load_due_ms(&self) -> Option<i64> {
+        let timeout_ms =
+            self.options.config.as_ref().map_or(LOAD_TIMEOUT_MS, |config| config.log_dir_failure_timeout_ms);
+        self.lag.reaches_ms(timeout_ms.max(self.stall_timeout_ms()))
+    }
+
+    /// Publishes the times from which the node can tell a stall. The next step begins by `step_ms`.
+    pub(super) fn publish_expected(&self, step_ms: i64) {
+        let (sync_began_ms, load_due_ms) = (self.driver.sync_began_ms(), self.load_due_ms());
+        self.outputs.expected.send_replace(Expected { step_ms: Some(step_ms), sync_began_ms, load_due_ms });
     }
 
     /// Whether a refused connection to a node must not start an election: it is the leader, and a proxy in front of it

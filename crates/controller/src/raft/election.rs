@@ -150,15 +150,21 @@ impl RaftCore {
     }
 
     /// Starts an election. Waits instead while a snapshot is being installed, because the log end offset is invalid
-    /// then.
+    /// then. A replica that defers elections waits only once in an epoch: it may be the only one that can win.
     pub(super) fn start_election(&mut self, now_ms: i64) {
-        if self.installing.is_none() {
+        let epoch = self.election.epoch;
+        let defers = self.defers_elections && self.deferred_epoch.replace(epoch) != Some(epoch);
+        if self.installing.is_none() && !defers {
             return self.become_prospective(now_ms);
         }
         let deadline = self.election_deadline(now_ms);
         match &mut self.role {
             Role::Unattached(unattached) => unattached.deadline_ms = deadline,
-            Role::Follower(follower) => follower.deadline_ms = deadline,
+            Role::Follower(follower) => {
+                follower.deadline_ms = deadline;
+                // Grant pre-votes meanwhile.
+                follower.fetched &= !defers;
+            }
             Role::Prospective(_) | Role::Candidate(_) | Role::Leader(_) | Role::Resigned(_) => {}
         }
     }

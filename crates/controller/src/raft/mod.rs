@@ -102,6 +102,10 @@ pub struct RaftCore {
     failed: bool,
     /// See [`Self::is_for_earlier_cluster`].
     pub(crate) has_earlier_cluster: bool,
+    /// Whether this node could not become the active controller now, so that the other voters should be elected first.
+    pub(crate) defers_elections: bool,
+    /// The last epoch in which this replica has deferred an election.
+    deferred_epoch: Option<i32>,
 }
 
 impl RaftCore {
@@ -140,6 +144,8 @@ impl RaftCore {
             effects: Vec::new(),
             failed: false,
             has_earlier_cluster: false,
+            defers_elections: false,
+            deferred_epoch: None,
         }
     }
 

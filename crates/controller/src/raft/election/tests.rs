@@ -191,3 +191,16 @@ fn no_message_exhausts_the_epochs() {
     assert_eq!(ask(&mut core, vote(key(2), EPOCH_UNCHECKED_MAX + 3)).0, ErrorCode::None);
     assert_eq!(core.election().epoch, EPOCH_UNCHECKED_MAX + 3);
 }
+
+/// Otherwise two voters with stalled loaders would elect each other in turn, and never the third.
+#[test]
+fn a_voter_that_defers_elections_waits_for_one_more_timeout() {
+    let first_vote_ms = |defers| {
+        let mut core = replica(&[1, 2, 3], 4);
+        core.defers_elections = defers;
+        let asks = |effect: &Effect| matches!(effect, Effect::Send { request: Request::Vote(_), .. });
+        (0..10_000).find(|now_ms| core.step(Event::Tick, *now_ms).iter().any(asks)).expect("an election")
+    };
+    let timeout_ms = RaftOptions::new("cluster", 7).election_timeout_ms;
+    assert!((timeout_ms..2 * timeout_ms).contains(&(first_vote_ms(true) - first_vote_ms(false))));
+}
