@@ -47,6 +47,12 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
         "1 if new client connections must wait for others to close.",
     )
     .plain(server.connection_counts.is_full());
+    out.metric(
+        "ottla_request_memory_exhausted",
+        Kind::Gauge,
+        "1 if requests have been waiting for memory for 5 seconds.",
+    )
+    .plain(server.connections.memory_waits.is_exhausted(now_ms));
     if let Some(broker) = broker {
         let mut online = broker.replicas.online();
         omitted.partitions = disks::write(broker, &mut online, now_ms, out);

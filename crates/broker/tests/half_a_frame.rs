@@ -68,3 +68,20 @@ fn a_frame_that_is_never_finished_is_cut() {
         assert_eq!(partition.log().log_end_offset(), 0);
     });
 }
+
+/// This needs real sockets: the slow client sends less than their low-water mark, which the simulation lacks.
+#[test]
+fn a_silent_frame_gives_way_to_waiting_requests_but_a_slow_one_does_not() {
+    with_broker(&[1], &[], |rig| async move {
+        let (slow, rest) = half_way(&rig).await;
+        let memory = &rig.broker.server.memory;
+        let _exhausted = memory.permit(memory.limit());
+        let waiting = rig.connect().await;
+        waiting.send(9, 1, &produce(1, 1000, &batch("x"))).await;
+        for piece in rest.chunks(10).take(25) {
+            slow.stream.write_all(piece).await.unwrap();
+            assert!(time::timeout(Duration::from_millis(100), slow.is_closed()).await.is_err(), "it is still sending");
+        }
+        assert!(time::timeout(PATIENCE, slow.is_closed()).await.expect("long before the deadline of the frame"));
+    });
+}

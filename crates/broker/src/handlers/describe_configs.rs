@@ -71,7 +71,7 @@ pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseRe
             describe(cx, &image, resource)
         };
         let bytes = outcome.as_ref().map_or(0, |found| found.len() * PROPERTY_BYTES);
-        cx.server.memory.reserve(&cx.permit, bytes).await;
+        cx.server.connections.memory_waits.track(cx.server.memory.reserve(&cx.permit, bytes)).await;
         outcomes.push((resource, outcome));
         if outcomes.len().is_multiple_of(RESOURCES_PER_TURN) {
             task::yield_now().await;

@@ -75,7 +75,7 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         None => all(cx, &image),
     };
     let bytes = topics.iter().map(RequestedTopic::response_bytes).sum();
-    cx.server.memory.reserve(&cx.permit, bytes).await;
+    cx.server.connections.memory_waits.track(cx.server.memory.reserve(&cx.permit, bytes)).await;
     answer(cx, &request, &image, &topics)
 }
 

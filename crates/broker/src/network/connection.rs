@@ -33,6 +33,8 @@ use ottla_security::Transport;
 use super::acceptor;
 use super::connection_counts::Peers;
 use super::in_flight::{Backlog, End, InFlight, drive_pending, poll_pending, refused};
+use super::memory_waits::headroom;
+use super::other_protocol::other_protocol;
 use super::read_buffer::ReadBuffer;
 use super::reaper::{ConnectionState, Phase};
 use super::send::{send_rest, try_send};
@@ -277,8 +279,10 @@ impl Connection {
     async fn read(&mut self) -> Result<(), End> {
         if self.buffer.bytes.is_empty() {
             self.state.parked.park(&mut self.buffer);
+            self.transport.readable_in_bulk(self.missing).await?;
+        } else {
+            self.server.connections.memory_waits.readable(&self.transport, self.missing).await?;
         }
-        self.transport.readable_in_bulk(self.missing).await?;
         self.read_available().await
     }
 
@@ -310,7 +314,7 @@ impl Connection {
     async fn make_room(&mut self) {
         let is_oversized = self.is_oversized();
         let ReadBuffer { bytes, permit } = &mut self.buffer;
-        let wanted = match self.missing {
+        let mut wanted = match self.missing {
             0 if self.server.memory.is_scarce() => SCARCE_READ,
             0 => FIRST_READ.max(self.usual_frame + SPARE),
             missing => missing.min(bytes.len().max(NEXT_READ).max(self.usual_frame)),
@@ -324,19 +328,26 @@ impl Connection {
         let too_little = if self.missing > 0 { wanted } else { wanted.min(LEAST_READ.max(self.usual_frame + SPARE)) };
         if spare < too_little {
             let (memory, half_read) = (&self.server.memory, self.half_read.as_ref());
+            let (waits, headroom) =
+                (&self.server.connections.memory_waits, headroom(memory, bytes.len() + self.missing));
             if self.info.listener.is_controller && bytes.len() + wanted <= FIRST_READ {
                 // Heartbeats and requests of the quorum must not wait for memory that clients hold.
                 permit.add(wanted);
             } else if is_oversized {
                 let _paused = self.state.pause_frame_deadline();
                 // The empty pool admits only its oldest ticket. The frame counts toward the budget once it is complete.
-                self.server.oversized.grow(&self.server.oversized.permit(0), 1, half_read).await;
+                waits.track(self.server.oversized.grow(&self.server.oversized.permit(0), 1, half_read)).await;
                 // Wait until the previous frame of this size has left the budget.
-                memory.grow(permit, 0, None).await;
-            } else if !memory.try_grow(permit, wanted, half_read) {
+                waits.track(memory.grow(permit, 0, None)).await;
+            } else if !permit.try_add_within(wanted, memory.limit() - headroom) {
                 // The deadline of the frame does not run while the broker waits for memory.
                 let _paused = self.state.pause_frame_deadline();
-                memory.grow(permit, wanted, half_read).await;
+                if bytes.len() >= NEXT_READ {
+                    // Freed memory should complete a few frames. Spread over all of them, it would complete none.
+                    wanted = wanted.max(self.missing.min(USUAL_FRAME_MAX));
+                }
+                waits.track(memory.grow(permit, wanted + headroom, half_read)).await;
+                permit.shrink_to(permit.bytes() - headroom);
             }
             bytes.reserve(wanted);
             permit.shrink_to(bytes.capacity());
@@ -569,29 +580,5 @@ impl Connection {
             () = time::sleep(Duration::from_millis(ms)) => {}
             never = poll_fn(|cx| drive_pending(in_flight, cx)) => match never {},
         }
-    }
-}
-
-/// The protocol that begins with these bytes, if it is one that clients send to Kafka listeners by mistake.
-fn other_protocol(first: &[u8; 4]) -> Option<&'static str> {
-    match first {
-        b"GET " | b"HEAD" | b"POST" | b"PUT " | b"OPTI" | b"CONN" | b"PRI " | b"DELE" | b"PATC" => {
-            Some("an HTTP request")
-        }
-        [0x16, 0x03, ..] => Some("a TLS handshake (security.protocol=SSL or SASL_SSL)"),
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::other_protocol;
-
-    /// Health checks and wrongly configured clients used to get a hint about `socket.request.max.bytes`.
-    #[test]
-    fn http_and_tls_are_named_in_the_log() {
-        assert_eq!(other_protocol(b"GET "), Some("an HTTP request"));
-        assert!(other_protocol(&[0x16, 3, 1, 2]).is_some_and(|name| name.contains("TLS")));
-        assert_eq!(other_protocol(&[0x7f, 0, 0, 0]), None);
     }
 }

@@ -34,6 +34,8 @@ pub(super) enum End {
     NotAuthenticated,
     #[error("the client may be waiting for a coordinator that has left the cluster")]
     LostCoordinator,
+    #[error("the client stopped sending a request while others were waiting for memory")]
+    Silent,
 }
 
 /// A request without a sent response.

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::connection_counts::Peers;
+use super::memory_waits::MemoryWaits;
 use super::old_clients::OldClients;
 use super::read_buffer::ParkedBuffer;
 use ottla_env::log_limit::LogLimit;
@@ -271,6 +272,7 @@ pub struct Connections {
     /// Log lines about invalid requests.
     pub(super) invalid_requests: LogLimit,
     pub(super) old_clients: OldClients,
+    pub(crate) memory_waits: MemoryWaits,
     open: Mutex<HashMap<u64, Arc<ConnectionState>>>,
 }
 
@@ -373,8 +375,19 @@ impl Connections {
 
 /// Checks all connections every `PERIOD`.
 pub async fn run(connections: Arc<Connections>, memory: Pool, max_idle_ms: i64) {
+    let mut was_exhausted = false;
     loop {
         time::sleep(PERIOD).await;
+        let is_exhausted = connections.memory_waits.is_exhausted(time::monotonic_ms());
+        if is_exhausted && !was_exhausted {
+            tracing::warn!(
+                event = "request_memory_exhausted",
+                used = memory.used(),
+                limit = memory.limit(),
+                "requests are waiting for memory: queued.max.request.bytes has been reached"
+            );
+        }
+        was_exhausted = is_exhausted;
         connections.reap(time::monotonic_ms(), TimeLimits::new(max_idle_ms, memory.is_scarce()));
     }
 }
