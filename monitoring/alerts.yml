@@ -50,6 +50,20 @@ groups:
         annotations:
           summary: "{{ $labels.log_dir }} of {{ $labels.instance }} is not completing writes"
           runbook: docs/operate/alerts.md#kafkadiskstalled
+      - alert: KafkaMetadataStalled
+        expr: ottla_metadata_stalled > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped writing or applying metadata"
+          runbook: docs/operate/alerts.md#kafkametadatastalled
+      - alert: KafkaRequestMemoryExhausted
+        expr: ottla_request_memory_exhausted > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no memory for new requests"
+          runbook: docs/operate/alerts.md#kafkarequestmemoryexhausted
       - alert: KafkaConnectionLimit
         expr: ottla_connection_limit_reached > 0
         for: 1m

@@ -14,6 +14,7 @@ mod remote_storage;
 mod replication;
 mod security;
 mod services;
+mod stalls;
 mod start;
 mod topics;
 mod transactions;
@@ -36,6 +37,7 @@ const CHECKS: &[fn(&Facts) -> Vec<Finding>] = &[
     quorum::single_address,
     quorum::second_cluster,
     disks::check,
+    stalls::check,
     remote_storage::check,
     machine::check,
     clocks::check,

@@ -44,7 +44,7 @@ fn of_broker(facts: &Facts, b: &Broker) -> Option<Finding> {
         Reach::Refused(cause) => serious(format!("{address} is advertised, but refuses connections: {cause}"))
             .remedy("on the broker, compare it with the listening addresses", "ss -ltnp"),
         Reach::Silent => serious(format!("{address} is advertised, but is not responding")).remedy(
-            "look for max_connections_reached in its log, or check from here for a firewall or routing problem",
+            "look for max_connections_reached or request_memory_exhausted in its log, or check from here for a firewall or routing problem",
             format!("nc -vz -w 3 {} {}", b.host, b.port),
         ),
         Reach::Failed(cause) => serious(format!("{address} is advertised, but the connection fails: {cause}"))
