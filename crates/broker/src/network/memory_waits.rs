@@ -1,4 +1,4 @@
-//! [`MemoryWaits`]: tracks the requests that wait for memory, so that partial frames of silent clients give way to them.
+//! [`MemoryWaits`]: tracks the requests that wait for memory, so that silent partial frames give way to them.
 
 use std::future::poll_fn;
 use std::pin::pin;

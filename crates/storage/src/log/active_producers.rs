@@ -34,8 +34,8 @@ impl Log {
         self.appender.lock().producers.in_transaction().map(|(id, entry)| active_producer(id, entry)).collect()
     }
 
-    /// Whether a producer has an open transaction in this epoch. After a start or an election, a transaction counts once
-    /// this leader has appended more of its records.
+    /// Whether a producer has an open transaction in this epoch. After a start or an election, a transaction counts
+    /// once this leader has appended more of its records.
     #[must_use]
     pub fn has_open_transaction(&self, producer_id: i64, epoch: i16) -> bool {
         self.appender.lock().producers.has_open_transaction(producer_id, epoch)
