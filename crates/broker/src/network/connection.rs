@@ -280,8 +280,8 @@ impl Connection {
         if self.buffer.bytes.is_empty() {
             self.state.parked.park(&mut self.buffer);
             self.transport.readable_in_bulk(self.missing).await?;
-        } else {
-            self.server.connections.memory_waits.readable(&self.transport, self.missing).await?;
+        } else if !self.server.connections.memory_waits.readable(&self.transport, self.missing).await? {
+            return Err(End::Silent);
         }
         self.read_available().await
     }

@@ -1,6 +1,7 @@
 //! [`MemoryWaits`]: tracks the requests that wait for memory, so that silent partial frames give way to them.
 
 use std::future::poll_fn;
+use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
@@ -9,8 +10,6 @@ use ottla_env::memory::Pool;
 use ottla_env::time::{self, Instant};
 use ottla_security::Transport;
 use tokio::sync::Notify;
-
-use super::in_flight::End;
 
 /// Longest silence within a frame while other requests wait for memory.
 const SILENCE: Duration = Duration::from_secs(2);
@@ -74,25 +73,25 @@ impl MemoryWaits {
         !self.is_empty() && now_ms - self.since_ms.load(SeqCst) >= EXHAUSTED_MS
     }
 
-    /// Waits for more bytes of a partial frame. Fails if none arrives for [`SILENCE`] and other requests wait for
-    /// memory. It arms no timer while none does.
-    pub(super) async fn readable(&self, transport: &Transport, missing: usize) -> Result<(), End> {
+    /// Waits for more bytes of a partial frame. Returns false if none arrives for [`SILENCE`] and other requests wait
+    /// for memory. It arms no timer while none does.
+    pub(super) async fn readable(&self, transport: &Transport, missing: usize) -> io::Result<bool> {
         let due = Instant::now() + SILENCE;
         loop {
             let began = self.began.notified();
             if self.is_empty() {
                 tokio::select! {
                     biased;
-                    readable = transport.readable_in_bulk(missing) => return Ok(readable?),
+                    readable = transport.readable_in_bulk(missing) => return readable.map(|()| true),
                     () = began => {}
                 }
             }
             // With a low-water mark, a slow client would look silent.
             let left = due.saturating_duration_since(Instant::now()).max(LAST_CHECK);
             match Box::pin(time::timeout(left, transport.readable_in_bulk(0))).await {
-                Ok(readable) => return Ok(readable?),
+                Ok(readable) => return readable.map(|()| true),
                 Err(_) if self.is_empty() => {}
-                Err(_) => return Err(End::Silent),
+                Err(_) => return Ok(false),
             }
         }
     }
