@@ -67,7 +67,7 @@ fn lines(node: &Node, words: &str) -> usize {
     node.server.log().lines().filter(|line| line.contains(words)).count()
 }
 
-/// Fills the disk, and then the last block of a segment with small records, until not even one of these fits. Gives the
+/// Fills the disk, and then appends small records to the last block of a segment until one is refused. Gives the
 /// filler, and how many records were acknowledged.
 async fn fill_and_append(node: &Node, disk: &Path) -> (PathBuf, i64) {
     let producer = node.producer(&[("linger.ms", "0"), ("enable.idempotence", "false"), ("retries", "0")]).await;
@@ -79,7 +79,7 @@ async fn fill_and_append(node: &Node, disk: &Path) -> (PathBuf, i64) {
         match sent(&producer, b"small").await {
             Ok(_) => acknowledged += 1,
             refused => {
-                assert!(is_storage_error(&refused) && acknowledged > 1, "{acknowledged}, {refused:?}");
+                assert!(is_storage_error(&refused), "{acknowledged}, {refused:?}");
                 return (filler, acknowledged);
             }
         }
@@ -145,7 +145,8 @@ fn a_full_disk_is_told_and_passes() {
             acknowledged = fill_up(&producer, bytes, acknowledged).await;
         }
         assert!(acknowledged > 20, "{acknowledged}");
-        assert!(fs::space(&disk).unwrap().available < 200_000, "{:?}", fs::space(&disk));
+        let space = fs::space(&disk).unwrap();
+        assert!(space.available.abs_diff(space.total / 32) < 200_000, "the margin is free: {space:?}");
 
         let began = Instant::now();
         while read < acknowledged {
@@ -235,6 +236,9 @@ async fn fill_until_checkpoints_wait(node: &Node, disk: &Path) -> (PathBuf, i64)
     loop {
         let (filler, more) = fill_and_append(node, disk).await;
         acknowledged += more;
+        // The next checkpoint has something to write, even if no record was appended after the disk was full.
+        let first = node.offset("t", OffsetSpec::Earliest).await;
+        node.admin().await.delete_records(&[(TopicPartition::new("t", 0), first + 1)].into()).await.unwrap();
         for _ in 0..50 {
             if told_of_checkpoints(node).last() == Some(&true) {
                 return (filler, acknowledged);
@@ -261,6 +265,7 @@ fn checkpoints_wait_quietly_and_a_stop_is_clean() {
         ("log.dirs", data.to_str().unwrap()),
         ("replica.high.watermark.checkpoint.interval.ms", "50"),
         ("log.flush.offset.checkpoint.interval.ms", "50"),
+        ("log.flush.start.offset.checkpoint.interval.ms", "50"),
     ];
     let disk = mounted.0.clone();
     with_node(&properties, |mut node| async move {

@@ -18,6 +18,8 @@ struct Progress {
     pending: usize,
     /// When work last finished, or began in an idle pool, by the monotonic clock. A long queue alone is no stall.
     last_ms: i64,
+    /// Since when a write has been waiting for space.
+    postponed_ms: Option<i64>,
 }
 
 struct Pending(Arc<Mutex<Progress>>);
@@ -25,7 +27,7 @@ struct Pending(Arc<Mutex<Progress>>);
 impl Drop for Pending {
     fn drop(&mut self) {
         let (last_ms, mut progress) = (time::monotonic_ms(), self.0.lock());
-        *progress = Progress { pending: progress.pending - 1, last_ms };
+        *progress = Progress { pending: progress.pending - 1, last_ms, ..*progress };
     }
 }
 
@@ -54,10 +56,21 @@ impl DiskPool {
         Pending(Arc::clone(&self.progress))
     }
 
+    /// Includes a write in [`Self::wait_ms`] that waits for space, and without which the node cannot work. Returns
+    /// whether one was waiting before.
+    #[doc(hidden)]
+    pub fn set_postponed(&self, is_postponed: bool) -> bool {
+        let (now_ms, mut progress) = (time::monotonic_ms(), self.progress.lock());
+        let before_ms = progress.postponed_ms;
+        progress.postponed_ms = is_postponed.then_some(before_ms.unwrap_or(now_ms));
+        before_ms.is_some()
+    }
+
     /// For how long work has been waiting while none has finished.
     #[must_use]
     pub fn wait_ms(&self, now_ms: i64) -> i64 {
         let progress = self.progress.lock();
-        if progress.pending == 0 { 0 } else { now_ms - progress.last_ms }
+        let since_ms = progress.postponed_ms.or((progress.pending > 0).then_some(progress.last_ms));
+        since_ms.map_or(0, |since_ms| now_ms - since_ms)
     }
 }

@@ -1,12 +1,21 @@
 //! Decides whether a disk counts as full. Pure; times are from the monotonic clock.
 //!
-//! A disk becomes full when writes fail, and recovers only with a margin of free space. Leadership therefore does not
-//! move back and forth while a disk stays close to its capacity.
+//! ```text
+//!   free space   0 ── margin: only metadata, checkpoints and indexes ──┤── low ──┤── enough ──>
+//! ```
+//! A disk becomes full when writes fail or are refused, and recovers only with enough space. Leadership therefore does
+//! not move back and forth while a disk stays close to its capacity.
 
 use ottla_env::fs::Space;
 
 /// A disk is low on space below one twentieth of its size, or below these bytes if that is less.
 const LOW_BYTES_MAX: u64 = 256 << 20;
+/// Records must leave 1/32 of the disk free, or these bytes if that is less.
+const MARGIN_BYTES_MAX: u64 = 64 << 20;
+/// With this much room, appends cannot reach the margin before the next periodic measurement.
+const AMPLE_BYTES: u64 = 32 << 30;
+/// The [allowance](SpaceState::allowance) of a disk whose appends need not be counted.
+pub(crate) const UNLIMITED: u64 = u64::MAX;
 /// A shorter lack of space is ignored: releasing preallocated space may end it.
 const TRANSIENT_MS: i64 = 1_000;
 /// Time from the first failed write until the disk is full. Other replicas report their own lack of space meanwhile.
@@ -19,9 +28,9 @@ const RECOVERY_MS: i64 = 10_000;
 pub enum DiskSpace {
     /// Enough to take over from a replica with a full disk.
     Enough,
-    /// The disk is almost full.
+    /// The disk is almost full, or a write has just failed.
     Low,
-    /// Writes have failed for lack of space, and the disk has not recovered.
+    /// Writes have failed for lack of space or another resource, and the disk has not recovered.
     Full,
 }
 
@@ -29,21 +38,53 @@ pub enum DiskSpace {
 #[derive(Debug, Default)]
 pub(crate) struct SpaceState {
     is_low: bool,
+    /// The free bytes above the margin, if known.
+    room: Option<u64>,
+    /// Whether the shortage is one of space, as opposed to file descriptors or permissions.
+    is_out_of_space: bool,
     /// The first failed write, and the last sign of the same shortage.
     shortage_ms: Option<(i64, i64)>,
 }
 
 impl SpaceState {
-    /// Records that a write failed for lack of space.
-    pub(crate) fn write_failed(&mut self, now_ms: i64) {
+    /// Records that a write failed, and may succeed later.
+    pub(crate) fn write_failed(&mut self, is_out_of_space: bool, now_ms: i64) {
+        self.is_out_of_space |= is_out_of_space;
         self.shortage_ms.get_or_insert((now_ms, now_ms)).1 = now_ms;
     }
 
     /// Records the free space; `None` if the file system does not report it.
     pub(crate) fn measured(&mut self, space: Option<Space>, now_ms: i64) {
+        let space = space.filter(|space| space.total > 0);
+        self.room = space.map(|space| space.available.saturating_sub((space.total / 32).min(MARGIN_BYTES_MAX)));
+        if self.room == Some(0) {
+            self.write_failed(true, now_ms);
+        }
         self.is_low = space.is_some_and(|space| space.available < (space.total / 20).min(LOW_BYTES_MAX));
         let shortage_ms = self.shortage_ms.map(|(first, last)| (first, if self.is_low { now_ms } else { last }));
         self.shortage_ms = shortage_ms.filter(|(_, last)| now_ms - last < RECOVERY_MS);
+        self.is_out_of_space &= self.shortage_ms.is_some();
+    }
+
+    /// Whether `bytes` leave the margin free.
+    pub(crate) fn fits(&self, bytes: u64) -> bool {
+        self.room.is_none_or(|room| bytes <= room)
+    }
+
+    /// How many bytes may be appended without another measurement, which may not include the `pending` ones. Half of
+    /// the room is left for indexes, partly used blocks, and other writers.
+    pub(crate) fn allowance(&self, pending: u64) -> u64 {
+        let room = self.room.map(|room| room.saturating_sub(pending));
+        room.filter(|room| *room < AMPLE_BYTES).map_or(UNLIMITED, |room| room / 2)
+    }
+
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.is_low || self.is_out_of_space
+    }
+
+    /// Whether to repeat a failed write. Unless the disk is low on space, only further failures keep it full.
+    pub(crate) fn should_retry(&self, bytes: u64) -> bool {
+        !self.is_low || self.fits(bytes)
     }
 
     pub(crate) fn level(&self, now_ms: i64) -> DiskSpace {
@@ -68,7 +109,7 @@ mod tests {
     fn a_disk_is_full_from_failed_writes_until_it_has_a_lasting_margin() {
         let mut state = SpaceState::default();
         assert_eq!(measure(&mut state, 0, 0), DiskSpace::Low);
-        state.write_failed(0);
+        state.write_failed(true, 0);
         assert_eq!(measure(&mut state, 0, 1_000), DiskSpace::Low);
         for second in 2..=60 {
             assert_eq!(measure(&mut state, second % 10, second as i64 * 1_000), DiskSpace::Full);
@@ -78,11 +119,49 @@ mod tests {
     }
 
     #[test]
+    fn the_margin_is_proportional_on_small_volumes() {
+        for (total, margin) in [(8 << 20, 256 << 10), (1 << 30, 32 << 20), (1 << 40, 64 << 20)] {
+            let mut state = SpaceState::default();
+            state.measured(Some(Space { total, available: margin + 1_000 }), 0);
+            assert_eq!([1_000, 1_001].map(|bytes| state.fits(bytes)), [true, false]);
+            assert_eq!([1_000, 1_001].map(|bytes| state.should_retry(bytes)), [true, false]);
+            assert_eq!([0, 800, 2_000].map(|pending| state.allowance(pending)), [500, 100, 0]);
+            assert_eq!(state.level(0), DiskSpace::Low, "a disk at its margin is no successor");
+        }
+    }
+
+    #[test]
+    fn appends_are_not_counted_with_ample_or_unknown_space() {
+        for space in [None, Some(Space { total: 0, available: 0 }), Some(Space { total: 1 << 40, available: 1 << 39 })]
+        {
+            let mut state = SpaceState::default();
+            state.measured(space, 0);
+            assert_eq!((state.allowance(1 << 30), state.level(0)), (UNLIMITED, DiskSpace::Enough));
+        }
+    }
+
+    #[test]
+    fn a_disk_below_its_margin_is_full_without_a_write() {
+        for (percent, level) in [(4, DiskSpace::Low), (2, DiskSpace::Full)] {
+            let mut state = SpaceState::default();
+            assert_eq!([0, 2_000].map(|now_ms| measure(&mut state, percent, now_ms)), [DiskSpace::Low, level]);
+        }
+    }
+
+    #[test]
+    fn other_lasting_failures_count_but_need_no_space() {
+        let mut state = SpaceState::default();
+        state.write_failed(false, 0);
+        state.write_failed(false, 2_000);
+        assert_eq!((measure(&mut state, 50, 2_000), state.lacks_space()), (DiskSpace::Full, false));
+    }
+
+    #[test]
     fn with_free_blocks_only_repeated_failures_count() {
         let mut state = SpaceState::default();
-        state.write_failed(0);
+        state.write_failed(true, 0);
         assert_eq!(measure(&mut state, 50, 3_000), DiskSpace::Low);
-        state.write_failed(3_000);
+        state.write_failed(true, 3_000);
         assert_eq!(measure(&mut state, 50, 3_000), DiskSpace::Full, "a quota is exceeded");
     }
 }

@@ -1,6 +1,8 @@
 //! A log directory, one entry of `log.dirs`: its lock, its id, whether it is online, its checkpoints, and its deleted
 //! files until their removal.
 
+mod space;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -15,7 +17,7 @@ use ottla_protocol::Uuid;
 use crate::checkpoint::{CLEANER, CheckpointFile, HIGH_WATERMARK, LOG_START, RECOVERY_POINT, TOMBSTONES};
 use crate::disk_full::DiskFull;
 use crate::disk_pool::DiskPool;
-use crate::disk_space::{DiskSpace, SpaceState};
+use crate::disk_space::{SpaceState, UNLIMITED};
 use crate::error::{OpenError, StorageError};
 use crate::meta_properties::{self, MetaProperties};
 use crate::open_files::{OPEN_MIN, OpenFiles};
@@ -37,10 +39,6 @@ const BUSY_CHECKPOINT_BATCHES: u64 = 500_000;
 const TOGETHER_MS: i64 = 9_500;
 /// Pause before a removal that the system has refused is tried again.
 const REMOVE_AGAIN_MS: i64 = 10_000;
-/// A busy log reserves space only if the disk has room for this many such reserves.
-const RESERVES_MIN: u64 = 32;
-/// A file of an index by key takes at most one in this many of the free bytes, so that appends have the others.
-const KEY_FILES_MIN: u64 = 4;
 
 /// A log directory that this process owns.
 ///
@@ -72,6 +70,8 @@ pub struct LogDir {
     /// A log in this directory found the disk full.
     space_wanted: AtomicBool,
     space: Mutex<SpaceState>,
+    /// Bytes that may be appended before the free space is measured again. Unlimited until the first measurement.
+    allowance: AtomicU64,
     /// The metadata log has released its reserved space for a moment. Appends of other logs must not take it.
     pub(crate) is_reserve_released: AtomicBool,
     /// A log in this directory asks for a flush.
@@ -166,6 +166,7 @@ impl LogDir {
             disk_full: DiskFull::default(),
             space_wanted: AtomicBool::new(false),
             space: Mutex::default(),
+            allowance: AtomicU64::new(UNLIMITED),
             is_reserve_released: AtomicBool::new(false),
             flush_wanted: AtomicBool::new(false),
             unflushed_bytes: Counter::default(),
@@ -343,42 +344,6 @@ impl LogDir {
         fs::rename(from, &to)?;
         self.mark_names_dirty();
         Ok(to)
-    }
-
-    /// Asks the flusher to release the space that logs in this directory have reserved.
-    pub(crate) fn request_space(&self, cause: &StorageError) {
-        self.space_wanted.store(true, Ordering::Release);
-        if cause.is_disk_full() {
-            self.space.lock().write_failed(time::monotonic_ms());
-        }
-    }
-
-    /// Reads the free space for [`Self::disk_space`]. May block.
-    pub(crate) fn measure_space(&self) {
-        let space = fs::space(&self.path).ok();
-        self.space.lock().measured(space, time::monotonic_ms());
-    }
-
-    /// Whether the disk is full. Does no I/O.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn disk_space(&self) -> DiskSpace {
-        self.space.lock().level(time::monotonic_ms())
-    }
-
-    /// Whether space was requested since the last call.
-    pub(crate) fn take_space_request(&self) -> bool {
-        self.space_wanted.swap(false, Ordering::AcqRel)
-    }
-
-    /// Whether the disk has enough free space for a log to reserve `bytes`.
-    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
-        fs::space(&self.path).is_ok_and(|space| space.available / RESERVES_MIN >= bytes)
-    }
-
-    /// Whether the disk has too little free space for a file of an index by key with so many bytes.
-    pub(crate) fn lacks_room_for_keys(&self, bytes: u64) -> bool {
-        fs::space(&self.path).is_ok_and(|space| space.available / KEY_FILES_MIN < bytes)
     }
 
     /// Asks the flusher to check the logs in this directory.

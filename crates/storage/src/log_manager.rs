@@ -157,8 +157,10 @@ pub struct LogManager {
     preferred: Mutex<Preferred>,
     /// Replaced logs that are kept until their new copies have caught up.
     old_logs: Mutex<BTreeMap<PartitionKey, Arc<old_log::OldLog>>>,
-    /// Partitions whose records were missing or unidentified at startup, until they get a new log.
+    /// Partitions whose records were missing or unidentified at startup, until logs are requested.
     missing: Mutex<BTreeSet<PartitionKey>>,
+    /// The requested ones among them, until they get a new log. On a full disk that takes several attempts.
+    lost: Mutex<BTreeSet<(ottla_protocol::Uuid, i32)>>,
     /// Serializes creation, deletion and moves of logs.
     changing: Mutex<()>,
     previous_broker_epoch: Option<i64>,

@@ -73,6 +73,7 @@ impl<'a> Output<'a> {
         if self.buffer.is_empty() {
             return Ok(());
         }
+        self.log.dir().claim_space(self.buffer.len() as u64)?;
         self.current()?.append(&self.buffer, self.index_interval_bytes).map_err(|failed| failed.error)?;
         self.bytes_written += self.buffer.len() as u64;
         self.buffer.clear();

@@ -288,6 +288,9 @@ impl Log {
         self.ensure(start <= high_watermark, "the log start offset must not be above the high watermark")?;
         self.ensure(high_watermark <= end, "the high watermark must not be above the log end offset")?;
         self.ensure(first_offset >= end, "an append must not begin below the log end offset")?;
+        if !matches!(config.reserve, Reserve::Always(_)) {
+            self.or_offline_unless_full(self.folder.dir.claim_space(batches.len() as u64))?;
+        }
         let segment = self.segment_for(appender, batches.len(), first_offset, summary, config, now_ms);
         let segment = self.or_offline_unless_full(segment)?;
         if let Reserve::Always(bytes) = config.reserve {

@@ -135,10 +135,19 @@ impl Log {
     /// Those of `write`, and when the space cannot be released.
     #[doc(hidden)]
     pub fn write_with_reserve(&self, write: impl Fn() -> Result<(), StorageError>) -> Result<(), StorageError> {
+        self.retry_with_reserve(|| self.appender.lock(), write)
+    }
+
+    /// As [`Self::write_with_reserve`]. `prevent_appends` returns a guard, unless the caller holds `appender`.
+    pub(super) fn retry_with_reserve<T, G>(
+        &self,
+        prevent_appends: impl FnOnce() -> G,
+        write: impl Fn() -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
         let Reserve::Always(reserve) = self.config().reserve else { return write() };
         match write() {
             Err(error) if error.is_disk_full() => {
-                let _no_append = self.appender.lock();
+                let _no_append = prevent_appends();
                 let Some(segment) = self.segments.read().active().cloned() else { return Err(error) };
                 self.folder.dir.is_reserve_released.store(true, Ordering::Release);
                 let written = segment.release_reserve().and_then(|()| write());

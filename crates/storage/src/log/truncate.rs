@@ -115,9 +115,9 @@ impl Log {
 
     /// Runs the writes of a truncation that need disk space. No record is removed yet, so a full disk leaves the log
     /// in use, and the caller can retry. The caller holds `flushing` and `appender`.
-    fn before_removal<T>(&self, writes: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
+    fn before_removal<T>(&self, writes: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
         let flushed_offset = self.flushed_offset();
-        let written = self.or_offline_unless_full(writes());
+        let written = self.or_offline_unless_full(self.retry_with_reserve(|| (), writes));
         if written.is_err() {
             self.flushed_offset.store(flushed_offset, Ordering::Release);
         }
@@ -273,6 +273,8 @@ impl Log {
     fn replace_segments(&self, offset: i64, kept: &Kept, reason: Reason) -> Result<(), StorageError> {
         let mut segments = self.segments.write();
         let removed = segments.split_off(i64::MIN);
+        // The files are removed later, but the new segment needs their reserved space now.
+        removed.iter().try_for_each(|segment| segment.release_at_roll(self.config().reserve))?;
         self.delete_segments(&removed, reason)?;
         // Remove an old snapshot at `offset` too: if a crash brought it back, the loader would use it.
         self.snapshots.remove_others(kept.producers.as_ref().map(|_| offset))?;

@@ -10,14 +10,17 @@ use std::sync::Arc;
 use ottla_env::fs;
 use ottla_protocol::Uuid;
 
-use super::remove::key_of;
 use super::{LogManager, strays};
 use crate::config::LogConfig;
+use crate::disk_space::DiskSpace;
 use crate::error::StorageError;
 use crate::file_names::partition_dir;
 use crate::log::{Log, LogEnd, OpenOptions};
 use crate::log_dir::LogDir;
 use crate::{parallel, partition_metadata};
+
+/// Disk space of an empty log: a block each for its directory and its `partition.metadata`.
+const EMPTY_LOG_BYTES: u64 = 8 << 10;
 
 /// Where to create a log that does not exist yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,6 +80,10 @@ impl LogManager {
     pub fn create_all(&self, wanted: Vec<WantedLog>) -> Vec<Made> {
         let _one_at_a_time = self.changing.lock();
         let mut made: Vec<Option<Made>> = Vec::with_capacity(wanted.len());
+        // The first call has all replicas that the broker had at startup. Later ones are new.
+        let missing = std::mem::take(&mut *self.missing.lock());
+        let lost = wanted.iter().filter(|log| missing.contains(&(Arc::clone(&log.topic), log.partition)));
+        self.lost.lock().extend(lost.map(|log| (log.topic_id, log.partition)));
         let mut jobs = Vec::new();
         let mut names = self.case_check();
         for (place, wanted) in wanted.into_iter().enumerate() {
@@ -99,8 +106,6 @@ impl LogManager {
         while !jobs.is_empty() {
             jobs = self.make(jobs, &mut made);
         }
-        // The first call has all replicas that the broker had at startup. Later ones are new.
-        self.missing.lock().clear();
         made.into_iter().map(|made| made.unwrap_or(Err(StorageError::NoDirectory))).collect()
     }
 
@@ -149,7 +154,9 @@ impl LogManager {
             None => {
                 let options = OpenOptions { clean_shutdown: true, ..OpenOptions::default() };
                 let preferred = self.take_preferred(&wanted.topic, wanted.partition);
-                (preferred.map_or_else(|| self.directory_for(wanted.placement), Ok)?, options)
+                let dir = preferred.map_or_else(|| self.directory_for(wanted.placement), Ok)?;
+                dir.claim_space(EMPTY_LOG_BYTES).inspect_err(|error| dir.request_space(error))?;
+                (dir, options)
             }
         };
         // Remove the future log of an earlier topic. A future log of this topic stays until the current log is open.
@@ -173,9 +180,10 @@ impl LogManager {
     }
 
     /// Returns the directory with the fewest logs that is not cordoned; the first one if all are cordoned, as in Kafka.
+    /// Full directories come last.
     fn emptiest_dir(&self) -> Option<&Arc<LogDir>> {
         let open = self.online().filter(|dir| !dir.is_cordoned());
-        open.min_by_key(|dir| dir.log_count()).or_else(|| self.online().next())
+        open.min_by_key(|dir| (dir.disk_space() == DiskSpace::Full, dir.log_count())).or_else(|| self.online().next())
     }
 
     /// # Errors
@@ -194,10 +202,10 @@ impl LogManager {
             let Job { dir, wanted, options, .. } = &job;
             let config = Arc::clone(&wanted.config);
             let opened = Log::open(dir, &wanted.topic, wanted.partition, wanted.topic_id, config, *options);
-            if let Err(error @ StorageError::Io(_)) = &opened
-                && !error.may_pass()
-            {
-                dir.set_offline(&error.to_string());
+            match &opened {
+                Err(error) if error.is_disk_full() => dir.request_space(error),
+                Err(error @ StorageError::Io(_)) if !error.may_pass() => dir.set_offline(&error.to_string()),
+                Ok(_) | Err(_) => {}
             }
             (job, opened)
         });
@@ -205,7 +213,7 @@ impl LogManager {
         for (job, opened) in outcomes {
             match opened {
                 Ok(log) if log.dir().check_online().is_ok() => {
-                    if self.missing.lock().remove(&key_of(&log)) {
+                    if self.lost.lock().remove(&(log.topic_id(), log.partition())) {
                         log.set_end_state(LogEnd::Lost);
                     }
                     self.insert(&log);

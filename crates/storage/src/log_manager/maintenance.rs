@@ -63,6 +63,7 @@ impl LogManager {
     /// # Errors
     /// When the system cannot start a thread.
     pub fn start(self: &Arc<Self>) -> Result<(), StorageError> {
+        self.online().for_each(|dir| dir.measure_space());
         let mut threads = self.threads.lock();
         for dir in &self.dirs {
             let (manager, dir) = (Arc::clone(self), Arc::clone(dir));

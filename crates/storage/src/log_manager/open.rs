@@ -105,6 +105,7 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
         preferred: Mutex::default(),
         old_logs: Mutex::new(old_logs.into_iter().map(|old| (old.key.clone(), Arc::new(old))).collect()),
         missing: Mutex::new(missing),
+        lost: Mutex::default(),
         changing: Mutex::new(()),
         stop: StopSignal::new(),
         threads: Mutex::new(Vec::new()),

@@ -64,7 +64,9 @@ impl Segment {
         while reserved < bytes && step >= LEFT_OVER_MIN.min(bytes) {
             match file.reserve(end + reserved, step) {
                 Ok(()) => reserved += step,
-                Err(error) if error.kind() == io::ErrorKind::StorageFull => step /= 2,
+                Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+                    step /= 2
+                }
                 Err(_) => break,
             }
         }

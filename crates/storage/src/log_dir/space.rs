@@ -1,0 +1,111 @@
+//! Measures the free space of a log directory, and keeps records out of its [margin](crate::disk_space).
+
+use std::io;
+use std::sync::atomic::Ordering;
+
+use ottla_env::{fs, task, time};
+
+use super::LogDir;
+use crate::disk_space::{DiskSpace, UNLIMITED};
+use crate::error::StorageError;
+
+/// A busy log reserves space only if the disk has room for this many such reserves.
+const RESERVES_MIN: u64 = 32;
+/// A file of an index by key takes at most one in this many of the free bytes, so that appends have the others.
+const KEY_FILES_MIN: u64 = 4;
+
+impl LogDir {
+    /// Accounts for a write of `bytes`. Fails as on a full disk if they would not leave the margin free.
+    #[inline]
+    pub(crate) fn claim_space(&self, bytes: u64) -> Result<(), StorageError> {
+        let rest = |allowance: u64| allowance.checked_sub(bytes).filter(|_| allowance != UNLIMITED);
+        match self.allowance.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
+            Ok(_) | Err(UNLIMITED) => Ok(()),
+            Err(_) => self.measure_and_claim(bytes),
+        }
+    }
+
+    #[cold]
+    fn measure_and_claim(&self, bytes: u64) -> Result<(), StorageError> {
+        let fits = |bytes| self.space.lock().fits(bytes);
+        // Some file systems, such as btrfs and ZFS, count written bytes as used only once they are on the device.
+        let pending = bytes + self.unsynced_bytes();
+        if self.measure_with(pending) {
+            return Ok(());
+        }
+        if fits(bytes) {
+            let unflushed = self.unflushed_bytes.get();
+            // This sync has its own descriptor, so it hides no error from those that durability depends on.
+            if task::blocking_here(|| fs::sync_file_system(&self.path)).is_ok() {
+                self.synced_together.store(unflushed.min(self.unflushed_bytes.get()), Ordering::Relaxed);
+            }
+            if self.measure_with(bytes) {
+                return Ok(());
+            }
+        }
+        Err(io::Error::new(io::ErrorKind::StorageFull, "the remaining disk space is reserved for metadata").into())
+    }
+
+    fn unsynced_bytes(&self) -> u64 {
+        self.unflushed_bytes.get().saturating_sub(self.synced_together.load(Ordering::Relaxed))
+    }
+
+    /// Reads the free space for [`Self::disk_space`] and [`Self::claim_space`]. May block.
+    pub(crate) fn measure_space(&self) {
+        self.measure_with(self.unsynced_bytes());
+    }
+
+    /// Renews the allowance, less the `pending` bytes. Returns whether those leave the margin free.
+    fn measure_with(&self, pending: u64) -> bool {
+        let space = fs::space(&self.path).ok();
+        let mut state = self.space.lock();
+        state.measured(space, time::monotonic_ms());
+        self.allowance.store(state.allowance(pending), Ordering::Relaxed);
+        if !state.fits(1) {
+            self.space_wanted.store(true, Ordering::Release);
+        }
+        state.fits(pending)
+    }
+
+    /// Records a failed write that may succeed later, and asks the flusher to release reserved space.
+    pub(crate) fn request_space(&self, cause: &StorageError) {
+        self.space_wanted.store(true, Ordering::Release);
+        self.space.lock().write_failed(cause.is_disk_full(), time::monotonic_ms());
+    }
+
+    /// Whether the disk is full. Does no I/O.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn disk_space(&self) -> DiskSpace {
+        self.space.lock().level(time::monotonic_ms())
+    }
+
+    /// Whether deleting files would help. Does no I/O.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lacks_space(&self) -> bool {
+        self.space.lock().lacks_space()
+    }
+
+    /// Whether to repeat a failed append of `bytes` now. Does no I/O.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn should_retry(&self, bytes: u64) -> bool {
+        self.space.lock().should_retry(bytes)
+    }
+
+    /// Whether space was requested since the last call.
+    pub(crate) fn take_space_request(&self) -> bool {
+        self.space_wanted.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether the disk has enough free space for a log to reserve `bytes`.
+    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
+        fs::space(&self.path).is_ok_and(|space| space.available / RESERVES_MIN >= bytes) && !self.lacks_space()
+    }
+
+    /// Whether the disk has too little free space for a file of an index by key with so many bytes.
+    pub(crate) fn lacks_room_for_keys(&self, bytes: u64) -> bool {
+        fs::space(&self.path).is_ok_and(|space| space.available / KEY_FILES_MIN < bytes)
+    }
+}
