@@ -79,17 +79,30 @@ impl MetadataLog {
 
     /// Appends a batch of this leader in `epoch`.
     pub(crate) fn append(&self, bytes: &mut [u8], epoch: i32) -> Result<(), ControllerError> {
+        self.set_postponed(false);
         self.write(|| self.0.append_as_leader(bytes, epoch, AppendOrigin::RaftLeader, time::wall_clock_ms())).map(drop)
     }
 
     /// Appends a batch that was fetched from the leader.
     pub(crate) fn append_fetched(&self, bytes: &[u8]) -> Result<(), ControllerError> {
+        self.set_postponed(false);
         self.write(|| self.0.append_as_follower(bytes)).map(drop)
     }
 
     /// Replaces a small file atomically, even on a full disk.
     pub(crate) fn write_file(&self, path: &Path, content: &[u8]) -> Result<(), ControllerError> {
-        Ok(self.0.dir().writes.measure(|| self.0.write_with_reserve(|| Ok(fs::write_atomically(path, content)?)))?)
+        Ok(self.0.dir().writes.measure(|| self.write_with_reserve(|| fs::write_atomically(path, content)))?)
+    }
+
+    /// Runs a write to another file. On a full disk, repeats it with the reserved space of the log.
+    pub(crate) fn write_with_reserve(&self, write: impl Fn() -> std::io::Result<()>) -> Result<(), StorageError> {
+        self.0.write_with_reserve(|| Ok(write()?))
+    }
+
+    /// Makes the disk count as stalled while a snapshot waits for space, so that a broker with outdated metadata is
+    /// fenced. That ends when the log advances. Returns the previous value.
+    pub(crate) fn set_postponed(&self, is_postponed: bool) -> bool {
+        self.0.dir().writes.set_postponed(is_postponed)
     }
 
     /// Truncates the log.
@@ -99,6 +112,7 @@ impl MetadataLog {
 
     /// Deletes all records and continues at `offset`, the end of a snapshot.
     pub(crate) fn restart_at(&self, offset: i64) -> Result<(), ControllerError> {
+        self.set_postponed(false);
         patiently(|| self.0.truncate_fully_and_start_at(offset))
     }
 

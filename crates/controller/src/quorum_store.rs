@@ -39,6 +39,9 @@ const EARLIER_BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
 /// Number of snapshots to keep. Followers may still be fetching the second newest.
 const SNAPSHOTS_KEPT: usize = 2;
 
+/// Disk space that a fetched snapshot must leave for its installation, and for the next records.
+const INSTALL_BYTES: u64 = 1 << 20;
+
 /// Bytes of one read while a start scans the log.
 const SCAN_BYTES: u32 = 1 << 20;
 
@@ -312,21 +315,37 @@ pub(crate) fn read_snapshot_chunk(
 }
 
 /// Writes a part of a snapshot that is being fetched.
+/// Returns false, and removes the earlier parts, if the disk is full.
 pub(crate) fn write_snapshot_chunk(
-    dir: &Path,
+    log: &MetadataLog,
     id: SnapshotId,
     position: i64,
     bytes: &[u8],
-) -> Result<(), ControllerError> {
+) -> Result<bool, ControllerError> {
+    let dir = log.path();
     let path = dir.join(snapshot_file::part_file_name(id));
     let write = || {
+        if fs::space(&dir).is_ok_and(|space| space.total > 0 && space.available < bytes.len() as u64 + INSTALL_BYTES) {
+            return Err(std::io::ErrorKind::StorageFull.into());
+        }
         let file = fs::File::create(&path)?;
         if position == 0 {
             file.set_len(0)?;
         }
         file.write_all_at(bytes, position.unsigned_abs())
     };
-    patiently(|| write().map_err(|source| ControllerError::Io { path: path.clone(), source }))
+    match patiently(|| log.write_with_reserve(write)) {
+        Err(ControllerError::Storage(error)) if error.is_disk_full() => {
+            // The file may not exist. Startup removes one that remains.
+            let _ = fs::remove_file(&path);
+            if !log.set_postponed(true) {
+                tracing::error!(event = "metadata_snapshot_postponed", end_offset = id.end_offset, dir = %dir.display(),
+                    "the disk has no space for the metadata snapshot that this node needs; retrying");
+            }
+            Ok(false)
+        }
+        written => written.map(|()| true),
+    }
 }
 
 /// Syncs, renames and reads a snapshot that was fetched completely.

@@ -275,8 +275,11 @@ impl RaftDriver {
             }
             Effect::ReplySnapshot { reply, request } => self.respond_snapshot(reply, request),
             Effect::WriteSnapshotChunk { id, position, bytes } => {
-                task::blocking_here(|| quorum_store::write_snapshot_chunk(&self.dir, id, position, &bytes))?;
+                if !quorum_store::write_snapshot_chunk(&self.log, id, position, &bytes)? {
+                    self.core.abandon_snapshot(time::monotonic_ms());
+                }
             }
+            Effect::InstallSnapshot(_) if !self.core.is_installing() => {}
             Effect::InstallSnapshot(id) => events.push(self.install_snapshot(id).await?),
             Effect::DeleteLogBefore { offset } => self.delete_before(offset).await?,
             Effect::HighWatermark(offset) => outcomes.push(Outcome::Committed(offset)),

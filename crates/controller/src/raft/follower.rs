@@ -318,6 +318,19 @@ impl RaftCore {
         }
     }
 
+    /// Starts over after a pause, because the driver could not write the last part of a snapshot. This cancels an
+    /// [`Effect::InstallSnapshot`] of the same step.
+    pub(crate) fn abandon_snapshot(&mut self, now_ms: i64) {
+        self.installing = None;
+        if let Role::Follower(follower) = &mut self.role {
+            (follower.snapshot, follower.fetch_at_ms) = (None, now_ms + self.options.fetch_timeout_ms / 2);
+        }
+    }
+
+    pub(crate) fn is_installing(&self) -> bool {
+        self.installing.is_some()
+    }
+
     pub(super) fn on_snapshot_installed(
         &mut self,
         id: SnapshotId,
