@@ -29,3 +29,4 @@ mod succession;
 pub(crate) mod tombstones;
 pub mod traffic;
 pub(crate) mod transfer;
+pub(crate) mod unopened;

@@ -229,6 +229,9 @@ pub(crate) fn record_fetch(cx: &BrokerRequest, plan: &FetchPlan, reader: Reader)
         if let Ok(replica) = find(cx, partition, reader) {
             replica.record_fetch(&read_of(partition, reader), partition.log_start_offset);
             follows = follows || replica.check_leader(partition.current_leader_epoch).is_ok();
+        } else if let Reader::Follower { id, .. } = reader {
+            let (unopened, epoch) = (&cx.broker.replicas.unopened, partition.current_leader_epoch);
+            with_topic(cx, partition, |topic| unopened.record_fetch(topic, partition.index, id, epoch));
         }
     }
     if follows {

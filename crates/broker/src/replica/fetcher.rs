@@ -7,12 +7,13 @@
 //! Topics with `flush.messages` have as many fetchers of their own, so that other topics do not wait for their syncs.
 //! Only one fetcher writes to a partition: within a leader epoch, that fetcher hands it over between two fetches.
 
+mod blocked;
 mod followed;
 mod partitions;
 mod session;
 mod worker;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -28,6 +29,7 @@ use super::role::Role;
 use crate::broker_context::BrokerContext;
 use crate::purgatory::Waiter;
 use crate::remote_log::RemoteLogManager;
+use session::PartitionId;
 use worker::Worker;
 
 /// The parts of the broker that fetchers use.
@@ -44,6 +46,8 @@ struct Parts {
 struct Inbox {
     partitions: Mutex<Vec<Arc<Partition>>>,
     changed: ChangedPartitions,
+    /// Replicas without a log, which the fetcher only reports.
+    unopened: Mutex<BTreeSet<PartitionId>>,
     waiter: Waiter,
 }
 
@@ -99,6 +103,26 @@ impl ReplicaFetchers {
         }
         if !unstarted.is_empty() {
             self.unstarted.lock().extend(unstarted);
+            self.waiter.wake();
+        }
+    }
+
+    /// Replaces the replicas without a log that the first fetcher of each leader reports.
+    pub(super) fn report_unopened(&self, mut by_leader: BTreeMap<i32, BTreeSet<PartitionId>>) {
+        let mut inboxes = self.inboxes.lock();
+        let ids = by_leader.keys().map(|leader| (*leader, 0));
+        let new: Vec<_> = ids.filter(|id| !inboxes.contains_key(id)).map(|id| (id, Arc::default())).collect();
+        inboxes.extend(new.iter().cloned());
+        let all = inboxes.clone();
+        drop(inboxes);
+        for ((leader, _), inbox) in all {
+            *inbox.unopened.lock() = by_leader.remove(&leader).unwrap_or_default();
+            if !inbox.unopened.lock().is_empty() {
+                inbox.waiter.wake();
+            }
+        }
+        if !new.is_empty() {
+            self.unstarted.lock().extend(new);
             self.waiter.wake();
         }
     }

@@ -1,4 +1,5 @@
-//! Removes replicas with a full disk from the ISR, if enough other replicas have space.
+//! Removes replicas that cannot append from the ISR, if enough other replicas can. Such a replica counts as
+//! [`DiskSpace::Full`], whether writes to its log directory fail or it has [no open log](super::unopened).
 //!
 //! ```text
 //!   follower ── Fetch with a tagged field ──> leader ── AlterPartition without the follower ──> controller
@@ -6,8 +7,11 @@
 //! ```
 //! Replicas that report nothing, such as those of Apache Kafka, are assumed to have space.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
+use ottla_protocol::Uuid;
 use ottla_storage::DiskSpace;
 
 use super::partition::Partition;
@@ -19,11 +23,15 @@ use super::role::{Leadership, Role};
 pub(crate) const TAG: u32 = 10_000;
 
 /// The field for these replicas; empty if all have enough space.
-pub(super) fn encode<'a>(partitions: impl Iterator<Item = &'a Arc<Partition>>) -> Vec<u8> {
-    reports::encode(partitions.filter_map(|partition| match partition.log().dir().disk_space() {
+pub(super) fn encode<'a>(
+    partitions: impl Iterator<Item = &'a Arc<Partition>>,
+    unopened: &BTreeSet<(Uuid, i32)>,
+) -> Vec<u8> {
+    let open = partitions.filter_map(|partition| match partition.log().dir().disk_space() {
         DiskSpace::Enough => None,
         space => Some((partition.id(), u8::from(space == DiskSpace::Full))),
-    }))
+    });
+    reports::encode(open.chain(unopened.iter().map(|id| (*id, 1))))
 }
 
 /// The followers in the ISR that have fetched in this leader epoch and have enough space.
@@ -52,26 +60,29 @@ impl Partition {
         }
         let with_space = followers_with_space(leader).len() + usize::from(has_space);
         if with_space >= leader.effective_min_isr(log.config().min_insync_replicas) {
-            self.remove_from_isr(leader, id, "the disk of a follower is full");
+            self.remove_from_isr(leader, id, "a follower cannot append");
         }
     }
 
-    /// Resigns as the leader if the disk is full, and `min.insync.replicas` followers have space and all records.
-    pub(super) fn resign_if_full(self: &Arc<Self>) {
-        let log = self.log();
-        if log.dir().disk_space() != DiskSpace::Full {
-            return;
+    /// The ISR with which a leader that cannot append resigns now. If `min.insync.replicas` followers have space, it
+    /// refuses producers until they have all records: smaller appends may still succeed.
+    pub(super) fn successors_if_full(&self, role: &Role) -> Option<Vec<i32>> {
+        let Role::Leader(leader) = role else { return None };
+        let (log, isr) = (self.log(), followers_with_space(leader));
+        let is_yielding = log.dir().disk_space() == DiskSpace::Full
+            && isr.len() >= leader.effective_min_isr(log.config().min_insync_replicas).max(1)
+            && self.context.isr_updates.may_resign();
+        self.health.is_yielding.store(is_yielding, Ordering::Relaxed);
+        if is_yielding {
+            self.context.isr_updates.has_suspended.store(true, Ordering::Release);
         }
-        let mut role = self.role.write();
-        let Role::Leader(leader) = &mut *role else { return };
-        let isr = followers_with_space(leader);
         let has_all = |id: &i32| leader.followers.get(id).is_some_and(|f| f.log_end_offset >= log.log_end_offset());
-        let min_isr = leader.effective_min_isr(log.config().min_insync_replicas).max(1);
-        if leader.proposed_isr.is_none() && isr.len() >= min_isr && isr.iter().all(has_all) {
-            tracing::warn!(event = "leader_resigning", topic = %self.topic, partition = self.index, successors = ?isr,
-                "the disk is full; transferring leadership to another replica");
-            self.context.counters.isr_shrinks.add(1);
-            self.propose(leader, isr);
-        }
+        (is_yielding && isr.iter().all(has_all)).then_some(isr)
+    }
+
+    /// Whether this leader cannot append, and waits for its successors.
+    #[inline]
+    pub(super) fn is_yielding(&self) -> bool {
+        self.health.is_yielding.load(Ordering::Relaxed)
     }
 }

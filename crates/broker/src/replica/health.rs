@@ -46,6 +46,10 @@ pub(super) fn decode_reason(field: &[u8]) -> Option<Reason> {
 pub(super) struct Health {
     /// Clients receive NOT_LEADER_OR_FOLLOWER. Changes under the write lock of the role.
     is_suspended: AtomicBool,
+    /// The same for producers only; see [`super::full_disk`].
+    pub(super) is_yielding: AtomicBool,
+    /// This replica is not in the ISR. Changes under the write lock of the role.
+    is_out_of_sync: AtomicBool,
     /// Locked after the role.
     state: Mutex<State>,
 }
@@ -79,6 +83,14 @@ impl Partition {
         if self.health.is_suspended.load(Ordering::Acquire) { Err(NotLeader::Stopping) } else { Ok(()) }
     }
 
+    /// The leader, if a consumer in `rack` should return to it, because this follower may not get further records. An
+    /// error would not do: librdkafka retries the same follower until its choice expires.
+    pub(crate) fn leader_for_consumer(&self, rack: &str) -> Option<i32> {
+        let is_unfit = || self.health.is_out_of_sync.load(Ordering::Acquire) || self.check_not_suspended().is_err();
+        let must_return = self.context.is_rack_aware && !rack.is_empty() && is_unfit();
+        must_return.then(|| self.leader_to_follow())?.map(|(leader, _)| leader)
+    }
+
     /// Whether this leader may lack committed records at the end of its log.
     pub(super) fn may_lack_end(&self) -> bool {
         self.check_not_suspended().is_err() && self.health.state.lock().lacks_end
@@ -108,7 +120,9 @@ impl Partition {
     /// Prepares for a role, before any request sees it.
     pub(super) fn assign_health(&self, role: &Role, registration: &PartitionRegistration, is_new_epoch: bool) {
         let (mut state, me) = (self.health.state.lock(), self.context.node_id);
+        self.health.is_out_of_sync.store(!registration.isr.contains(&me), Ordering::Release);
         if is_new_epoch {
+            self.health.is_yielding.store(false, Ordering::Relaxed);
             let is_unclean = state.is_unclean && (registration.leader < 0 || registration.leader == me);
             let (was_ineligible, elected_ms) = (state.was_ineligible, time::monotonic_ms());
             *state = State { was_ineligible, is_unclean, elected_ms, ..State::default() };
@@ -153,16 +167,21 @@ impl Partition {
     pub(crate) fn review_health(self: &Arc<Self>) -> bool {
         let mut role = self.role.write();
         let before = (self.check_not_suspended().is_err(), self.may_lack_end());
-        let successors = match self.update_suspension(&role) {
-            Some(Decision::YieldToLongerLog(id)) => Some(vec![id]),
-            Some(Decision::YieldToIntactReplicas(ids)) => Some(ids),
-            _ => None,
+        let with_space = self.successors_if_full(&role);
+        let (successors, cause) = match self.update_suspension(&role) {
+            Some(Decision::YieldToLongerLog(id)) => {
+                (Some(vec![id]), "another replica has records that are missing here")
+            }
+            Some(Decision::YieldToIntactReplicas(ids)) => (Some(ids), "the log is damaged"),
+            Some(Decision::Lead) => (with_space, "the log directory is full"),
+            _ => (None, ""),
         };
         if let (Role::Leader(leader @ Leadership { proposed_isr: None, .. }), Some(successors)) =
             (&mut *role, successors)
         {
-            tracing::warn!(event = "leader_resigning", topic = %self.topic, partition = self.index, ?successors,
-                "another replica has records that are missing or corrupt here; transferring leadership");
+            tracing::warn!(event = "leader_resigning", topic = %self.topic, partition = self.index, ?successors, cause,
+                "transferring leadership to another replica");
+            self.context.counters.isr_shrinks.add(1);
             self.propose(leader, successors);
         }
         let is_suspended = self.check_not_suspended().is_err();

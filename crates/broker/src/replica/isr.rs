@@ -55,6 +55,13 @@ impl IsrUpdates {
         time::monotonic_ms() >= self.resign_after_ms.load(Ordering::Relaxed)
     }
 
+    /// Pauses resignations, which the active controller does not support.
+    pub(super) fn resignation_rejected(&self, topic: &str, partition: i32) {
+        tracing::warn!(event = "resignation_rejected", %topic, partition,
+            "the active controller cannot move leadership off a full disk or a damaged replica; stop this broker to move it");
+        self.resign_after_ms.store(time::monotonic_ms() + RESIGN_RETRY_MS, Ordering::Relaxed);
+    }
+
     fn add(&self, partition: &Arc<Partition>) {
         self.pending.lock().insert(partition.id(), Arc::clone(partition));
         self.waiter.wake();
@@ -126,7 +133,7 @@ impl Partition {
             self.propose(leader, isr);
         }
         drop(role);
-        if self.check_not_suspended().is_err() {
+        if self.check_not_suspended().is_err() || self.is_yielding() {
             self.review_health();
         }
         if is_set_back {
@@ -241,11 +248,8 @@ impl Partition {
             }
             ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica => leader.proposed_isr = None,
             ErrorCode::InvalidRequest if self.is_resigning(leader) => {
-                tracing::warn!(event = "resignation_rejected", topic = %self.topic, partition = self.index,
-                    "the active controller cannot move leadership off a full disk or a damaged replica; stop this broker to move it");
                 leader.proposed_isr = None;
-                let retry_at_ms = time::monotonic_ms() + RESIGN_RETRY_MS;
-                self.context.isr_updates.resign_after_ms.store(retry_at_ms, Ordering::Relaxed);
+                self.context.isr_updates.resignation_rejected(&self.topic, self.index);
             }
             // The metadata has a newer registration, or will have: it replaces the proposal.
             ErrorCode::None
@@ -269,16 +273,22 @@ impl Partition {
 
 /// Sends the proposals of these partitions in one request.
 async fn send(context: &BrokerContext, partitions: &BTreeMap<PartitionId, Arc<Partition>>) -> Result<(), String> {
+    let proposals = partitions.values().filter_map(|partition| Some((partition.topic_id, partition.proposal()?)));
+    let apply = |id, answer: &response::PartitionData<'_>| partitions.get(&id)?.proposal_answered(answer).err();
+    alter_partitions(context, proposals.collect(), apply).await
+}
+
+/// Sends proposals with their topic IDs, and calls `apply` with each result. Fails if that returns an error.
+pub(super) async fn alter_partitions(
+    context: &BrokerContext,
+    proposals: Vec<(Uuid, PartitionData<'static>)>,
+    apply: impl Fn(PartitionId, &response::PartitionData<'_>) -> Option<ErrorCode>,
+) -> Result<(), String> {
     let mut topics: Vec<TopicData<'static>> = Vec::new();
-    for partition in partitions.values() {
-        let Some(proposal) = partition.proposal() else { continue };
-        match topics.last_mut().filter(|topic| topic.topic_id == partition.topic_id) {
+    for (topic_id, proposal) in proposals {
+        match topics.last_mut().filter(|topic| topic.topic_id == topic_id) {
             Some(topic) => topic.partitions.push(proposal),
-            None => topics.push(TopicData {
-                topic_id: partition.topic_id,
-                partitions: vec![proposal],
-                ..TopicData::default()
-            }),
+            None => topics.push(TopicData { topic_id, partitions: vec![proposal], ..TopicData::default() }),
         }
     }
     if topics.is_empty() {
@@ -298,8 +308,7 @@ async fn send(context: &BrokerContext, partitions: &BTreeMap<PartitionId, Arc<Pa
     }
     let answers =
         response.topics.iter().flat_map(|t| t.partitions.iter().map(|p| ((t.topic_id, p.partition_index), p)));
-    let applied = answers.filter_map(|(id, answer)| Some(partitions.get(&id)?.proposal_answered(answer)));
     // Apply every answer before reporting the first error.
-    let errors: Vec<ErrorCode> = applied.filter_map(Result::err).collect();
+    let errors: Vec<ErrorCode> = answers.filter_map(|(id, answer)| apply(id, answer)).collect();
     errors.first().map_or(Ok(()), |error| Err(format!("{error}")))
 }

@@ -5,7 +5,7 @@
 //!
 //! * `metadata.rs` creates, updates and deletes replicas when the metadata changes.
 //! * `directories.rs` moves replicas between log directories and takes those of a failed directory offline.
-//! * `health.rs` looks for damaged replicas.
+//! * `health.rs` looks for replicas that are damaged or cannot append.
 //! * `isr.rs` maintains the ISR of led partitions.
 //! * `retry.rs` opens partitions again that found no space or file descriptors.
 
@@ -36,6 +36,7 @@ use super::isr::IsrUpdates;
 use super::moves::ReplicaMoves;
 use super::partition::{Partition, PartitionContext};
 use super::traffic::ReplicaCounters;
+use super::unopened::UnopenedReplicas;
 use crate::purgatory::Waiter;
 pub use directories::MoveRefused;
 
@@ -122,6 +123,7 @@ pub struct ReplicaManager {
     has_image: AtomicBool,
     /// Woken when a partition starts to wait for space or file descriptors.
     retry_needed: Waiter,
+    pub(crate) unopened: UnopenedReplicas,
     syncs: PendingSyncs,
     /// Serializes changes of `topics`: by the metadata, a failed log directory or a retry.
     changing: Mutex<()>,
@@ -154,6 +156,7 @@ impl ReplicaManager {
             topics: ArcSwap::default(),
             has_image: AtomicBool::new(false),
             retry_needed: Waiter::default(),
+            unopened: UnopenedReplicas::default(),
             syncs: PendingSyncs::default(),
             changing: Mutex::new(()),
             assignments,

@@ -472,7 +472,7 @@ impl Partition {
             self.check_not_suspended()?;
         }
         // The next leader may be elected already, and would lack records that are acknowledged without replication.
-        if !acks_all && origin == AppendOrigin::Client && self.is_resigning(leader) {
+        if origin == AppendOrigin::Client && (self.is_yielding() || !acks_all && self.is_resigning(leader)) {
             return Err(NotLeader::Stopping.into());
         }
         if origin == AppendOrigin::Client && leader.isr.len() > 1 && self.context.hands_over.load(Ordering::Relaxed) {

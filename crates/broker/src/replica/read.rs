@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_protocol::record_batch::{BatchHeader, HEADER_BYTES};
-use ottla_storage::{EpochEnd, Log, LogReadResult, ReadError, StorageError};
+use ottla_storage::{DiskSpace, EpochEnd, Log, LogReadResult, ReadError, StorageError};
 
 use super::follower_state::FollowerState;
 use super::partition::{NotLeader, Partition, check_leader};
@@ -116,6 +116,9 @@ impl Partition {
         if !self.context.is_rack_aware || rack.is_empty() {
             return None;
         }
+        if let Some(leader) = self.leader_for_consumer(rack) {
+            return Some(leader);
+        }
         let role = self.role.read();
         let Role::Leader(leader) = &*role else { return None };
         let image = self.context.metadata.current();
@@ -192,10 +195,11 @@ impl Partition {
     fn read_from(&self, log: &Arc<Log>, read: &Read) -> Result<ReadOutcome, ReadRefused> {
         let role = self.role.read();
         check_reader(&role, read.reader, read.from_any_replica, read.current_leader_epoch)?;
-        if let (Role::Leader(leader), Reader::Follower { id, .. }) = (&*role, read.reader)
-            && !leader.followers.contains_key(&id)
-        {
-            return Err(ReadRefused::NoSuchReplica(id));
+        let Read { offset, max_bytes, mut at_least_one_batch, .. } = *read;
+        if let (Role::Leader(leader), Reader::Follower { id, .. }) = (&*role, read.reader) {
+            let Some(follower) = leader.followers.get(&id) else { return Err(ReadRefused::NoSuchReplica(id)) };
+            // A follower that cannot append asks only for the offsets.
+            at_least_one_batch &= max_bytes > 0 || follower.disk_space() == DiskSpace::Enough;
         }
         if let Err(suspended) = self.check_not_suspended()
             && (matches!(read.reader, Reader::Uncommitted | Reader::Committed) || self.may_lack_end())
@@ -215,7 +219,6 @@ impl Partition {
             None => {}
         }
         let end = end_for(log, read.reader);
-        let Read { offset, max_bytes, at_least_one_batch, .. } = *read;
         let found: Option<LogReadResult> = match (read.reader, read.may_wait) {
             (Reader::Committed, true) => Some(log.read_committed(offset, max_bytes, at_least_one_batch)?),
             (Reader::Committed, false) => log.read_committed_cached(offset, max_bytes, at_least_one_batch)?,

@@ -14,7 +14,7 @@ use ottla_storage::inspect::{self, Finding, Severity, Watcher};
 use crate::cluster::{Cluster, DATA, NODES, Voters, admin};
 use crate::config::{index, quorum_leader};
 use crate::workload::{RETENTION_MS, TABLE, Workload, until};
-use crate::{full_disks, simulate};
+use crate::{full_disks, nodes, simulate};
 
 /// Maintenance that takes days by default happens within seconds.
 const PROPERTIES: &str = "# default timeouts\nlog.cleaner.backoff.ms=1000\nlog.retention.check.interval.ms=1000\n\
@@ -267,6 +267,10 @@ impl Run {
 
     /// `ottla log verify` finds nothing in the recovered cluster.
     async fn verify_logs(&mut self) {
+        // After a power failure, the ISRs can list a broker that has not registered again.
+        for node in 1..=NODES {
+            until("the broker runs", async || nodes::known_brokers(node).await.len() == NODES).await;
+        }
         self.cluster.stop_all(Duration::ZERO).await;
         for host in &self.cluster.hosts {
             host.enter(|| inspect::verify(DATA.as_ref(), &mut NoFindings)).expect("the directory can be read");

@@ -86,6 +86,7 @@ fn is_unchanged(replica: &Partition, partition: &FetchPartition, params: &FetchP
     let Ok(ReadOutcome::Records(info, _)) = replica.read(&read) else { return false };
     offsets_of(&info) == sent
         && is_at_end(read.offset, &info, read.reader)
+        && params.rack.as_ref().is_none_or(|rack| replica.leader_for_consumer(rack).is_none())
         && replica.is_fetch_redundant(&read, partition.log_start_offset)
 }
 

@@ -29,7 +29,7 @@ const REBUILD_AGAIN_MS: i64 = 3_600_000;
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Backoff {
     pub(super) pause_ms: i64,
-    until_ms: i64,
+    pub(super) until_ms: i64,
 }
 
 impl Backoff {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use ottla_protocol::messages::fetch_request::FetchPartition;
 
+use super::blocked::{Blocked, PROBE_INTERVAL_MS};
 use super::followed::Followed;
 use super::session::{FetchSession, PartitionId};
 use super::{Inbox, Parts};
@@ -34,6 +35,7 @@ pub(super) struct FollowedPartitions {
     lagging: BTreeSet<PartitionId>,
     /// Partitions in the session that must first try to start after the remote segments of their leader.
     pub(super) skipping_remote: BTreeSet<PartitionId>,
+    pub(super) blocked: Blocked,
     /// What the next request reports about the logs of partitions.
     pub(super) reports: BTreeMap<PartitionId, u8>,
     /// Time of the last update, and whether the throttle was exceeded then.
@@ -75,6 +77,16 @@ impl FollowedPartitions {
         self.all.get_mut(id)
     }
 
+    /// Pauses the blocked partitions, because the leader returns a batch although they request none.
+    #[cold]
+    pub(super) fn pause_blocked(&mut self, now_ms: i64) {
+        for id in self.blocked.ids() {
+            if let Some(followed) = self.get_mut(&id) {
+                followed.backoff.until_ms = now_ms + PROBE_INTERVAL_MS;
+            }
+        }
+    }
+
     /// When the first paused partition needs an update.
     pub(super) fn next_timer_ms(&self) -> Option<i64> {
         self.timers.first().map(|(at_ms, _)| *at_ms)
@@ -94,6 +106,9 @@ impl FollowedPartitions {
         while self.next_timer_ms().is_some_and(|at_ms| at_ms <= now_ms) {
             self.changed.extend(self.timers.pop_first().map(|(_, id)| id));
         }
+        let should_retry =
+            |id: &PartitionId, bytes| self.all.get(id).is_some_and(|f| f.partition.log().dir().should_retry(bytes));
+        self.changed.extend(self.blocked.release(now_ms, should_retry));
         let is_poll_due = now_ms >= self.next_poll_ms;
         if is_poll_due {
             self.next_poll_ms = now_ms + POLL_INTERVAL_MS;
@@ -155,6 +170,7 @@ impl FollowedPartitions {
         let (followed, config) = (self.all.get_mut(&id)?, &parts.context.config);
         let Some(leader_epoch) = followed.partition.epoch_for_fetcher(self.fetcher) else {
             self.all.remove(&id);
+            self.blocked.remove(&id);
             return None;
         };
         if followed.leader_epoch != leader_epoch {
@@ -180,6 +196,7 @@ impl FollowedPartitions {
         }
         if parts.fetchers.number_of(partition) != self.fetcher.1 {
             self.reports.remove(&id);
+            self.blocked.remove(&id);
             excluded.moved.push(self.all.remove(&id)?.partition);
             return None;
         }
@@ -194,7 +211,7 @@ impl FollowedPartitions {
         if followed.may_skip_remote {
             self.skipping_remote.insert(id);
         }
-        Some(followed.fetch(&log, config.replica_fetch_max_bytes))
+        Some(followed.fetch(&log, self.blocked.max_bytes(&id, config.replica_fetch_max_bytes)))
     }
 
     /// Panics unless the session has the entries that a scan of all partitions gives. Log start offsets may lag.
@@ -205,7 +222,7 @@ impl FollowedPartitions {
             let found = wanted.get(id);
             let is_paused =
                 followed.paused_until_ms(self.now_ms).is_some() || (followed.is_throttled && self.is_throttling);
-            let fetch = followed.fetch(&followed.partition.log(), max_bytes);
+            let fetch = followed.fetch(&followed.partition.log(), self.blocked.max_bytes(id, max_bytes));
             let log_start_offset = found.unwrap_or(&fetch).log_start_offset;
             let epoch = followed.partition.epoch_for_fetcher(self.fetcher).filter(|_| !is_paused);
             let expected =

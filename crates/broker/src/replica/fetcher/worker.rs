@@ -15,7 +15,7 @@ use ottla_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use ottla_protocol::{ErrorCode, Uuid};
-use ottla_storage::{DiskSpace, EpochEnd};
+use ottla_storage::{AppendError, DiskSpace, EpochEnd};
 use tokio::sync::{oneshot, watch};
 
 use super::followed::Backoff;
@@ -26,11 +26,14 @@ use crate::broker_context::BrokerContext;
 use crate::peers::PeerError;
 use crate::remote_log::aux_state::Start;
 use crate::replica::fetcher_link::FetcherId;
+use crate::replica::follow::FollowError;
 use crate::replica::partition::Partition;
 use crate::replica::{full_disk, health, reports};
 
 /// Longest pause while a leader may learn of the registration of this broker. Later failures are logged.
 const REGISTRATION_MS: i64 = 300;
+/// Time between requests that only report replicas which cannot append.
+const REPORT_INTERVAL_MS: i64 = 500;
 /// ListOffsets timestamps for the log end offset, the log start offset, the first local offset, and the first one that
 /// is not in remote storage.
 const LATEST: i64 = -1;
@@ -63,11 +66,13 @@ pub(super) struct Worker {
     inbox: Arc<Inbox>,
     parts: Parts,
     partitions: FollowedPartitions,
+    /// When a report must be repeated, even if no partition can be fetched.
+    next_report_ms: i64,
 }
 
 impl Worker {
     pub(super) fn new((leader, number): FetcherId, inbox: Arc<Inbox>, parts: Parts) -> Self {
-        Self { leader, number, inbox, parts, partitions: FollowedPartitions::new((leader, number)) }
+        Self { leader, number, inbox, parts, partitions: FollowedPartitions::new((leader, number)), next_report_ms: 0 }
     }
 
     pub(super) async fn run(mut self, mut stopping: watch::Receiver<bool>) {
@@ -90,12 +95,15 @@ impl Worker {
                 continue;
             }
             if self.partitions.session.wanted().is_empty() {
-                if self.partitions.is_empty() {
+                let report_ms = self.space_report().map(|_| self.next_report_ms);
+                if self.partitions.is_empty() && report_ms.is_none() {
                     connection = None;
                     self.partitions.session.reset();
                 }
-                self.idle(now_ms, pause_ms).await;
-                continue;
+                if report_ms.is_none_or(|at_ms| now_ms < at_ms) {
+                    self.idle(now_ms, pause_ms, report_ms).await;
+                    continue;
+                }
             }
             let fetched = match &mut connection {
                 Some(connection) => self.fetch(connection).await,
@@ -146,10 +154,18 @@ impl Worker {
         pause.map_or(0, |pause| i64::try_from(pause.as_millis()).unwrap_or(0))
     }
 
-    /// Waits for new partitions, or until the first partition may be fetched again.
-    async fn idle(&self, now_ms: i64, pause_ms: i64) {
+    /// The [`full_disk::TAG`] of the next request, if it needs one.
+    fn space_report(&self) -> Option<Vec<u8>> {
+        let unopened = self.inbox.unopened.lock().clone();
+        let lacks_space = self.parts.logs.log_dirs().iter().any(|dir| dir.disk_space() != DiskSpace::Enough);
+        let field = (lacks_space || !unopened.is_empty()).then(|| full_disk::encode(self.partitions.iter(), &unopened));
+        field.filter(|field| !field.is_empty())
+    }
+
+    /// Waits for new partitions, until the first partition may be fetched again, or until a report is due.
+    async fn idle(&self, now_ms: i64, pause_ms: i64, report_ms: Option<i64>) {
         let throttled_until_ms = (pause_ms > 0).then_some(now_ms.saturating_add(pause_ms));
-        let until_ms = self.partitions.next_timer_ms().into_iter().chain(throttled_until_ms).min();
+        let until_ms = self.partitions.next_timer_ms().into_iter().chain(throttled_until_ms).chain(report_ms).min();
         match until_ms {
             None => self.inbox.waiter.woken().await,
             // Ignore the result: either there are new partitions, or the time is over.
@@ -177,8 +193,10 @@ impl Worker {
             ..FetchRequest::default()
         };
         self.partitions.session.prepare(&mut request);
-        let lacks_space = self.parts.logs.log_dirs().iter().any(|dir| dir.disk_space() != DiskSpace::Enough);
-        let space = lacks_space.then(|| full_disk::encode(self.partitions.iter()));
+        let space = self.space_report();
+        if space.is_some() {
+            self.next_report_ms = time::monotonic_ms() + REPORT_INTERVAL_MS;
+        }
         let reported = &self.partitions.reports;
         let health = (!reported.is_empty()).then(|| reports::encode(reported.iter().map(|(id, bits)| (*id, *bits))));
         let mut request: FetchRequest<'_> = request;
@@ -224,20 +242,27 @@ impl Worker {
         let max_backoff_ms = self.parts.context.config.replica_fetch_backoff_ms;
         let has_rate = self.parts.context.dynamic_config.load().follower_replication_throttled_rate.is_some();
         let throttle = &self.parts.throttles.follower;
-        let mut unfinished = Unfinished::default();
+        let (mut unfinished, mut has_unwanted_records) = (Unfinished::default(), false);
         for (topic_id, data) in partitions {
             let id = (topic_id, data.partition_index);
             let fetch_offset = self.partitions.session.wanted().get(&id).map(|fetch| fetch.fetch_offset);
             let Some(followed) = self.partitions.get_mut(&id) else { continue };
             let error = error_of(data.error_code);
+            let mut has_append_failed = false;
             let applied = match error {
                 // The log accepts gaps, because compaction leaves some.
                 ErrorCode::None if fetch_offset != Some(followed.partition.log.load().log_end_offset()) => {
                     Err("the fetch offset is not the log end offset".to_owned())
                 }
-                ErrorCode::None => followed.apply(data, &self.parts).map_err(|cause| cause.to_string()),
+                ErrorCode::None => followed.apply(data, &self.parts).map_err(|cause| {
+                    has_append_failed =
+                        matches!(cause, FollowError::Append(AppendError::Storage(_)) | FollowError::Storage(_));
+                    cause.to_string()
+                }),
                 ErrorCode::CorruptMessage => followed.leader_is_damaged(&self.parts.logs),
                 ErrorCode::OffsetOutOfRange => {
+                    // The records that did not fit are gone.
+                    self.partitions.blocked.remove(&id);
                     unfinished.out_of_range.push(id);
                     continue;
                 }
@@ -255,10 +280,21 @@ impl Worker {
                 unfinished.unsynced.push(Arc::clone(&followed.partition));
             }
             followed.is_in_sync = applied.is_ok() && log.log_end_offset() >= data.high_watermark;
-            match applied {
+            match &applied {
                 Ok(()) => followed.backoff = Backoff::default(),
-                Err(cause) => followed.failed(max_backoff_ms, &cause),
+                Err(cause) => followed.failed(max_backoff_ms, cause),
             }
+            let blocked = &mut self.partitions.blocked;
+            match data.records.bytes().len() as u64 {
+                0 => {}
+                _ if blocked.contains(&id) => has_unwanted_records = true,
+                bytes if has_append_failed => blocked.append_failed(id, bytes),
+                _ if applied.is_ok() => blocked.appended(id),
+                _ => {}
+            }
+        }
+        if has_unwanted_records {
+            self.partitions.pause_blocked(time::monotonic_ms());
         }
         unfinished
     }

@@ -1,28 +1,41 @@
-//! Looks for damaged and suspended replicas, and for rebuilds that lack disk space.
+//! Looks for replicas that are damaged, are suspended or cannot append, and for rebuilds that lack disk space.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_env::{task, time};
+use ottla_protocol::ErrorCode;
 use ottla_storage::{DiskSpace, Log};
 
 use super::ReplicaManager;
+use crate::broker_context::BrokerContext;
 use crate::replica::health::is_eligible;
+use crate::replica::isr::alter_partitions;
 use crate::replica::partition::Partition;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+
+fn needs_review(partition: &Partition) -> bool {
+    let log = partition.log.load();
+    partition.check_not_suspended().is_err()
+        || partition.is_yielding()
+        || log.is_damaged()
+        || log.dir().disk_space() == DiskSpace::Full && partition.has_other_replicas_in_sync()
+}
 
 impl ReplicaManager {
     /// Never returns.
     pub(super) async fn watch_health(&self) {
         let (mut known_damage, mut has_unhealthy) = (0, false);
+        let mut full_dirs = vec![false; self.logs.log_dirs().len()];
         loop {
             time::sleep(INTERVAL).await;
             let damage: u64 = self.logs.log_dirs().iter().map(|dir| dir.damage_found()).sum();
             let has_suspended = self.context.isr_updates.has_suspended.swap(false, Ordering::AcqRel);
-            if has_unhealthy || has_suspended || damage != known_damage {
-                let unhealthy = self.online_where(|p| p.check_not_suspended().is_err() || p.log.load().is_damaged());
+            self.update_full_dirs(&mut full_dirs);
+            if full_dirs.contains(&true) || has_unhealthy || has_suspended || damage != known_damage {
+                let unhealthy = self.online_where(needs_review);
                 (known_damage, has_unhealthy) = (damage, !unhealthy.is_empty());
                 for partition in unhealthy {
                     partition.review_health();
@@ -33,6 +46,39 @@ impl ReplicaManager {
             for copy in self.logs.rebuilding().into_iter().filter(|copy| self.needs_space_of_old_log(copy)) {
                 let logs = Arc::clone(&self.logs);
                 task::blocking("delete an old log", move || logs.make_room_for_rebuild(&copy)).await;
+            }
+        }
+    }
+
+    /// Records which log directories are full, and logs each change.
+    fn update_full_dirs(&self, full_dirs: &mut [bool]) {
+        for (dir, was_full) in self.logs.log_dirs().iter().zip(full_dirs) {
+            let is_full = dir.disk_space() == DiskSpace::Full;
+            match (std::mem::replace(was_full, is_full), is_full) {
+                (false, true) => tracing::error!(event = "log_directory_full", dir = %dir.path().display(),
+                    lacks_space = dir.lacks_space(), "appends fail; other replicas take over where possible"),
+                (true, false) => tracing::info!(event = "log_directory_recovered", dir = %dir.path().display(),
+                    "the log directory is no longer full"),
+                _ => {}
+            }
+        }
+    }
+
+    /// Reports followers without a log to their leaders, and resigns for leaders without one. Never returns.
+    pub(super) async fn watch_unopened(&self, context: &BrokerContext) {
+        let (me, updates) = (self.config.node_id, &self.context.isr_updates);
+        loop {
+            time::sleep(INTERVAL).await;
+            self.fetchers.report_unopened(self.unopened.followed(me));
+            let proposals = if updates.may_resign() { self.unopened.resignations(me) } else { Vec::new() };
+            let sent = alter_partitions(context, proposals, |(topic_id, index), answer| {
+                if answer.error_code == ErrorCode::InvalidRequest.code() {
+                    updates.resignation_rejected(&self.topic_name(topic_id)?, index);
+                }
+                None
+            });
+            if let Err(cause) = sent.await {
+                tracing::warn!(%cause, "AlterPartition failed; retrying");
             }
         }
     }
@@ -54,7 +100,7 @@ impl ReplicaManager {
         let registration = image.topics.partition(copy.topic(), copy.partition());
         // A single other replica may be corrupt too, and only the old log could fill that gap.
         let copies = if self.logs.replaces_damaged_log(copy) { 2 } else { 1 };
-        copy.dir().disk_space() != DiskSpace::Enough
+        copy.dir().lacks_space()
             && registration
                 .is_some_and(|r| r.leader >= 0 && r.isr.len() >= copies && !is_eligible(r, self.config.node_id))
     }

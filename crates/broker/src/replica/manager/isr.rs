@@ -4,27 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::time;
-use ottla_storage::DiskSpace;
 use tokio::sync::watch;
 
 use super::ReplicaManager;
 use crate::broker_context::BrokerContext;
 
-/// How often leaders check whether their disk is full.
-const FULL_DISK_INTERVAL: Duration = Duration::from_secs(1);
-
 impl ReplicaManager {
-    /// Transfers the leaderships on full disks. Never returns.
-    async fn resign_on_full_disks(&self) {
-        loop {
-            time::sleep(FULL_DISK_INTERVAL).await;
-            let is_full = self.logs.log_dirs().iter().any(|dir| dir.disk_space() == DiskSpace::Full);
-            if is_full && self.context.isr_updates.may_resign() {
-                self.online().iter().for_each(|partition| partition.resign_if_full());
-            }
-        }
-    }
-
     /// Maintains the ISR of all led partitions until `stopping`, and aborts transactions without a coordinator.
     pub(crate) async fn maintain_isr(
         self: Arc<Self>,
@@ -48,7 +33,7 @@ impl ReplicaManager {
             () = self.syncs.start_all() => {}
             () = shrink => {}
             () = self.watch_health() => {}
-            () = self.resign_on_full_disks() => {}
+            () = self.watch_unopened(&context) => {}
         }
     }
 }

@@ -98,6 +98,10 @@ impl ReplicaManager {
             }
             None => self.create_partition(topic, index, registration, opened.remove(&(topic.id, index))),
         };
+        match &outcome {
+            Ok(partition) => self.unopened.opened(partition),
+            Err(_) => self.unopened.insert(topic, index, registration),
+        }
         match outcome {
             Ok(partition) => {
                 if !self.moves.is_promoting(&topic.name, index) {
@@ -188,6 +192,7 @@ impl ReplicaManager {
     }
 
     fn delete_logs(&self, partitions: &[(Arc<str>, i32)]) {
+        partitions.iter().for_each(|partition| self.unopened.remove(partition));
         partitions.iter().for_each(|(topic, index)| self.moves.drop_move(topic, *index));
         for ((topic, index), cause) in self.logs.delete_all(partitions) {
             tracing::error!(%topic, partition = index, %cause,
