@@ -142,7 +142,11 @@ pub(crate) fn encode(
 /// Writes and syncs a snapshot atomically.
 pub(crate) fn write(dir: &Path, id: SnapshotId, bytes: &[u8]) -> Result<(), SnapshotError> {
     let path = dir.join(file_name(id));
-    fs::write_atomically(&path, bytes).map_err(|source| SnapshotError::Io { path, source })
+    fs::write_atomically(&path, bytes).map_err(|source| {
+        // The incomplete file, if there is one, would keep the last free space from the log.
+        let _ = fs::remove_file(dir.join(format!("{}.tmp", file_name(id))));
+        SnapshotError::Io { path, source }
+    })
 }
 
 /// Reads a snapshot.
