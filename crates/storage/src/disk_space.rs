@@ -14,8 +14,10 @@ const LOW_BYTES_MAX: u64 = 256 << 20;
 const MARGIN_BYTES_MAX: u64 = 64 << 20;
 /// With this much room, appends cannot reach the margin before the next periodic measurement.
 const AMPLE_BYTES: u64 = 32 << 30;
-/// The [allowance](SpaceState::allowance) of a disk whose appends need not be counted.
+/// The [allowance](SpaceState::grant) of a disk whose appends need not be counted.
 pub(crate) const UNLIMITED: u64 = u64::MAX;
+/// How late a file system may count written bytes as used. btrfs commits every 30 s, whether or not files are synced.
+const REPORT_DELAY_MS: i64 = 35_000;
 /// A shorter lack of space is ignored: releasing preallocated space may end it.
 const TRANSIENT_MS: i64 = 1_000;
 /// Time from the first failed write until the disk is full. Other replicas report their own lack of space meanwhile.
@@ -44,6 +46,13 @@ pub(crate) struct SpaceState {
     is_out_of_space: bool,
     /// The first failed write, and the last sign of the same shortage.
     shortage_ms: Option<(i64, i64)>,
+    /// The last allowance.
+    granted: u64,
+    /// All bytes that were counted, and how many of them the free space is known to reflect.
+    pub(crate) written: u64,
+    reported: u64,
+    /// An earlier time, and the value of `written` then.
+    earlier: (i64, u64),
 }
 
 impl SpaceState {
@@ -71,11 +80,24 @@ impl SpaceState {
         self.room.is_none_or(|room| bytes <= room)
     }
 
-    /// How many bytes may be appended without another measurement, which may not include the `pending` ones. Half of
-    /// the room is left for indexes, partly used blocks, and other writers.
-    pub(crate) fn allowance(&self, pending: u64) -> u64 {
-        let room = self.room.map(|room| room.saturating_sub(pending));
-        room.filter(|room| *room < AMPLE_BYTES).map_or(UNLIMITED, |room| room / 2)
+    /// Returns whether `bytes` may be written, and the allowance: how many more may follow without another measurement.
+    /// That is half of the room, because of indexes and other writers. `unused` is the rest of the last allowance.
+    pub(crate) fn grant(&mut self, unused: u64, bytes: u64, now_ms: i64) -> (bool, u64) {
+        self.written += self.granted.saturating_sub(unused);
+        if now_ms - self.earlier.0 >= REPORT_DELAY_MS {
+            self.synced(self.earlier.1);
+            self.earlier = (now_ms, self.written);
+        }
+        let fits = self.fits(self.written - self.reported + bytes);
+        self.written += if fits { bytes } else { 0 };
+        let room = self.room.map(|room| room.saturating_sub(self.written - self.reported));
+        self.granted = room.filter(|room| *room < AMPLE_BYTES).map_or(UNLIMITED, |room| room / 2);
+        (fits, self.granted)
+    }
+
+    /// Records that later measurements reflect the first `written` bytes.
+    pub(crate) fn synced(&mut self, written: u64) {
+        self.reported = self.reported.max(written);
     }
 
     pub(crate) fn lacks_space(&self) -> bool {
@@ -125,9 +147,20 @@ mod tests {
             state.measured(Some(Space { total, available: margin + 1_000 }), 0);
             assert_eq!([1_000, 1_001].map(|bytes| state.fits(bytes)), [true, false]);
             assert_eq!([1_000, 1_001].map(|bytes| state.should_retry(bytes)), [true, false]);
-            assert_eq!([0, 800, 2_000].map(|pending| state.allowance(pending)), [500, 100, 0]);
             assert_eq!(state.level(0), DiskSpace::Low, "a disk at its margin is no successor");
         }
+    }
+
+    #[test]
+    fn written_bytes_count_as_used_until_the_file_system_must_have_reported_them() {
+        let mut state = SpaceState::default();
+        state.measured(Some(Space { total: 3_200, available: 1_100 }), 0);
+        assert_eq!(state.grant(UNLIMITED, 0, 0), (true, 500));
+        assert_eq!(state.grant(100, 200, 0), (true, 200));
+        assert_eq!(state.grant(0, 201, 0), (false, 100));
+        state.synced(400);
+        assert_eq!(state.grant(100, 0, 35_000), (true, 300));
+        assert_eq!(state.grant(300, 0, 70_000), (true, 500));
     }
 
     #[test]
@@ -136,7 +169,7 @@ mod tests {
         {
             let mut state = SpaceState::default();
             state.measured(space, 0);
-            assert_eq!((state.allowance(1 << 30), state.level(0)), (UNLIMITED, DiskSpace::Enough));
+            assert_eq!((state.grant(0, 1 << 30, 0), state.level(0)), ((true, UNLIMITED), DiskSpace::Enough));
         }
     }
 

@@ -27,44 +27,38 @@ impl LogDir {
 
     #[cold]
     fn measure_and_claim(&self, bytes: u64) -> Result<(), StorageError> {
-        let fits = |bytes| self.space.lock().fits(bytes);
-        // Some file systems, such as btrfs and ZFS, count written bytes as used only once they are on the device.
-        let pending = bytes + self.unsynced_bytes();
-        if self.measure_with(pending) {
-            return Ok(());
-        }
-        if fits(bytes) {
-            let unflushed = self.unflushed_bytes.get();
-            // This sync has its own descriptor, so it hides no error from those that durability depends on.
-            if task::blocking_here(|| fs::sync_file_system(&self.path)).is_ok() {
-                self.synced_together.store(unflushed.min(self.unflushed_bytes.get()), Ordering::Relaxed);
+        while !self.measure_for(bytes) {
+            let state = self.space.lock();
+            if !state.fits(bytes) {
+                let cause = "the remaining disk space is reserved for metadata";
+                return Err(io::Error::new(io::ErrorKind::StorageFull, cause).into());
             }
-            if self.measure_with(bytes) {
-                return Ok(());
-            }
+            let written = state.written;
+            drop(state);
+            // Only recent writes are in the way, which may be counted twice. After a sync, the measurement is exact;
+            // without one, it is the best estimate. The syncs that durability depends on still see any error.
+            let _ = task::blocking_here(|| fs::sync_file_system(&self.path));
+            self.space.lock().synced(written);
         }
-        Err(io::Error::new(io::ErrorKind::StorageFull, "the remaining disk space is reserved for metadata").into())
-    }
-
-    fn unsynced_bytes(&self) -> u64 {
-        self.unflushed_bytes.get().saturating_sub(self.synced_together.load(Ordering::Relaxed))
+        Ok(())
     }
 
     /// Reads the free space for [`Self::disk_space`] and [`Self::claim_space`]. May block.
     pub(crate) fn measure_space(&self) {
-        self.measure_with(self.unsynced_bytes());
+        self.measure_for(0);
     }
 
-    /// Renews the allowance, less the `pending` bytes. Returns whether those leave the margin free.
-    fn measure_with(&self, pending: u64) -> bool {
-        let space = fs::space(&self.path).ok();
+    /// Renews the allowance. Returns whether `bytes` may be written in addition.
+    fn measure_for(&self, bytes: u64) -> bool {
+        let (space, now_ms) = (fs::space(&self.path).ok(), time::monotonic_ms());
         let mut state = self.space.lock();
-        state.measured(space, time::monotonic_ms());
-        self.allowance.store(state.allowance(pending), Ordering::Relaxed);
+        state.measured(space, now_ms);
+        let (fits, allowance) = state.grant(self.allowance.load(Ordering::Relaxed), bytes, now_ms);
+        self.allowance.store(allowance, Ordering::Relaxed);
         if !state.fits(1) {
             self.space_wanted.store(true, Ordering::Release);
         }
-        state.fits(pending)
+        fits
     }
 
     /// Records a failed write that may succeed later, and asks the flusher to release reserved space.
