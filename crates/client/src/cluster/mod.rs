@@ -53,6 +53,7 @@ pub struct Cluster {
     inner: Arc<Inner>,
     links: Arc<Links>,
     shares_connections: bool,
+    creates_topics: bool,
 }
 
 #[derive(Debug)]
@@ -161,7 +162,7 @@ impl Cluster {
             known.stale = true;
         });
         let links = Arc::new(Links::new(options, backoff(config), on_lost));
-        Ok(Self { inner, links, shares_connections: false })
+        Ok(Self { inner, links, shares_connections: false, creates_topics: true })
     }
 
     /// A handle of the same cluster that shares metadata and has connections of its own.
@@ -181,6 +182,13 @@ impl Cluster {
     #[must_use]
     pub fn sharing_connections(self) -> Self {
         Self { shares_connections: true, ..self }
+    }
+
+    /// Keeps all clients of this handle, including producers, from creating topics automatically.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_auto_create(self) -> Self {
+        Self { creates_topics: false, ..self }
     }
 
     /// The configuration.

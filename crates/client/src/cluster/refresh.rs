@@ -70,6 +70,7 @@ impl Cluster {
         auto_create: AutoCreate,
         timeout: Duration,
     ) -> Result<Arc<ClusterView>, Error> {
+        let auto_create = if self.creates_topics { auto_create } else { AutoCreate::Only(BTreeSet::new()) };
         // The time can end during an attempt, and the failure before it says why.
         let last_failure = Arc::new(Mutex::new(None));
         let refreshing = self.start_refresh(topics, auto_create, timeout, Arc::clone(&last_failure));

@@ -68,6 +68,7 @@ impl Consumer {
         self.requests.start(async move {
             let join = Arc::clone(&membership).join(topics, owned, to_commit, flushes);
             let outcome = tokio::select! {
+                biased;
                 outcome = join => outcome,
                 // The subscription has ended. The coordinator may still delay the response to the join.
                 _ = ended => Err(Error::Closed),

@@ -65,6 +65,14 @@ impl Consumer {
         self.listeners.revoke = Some(Box::new(move |positions| Box::pin(listener(positions))));
     }
 
+    /// A function that returns the earliest time at which the group can reassign this subscriber's partitions without
+    /// its consent, or `None` if it is not a member. Heartbeats advance that time.
+    #[doc(hidden)]
+    pub fn lease_expiry(&self) -> impl Fn() -> Option<ottla_env::time::Instant> + Send + Sync + use<> {
+        let membership = self.group.as_ref().map(|group| group.membership.clone());
+        move || membership.as_ref()?.lease_expiry()
+    }
+
     pub(super) fn tell(&mut self, rebalance: Rebalance) {
         if let Some(listener) = &mut self.listeners.rebalance {
             listener(rebalance);

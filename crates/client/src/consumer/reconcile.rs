@@ -125,6 +125,7 @@ impl Consumer {
         let membership = Arc::clone(membership);
         self.requests.start(async move {
             tokio::select! {
+                biased;
                 () = membership.commit_revoked(positions, flushes) => {}
                 _ = ended => {}
             }

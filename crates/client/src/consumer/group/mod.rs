@@ -29,6 +29,14 @@ pub(super) enum Membership {
 }
 
 impl Membership {
+    /// The earliest time at which the coordinator can remove this member. `None` if it is not a member.
+    pub(super) fn lease_expiry(&self) -> Option<time::Instant> {
+        match self {
+            Self::Classic(membership) => membership.lease_expiry(),
+            Self::Consumer(membership) => membership.lease_expiry(),
+        }
+    }
+
     /// Starts to send heartbeats.
     pub(super) fn start_heartbeats(&self) -> task::AbortOnDrop {
         let name = "consumer-heartbeat";

@@ -52,7 +52,11 @@ impl Membership {
             self.report(News::Lost { member_id_gone: true });
             return;
         }
+        let sent_at = time::Instant::now();
         let outcome = self.send_heartbeat().await;
+        if outcome.is_ok() || judge(&outcome) == News::Rebalance {
+            self.renew(sent_at);
+        }
         if let Err(e) = &outcome {
             tracing::debug!(error = %e, "heartbeat failed");
         }

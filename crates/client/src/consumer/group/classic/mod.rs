@@ -66,6 +66,8 @@ struct State {
     /// The group has removed this member: its partitions belong to others.
     lost: bool,
     polled_at: Instant,
+    /// When the last request was sent that renewed the session.
+    renewed_at: Option<Instant>,
 }
 
 /// One consumer's membership in its group.
@@ -96,6 +98,7 @@ impl Membership {
             wants_join: true,
             lost: false,
             polled_at: Instant::now(),
+            renewed_at: None,
         };
         Arc::new(Self { coordinator, config, state: Mutex::new(state), news: Notify::new() })
     }
@@ -108,6 +111,19 @@ impl Membership {
     /// Records the time of the last poll, for `max.poll.interval.ms`.
     pub(in crate::consumer) fn touch(&self) {
         self.state.lock().polled_at = Instant::now();
+    }
+
+    pub(super) fn lease_expiry(&self) -> Option<Instant> {
+        let state = self.state.lock();
+        let renewed_at = state.renewed_at.filter(|_| !state.lost && state.phase != Phase::Out)?;
+        // A rebalance removes a member that does not join within the poll interval, even if its session is longer.
+        let rebalanced_at = renewed_at.min(state.polled_at) + self.config.max_poll_interval;
+        Some(rebalanced_at.min(renewed_at + self.config.session_timeout))
+    }
+
+    fn renew(&self, sent_at: Instant) {
+        let mut state = self.state.lock();
+        state.renewed_at = state.renewed_at.max(Some(sent_at));
     }
 
     /// Whether a join is due.
@@ -210,13 +226,20 @@ impl Membership {
     ) -> Result<Joined, Error> {
         self.commit_before_join(to_commit, flushes).await;
         let mut backoff = self.coordinator.backoff();
+        let (began, generation) = (Instant::now(), self.state.lock().generation);
         loop {
             {
                 let mut state = self.state.lock();
                 (state.phase, state.wants_join) = (Phase::Joining, false);
             }
             match self.join_once(&topics, &owned).await {
-                Ok(joined) => return Ok(joined),
+                Ok(joined) => {
+                    // A rebalance renews all sessions. JoinGroup and SyncGroup in a stable group do not.
+                    if joined.generation != generation {
+                        self.renew(began);
+                    }
+                    return Ok(joined);
+                }
                 Err(e) if self.may_try_again(&e) => {
                     tracing::debug!(error = %e, "rejoining the group");
                     if e.code() != Some(ErrorCode::MemberIdRequired) {

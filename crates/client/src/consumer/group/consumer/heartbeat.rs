@@ -25,6 +25,8 @@ const LEAVE_STATIC: i32 = -2;
 const EARLY_HEARTBEATS: u32 = 12;
 /// The shortest heartbeat interval that a coordinator can ask for.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
+/// The protocol does not report the session timeout. It is assumed to be at least this many heartbeat intervals.
+const INTERVALS_PER_SESSION: u32 = 3;
 
 /// What the coordinator knows of the member.
 #[derive(Debug, Clone)]
@@ -101,11 +103,13 @@ impl Membership {
         if epoch == JOIN {
             (*known, pace.early) = (None, self.coordinator.backoff());
         }
+        let sent_at = time::Instant::now();
         let wait = match self.send(epoch, &report, known.as_ref()).await {
             Ok(answer) => {
                 *known = Some(report);
                 pace.retries.reset();
                 let interval = answer.interval;
+                self.state.lock().alive_until = Some(sent_at + interval * INTERVALS_PER_SESSION);
                 match self.apply(answer) || pace.early.attempts() >= EARLY_HEARTBEATS {
                     true => interval,
                     false => interval.min(pace.early.next(random::next_u64())),

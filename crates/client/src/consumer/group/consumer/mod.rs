@@ -66,6 +66,8 @@ struct State {
     /// The error of the next poll.
     failure: Option<Error>,
     polled_at: Instant,
+    /// Until when the last accepted heartbeat keeps the session alive.
+    alive_until: Option<Instant>,
 }
 
 /// One consumer's membership in its group.
@@ -94,6 +96,7 @@ impl Membership {
             lost: false,
             failure: None,
             polled_at: Instant::now(),
+            alive_until: None,
         };
         Arc::new(Self {
             coordinator,
@@ -108,6 +111,12 @@ impl Membership {
     /// Records the time of the last poll, for `max.poll.interval.ms`.
     pub(in crate::consumer) fn touch(&self) {
         self.state.lock().polled_at = Instant::now();
+    }
+
+    pub(super) fn lease_expiry(&self) -> Option<Instant> {
+        let state = self.state.lock();
+        let alive_until = state.alive_until.filter(|_| !state.lost && state.phase == Phase::Member)?;
+        Some(alive_until.min(state.polled_at + self.config.max_poll_interval))
     }
 
     /// Changes the subscription, and tells the coordinator.
