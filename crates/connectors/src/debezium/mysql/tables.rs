@@ -205,6 +205,7 @@ impl Tables {
                 Vec::new()
             }
             Ddl::Create { id, mut layout, .. } => {
+                layout.charset.take_if(|charset| charset == "default");
                 let charset = layout.charset.get_or_insert_with(|| self.charset(&id.schema)).clone();
                 layout.columns.iter_mut().for_each(|column| column.complete(&charset));
                 self.insert(id.clone(), layout);

@@ -7,7 +7,12 @@ use super::{Column, Key, Layout, same};
 
 /// Alters a table. Returns its new name if it gets one, or `None` if the table is not as the statement expects it.
 pub(super) fn apply(layout: &mut Layout, alterations: Vec<Alteration>, database: &str) -> Option<Option<TableId>> {
-    let charset = charset(layout, &alterations, database);
+    let converted = alterations.iter().rev().find_map(|alteration| match alteration {
+        Alteration::Convert(charset) => Some(charset.as_deref().unwrap_or(database).to_owned()),
+        _ => None,
+    });
+    let charset = declared_charset(&alterations, database).or(converted.as_deref()).or(layout.charset.as_deref());
+    let charset = charset.unwrap_or(database).to_owned();
     layout.charset = Some(charset.clone());
     forget_dropped(layout, &alterations);
     let is_start =
@@ -44,13 +49,16 @@ pub(super) fn apply(layout: &mut Layout, alterations: Vec<Alteration>, database:
                 layout.keys.iter_mut().filter(|key| same(&key.name, &old)).for_each(|key| key.name.clone_from(&new));
             }
             Alteration::RenameTo(id) => table = Some(id),
-            Alteration::Convert(_) => layout.columns.iter_mut().for_each(|column| convert(column, &work.charset)),
             Alteration::Versions(begin) => layout.is_versioned = begin && !has_start,
             Alteration::Comment(comment) => layout.comment = Some(comment),
-            Alteration::Charset(_) | Alteration::Drop(_) | Alteration::IfExists(..) => {}
+            Alteration::Charset(_) | Alteration::Convert(_) | Alteration::Drop(_) | Alteration::IfExists(..) => {}
         }
     }
     work.finish(layout)?;
+    // CONVERT TO also overrides the character sets of columns that the same statement declares.
+    if let Some(charset) = converted {
+        layout.columns.iter_mut().for_each(|column| convert(column, &charset));
+    }
     Some(table)
 }
 
@@ -58,14 +66,13 @@ fn position(layout: &Layout, name: &str) -> Option<usize> {
     layout.columns.iter().position(|column| column.is_named(name))
 }
 
-/// The character set that the table has after the statement, and its new columns with it.
-fn charset(layout: &Layout, alterations: &[Alteration], database: &str) -> String {
-    let new = alterations.iter().rev().find_map(|alteration| match alteration {
-        Alteration::Charset(charset) => Some(charset.clone()),
-        Alteration::Convert(charset) => Some(charset.clone().unwrap_or_else(|| database.to_owned())),
+/// The default character set that the statement declares for the table.
+fn declared_charset<'a>(alterations: &'a [Alteration], database: &'a str) -> Option<&'a str> {
+    alterations.iter().rev().find_map(|alteration| match alteration {
+        Alteration::Charset(charset) if charset == "default" => Some(database),
+        Alteration::Charset(charset) => Some(charset.as_str()),
         _ => None,
-    });
-    new.or_else(|| layout.charset.clone()).unwrap_or_else(|| database.to_owned())
+    })
 }
 
 fn forget_dropped(layout: &mut Layout, alterations: &[Alteration]) {
@@ -78,7 +85,7 @@ fn forget_dropped(layout: &mut Layout, alterations: &[Alteration]) {
 
 /// Gives text another character set.
 fn convert(column: &mut Column, charset: &str) {
-    if has_charset(&column.kind) {
+    if has_charset(&column.kind) && column.charset.as_deref() != Some("binary") {
         column.charset = Some(charset.to_owned());
         if charset == "binary" {
             column.kind = of_bytes(&column.kind);

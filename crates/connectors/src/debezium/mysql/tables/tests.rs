@@ -91,3 +91,24 @@ fn a_database_keeps_its_character_set_unless_a_statement_changes_it() {
         assert_eq!(tables.charset("shop"), expected, "{sql}");
     }
 }
+
+/// The expected values are those of MariaDB 10.11.
+#[test]
+fn conversions_and_default_character_sets_combine_as_on_the_server() {
+    for (sql, expected) in [
+        ("ALTER TABLE t CONVERT TO CHARSET utf8mb4, MODIFY a CHAR(5) CHARSET latin1", "utf8mb4 utf8mb4"),
+        ("ALTER TABLE t ADD b ENUM('a') CHARSET binary, CONVERT TO CHARSET utf8mb4", "utf8mb4 binary utf8mb4"),
+        ("ALTER TABLE t CONVERT TO CHARSET utf8mb4, DEFAULT CHARSET latin1, ADD b CHAR(1)", "utf8mb4 utf8mb4 latin1"),
+        ("ALTER TABLE t DEFAULT CHARSET latin1, CONVERT TO CHARSET utf8mb4", "utf8mb4 latin1"),
+        ("ALTER TABLE t DEFAULT CHARSET=DEFAULT, ADD b CHAR(1)", "ascii gbk gbk"),
+        ("ALTER TABLE t COLLATE=DEFAULT", "ascii ascii"),
+        ("CREATE OR REPLACE TABLE t (a CHAR(1)) CHARSET DEFAULT", "gbk gbk"),
+    ] {
+        let mut tables = Tables::new("gbk");
+        for sql in ["CREATE TABLE t (a CHAR(5)) CHARSET ascii", sql, "ALTER TABLE t ADD z CHAR(1)"] {
+            run(&mut tables, sql);
+        }
+        let charsets = tables.get(&id("t")).unwrap().columns.iter().map(|column| column.charset.clone().unwrap());
+        assert_eq!(charsets.collect::<Vec<_>>().join(" "), expected, "{sql}");
+    }
+}
