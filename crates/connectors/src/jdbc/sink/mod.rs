@@ -28,7 +28,7 @@ use super::database::{Database, DatabaseError, PAUSE_MS, Write, WriteError};
 use super::dialect::{Dialect, Sql};
 use layout::Layout;
 use settings::{InsertMode, KeyMode, Settings};
-use statement::Statement;
+use statement::{Statement, violates_foreign_key};
 use tables::{Obstacle, Table, Tables};
 
 /// The columns and the statement of the last record with a value, or of the last one without, of a topic.
@@ -217,6 +217,8 @@ impl JdbcSinkTask {
             return Ok(None);
         }
         let (mut next, mut end) = (0, writes.len());
+        // These are not renewed after a rejection, so that a tolerant task does not wait for each rejected record.
+        let mut foreign_key_retries = self.settings.max_retries;
         while next < writes.len() {
             let written = self.transact(&writes, &places, next..end).await;
             if written == Ok(false) {
@@ -224,10 +226,24 @@ impl JdbcSinkTask {
             }
             let Err(WriteError { place, parameter, cause }) = written else {
                 (next, end, self.retries) = (end, writes.len(), self.settings.max_retries);
+                if self.errant.is_empty() {
+                    foreign_key_retries = self.settings.max_retries;
+                }
                 continue;
             };
             if cause.is_passing || self.database.is_none() {
                 self.wait(cause).await?;
+                continue;
+            }
+            if foreign_key_retries > 0 && violates_foreign_key(&cause) {
+                // The other task may be waiting for the preceding records, so they are committed first.
+                if let Some(place) = place.filter(|place| *place > next) {
+                    end = place;
+                    continue;
+                }
+                tracing::warn!(error = %cause, retries = foreign_key_retries, "retrying the write after a delay");
+                foreign_key_retries -= 1;
+                time::sleep(self.settings.backoff).await;
                 continue;
             }
             // Others may have changed the table.

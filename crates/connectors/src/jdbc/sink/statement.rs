@@ -20,6 +20,16 @@ const OTHER_KEY: &str = "(error 1242,";
 /// Parts of errors that a value causes: data exceptions, MySQL's truncation, and missing values.
 const OF_VALUES: [&str; 6] =
     ["SQLSTATE 22", "SQLSTATE 23502", "(error 1265,", "(error 1048,", "(error 136", "NOT NULL constraint"];
+/// Parts of the errors for a violated foreign key.
+const FOREIGN_KEY: [&str; 6] =
+    ["SQLSTATE 23503", "(error 1216,", "(error 1217,", "(error 1451,", "(error 1452,", "FOREIGN KEY constraint failed"];
+/// Parts of the errors for a violated unique index.
+const DUPLICATE: [&str; 3] = ["SQLSTATE 23505", "(error 1062,", "UNIQUE constraint failed"];
+
+/// Whether the write can succeed after another task has changed the other table of a foreign key.
+pub(super) fn violates_foreign_key(error: &DatabaseError) -> bool {
+    FOREIGN_KEY.iter().any(|part| error.message.contains(part))
+}
 
 /// The SQL and the column types for the records of one schema and one table.
 #[derive(Debug)]
@@ -94,6 +104,14 @@ impl Statement {
                  because of a unique index on one of ({unique}): \
                  use ALTER TABLE to make the key columns the only unique key, with a binary collation for strings, \
                  or set allow.lossy.conversions=true to overwrite that row"
+            ),
+            _ if has(&FOREIGN_KEY) => format!(
+                "table {table}: {error}: records of different topics arrive in any order; drop the foreign key, \
+                 or write each table with its own connector and raise max.retries"
+            ),
+            _ if has(&DUPLICATE) => format!(
+                "table {table}: {error}: records that are read again after a crash can conflict with newer rows; \
+                 use insert.mode=upsert, and drop unique indexes other than the key"
             ),
             Some((column, _)) => format!("table {table}, column {}: {error}: {remedy}", column.name),
             None if has(&OF_VALUES) => format!("table {table}: {error}: {remedy}"),

@@ -212,3 +212,32 @@ fn a_database_that_is_out_of_reach_fails_the_task_after_the_retries() {
         assert_eq!(task.retries, 0);
     });
 }
+
+#[test]
+fn a_record_waits_for_its_parent_row_and_violations_name_a_remedy() {
+    let shop = Shop::new();
+    run(async {
+        let execute = async |sql| shop.task(&[]).connected().await.unwrap().execute(sql).await.unwrap();
+        execute("CREATE TABLE states (name TEXT PRIMARY KEY)").await;
+        execute("CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT UNIQUE REFERENCES states)").await;
+        execute("INSERT INTO states VALUES ('new')").await;
+        let task = async |retries| {
+            let mut task = shop.task(&[&UPSERT[..], &[("max.retries", retries)]].concat());
+            task.connected().await.unwrap().execute("PRAGMA foreign_keys = ON").await.unwrap();
+            task
+        };
+        let mut patient = task("100000").await;
+        let parent = async {
+            while shop.rows("SELECT state FROM orders").await.is_empty() {}
+            execute("INSERT INTO states VALUES ('paid')").await;
+        };
+        let put = patient.put(vec![record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))]);
+        tokio::join!(put, time::timeout(std::time::Duration::from_secs(60), parent)).0.unwrap();
+        assert_eq!(shop.rows("SELECT state FROM orders ORDER BY id").await, ["new", "paid"]);
+        for (state, remedy) in [("lost", "drop the foreign key"), ("new", "drop unique indexes")] {
+            let mut task = task("2").await;
+            task.put(vec![record(2, key(3), order(3, state))]).await.unwrap();
+            assert!(task.errant()[0].cause.0.contains(remedy), "{state}");
+        }
+    });
+}
