@@ -271,6 +271,11 @@ pub trait SourceTask: Debug + Send {
     fn boundary(&mut self) -> Boundary {
         Boundary::None
     }
+    /// Whether the offsets should be stored after the last poll, without waiting for the commit interval.
+    #[doc(hidden)]
+    fn wants_commit(&self) -> bool {
+        false
+    }
     /// Whether the error of the last poll stays until a user helps: the source lacks what follows the position, for
     /// example. The worker does not start the task again by itself then.
     fn needs_user(&self) -> bool {

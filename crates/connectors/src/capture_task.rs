@@ -33,6 +33,7 @@ const WITH_ONE_OFFSET: usize = 64;
 /// How long the work may take to end.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// An empty batch requests an offset commit.
 type Batch = Result<Vec<SourceRecord>, DataError>;
 
 /// The worker wants no more records.
@@ -147,6 +148,12 @@ impl Output {
         self.pass(offset).await
     }
 
+    /// Asks the worker to store the last offset now, so that a crash does not repeat a completed snapshot.
+    pub(crate) async fn request_commit(&mut self) -> Result<(), Closed> {
+        self.send().await?;
+        self.batches.send(Ok(Vec::new())).await.map_err(|_| Closed)
+    }
+
     /// Notes that the work ends with an error that stays until a user helps.
     pub(crate) fn need_user(&self) {
         self.needs_user.store(true, Ordering::Release);
@@ -192,6 +199,7 @@ pub(crate) struct CaptureTask {
     guard: Arc<OnceLock<Arc<dyn Guard>>>,
     /// Whether the error of the work stays until a user helps.
     needs_user: Arc<AtomicBool>,
+    wants_commit: bool,
     /// The work before the first poll.
     capture: Option<(Capture, mpsc::Sender<Batch>)>,
 }
@@ -225,7 +233,18 @@ impl CaptureTask {
             last: None,
         };
         let capture = Some((capture(output), sender));
-        Self { health, batches: Some(batches), stored, settled, awaited, guard, needs_user, capture, running: None }
+        Self {
+            health,
+            batches: Some(batches),
+            stored,
+            settled,
+            awaited,
+            guard,
+            needs_user,
+            wants_commit: false,
+            capture,
+            running: None,
+        }
     }
 
     fn start(&mut self) {
@@ -256,7 +275,7 @@ impl SourceTask for CaptureTask {
         Box::pin(async {
             match &mut self.batches {
                 Some(batches) => match batches.recv().await {
-                    Some(batch) => batch,
+                    Some(batch) => batch.inspect(|records| self.wants_commit = records.is_empty()),
                     None => {
                         if let Some(running) = &mut self.running {
                             let ended = running.await;
@@ -270,6 +289,10 @@ impl SourceTask for CaptureTask {
                 None => std::future::pending().await,
             }
         })
+    }
+
+    fn wants_commit(&self) -> bool {
+        self.wants_commit
     }
 
     fn needs_user(&self) -> bool {
@@ -357,6 +380,23 @@ mod tests {
             task.stored(&SourceKey::new(), &polled[3].source_offset);
             assert!(task.poll().await.unwrap_err().0.contains('3'), "the work knows what is stored");
             task.stop().await;
+        });
+    }
+
+    #[test]
+    fn a_commit_is_requested_after_the_preceding_records() {
+        Runtime::new(1).unwrap().block_on(async {
+            let mut task = CaptureTask::new(SourceKey::new(), 9, |mut output| {
+                Box::pin(async move {
+                    output.push_with(record(1), offset(1), 1).await.unwrap();
+                    output.request_commit().await.unwrap();
+                    output.pass(offset(2)).await.unwrap();
+                    Ok(())
+                })
+            });
+            for expected in [(1, false), (0, true), (1, false)] {
+                assert_eq!((task.poll().await.unwrap().len(), task.wants_commit()), expected);
+            }
         });
     }
 

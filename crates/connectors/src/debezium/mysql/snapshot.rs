@@ -75,6 +75,7 @@ pub(super) async fn take(
     connection.query_drop("COMMIT").await?;
     connection.query_drop("UNLOCK TABLES").await?;
     records.flush(&position).await?;
+    records.output.request_commit().await?;
     Ok(position)
 }
 

@@ -51,6 +51,7 @@ pub(super) async fn take(
     .await?;
     session.execute("COMMIT").await?;
     records.flush(&position).await?;
+    records.output.request_commit().await?;
     Ok(position)
 }
 

@@ -301,7 +301,8 @@ impl Work {
             }
         }
         tracing::info!("finished copying existing documents");
-        self.store().await
+        self.store().await?;
+        Ok(self.output.request_commit().await?)
     }
 }
 
