@@ -9,9 +9,13 @@ use serde_json::json;
 use crate::support::{Node, config, eventually, get, is_in_state, send, with_node};
 
 async fn worker(node: &Node) -> Worker {
+    worker_with_topic(node, "connect-configs").await
+}
+
+async fn worker_with_topic(node: &Node, config_topic: &str) -> Worker {
     let properties = [
         ("group.id", "workers"),
-        ("config.storage.topic", "connect-configs"),
+        ("config.storage.topic", config_topic),
         ("offset.storage.topic", "connect-offsets"),
         ("status.storage.topic", "connect-status"),
         ("heartbeat.interval.ms", "100"),
@@ -66,5 +70,41 @@ fn workers_divide_connectors_and_take_over_those_of_a_worker_that_has_gone() {
         assert_eq!(workers_of(&second, "source").await, [second.address().to_string()].into());
         second.stop().await;
         assert_eq!(node.values("lines").await, ["a", "b"]);
+    });
+}
+
+/// Waits until a worker is unhealthy with a message that contains all these texts.
+async fn is_unhealthy(worker: &Worker, texts: &[&str]) {
+    eventually("the worker is unhealthy", async || {
+        let health = get(worker.address(), "/health").await;
+        health.status == 500 && texts.iter().all(|text| health.text.contains(text))
+    })
+    .await;
+}
+
+#[test]
+fn a_worker_with_different_or_deleted_topics_is_unhealthy_and_rejects_changes() {
+    with_node(|node| async move {
+        let sink =
+            json!({ "connector.class": "FileStreamSink", "file": node.path("out"), "topics": "t", "tasks.max": "2" });
+        let first = worker(&node).await;
+        assert_eq!(send(first.address(), "PUT /connectors/a/config", &sink).await.status, 201);
+        is_in_state(first.address(), "a", "RUNNING", 2).await;
+
+        let other = worker_with_topic(&node, "other-configs").await;
+        is_unhealthy(&other, &["connect-configs", "other-configs"]).await;
+        assert_eq!(send(other.address(), "PUT /connectors/b/config", &sink).await.status, 500);
+        is_in_state(first.address(), "a", "RUNNING", 2).await;
+        assert_eq!(get(first.address(), "/health").await.status, 200);
+        other.stop().await;
+
+        let (admin, topics) = (node.admin().await, ["connect-configs", "connect-offsets", "connect-status"]);
+        admin.delete_topics(&topics.map(str::to_owned)).await.unwrap();
+        is_unhealthy(&first, &topics).await;
+        let refused = send(first.address(), "PUT /connectors/b/config", &sink).await;
+        assert!(refused.text.contains("were deleted: connect-configs"), "{refused:?}");
+        first.stop().await;
+        let view = admin.cluster().refresh(ottla_client::cluster::Topics::All, false).await.unwrap();
+        assert!(topics.iter().all(|name| view.topic(name).is_none_or(|topic| topic.partitions.is_empty())));
     });
 }

@@ -11,6 +11,7 @@ use super::counters::Counters;
 use super::failures::Failures;
 use super::group::Role;
 use super::journal::Journal;
+use super::lease::WorkerLease;
 use super::offsets::Offsets;
 use super::plugins::Plugins;
 use super::providers::Providers;
@@ -36,9 +37,17 @@ pub(crate) struct Context {
     pub(crate) failures: Failures,
     /// What this worker is in its group.
     pub(crate) role: watch::Receiver<Role>,
+    pub(crate) lease: WorkerLease,
 }
 
 impl Context {
+    /// Why this worker cannot run connectors.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let failure = self.journal.failure.borrow().as_ref().map(|fault| fault.message.clone());
+        let expired = || format!("The worker has no session in the group {}", self.config.group_id);
+        self.role.borrow().refusal.clone().or(failure).or_else(|| (!self.lease.is_valid()).then(expired))
+    }
+
     /// Notes the status of a unit that this worker runs.
     pub(crate) async fn report(&self, unit: &Unit, state: UnitState, trace: Option<String>) {
         let status = Status {
@@ -49,6 +58,13 @@ impl Context {
             version: Some(VERSION.to_owned()).filter(|_| state != UnitState::Unassigned),
             failures: self.failures.last(unit),
         };
+        if state != UnitState::Unassigned {
+            self.journal.set_own_status(unit, Some(status.clone()));
+            if !self.lease.is_valid() {
+                // Another worker may run the unit by now.
+                return;
+            }
+        }
         self.journal.write(vec![Record::Status { unit: unit.clone(), status: Some(status) }]).await;
     }
 

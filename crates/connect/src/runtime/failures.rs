@@ -20,6 +20,10 @@ pub(crate) struct Restarts {
 }
 
 impl Restarts {
+    /// An expired lease is not a fault of the connector, so its properties do not apply.
+    pub(crate) const AFTER_LEASE_EXPIRY: Self =
+        Self { is_on: true, delay: Duration::from_secs(1), delay_max: Duration::from_secs(5) };
+
     /// Reads the properties of a connector.
     pub(crate) fn new(connector: &Config) -> Result<Self, InvalidConfig> {
         let millis = |key: &ConfigKey| Ok(Duration::from_millis(connector.long(key)?.unsigned_abs()));

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::context::Context;
 use super::plan::{self, Assignment, Spec};
 use super::state::{State, Target, Unit, UnitState};
+use super::statuses;
 use super::units::{self, Wish};
 
 /// A unit that was started. It may have failed.
@@ -36,6 +37,9 @@ impl Herder {
 
     /// Follows the state and the assignment until `stop` is true. Then no unit runs any more.
     pub(crate) async fn run(mut self, mut assignment: watch::Receiver<Assignment>, mut stop: watch::Receiver<bool>) {
+        let context = Arc::clone(&self.context);
+        let reconciler = task::spawn("connect-statuses", async move { statuses::reconcile(&context).await });
+        let _reconciler = reconciler.abort_on_drop();
         let mut state = self.context.journal.subscribe();
         loop {
             let (newest, own) = (Arc::clone(&state.borrow_and_update()), assignment.borrow_and_update().clone());
@@ -94,6 +98,7 @@ impl Herder {
                 tracing::warn!(%unit, "a connector or task did not stop in time and was aborted");
                 running.task.abort();
             }
+            self.context.journal.set_own_status(&unit, None);
             unit
         });
         let ended = join_all(ended).await;

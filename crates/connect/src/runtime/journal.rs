@@ -2,14 +2,16 @@
 //! holds once its records are replayed. A standalone worker keeps no records; a distributed one writes them to its
 //! topics (`topics`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::fault::Fault;
 use super::record::Record;
-use super::state::State;
+use super::state::{State, Status, Unit};
 
 /// Requests that wait for the journal. Further ones wait for their turn.
 pub(crate) const MAX_WAITING: usize = 128;
@@ -68,13 +70,25 @@ pub(crate) struct Journal {
     commands: mpsc::Sender<Command>,
     /// The offset after the last record that was read of the topic with the connectors.
     offset: Arc<AtomicI64>,
+    /// The statuses of the units that run on this worker.
+    own: Arc<Mutex<BTreeMap<Unit, OwnStatus>>>,
+    /// Why the internal topics cannot be used.
+    pub(crate) failure: watch::Sender<Option<Fault>>,
+}
+
+#[derive(Debug)]
+struct OwnStatus {
+    status: Status,
+    /// Whether it is the unit's last record in the status topic.
+    is_stored: bool,
 }
 
 impl Journal {
     /// A journal with an empty state, and the commands for its keeper.
     pub(crate) fn new() -> (Self, mpsc::Receiver<Command>) {
         let (commands, waiting) = mpsc::channel(MAX_WAITING);
-        (Self { state: watch::Sender::new(Arc::default()), commands, offset: Arc::default() }, waiting)
+        let (state, offset, own, failure) = Default::default();
+        (Self { state, commands, offset, own, failure }, waiting)
     }
 
     /// The newest state that was replayed.
@@ -122,6 +136,33 @@ impl Journal {
         outcome.await.map_err(|_| Fault::stops())?
     }
 
+    /// Sets the status that the status topic should have for a unit of this worker. `None` releases the unit.
+    pub(crate) fn set_own_status(&self, unit: &Unit, status: Option<Status>) {
+        match status {
+            Some(status) => self.own.lock().insert(unit.clone(), OwnStatus { status, is_stored: false }),
+            None => self.own.lock().remove(unit),
+        };
+    }
+
+    /// Compares stored records with the statuses of this worker's units.
+    pub(crate) fn observe_stored(&self, records: &[Record]) {
+        let mut own = self.own.lock();
+        for record in records {
+            if let Record::Status { unit, status } = record
+                && let Some(own) = own.get_mut(unit)
+            {
+                own.is_stored = status.as_ref() == Some(&own.status);
+            }
+        }
+    }
+
+    /// The statuses of this worker's units that were not stored, or have been overwritten.
+    pub(crate) fn unstored_statuses(&self) -> Vec<Record> {
+        let own = self.own.lock();
+        let unstored = own.iter().filter(|(_, own)| !own.is_stored);
+        unstored.map(|(unit, own)| Record::Status { unit: unit.clone(), status: Some(own.status.clone()) }).collect()
+    }
+
     /// Replays records that this worker decides alone, and tells the others.
     pub(crate) async fn write(&self, records: Vec<Record>) {
         self.replay(records.iter().cloned());
@@ -143,7 +184,7 @@ pub(crate) async fn keep_nothing(journal: Journal, mut commands: mpsc::Receiver<
                 let outcome = change.decide(&journal.state()).map(|records| journal.replay(records));
                 change.finish(outcome);
             }
-            Command::Write(_) => {}
+            Command::Write(records) => journal.observe_stored(&records),
         }
     }
 }

@@ -24,6 +24,7 @@ use super::group::Membership;
 use super::handover;
 use super::herder::Herder;
 use super::journal::{self, Command, Journal, Scope};
+use super::lease::WorkerLease;
 use super::offsets::Offsets;
 use super::plan::Assignment;
 use super::plugins::Plugins;
@@ -155,7 +156,7 @@ pub(super) async fn run(
     let providers = Providers::new(&config.providers).map_err(|error| StartError::Providers(error.to_string()))?;
     let admin = config.admin(&Config::default()).map_err(ottla_client::Error::from)?;
     let admin = Admin::with_cluster(Cluster::lazy(&admin)?);
-    let cluster = Cluster::lazy(&config.client)?;
+    let cluster = Cluster::lazy(&config.client)?.without_auto_create();
     let (config, (journal, commands)) = (Arc::new(config), Journal::new());
     let is_distributed = matches!(mode, Mode::Distributed);
     let Parts { offsets, keeper, assignment, connectors } = match mode {
@@ -175,6 +176,7 @@ pub(super) async fn run(
         counters: Counters::default(),
         failures: Failures::default(),
         role: role.subscribe(),
+        lease: WorkerLease::default(),
     });
     for connector in connectors {
         let name = connector.0.get(NAME.name).cloned().unwrap_or_default();
@@ -186,7 +188,8 @@ pub(super) async fn run(
     let herder = Herder::new(Arc::clone(&context), units).run(assignment.subscribe(), stopped.clone());
     let herder = task::spawn("connect-herder", herder);
     let membership = is_distributed.then(|| {
-        let membership = Membership::new(config, &cluster, context.journal.clone(), assignment, running, (url, role));
+        let (journal, lease) = (context.journal.clone(), context.lease.clone());
+        let membership = Membership::new(config, &cluster, journal, assignment, running, (url, role, lease));
         task::spawn("connect-group", membership.run(stopped))
     });
     let journal = context.journal.clone();

@@ -1,5 +1,6 @@
 //! [`divide`]: the units of a cluster among its workers. Pure.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::runtime::state::Unit;
@@ -12,38 +13,43 @@ pub(super) struct Share {
     pub(super) gives_up: bool,
 }
 
-/// Gives each worker about as many units as the others. Workers keep what they run as far as that allows it. What a
-/// worker has too much belongs to nobody until it has ended there.
+/// Balances connectors and tasks separately, as Kafka does. Workers keep what they run as far as that allows. A unit
+/// that moves is unassigned until its worker has stopped it.
 pub(super) fn divide(units: &BTreeSet<Unit>, members: &BTreeMap<String, BTreeSet<Unit>>) -> BTreeMap<String, Share> {
-    let least = units.len() / members.len().max(1);
-    // So many workers have one more.
-    let mut larger = units.len() % members.len().max(1);
-    let mut taken = BTreeSet::new();
-    let mut shares = BTreeMap::new();
-    for (member, owned) in members {
-        let mut share = Share::default();
-        for unit in owned.iter().filter(|unit| units.contains(unit)) {
-            let fits = share.units.len() < least || (share.units.len() == least && larger > 0);
-            if fits && !taken.contains(unit) {
-                if share.units.len() == least {
-                    larger -= 1;
-                }
-                share.units.insert(unit.clone());
-            } else {
-                share.gives_up = true;
-            }
-            taken.insert(unit.clone());
-        }
-        shares.insert(member.clone(), share);
+    let (connectors, tasks) = units.iter().partition(|unit| unit.task.is_none());
+    let mut shares: Vec<_> = members.iter().map(|(id, owned)| (id, owned, Share::default())).collect();
+    for kind in [connectors, tasks] {
+        balance(kind, &mut shares);
     }
-    // Tasks have the work. Among connectors, each of which has a task, one worker would get all of them.
-    let (connectors, tasks): (Vec<_>, Vec<_>) = units.difference(&taken).partition(|unit| unit.task.is_none());
-    for unit in connectors.into_iter().chain(tasks) {
-        if let Some(share) = shares.values_mut().min_by_key(|share| share.units.len()) {
+    let finish = |(id, owned, mut share): (&String, &BTreeSet<Unit>, Share)| {
+        share.gives_up = owned.intersection(units).any(|unit| !share.units.contains(unit));
+        (id.clone(), share)
+    };
+    shares.into_iter().map(finish).collect()
+}
+
+/// Adds units of one kind to the shares. Units with adjacent names tend to have similar loads, so each worker releases
+/// and receives units from the whole range of names.
+fn balance(mut free: BTreeSet<&Unit>, shares: &mut [(&String, &BTreeSet<Unit>, Share)]) {
+    let (total, workers) = (free.len(), shares.len());
+    // The remainder goes to the workers that already have the most, which avoids moves.
+    shares.sort_by_cached_key(|(_, owned, share)| {
+        (Reverse(owned.iter().filter(|unit| free.contains(*unit)).count()), share.units.len())
+    });
+    let mut vacancies = Vec::new();
+    for (worker, (_, owned, share)) in shares.iter_mut().enumerate() {
+        let quota = total / workers + usize::from(worker < total % workers);
+        let owned: Vec<_> = owned.iter().filter(|unit| free.remove(*unit)).collect();
+        let (kept, missing) = (quota.min(owned.len()), quota.saturating_sub(owned.len()));
+        share.units.extend((0..kept).filter_map(|index| owned.get(index * owned.len() / kept).copied().cloned()));
+        vacancies.extend((0..missing).map(|index| (index * total / missing, worker)));
+    }
+    vacancies.sort_unstable();
+    for (unit, (_, worker)) in free.into_iter().zip(vacancies) {
+        if let Some((_, _, share)) = shares.get_mut(worker) {
             share.units.insert(unit.clone());
         }
     }
-    shares
 }
 
 #[cfg(test)]
@@ -86,6 +92,23 @@ mod tests {
         let shares = divide(&units.collect(), &members(&[("a", BTreeSet::new()), ("b", BTreeSet::new())]));
         let tasks = |share: &Share| share.units.iter().filter(|unit| unit.task.is_some()).count();
         assert_eq!(shares.values().map(tasks).collect::<Vec<_>>(), [2, 2]);
+    }
+
+    #[test]
+    fn connectors_that_are_created_one_by_one_have_balanced_tasks() {
+        let (mut all, mut owned) = (BTreeSet::new(), members(&[("a", units(0..0)), ("b", units(0..0))]));
+        for unit in (0..6).flat_map(|n| [Unit::connector(n.to_string()), Unit::task(n.to_string(), 0)]) {
+            all.insert(unit);
+            owned = divide(&all, &owned).into_iter().map(|(id, share)| (id, share.units)).collect();
+        }
+        let tasks = owned.values().map(|units| units.iter().filter(|unit| unit.task.is_some()).count());
+        assert_eq!(tasks.collect::<Vec<_>>(), [3, 3]);
+    }
+
+    #[test]
+    fn a_worker_releases_units_from_the_whole_range_of_names() {
+        let shares = divide(&units(0..6), &members(&[("a", units(0..6)), ("b", BTreeSet::new())]));
+        assert_eq!(shares["a"].units, [0, 2, 4].map(|task| Unit::task("a", task)).into());
     }
 
     #[test]

@@ -14,20 +14,23 @@ mod divide;
 mod eager;
 mod protocol;
 mod requests;
+mod session;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Cluster, Error, ErrorCode};
-use ottla_env::time::{self, Instant};
+use ottla_env::time;
 use tokio::sync::watch;
 
 use super::config::WorkerConfig;
 use super::journal::Journal;
+use super::lease::{Expired, WorkerLease};
 use super::plan::{self, Assignment};
 use super::state::Unit;
 use requests::{Member, Requests};
+use session::Session;
 
 /// Pause after a failed join.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -43,8 +46,9 @@ pub(crate) struct Membership {
     assignment: watch::Sender<Assignment>,
     /// The units that run here, also those that end.
     running: watch::Receiver<BTreeSet<Unit>>,
-    /// When the coordinator last knew this member.
-    known_at: Instant,
+    session: Arc<Session>,
+    /// Whether the worker has an assignment, which may be empty.
+    is_member: bool,
     role: watch::Sender<Role>,
 }
 
@@ -54,6 +58,8 @@ pub(crate) struct Role {
     /// The generation of the group. Statuses name it, so that those of a worker that the group has lost do not count.
     pub(crate) generation: i32,
     pub(crate) fencer: Fencer,
+    /// Why the group has refused this worker.
+    pub(crate) refusal: Option<String>,
 }
 
 /// Who fences the tasks that a source connector had before (KIP-618).
@@ -68,14 +74,6 @@ pub(crate) enum Fencer {
     Leader(String),
 }
 
-/// Why a generation ends.
-enum End {
-    /// The member joins again, and keeps what it runs.
-    Rejoin,
-    /// Others may run its units already.
-    Lost,
-}
-
 impl Membership {
     pub(crate) fn new(
         config: Arc<WorkerConfig>,
@@ -83,10 +81,11 @@ impl Membership {
         journal: Journal,
         assignment: watch::Sender<Assignment>,
         running: watch::Receiver<BTreeSet<Unit>>,
-        (url, role): (String, watch::Sender<Role>),
+        (url, role, lease): (String, watch::Sender<Role>, WorkerLease),
     ) -> Self {
         let requests = Requests::new(cluster, &config, url);
-        Self { config, journal, requests, assignment, running, known_at: Instant::now(), role }
+        let session = Arc::new(Session::new(Arc::clone(&config), cluster, lease));
+        Self { config, journal, requests, assignment, running, session, is_member: false, role }
     }
 
     /// Takes part in the group until `stop` is true, and leaves it when no unit runs any more.
@@ -97,87 +96,127 @@ impl Membership {
             _ = stop.wait_for(|stop| *stop) => {}
             () = self.take_part(&mut member_id) => {}
         }
-        let _ = self.running.wait_for(BTreeSet::is_empty).await;
+        self.session.keep_alive(async { drop(self.running.wait_for(BTreeSet::is_empty).await) }).await;
         if let Err(error) = self.requests.leave(&member_id).await {
             tracing::debug!(%error, "failed to leave the group; the worker's session will expire");
         }
     }
 
+    /// Returns if the group refuses this worker. It does not try again, because it could take over the group while the
+    /// other workers restart.
     async fn take_part(&mut self, member_id: &mut String) {
+        let session = Arc::clone(&self.session);
         loop {
-            let was_shared = self.role.borrow().fencer != Fencer::OfConnector;
-            if was_shared {
-                // Others get the units without a further round.
+            let is_member = self.is_member;
+            let join = session.keep_alive(Box::pin(self.join_retrying(member_id)));
+            let joined = if is_member { session.lease.hold(join).await.flatten() } else { join.await };
+            let Ok(member) = joined else {
                 self.lose().await;
+                continue;
+            };
+            if let Some(cause) = &member.refusal {
+                tracing::error!(cause, "the worker group has refused this worker");
+                return self.lose().await;
             }
-            let mut owned = self.running.borrow().clone();
-            if let Assignment::Some(assigned) = &*self.assignment.borrow() {
-                owned.extend(assigned.iter().cloned());
-            }
-            match self.join(member_id, &owned).await {
-                Ok(member) => {
-                    self.known_at = Instant::now();
-                    if member.has_failed {
-                        time::sleep(PAUSE).await;
-                        continue;
-                    }
-                    self.assignment.send_replace(Assignment::Some(member.units.clone()));
-                    if let End::Lost = self.stay(&member).await {
-                        self.lose().await;
-                    }
-                }
-                Err(error) => self.recover(&error, member_id).await,
+            if session.lease.hold(self.stay(&member)).await.flatten().is_err() {
+                self.lose().await;
             }
         }
     }
 
-    async fn join(&mut self, member_id: &mut String, owned: &BTreeSet<Unit>) -> Result<Member, Error> {
-        let joined = self.requests.join(member_id, owned, self.journal.offset()).await?;
+    async fn join_retrying(&mut self, member_id: &mut String) -> Result<Member, Expired> {
+        loop {
+            match self.join(member_id).await {
+                Ok(member) if member.has_failed => time::sleep(PAUSE).await,
+                Ok(member) => return Ok(member),
+                Err(error) => self.recover(&error, member_id).await?,
+            }
+        }
+    }
+
+    async fn join(&mut self, member_id: &mut String) -> Result<Member, Error> {
+        let was_shared = self.role.borrow().fencer != Fencer::OfConnector;
+        if was_shared {
+            // Others get the units without a further round.
+            self.release().await;
+        }
+        let mut owned = self.running.borrow().clone();
+        if let Assignment::Some(assigned) = &*self.assignment.borrow() {
+            owned.extend(assigned.iter().cloned());
+        }
+        let joined = self.requests.join(member_id, &owned, self.journal.offset()).await?;
+        // A leader that cannot read the internal topics lets its session expire, so that another member can lead.
+        if !joined.is_leader() {
+            self.session.set_member(&joined);
+        }
         if joined.is_shared() && !owned.is_empty() {
-            self.lose().await;
+            self.release().await;
         }
         let member = self.requests.sync(&joined, &self.journal).await?;
+        self.session.confirm(&joined, member.synced_at).await?;
         let fencer = match &member.leader_url {
             None => Fencer::OfConnector,
             Some(_) if joined.is_leader() => Fencer::Here,
             Some(url) => Fencer::Leader(url.clone()),
         };
-        self.role.send_replace(Role { generation: member.generation, fencer });
+        self.role.send_replace(Role { generation: member.generation, fencer, refusal: member.refusal.clone() });
         Ok(member)
     }
 
+    fn assign(&self, units: &BTreeSet<Unit>) {
+        if let Assignment::Some(before) = self.assignment.send_replace(Assignment::Some(units.clone()))
+            && before != *units
+        {
+            let added: Vec<_> = units.difference(&before).map(Unit::to_string).collect();
+            let removed: Vec<_> = before.difference(units).map(Unit::to_string).collect();
+            let generation = self.role.borrow().generation;
+            tracing::info!(generation, ?added, ?removed, "the worker's assignment has changed");
+        }
+    }
+
     /// Ends all units: other workers get them.
-    async fn lose(&mut self) {
-        self.assignment.send_replace(Assignment::Some(BTreeSet::new()));
+    async fn release(&mut self) {
+        self.assign(&BTreeSet::new());
         let _ = self.running.wait_for(BTreeSet::is_empty).await;
     }
 
-    async fn recover(&mut self, error: &Error, member_id: &mut String) {
+    /// Ends the lease and all units, which other workers may already run.
+    async fn lose(&mut self) {
+        self.session.end();
+        if std::mem::take(&mut self.is_member) {
+            let group = &self.config.group_id;
+            tracing::warn!(group, "the worker's group session has expired; stopping its connectors and tasks");
+        }
+        self.release().await;
+    }
+
+    async fn recover(&self, error: &Error, member_id: &mut String) -> Result<(), Expired> {
         match error.code() {
             Some(ErrorCode::MemberIdRequired | ErrorCode::RebalanceInProgress) => {}
             Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration) => {
                 member_id.clear();
-                self.lose().await;
+                return Err(Expired);
             }
+            Some(ErrorCode::InconsistentGroupProtocol) if self.is_member => return Err(Expired),
             Some(ErrorCode::InconsistentGroupProtocol) => {
                 tracing::warn!(
                     "Apache Kafka workers are running the connectors; this worker will take over when they stop"
                 );
-                self.lose().await;
+                self.session.stand_by();
                 time::sleep(STANDBY).await;
             }
             _ => {
                 tracing::warn!(%error, "cannot join the worker group");
-                if self.known_at.elapsed() >= self.config.session_timeout {
-                    self.lose().await;
-                }
                 time::sleep(PAUSE).await;
             }
         }
+        Ok(())
     }
 
-    /// Heartbeats until the generation ends.
-    async fn stay(&mut self, member: &Member) -> End {
+    /// Applies an assignment, and sends heartbeats until the member must join again.
+    async fn stay(&mut self, member: &Member) -> Result<(), Expired> {
+        (self.is_member, self.requests.storage.is_accepted) = (true, true);
+        self.assign(&member.units);
         let mut state = self.journal.subscribe();
         loop {
             let news = async {
@@ -200,20 +239,16 @@ impl Membership {
                 }
             };
             if time::timeout(self.config.heartbeat_interval, news).await.is_ok() {
-                return End::Rejoin;
+                return Ok(());
             }
-            let left = self.config.session_timeout.saturating_sub(self.known_at.elapsed());
-            match time::timeout(left, self.requests.heartbeat(member)).await {
-                Err(_) => return End::Lost,
-                Ok(Ok(())) => self.known_at = Instant::now(),
-                Ok(Err(error)) => match error.code() {
-                    Some(ErrorCode::RebalanceInProgress) => return End::Rejoin,
+            if let Err(error) = self.session.heartbeat(true).await {
+                match error.code() {
+                    Some(ErrorCode::RebalanceInProgress) => return Ok(()),
                     Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::FencedInstanceId) => {
-                        return End::Lost;
+                        return Err(Expired);
                     }
-                    _ if self.known_at.elapsed() >= self.config.session_timeout => return End::Lost,
                     _ => tracing::debug!(%error, "heartbeat failed"),
-                },
+                }
             }
         }
     }

@@ -1,9 +1,10 @@
 //! What members tell the leader of the group, and what it tells them. JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::divide::{Share, divide};
 use crate::runtime::record::MAX_TASKS;
 use crate::runtime::state::Unit;
 
@@ -23,16 +24,61 @@ struct Units {
     /// Whether it shall end some that it runs.
     #[serde(default)]
     gives_up: bool,
+    /// The storage of the member, or in an assignment that of the group. Ottla 0.2.0 and earlier omit it.
+    #[serde(default)]
+    storage: Option<Storage>,
 }
 
-pub(super) fn encode(units: &BTreeSet<Unit>, gives_up: bool) -> Vec<u8> {
+/// The internal topics of a worker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Storage {
+    /// The config, offset and status topics.
+    pub(super) topics: [String; 3],
+    /// Whether the group has accepted the worker before.
+    pub(super) is_accepted: bool,
+}
+
+pub(super) fn storage(bytes: &[u8]) -> Option<Storage> {
+    serde_json::from_slice::<Units>(bytes).ok()?.storage
+}
+
+/// The leader's assignments. Only members with the group's internal topics get units. These are the topics of most
+/// previously accepted members, then those of most members, and then the leader's.
+pub(super) fn assign(
+    members: &[(String, Vec<u8>)],
+    units: &BTreeSet<Unit>,
+    leader: &Storage,
+) -> Vec<(String, Vec<u8>)> {
+    let storages: Vec<_> = members.iter().map(|(_, metadata)| storage(metadata)).collect();
+    let support = |candidate: &&Storage| {
+        let same = storages.iter().flatten().filter(|other| other.topics == candidate.topics);
+        (same.clone().filter(|other| other.is_accepted).count(), same.count(), candidate.topics == leader.topics)
+    };
+    let chosen = storages.iter().flatten().max_by_key(support).unwrap_or(leader);
+    let accepted =
+        members.iter().zip(&storages).filter(|(_, own)| own.as_ref().is_none_or(|own| own.topics == chosen.topics));
+    let owned: BTreeMap<_, _> = accepted.map(|((id, metadata), _)| (id.clone(), decode(metadata).0)).collect();
+    let mut shares = if chosen.topics == leader.topics {
+        divide(units, &owned)
+    } else {
+        // This leader does not know the group's connectors. It leaves, which starts another rebalance.
+        owned.into_iter().map(|(id, units)| (id, Share { units, gives_up: false })).collect()
+    };
+    let assignment = |(id, _): &(String, _)| {
+        let share = shares.remove(id).unwrap_or_default();
+        (id.clone(), encode(&share.units, share.gives_up, chosen))
+    };
+    members.iter().map(assignment).collect()
+}
+
+pub(super) fn encode(units: &BTreeSet<Unit>, gives_up: bool, storage: &Storage) -> Vec<u8> {
     let units = units.iter().map(|unit| Named(unit.connector.to_string(), unit.task)).collect();
-    serde_json::to_vec(&Units { units, gives_up }).unwrap_or_default()
+    serde_json::to_vec(&Units { units, gives_up, storage: Some(storage.clone()) }).unwrap_or_default()
 }
 
 /// Nothing for bytes of another protocol.
 pub(super) fn decode(bytes: &[u8]) -> (BTreeSet<Unit>, bool) {
-    let Ok(Units { units, gives_up }) = serde_json::from_slice(bytes) else { return (BTreeSet::new(), false) };
+    let Ok(Units { units, gives_up, .. }) = serde_json::from_slice(bytes) else { return (BTreeSet::new(), false) };
     let is_valid = |named: &Named| named.1.is_none_or(|task| task < MAX_TASKS);
     let units = units.into_iter().filter(is_valid).map(|Named(name, task)| Unit { connector: name.into(), task });
     (units.collect(), gives_up)
@@ -42,10 +88,28 @@ pub(super) fn decode(bytes: &[u8]) -> (BTreeSet<Unit>, bool) {
 mod tests {
     use super::*;
 
+    fn topics(name: &str, is_accepted: bool) -> Storage {
+        Storage { topics: [name; 3].map(str::to_owned), is_accepted }
+    }
+
+    #[test]
+    fn new_members_with_other_topics_get_no_units_even_if_one_is_the_leader() {
+        let (units, none) = (BTreeSet::from([Unit::task("a", 0), Unit::task("a", 1)]), BTreeSet::new());
+        let (right, wrong) = (topics("right", true), topics("wrong", false));
+        let members = [("a", &none, &wrong), ("b", &units, &right), ("c", &none, &wrong)];
+        let members = members.map(|(id, owned, storage)| (id.to_owned(), encode(owned, false, storage)));
+        for assignments in [assign(&members, &units, &right), assign(&members, &none, &wrong)] {
+            assert_eq!(assignments.iter().map(|(_, bytes)| decode(bytes).0.len()).collect::<Vec<_>>(), [0, 2, 0]);
+            assert_eq!(storage(&assignments[0].1).as_ref(), Some(&right));
+        }
+        let earlier_release = [("a".to_owned(), br#"{"units":[]}"#.to_vec())];
+        assert_eq!(decode(&assign(&earlier_release, &units, &right)[0].1).0, units);
+    }
+
     #[test]
     fn units_come_back() {
         let units = BTreeSet::from([Unit::connector("a"), Unit::task("a", 3)]);
-        assert_eq!(decode(&encode(&units, true)), (units, true));
+        assert_eq!(decode(&encode(&units, true, &topics("a", true))), (units, true));
         assert_eq!(decode(b"\0\0"), (BTreeSet::new(), false));
     }
 }

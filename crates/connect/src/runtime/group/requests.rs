@@ -6,14 +6,14 @@ use std::time::Duration;
 use ottla_client::cluster::Lane;
 use ottla_client::connection::Connection;
 use ottla_client::{Admin, Cluster, Error};
-use ottla_protocol::messages::heartbeat_request::HeartbeatRequest;
+use ottla_env::time::Instant;
 use ottla_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use ottla_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use ottla_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::divide::{Share, divide};
 use super::eager;
-use super::protocol::{self, NAME, TYPE};
+use super::protocol::{self, NAME, Storage, TYPE};
 use crate::runtime::config::WorkerConfig;
 use crate::runtime::journal::{Journal, Scope};
 use crate::runtime::plan;
@@ -27,7 +27,6 @@ const FIRST_LEAVE_WITH_MEMBERS: i16 = 3;
 /// A generation of the group, as this member knows it.
 #[derive(Debug)]
 pub(super) struct Member {
-    id: String,
     pub(super) generation: i32,
     /// The units to run.
     pub(super) units: BTreeSet<Unit>,
@@ -39,13 +38,18 @@ pub(super) struct Member {
     pub(super) leader_url: Option<String>,
     /// Whether the leader could not divide the units.
     pub(super) has_failed: bool,
+    /// Why the group does not accept this member.
+    pub(super) refusal: Option<String>,
+    /// When the request for this assignment was sent.
+    pub(super) synced_at: Instant,
 }
 
 /// The answer to a join.
 #[derive(Debug)]
 pub(super) struct Joined {
-    id: String,
-    generation: i32,
+    pub(super) coordinator: i32,
+    pub(super) id: String,
+    pub(super) generation: i32,
     /// The protocol that all members know.
     protocol: String,
     /// What the members have told, if this one is the leader.
@@ -63,13 +67,6 @@ impl Joined {
     }
 }
 
-/// Divides the units among Ottla's workers, which keep what they run.
-fn divided_among(members: &[(String, Vec<u8>)], units: &BTreeSet<Unit>) -> Vec<(String, Vec<u8>)> {
-    let owned = members.iter().map(|(id, metadata)| (id.clone(), protocol::decode(metadata).0)).collect();
-    let encode = |(id, share): (String, Share)| (id, protocol::encode(&share.units, share.gives_up));
-    divide(units, &owned).into_iter().map(encode).collect()
-}
-
 /// The requests of a member to the coordinator of its group.
 #[derive(Debug)]
 pub(super) struct Requests {
@@ -82,6 +79,7 @@ pub(super) struct Requests {
     url: String,
     /// Whether workers of Apache Kafka may be in the group.
     may_share: bool,
+    pub(super) storage: Storage,
 }
 
 fn millis(duration: Duration) -> i32 {
@@ -99,12 +97,17 @@ impl Requests {
             request_timeout: config.client.request_timeout,
             url,
             may_share: config.shares_group,
+            storage: Storage {
+                topics: [&config.config_topic, &config.offset_topic, &config.status_topic]
+                    .map(|topic| topic.name.clone()),
+                is_accepted: false,
+            },
         }
     }
 
-    async fn connection(&self) -> Result<Connection, Error> {
+    async fn connection(&self) -> Result<(i32, Connection), Error> {
         let coordinator = self.admin.group_coordinator(&self.group).await?;
-        self.admin.cluster().broker(Lane::Group, coordinator.id).await
+        Ok((coordinator.id, self.admin.cluster().broker(Lane::Group, coordinator.id).await?))
     }
 
     fn check(&self, code: i16) -> Result<(), Error> {
@@ -118,8 +121,8 @@ impl Requests {
         owned: &BTreeSet<Unit>,
         offset: i64,
     ) -> Result<Joined, Error> {
-        let connection = self.connection().await?;
-        let (own, shared) = (protocol::encode(owned, false), eager::encode_member(&self.url, offset));
+        let (coordinator, connection) = self.connection().await?;
+        let (own, shared) = (protocol::encode(owned, false, &self.storage), eager::encode_member(&self.url, offset));
         let mut protocols = vec![JoinGroupRequestProtocol { name: NAME, metadata: &own, ..Default::default() }];
         if self.may_share {
             protocols.push(JoinGroupRequestProtocol { name: eager::NAME, metadata: &shared, ..Default::default() });
@@ -143,6 +146,7 @@ impl Requests {
         self.check(joined.error_code)?;
         let members = joined.members.iter().map(|member| (member.member_id.to_owned(), member.metadata.to_vec()));
         Ok(Joined {
+            coordinator,
             id: joined.member_id.to_owned(),
             generation: joined.generation_id,
             protocol: joined.protocol_name.unwrap_or_default().to_owned(),
@@ -161,19 +165,21 @@ impl Requests {
             shares = if joined.is_shared() {
                 self.share(joined, members, &units, journal.offset())
             } else {
-                divided_among(members, &units)
+                protocol::assign(members, &units, &self.storage)
             };
             divided = Some(units);
         }
+        let synced_at = Instant::now();
         let assignment = self.send_sync(joined, &shares).await?;
         let mut member = Member {
-            id: joined.id.clone(),
             generation: joined.generation,
             units: BTreeSet::new(),
             gives_up: false,
             divided,
             leader_url: None,
             has_failed: false,
+            refusal: None,
+            synced_at,
         };
         if joined.is_shared() {
             let assigned = eager::Assigned::decode(&assignment).unwrap_or_default();
@@ -184,6 +190,16 @@ impl Requests {
             refreshed.map_err(|fault| Error::IllegalState(fault.message))?;
         } else {
             (member.units, member.gives_up) = protocol::decode(&assignment);
+            let other = protocol::storage(&assignment).filter(|group| group.topics != self.storage.topics);
+            member.refusal = other.map(|other| {
+                format!(
+                    "The group {} uses the config, offset and status topics {}, but this worker has {}. \
+                     Correct its group.id or storage topics, and restart it",
+                    self.group,
+                    other.topics.join(", "),
+                    self.storage.topics.join(", ")
+                )
+            });
         }
         Ok(member)
     }
@@ -213,7 +229,7 @@ impl Requests {
     }
 
     async fn send_sync(&self, joined: &Joined, shares: &[(String, Vec<u8>)]) -> Result<Vec<u8>, Error> {
-        let connection = self.connection().await?;
+        let connection = self.admin.cluster().broker(Lane::Group, joined.coordinator).await?;
         let mut assignments = Vec::with_capacity(shares.len());
         for (member_id, assignment) in shares {
             assignments.push(SyncGroupRequestAssignment { member_id, assignment, ..Default::default() });
@@ -235,22 +251,11 @@ impl Requests {
         Ok(synced.assignment.to_vec())
     }
 
-    pub(super) async fn heartbeat(&self, member: &Member) -> Result<(), Error> {
-        let request = HeartbeatRequest {
-            group_id: &self.group,
-            generation_id: member.generation,
-            member_id: &member.id,
-            ..Default::default()
-        };
-        let response = self.connection().await?.send(&request).await?;
-        self.check(response.decode()?.error_code)
-    }
-
     pub(super) async fn leave(&self, member_id: &str) -> Result<(), Error> {
         if member_id.is_empty() {
             return Ok(());
         }
-        let connection = self.connection().await?;
+        let (_, connection) = self.connection().await?;
         let version = connection.version::<LeaveGroupRequest<'_>>()?;
         let group_id = self.group.as_str();
         let request = if version >= FIRST_LEAVE_WITH_MEMBERS {

@@ -144,7 +144,7 @@ impl OffsetReader for SourceOffsets {
 async fn read(context: &Context, name: &str, connector: &Config, topic: String) -> Result<Offsets, Fault> {
     let client = |error| Fault::from(ottla_client::Error::from(error));
     let producer = context.config.producer(connector, &format!("connector-offsets-{name}")).map_err(client)?;
-    let cluster = Cluster::connect(&producer.client).await?;
+    let cluster = Cluster::connect(&producer.client).await?.without_auto_create();
     let admin = Admin::with_cluster(cluster.clone());
     let wanted = StorageTopic { name: topic.clone(), ..context.config.offset_topic.clone() };
     let partitions = topics::ensure(&admin, &wanted).await?;

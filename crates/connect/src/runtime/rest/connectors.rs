@@ -33,6 +33,9 @@ struct Posted {
 pub(super) async fn answer(ready: &Ready, call: &Call<'_>) -> Result<Answer, Fault> {
     let context = &ready.context;
     let path = call.path.get(1..).unwrap_or_default();
+    if let Some(refusal) = context.role.borrow().refusal.clone() {
+        return Err(Fault::new(500, refusal));
+    }
     let state = || context.journal.state();
     match (call.method.as_str(), path) {
         ("GET", []) => list(context, call),
@@ -41,6 +44,7 @@ pub(super) async fn answer(ready: &Ready, call: &Call<'_>) -> Result<Answer, Fau
         ("DELETE", [name]) => {
             let name = (*name).to_owned();
             context.journal.change(move |state| change::delete(state, &name)).await?;
+            context.journal.write(state().deleted_statuses()).await;
             Ok(Answer::nothing())
         }
         ("GET", [name, "config"]) => Ok(Answer::ok(json!(config_of(&state(), name)?.0))),

@@ -39,7 +39,7 @@ impl Lazy {
     pub(super) async fn answer(&self, ready: &SetOnce<Ready>, call: &Call<'_>) -> Result<Option<Answer>, Fault> {
         let is_idle = !*self.is_wanted.borrow();
         Ok(match (call.method.as_str(), call.path) {
-            ("GET", ["health"]) => Some(health(is_idle || ready.initialized())),
+            ("GET", ["health"]) if !ready.initialized() => Some(health(is_idle)),
             ("GET", ["connectors"]) if is_idle && call.query.get("expand").is_some() => Some(Answer::ok(json!({}))),
             ("GET", ["connectors"]) if is_idle => Some(Answer::ok(json!([]))),
             ("POST", path) if path == handover::PATH => Some(self.release_port(ready).await?),

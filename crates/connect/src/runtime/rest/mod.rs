@@ -125,7 +125,7 @@ impl Api for Rest {
 async fn route(ready: &Ready, call: &Call<'_>) -> Result<Answer, Fault> {
     match (call.method.as_str(), call.path) {
         ("GET", []) => about(ready).await,
-        ("GET", ["health"]) => Ok(health(true)),
+        ("GET", ["health"]) => Ok(ready.context.problem().map_or_else(|| health(true), |problem| unhealthy(&problem))),
         (_, ["connectors", name, "offsets"]) => offsets::answer(ready, call, name).await,
         (_, ["connectors", ..]) => connectors::answer(ready, call).await,
         (_, ["connector-plugins", ..]) => plugins::answer(&ready.context, call).await,
@@ -171,4 +171,9 @@ fn health(is_ready: bool) -> Answer {
         false => (StatusCode::SERVICE_UNAVAILABLE, "starting", "The worker is starting."),
     };
     Answer { status, ..Answer::ok(json!({ "status": name, "message": message })) }
+}
+
+fn unhealthy(problem: &str) -> Answer {
+    let body = json!({ "status": "unhealthy", "message": problem });
+    Answer { status: StatusCode::INTERNAL_SERVER_ERROR, ..Answer::ok(body) }
 }

@@ -44,7 +44,9 @@ pub(super) fn status(context: &Context, state: &State, name: &str, restarting: &
 /// The status of a task.
 pub(super) fn task_status(state: &State, name: &str, task: usize) -> Result<Value, Fault> {
     let unit = Unit::task(name, task);
-    let status = state.status(&unit).ok_or_else(|| Fault::new(404, format!("No status found for task {unit}")))?;
+    let exists = state.connector(name).is_some_and(|(connector, _)| task < connector.tasks.len());
+    let status = state.status(&unit).filter(|_| exists);
+    let status = status.ok_or_else(|| Fault::new(404, format!("No status found for task {unit}")))?;
     Ok(numbered(task, one(status)))
 }
 

@@ -31,6 +31,9 @@ pub(crate) struct Connector {
     pub(crate) config: Option<Arc<Config>>,
     pub(crate) target: Target,
     pub(crate) tasks: Vec<Task>,
+    /// Whether the connector's last record follows the commit of its tasks. After compaction, a new worker ignores
+    /// that commit, so the tasks must be written again even if they are unchanged.
+    is_outdated: bool,
     /// Configurations of tasks that no commit has put into force.
     uncommitted: BTreeMap<usize, Arc<Config>>,
 }
@@ -38,6 +41,7 @@ pub(crate) struct Connector {
 impl Connector {
     pub(super) fn configure(&mut self, config: Config) {
         self.config = Some(Arc::new(config));
+        self.is_outdated = !self.tasks.is_empty();
     }
 
     pub(super) fn add_task(&mut self, task: usize, config: Config) {
@@ -57,16 +61,17 @@ impl Connector {
             committed.push(Task { connector: self.config.clone(), config });
         }
         self.tasks = committed;
+        self.is_outdated = false;
         self.uncommitted.clear();
+    }
+
+    /// Whether it has tasks that were committed after its configuration.
+    pub(crate) fn has_current_tasks(&self) -> bool {
+        !self.is_outdated && !self.tasks.is_empty()
     }
 
     /// Whether the tasks were made with the present configuration, and have these configurations.
     pub(crate) fn has_tasks(&self, configs: &[Config]) -> bool {
-        self.tasks.len() == configs.len()
-            && self
-                .tasks
-                .iter()
-                .zip(configs)
-                .all(|(task, config)| *task.config == *config && task.connector.as_deref() == self.config.as_deref())
+        !self.is_outdated && self.tasks.iter().map(|task| &*task.config).eq(configs)
     }
 }

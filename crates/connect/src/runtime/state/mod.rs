@@ -59,7 +59,11 @@ impl State {
                     self.restart(unit);
                 }
             }
-            Record::Status { unit, status: Some(status) } => drop(self.statuses.insert(unit, status)),
+            Record::Status { unit, status: Some(status) } => {
+                if !self.status(&unit).is_some_and(|current| current.supersedes(&status)) {
+                    self.statuses.insert(unit, status);
+                }
+            }
             Record::Status { unit, status: None } => drop(self.statuses.remove(&unit)),
             Record::Topic { connector, topic, task: Some(_) } => {
                 self.topics.entry(connector.into()).or_default().insert(topic);
@@ -67,6 +71,9 @@ impl State {
             Record::Topic { connector, topic, task: None } => {
                 if let Some(topics) = self.topics.get_mut(connector.as_str()) {
                     topics.remove(&topic);
+                    if topics.is_empty() {
+                        self.topics.remove(connector.as_str());
+                    }
                 }
             }
         }
@@ -76,11 +83,11 @@ impl State {
         Arc::make_mut(self.connectors.entry(name.into()).or_default())
     }
 
+    /// Leaves the records of the status topic alone. The topics are read in no particular order, so these may already
+    /// belong to a new connector with the same name.
     fn delete(&mut self, name: &str) {
         self.connectors.remove(name);
-        self.statuses.retain(|unit, _| &*unit.connector != name);
         self.restarts.retain(|unit, _| &*unit.connector != name);
-        self.topics.remove(name);
         if self.generations.get(name).is_some_and(|generation| generation.fenced.is_none()) {
             self.generations.remove(name);
         }
@@ -124,6 +131,27 @@ impl State {
 
     pub(crate) fn topics(&self, name: &str) -> impl Iterator<Item = &String> {
         self.topics.get(name).into_iter().flatten()
+    }
+
+    /// Tombstones for the statuses and active topics of deleted connectors.
+    pub(crate) fn deleted_statuses(&self) -> Vec<Record> {
+        let units = self.statuses.keys().filter(|unit| self.connector(&unit.connector).is_none());
+        let mut tombstones: Vec<_> = units.map(|unit| Record::Status { unit: unit.clone(), status: None }).collect();
+        for (name, topics) in self.topics.iter().filter(|(name, _)| self.connector(name).is_none()) {
+            let tombstone = |topic| Record::Topic { connector: name.to_string(), topic, task: None };
+            tombstones.extend(topics.iter().cloned().map(tombstone));
+        }
+        tombstones
+    }
+
+    /// [`Self::deleted_statuses`], and tombstones for the tasks of stopped connectors.
+    pub(crate) fn orphans(&self) -> Vec<Record> {
+        let mut tombstones = self.deleted_statuses();
+        for (name, _) in self.connectors().filter(|(_, connector)| connector.target == Target::Stopped) {
+            let units = self.task_statuses(name).map(|(task, _)| Unit::task(Arc::clone(name), task));
+            tombstones.extend(units.map(|unit| Record::Status { unit, status: None }));
+        }
+        tombstones
     }
 
     pub(crate) fn restarts(&self, unit: &Unit) -> u64 {

@@ -89,3 +89,35 @@ fn a_restart_concerns_what_it_names() {
     assert_eq!(state.restarted("a", false, true), []);
     assert_eq!(state.task_statuses("a").map(|(task, _)| task).collect::<Vec<_>>(), [1]);
 }
+
+#[test]
+fn tasks_are_outdated_after_a_configuration_is_changed_back() {
+    let state = state([connector("1"), task(0, "1"), commit(1), connector("2"), connector("1")]);
+    assert!(!state.connector("a").unwrap().0.has_tasks(&[config(&[("t", "1")])]));
+}
+
+fn status(state: UnitState, worker: &str, generation: i32) -> Record {
+    let status = Status { state, trace: None, worker_id: worker.to_owned(), generation, version: None, failures: None };
+    Record::Status { unit: Unit::task("a", 0), status: Some(status) }
+}
+
+#[test]
+fn a_previous_owner_cannot_unassign_a_task() {
+    use UnitState::{Paused, Running, Unassigned};
+    let after = |next| state([status(Running, "new", 13), next]).status(&Unit::task("a", 0)).unwrap().state;
+    assert_eq!(after(status(Unassigned, "old", 12)), Running);
+    assert_eq!(after(status(Unassigned, "new", 13)), Unassigned);
+    assert_eq!(after(status(Paused, "old", 1)), Paused, "the generations have started again");
+}
+
+#[test]
+fn a_status_is_an_orphan_only_while_its_connector_is_deleted_or_stopped() {
+    let deletion = Record::Connector { name: "a".to_owned(), config: None };
+    let mut state = state([status(UnitState::Running, "w", 1), connector("1"), deletion]);
+    let tombstone = [Record::Status { unit: Unit::task("a", 0), status: None }];
+    assert_eq!(state.orphans(), tombstone);
+    state.replay(connector("2"));
+    assert_eq!(state.orphans(), []);
+    state.replay(Record::Target { name: "a".to_owned(), target: Some(Target::Stopped) });
+    assert_eq!(state.orphans(), tombstone);
+}

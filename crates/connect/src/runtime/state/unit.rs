@@ -67,6 +67,12 @@ impl Status {
     /// The start of the trace of a task that is reported as failed, but keeps trying.
     pub(crate) const STALLED: &str = "the task is making no progress";
 
+    /// Whether `next` only reports that a previous owner has stopped the unit. As in Kafka, other states apply
+    /// regardless of their generation, which starts again when an empty group expires.
+    pub(super) fn supersedes(&self, next: &Self) -> bool {
+        next.state == UnitState::Unassigned && next.worker_id != self.worker_id && next.generation <= self.generation
+    }
+
     /// Whether the unit can still write records or offsets.
     pub(crate) fn is_active(&self) -> bool {
         matches!(self.state, UnitState::Running | UnitState::Paused)

@@ -6,6 +6,7 @@
 //! leader for them.
 
 mod create;
+mod identity;
 mod read;
 
 use std::sync::Arc;
@@ -25,11 +26,12 @@ use super::journal::{Change, Command, Journal, Scope};
 use super::offsets::Offsets;
 use super::record::Record;
 pub(crate) use create::ensure;
+use identity::Identity;
 pub(crate) use read::read_to_end;
 use read::{READ_TIMEOUT, STEP};
 
 /// One wait for the records of other workers.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE: Duration = Duration::from_secs(2);
 /// Pause after a failed read.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Times that a change is decided again because other workers have written.
@@ -41,6 +43,7 @@ pub(crate) struct Topics {
     journal: Journal,
     offsets: Arc<Offsets>,
     admin: Admin,
+    identity: Identity,
     consumer: Consumer,
     partitions: Vec<TopicPartition>,
     /// Writes changes in transactions, and fences the other workers'.
@@ -92,8 +95,9 @@ impl Topics {
         let mut consumer = Consumer::with_cluster(reader, cluster.clone());
         consumer.assign(partitions.iter().cloned());
         let statuses = producer(cluster)?;
-        let (changes, readers) = (None, Vec::new());
-        let mut topics = Self { config, journal, offsets, admin, consumer, partitions, changes, statuses, readers };
+        let (changes, readers, identity) = (None, Vec::new(), Identity::new(cluster));
+        let mut topics =
+            Self { config, journal, offsets, admin, identity, consumer, partitions, changes, statuses, readers };
         topics.refresh().await?;
         Ok(topics)
     }
@@ -101,6 +105,7 @@ impl Topics {
     /// Serves commands until there can be none.
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         loop {
+            let is_intact = self.check_topics().is_ok();
             let patience = if self.readers.is_empty() { IDLE } else { STEP };
             let command = tokio::select! {
                 biased;
@@ -124,9 +129,20 @@ impl Topics {
                     let outcome = self.change(&mut *change).await;
                     change.finish(outcome);
                 }
-                Some(Command::Write(records)) => self.write_statuses(&records).await,
+                Some(Command::Write(records)) if is_intact => self.write_statuses(&records).await,
+                Some(Command::Write(_)) => {}
             }
         }
+    }
+
+    /// Fails if an internal topic was deleted, and publishes the result for health checks.
+    fn check_topics(&mut self) -> Result<(), Fault> {
+        let outcome = self.identity.check(&self.admin.cluster().view());
+        let previous = self.journal.failure.send_replace(outcome.clone().err());
+        if let (None, Err(error)) = (previous, &outcome) {
+            tracing::error!(%error, "cannot use the internal Connect topics");
+        }
+        outcome
     }
 
     fn replay(&self, records: &[ConsumerRecord]) {
@@ -172,11 +188,15 @@ impl Topics {
 
     /// Reads to the end of the topics with connectors and statuses.
     async fn refresh(&mut self) -> Result<(), Fault> {
-        self.statuses.flush().await;
+        self.check_topics()?;
+        while time::timeout(IDLE, self.statuses.flush()).await.is_err() {
+            self.check_topics()?;
+        }
         let (journal, offsets, config) = (&self.journal, &self.offsets, &self.config);
         let wanted = self.partitions_of(Scope::Connectors);
         let replay = |records: &[ConsumerRecord]| replay(journal, offsets, config, records);
-        read_to_end(&self.admin, &mut self.consumer, wanted, replay).await
+        let outcome = read_to_end(&self.admin, &mut self.consumer, wanted, replay).await;
+        self.check_topics().and(outcome)
     }
 
     /// Decides a change on the newest state, writes its records, and waits until they are replayed.
@@ -252,6 +272,7 @@ fn replay(journal: &Journal, offsets: &Offsets, config: &WorkerConfig, records: 
         }
     }
     if !decoded.is_empty() {
+        journal.observe_stored(&decoded);
         journal.replay(decoded);
     }
     let last = records.iter().rev().find(|record| *record.topic == *config.config_topic.name);

@@ -16,7 +16,7 @@ use crate::runtime::definitions::{TASKS_MAX, TASKS_MAX_ENFORCE, TOPICS, TOPICS_R
 use crate::runtime::plugins::task_class;
 use crate::runtime::providers::with_references;
 use crate::runtime::record::MAX_TASKS;
-use crate::runtime::state::{Target, Unit, UnitState};
+use crate::runtime::state::{State, Target, Unit, UnitState};
 
 pub(super) async fn run(
     context: &Context,
@@ -93,11 +93,23 @@ async fn make_tasks(
             with_references(task, config, resolved);
             complete(task, plugin, config);
         }
-        let (name, config) = (Arc::clone(&unit.connector), Arc::clone(config));
-        let written = context.journal.change(move |state| change::tasks(state, &name, &config, &tasks)).await;
+        let (name, made_with, has_tasks) = (Arc::clone(&unit.connector), Arc::clone(config), !tasks.is_empty());
+        let written = context.journal.change(move |state| change::tasks(state, &name, &made_with, &tasks)).await;
         written.map_err(|fault| DataError::new(fault.message))?;
         context.report(unit, UnitState::Running, None).await;
-        connector.changed().await;
+        // The herder does not restart the connector if it reads a change together with its reversal, such as a stop
+        // and a resume, or a deletion and a creation.
+        let lacks_tasks = |state: &Arc<State>| {
+            state.connector(&unit.connector).is_some_and(|(stored, current)| {
+                !stored.has_current_tasks() && stored.target == Target::Started && current == config
+            })
+        };
+        let mut states = context.journal.subscribe();
+        tokio::select! {
+            biased;
+            () = connector.changed() => {}
+            _ = states.wait_for(lacks_tasks), if has_tasks => {}
+        }
     }
 }
 

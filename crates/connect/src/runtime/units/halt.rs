@@ -4,6 +4,11 @@ use ottla_client::{Error, ErrorCode};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::InvalidConfig;
 
+use crate::runtime::lease::Expired;
+
+const EXPIRED: &str = "the task stopped writing because its group session expired, or a write exceeded \
+                       max.poll.interval.ms; another task may have taken over";
+
 /// Why a connector or task has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]
@@ -13,7 +18,17 @@ pub(super) struct Halt {
     pub(super) may_pass: bool,
 }
 
+impl From<Expired> for Halt {
+    fn from(_: Expired) -> Self {
+        DataError::new(EXPIRED).into()
+    }
+}
+
 impl Halt {
+    pub(super) fn is_lease_expiry(&self) -> bool {
+        self.cause.0 == EXPIRED
+    }
+
     /// Only a user can help.
     pub(super) fn lasting(cause: impl std::fmt::Display) -> Self {
         Self { cause: DataError::new(cause.to_string()), may_pass: false }

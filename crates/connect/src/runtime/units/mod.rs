@@ -71,7 +71,10 @@ pub(crate) async fn run(context: Arc<Context>, unit: Unit, spec: Spec, mut wishe
             tracing::warn!(%unit, error = trace, "connector or task failed while stopping");
             return;
         }
-        let restarts = Restarts::new(&spec.connector).ok().filter(|_| halt.may_pass);
+        let restarts = match halt.is_lease_expiry() {
+            true => Some(Restarts::AFTER_LEASE_EXPIRY),
+            false => Restarts::new(&spec.connector).ok().filter(|_| halt.may_pass),
+        };
         let wait = context.failures.add(&unit, &trace, began.elapsed(), restarts);
         context.report(&unit, UnitState::Failed, Some(trace.clone())).await;
         let Some(wait) = wait else {

@@ -2,6 +2,7 @@
 //! written.
 
 mod topic_ids;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -25,8 +26,10 @@ use super::pipeline::Pipeline;
 use super::stall::Stalls;
 use crate::runtime::context::Context;
 use crate::runtime::definitions::{TOPICS, TOPICS_REGEX};
+use crate::runtime::lease::Expired;
 use crate::runtime::state::{Target, Unit, UnitState};
 use topic_ids::TopicIds;
+use writes::Writes;
 
 /// One wait for records.
 const POLL: Duration = Duration::from_secs(1);
@@ -39,7 +42,7 @@ type Revocation = (Offsets, oneshot::Sender<Offsets>);
 struct Sink<'c> {
     context: &'c Context,
     unit: &'c Unit,
-    stalls: &'c Stalls,
+    writes: Writes<'c>,
     pipeline: Pipeline,
     errors: Errors,
     consumer: Consumer,
@@ -114,7 +117,7 @@ pub(super) async fn run(
     let mut sink = Sink {
         context,
         unit,
-        stalls,
+        writes: Writes { stalls, expiry: Box::new(consumer.lease_expiry()), has_records: false },
         pipeline: Pipeline::new(context, connector).map_err(Halt::lasting)?,
         errors,
         consumer,
@@ -136,14 +139,18 @@ pub(super) async fn run(
         outcome = sink.follow(&mut wishes, &mut revocations) => outcome,
         never = probe => match never {},
     };
-    let committed = if outcome.is_ok() { sink.commit().await } else { Ok(()) };
-    sink.close(sink.consumer.assignment()).await;
+    let outcome = if outcome.is_ok() { sink.commit().await } else { outcome };
+    if !outcome.as_ref().is_err_and(Halt::is_lease_expiry) {
+        sink.close(sink.consumer.assignment()).await;
+    }
+    // Cancels the writes that the task runs in the background.
+    drop(sink.task);
     // The consumer asks for the offsets of its partitions once more: they are committed.
     drop(revocations);
     if let Err(error) = sink.consumer.close().await {
         tracing::debug!(%unit, %error, "failed to close the consumer gracefully");
     }
-    outcome.and(committed)
+    outcome
 }
 
 fn subscribe(consumer: &mut Consumer, connector: &Config) -> Result<(), DataError> {
@@ -239,7 +246,7 @@ impl Sink<'_> {
         let topics = partitions.map(|partition| Arc::clone(&partition.topic)).collect();
         let deleted = self.topic_ids.deleted(&self.metadata, topics).await;
         for topic in &deleted {
-            self.stalls.write(self.task.finish_topic(topic)).await?;
+            self.writes.run(self.task.finish_topic(topic)).await??;
         }
         Ok(deleted)
     }
@@ -266,7 +273,7 @@ impl Sink<'_> {
         let recreated = self.topic_ids.update(self.consumer.cluster().view(), |topic| self.topics.contains(topic));
         for topic in &recreated {
             self.flush().await?;
-            self.stalls.write(self.task.finish_topic(topic)).await?;
+            self.writes.run(self.task.finish_topic(topic)).await??;
             let partitions: Vec<_> = self.consumer.assignment().into_iter().filter(|tp| tp.topic == *topic).collect();
             if partitions.is_empty() {
                 continue;
@@ -286,10 +293,11 @@ impl Sink<'_> {
     }
 
     async fn put(&mut self, mut records: Vec<ConsumerRecord>) -> Result<(), Halt> {
-        self.close_lost().await;
+        self.close_lost().await?;
         let recreated = self.rewind_recreated().await?;
         records.retain(|record| !recreated.contains(&record.topic));
         self.is_dirty |= !records.is_empty();
+        self.writes.has_records |= !records.is_empty();
         self.errors.counters.read.add(records.len() as u64);
         let keeps_offsets = self.task.offsets().is_some();
         if keeps_offsets {
@@ -320,7 +328,7 @@ impl Sink<'_> {
         }
         let count = converted.len() as u64;
         self.task.origins(self.topic_ids.origins(self.unjudged.range(self.unjudged.len() - converted.len()..)));
-        let outcome = self.stalls.write(self.task.put(converted)).await;
+        let outcome = self.writes.run(self.task.put(converted)).await?;
         outcome.map_err(|cause| Halt { cause, may_pass: !self.task.needs_user() })?;
         self.errors.counters.written.add(count);
         self.judge().await
@@ -340,7 +348,7 @@ impl Sink<'_> {
 
     async fn report_group_offsets(&mut self, committed: &Offsets) -> Result<(), Halt> {
         let offsets = committed.iter().map(|(tp, at)| ((tp.topic.to_string(), tp.partition), at.offset)).collect();
-        Ok(self.task.group_offsets(offsets).await?)
+        Ok(self.writes.run(self.task.group_offsets(offsets)).await??)
     }
 
     /// Skips the records that the task refuses, and reads those again that it has dropped.
@@ -364,9 +372,9 @@ impl Sink<'_> {
     }
 
     async fn flush(&mut self) -> Result<(), Halt> {
-        self.close_lost().await;
+        self.close_lost().await?;
         if self.is_dirty {
-            self.stalls.write(self.task.flush()).await?;
+            self.writes.run(self.task.flush()).await??;
             self.judge().await?;
         }
         Ok(())
@@ -381,12 +389,18 @@ impl Sink<'_> {
         }
         if !closed.is_empty() {
             self.task.close(&closed).await;
+            self.writes.has_records &= !self.consumer.assignment().is_empty();
         }
     }
 
-    async fn close_lost(&mut self) {
+    /// Fails if the task may have buffered records of lost partitions, which its next flush would write.
+    async fn close_lost(&mut self) -> Result<(), Expired> {
         let lost = std::mem::take(&mut self.gone.lock().lost);
+        if !lost.is_empty() && self.is_dirty {
+            return Err(Expired);
+        }
         self.close(lost).await;
+        Ok(())
     }
 
     /// The offsets that the task itself wants to commit.
@@ -417,10 +431,10 @@ impl Sink<'_> {
         if !self.task.wants_commit() {
             return Ok(());
         }
-        self.close_lost().await;
+        self.close_lost().await?;
         let offsets = self.offsets().unwrap_or_default();
         if self.commit_own(offsets).await? {
-            self.stalls.write(self.task.committed()).await?;
+            self.writes.run(self.task.committed()).await??;
             self.judge().await?;
         }
         Ok(())

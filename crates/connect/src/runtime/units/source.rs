@@ -82,10 +82,11 @@ pub(super) async fn run(
     // The task waits for brokers that cannot be reached yet.
     let cluster = Cluster::lazy(&producer.client)?;
     let producer = Producer::with_cluster(producer, cluster)?;
-    if transactions.is_some()
-        && !transactions::begin(context, unit, connector, &producer, generation, &mut wishes).await?
-    {
-        return Ok(());
+    if transactions.is_some() {
+        let begin = Box::pin(transactions::begin(context, unit, connector, &producer, generation, &mut wishes));
+        if !context.lease.hold(begin).await?? {
+            return Ok(());
+        }
     }
     let offsets = SourceOffsets::open(context, &unit.connector, connector).await;
     let offsets = Arc::new(offsets.map_err(|fault| DataError::new(fault.message))?);
@@ -110,21 +111,27 @@ pub(super) async fn run(
     let mut task = plugin.source_task(config.clone(), offsets).map_err(Halt::lasting)?;
     task.guard(guard);
     stalls.retries.get_or_init(|| task.health());
-    let outcome = tokio::select! {
-        biased;
-        never = Box::pin(topics.watch()) => match never {},
-        outcome = source.follow(&mut *task, &mut wishes) => outcome,
-    };
-    // What is acknowledged is stored also when the task fails, unless it has a transaction.
-    let stored = match &source.transactions {
-        None => source.store(&mut *task).await,
-        Some(_) => source.finish(&mut *task, outcome.is_ok()).await,
-    };
-    let _ = time::timeout(source.patience(), task.stop()).await;
+    let writing = Box::pin(async {
+        let outcome = tokio::select! {
+            biased;
+            never = Box::pin(topics.watch()) => match never {},
+            outcome = source.follow(&mut *task, &mut wishes) => outcome,
+        };
+        // What is acknowledged is stored also when the task fails, unless it has a transaction.
+        let stored = match &source.transactions {
+            None => source.store(&mut *task).await,
+            Some(_) => source.finish(&mut *task, outcome.is_ok()).await,
+        };
+        outcome.and(stored)
+    });
+    let outcome = context.lease.hold(writing).await;
+    let patience = source.patience();
+    // The producer is closed first, because its buffered records could follow those of the next owner.
     if let Err(error) = source.producer.close(Duration::ZERO).await {
         tracing::warn!(%unit, %error, "unacknowledged records will be polled again in the next run");
     }
-    outcome.and(stored)
+    let _ = time::timeout(patience, task.stop()).await;
+    outcome?
 }
 
 impl Source<'_> {
@@ -171,6 +178,9 @@ impl Source<'_> {
                         let polled = polled.map_err(|cause| Halt { cause, may_pass: !task.needs_user() });
                         self.send_in_time(polled?, wishes).await?;
                         self.end_transaction(task, wishes).await?;
+                        if task.wants_commit() {
+                            self.save(task, wishes).await?;
+                        }
                     }
                 }
             }

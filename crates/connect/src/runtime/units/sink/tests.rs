@@ -62,12 +62,17 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             counters: Counters::default(),
             failures: Failures::default(),
             role: watch::channel(Role::default()).1,
+            lease: crate::runtime::lease::WorkerLease::default(),
         };
         let unit = Unit::task("a", 0);
         let mut sink = Sink {
             context: &context,
             unit: &unit,
-            stalls: &Stalls::default(),
+            writes: Writes {
+                stalls: &Stalls::default(),
+                expiry: Box::new(|| Some(Instant::now() + POLL * 3600)),
+                has_records: false,
+            },
             topic_ids: TopicIds::default(),
             pipeline: Pipeline::new(&context, &connector).unwrap(),
             errors: Errors::new(&unit, &connector).unwrap(),
@@ -86,5 +91,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
         };
         assert!(sink.put(vec![record("no JSON")]).await.is_ok(), "the converter's errors are tolerated");
         assert_eq!(sink.put(vec![record("1")]).await, Err(DataError::new("down").into()));
+        sink.writes.expiry = Box::new(|| None);
+        assert_eq!(sink.put(vec![record("1")]).await, Err(Expired.into()), "a removed member does not write");
     });
 }
