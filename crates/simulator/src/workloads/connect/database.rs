@@ -31,6 +31,8 @@ pub(super) struct Database {
     /// The length of each shard's change log.
     pub(super) changes: Mutex<u64>,
     pub(super) targets: Mutex<BTreeMap<String, Table>>,
+    /// The number of writes, by sink and shard.
+    pub(super) write_counts: Mutex<BTreeMap<(String, i32), u64>>,
     pub(super) instances: Mutex<Vec<Instance>>,
 }
 

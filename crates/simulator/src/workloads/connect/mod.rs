@@ -42,7 +42,7 @@ struct Connect {
 
 pub(super) async fn start(world: &'static World) -> Box<dyn Workload> {
     let (mut dice, database): (_, &Database) = (world.dice("connect"), Box::leak(Box::default()));
-    let writes = Writes { latency: Duration::from_millis(dice.pick(&[0, 20, 700])), batch: dice.pick(&[1, 1, 3]) };
+    let writes = Writes { latency: Duration::from_millis(dice.pick(&[0, 700, 1_500])), batch: dice.pick(&[1, 3, 7]) };
     let options = workers::configure(world, plugins::all(database, writes), &mut dice).await;
     world.create_topic(TOPIC, SHARDS as i32, &[]).await;
     (0..dice.pick(&[2, 2, 3])).for_each(|_| workers::add(world, &options));

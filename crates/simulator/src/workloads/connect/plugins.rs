@@ -16,6 +16,7 @@ use ottla_env::{sim, time};
 use serde_json::json;
 
 use super::database::{Database, Instance, SHARDS, upsert};
+use crate::laws::Law;
 
 pub(super) const TOPIC: &str = "changes";
 
@@ -76,6 +77,7 @@ impl Plugin for Class {
             connection: Connection::new(self.database, &config),
             writes: self.writes,
             buffer: Vec::new(),
+            last_writes: BTreeMap::new(),
         }))
     }
 }
@@ -150,6 +152,22 @@ struct Sink {
     connection: Connection,
     writes: Writes,
     buffer: Vec<SinkRecord>,
+    /// The write count of each open partition after this task's last write.
+    last_writes: BTreeMap<i32, u64>,
+}
+
+impl Sink {
+    /// No other task may write to a partition between two writes of its owner.
+    fn check_ownership(&mut self, partition: i32) {
+        let Connection { database, instance } = &self.connection;
+        let mut counts = database.write_counts.lock();
+        let count = counts.entry((instance.connector.clone(), partition)).or_default();
+        if self.last_writes.insert(partition, *count + 1).is_some_and(|own| own != *count) {
+            Law::Safety
+                .violated("two sink tasks write one partition", format_args!("{instance:?}, partition {partition}"));
+        }
+        *count += 1;
+    }
 }
 
 impl SinkTask for Sink {
@@ -158,12 +176,18 @@ impl SinkTask for Sink {
         if self.buffer.len() >= self.writes.batch { self.flush() } else { Box::pin(async { Ok(()) }) }
     }
 
+    fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
+        self.last_writes.retain(|own, _| partitions.iter().all(|(_, closed)| closed != own));
+        Box::pin(async {})
+    }
+
     fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
         Box::pin(async {
             time::sleep(self.writes.latency).await;
             let mut targets = self.connection.database.targets.lock();
             let table = targets.entry(self.connection.instance.connector.clone()).or_default();
-            for SinkRecord { record, partition, .. } in self.buffer.drain(..) {
+            for SinkRecord { record, partition, .. } in std::mem::take(&mut self.buffer) {
+                self.check_ownership(partition);
                 let Value::String(change) = record.value.value else { return Err(DataError::new("not a string")) };
                 upsert(table, partition as usize, change.parse().expect("a number"));
             }

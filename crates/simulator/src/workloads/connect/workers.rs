@@ -12,7 +12,8 @@ use crate::dice::Dice;
 use crate::servers::{Role, Server};
 use crate::world::{World, event, seconds};
 
-const FREQUENT_COMPACTION: [(&str, &str); 2] = [("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0.01")];
+const FREQUENT_COMPACTION: [(&str, &str); 2] =
+    [("max.compaction.lag.ms", "8000"), ("min.cleanable.dirty.ratio", "0.01")];
 const SINK_PROTOCOLS: [(&str, &str); 4] = [
     ("consumer.group.protocol", "classic"),
     ("consumer.group.protocol", "consumer"),
