@@ -24,7 +24,7 @@ use crate::checkpoint::text_of;
 use crate::clean_shutdown::NO_BROKER_EPOCH;
 use crate::error::StorageError;
 use crate::file_names::{INDEX, LOG, TEMPORARY, TIME_INDEX, TXN_INDEX, offset_file};
-use crate::leader_epoch_cache::{EpochStart, LeaderEpochCache};
+use crate::leader_epoch_cache::{self, EpochStart, LeaderEpochCache};
 use crate::loader::{self, Known, Loaded, Plan, RecoveryReport, jitter, load_producers};
 use crate::manifest::{Findings, Manifest};
 use crate::producer_state::ProducerState;
@@ -217,12 +217,18 @@ impl Entry {
         } else {
             ProducerState::default()
         };
+        // The inventory omits an epoch without records, which the election of a tiered replica needs.
+        let last_epoch = if plan.is_remote {
+            leader_epoch_cache::load(&plan.folder.file(leader_epoch_cache::FILE_NAME))?.0.latest()
+        } else {
+            None
+        };
         Ok(Loaded {
             segments,
             log_start_offset,
             log_end_offset: self.end,
             recovery_point: self.end,
-            checkpointed_epoch: None,
+            checkpointed_epoch: last_epoch.filter(|last| last.start_offset <= self.end).map(|last| last.epoch),
             producers,
             snapshots,
             epochs_changed: epochs != recorded,

@@ -360,8 +360,20 @@ impl Log {
         Arc::clone(&self.config.read())
     }
 
-    /// Changes the settings. Appended records stay as they are.
+    /// Changes the settings. Appended records stay as they are. A log that leaves remote storage then starts at its
+    /// first local record.
     pub fn set_config(&self, config: Arc<LogConfig>) {
+        let leaves_remote_storage = config.remote.is_none() && self.is_remote();
+        self.set_config_keeping_start(config);
+        if leaves_remote_storage {
+            // A failure takes the log directory offline, which the next operation reports.
+            let _ = self.forget_remote_part();
+        }
+    }
+
+    /// As [`Self::set_config`], for settings that may predate the remote part of the log.
+    #[doc(hidden)]
+    pub fn set_config_keeping_start(&self, config: Arc<LogConfig>) {
         let is_local = config.remote.is_none();
         let before = std::mem::replace(&mut *self.config.write(), Arc::new(Arc::unwrap_or_clone(config)));
         if is_local && before.remote.is_some() {

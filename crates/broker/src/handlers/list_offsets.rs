@@ -250,7 +250,7 @@ async fn search_remote(
     let found = async {
         let _slot = manager.reader(&cx.broker.context).await;
         if timestamp != MAX_TIMESTAMP {
-            return manager.offset_for_timestamp(&cx.broker.context, partition, timestamp).await;
+            return manager.first_possible_offset(&cx.broker.context, partition, timestamp).await;
         }
         let largest = manager.max_timestamp(partition).await?;
         let local = Arc::clone(log.dir()).reads.run("list offsets", move || log.offset_of_max_timestamp()).await?;

@@ -21,7 +21,7 @@ use ottla_storage::{ClosedSegment, Log, RemoteConfig, SegmentData};
 
 use super::leading::Leading;
 use super::problems::{Problem, SLOW};
-use super::{RemoteLogError, RemoteLogManager, keys};
+use super::{RemoteLogError, RemoteLogManager, expiration, keys, removal};
 
 /// Lines about failed copies: all partitions fail together if remote storage is out of reach.
 static FAILED: LogLimit = LogLimit::new();
@@ -94,7 +94,13 @@ async fn copy_segments(leading: &mut Leading) -> Result<(), RemoteLogError> {
         let Leading { manager, id, .. } = &*leading;
         let slow = SLOW + Duration::from_secs(segment.size_bytes / SLOW_BYTES_PER_SECOND);
         let copied = manager.problems.watch(id, Problem::Copy, slow, copy(leading, &log, &segment)).await;
-        copied.inspect_err(|_| manager.counters.copy_errors.add(1))?;
+        if let Err(cause) = copied {
+            manager.counters.copy_errors.add(1);
+            // A damaged segment may never be copied, and would keep all later segments from expiring.
+            let is_local = matches!(cause, RemoteLogError::Read(_) | RemoteLogError::Log(_));
+            let expired = expiration::of_uncopied(&log, &segment).filter(|_| is_local && leading.is_current());
+            removal::raise_log_start(&leading.partition, expired.ok_or(cause)?).await?;
+        }
         manager.note_copies(id, None);
     }
     Ok(())

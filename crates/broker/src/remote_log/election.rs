@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join;
 use ottla_env::{task, time};
 use ottla_metadata::topic_name::REMOTE_LOG_METADATA;
 use ottla_remote_log::{IndexType, RemoteLogSegmentMetadata};
@@ -42,10 +43,24 @@ enum Start {
 /// Retries until the replica leads, or the role ends.
 pub(super) async fn run(leading: Leading, replicas: Arc<ReplicaManager>) {
     let Leading { manager, id, context, .. } = &leading;
+    let has_copied_offsets = leading.partition.has_copied_offsets();
+    // The evidence refers to the previous leader epoch, so it would not count in another election.
+    let renewing = async {
+        if has_copied_offsets {
+            let (replicas, partition, epoch) =
+                (Arc::clone(&replicas), Arc::clone(&leading.partition), leading.leader_epoch);
+            if task::blocking("start a leader epoch", move || replicas.start_deferred_epoch(&partition, epoch))
+                .await
+                .is_ok()
+            {
+                checkpoint(&leading).await;
+            }
+        }
+    };
+    let attempt = || complete(&leading, &replicas, has_copied_offsets);
     let completing = async {
         let mut failures = 0;
-        while let Err(cause) = manager.problems.watch(id, Problem::Election, SLOW, complete(&leading, &replicas)).await
-        {
+        while let Err(cause) = manager.problems.watch(id, Problem::Election, SLOW, attempt()).await {
             if manager.problems.set(id, Problem::Election, Some(cause.to_string())) {
                 tracing::warn!(topic = %id.topic, partition = id.partition, %cause,
                     "the partition is unavailable until its log can continue after the last remote segment; retrying");
@@ -53,18 +68,23 @@ pub(super) async fn run(leading: Leading, replicas: Arc<ReplicaManager>) {
             time::sleep(copy::retry_pause(&context.config, failures)).await;
             failures += 1;
         }
+        manager.changed.wake();
     };
     let mut stopped = leading.stopped.clone();
     tokio::select! {
         biased;
         _ = stopped.wait_for(|stop| *stop) => {}
-        () = completing => manager.changed.wake(),
+        _ = join(renewing, completing) => {}
     }
 }
 
-async fn complete(leading: &Leading, replicas: &Arc<ReplicaManager>) -> Result<(), RemoteLogError> {
+async fn complete(
+    leading: &Leading,
+    replicas: &Arc<ReplicaManager>,
+    has_copied_offsets: bool,
+) -> Result<(), RemoteLogError> {
     let Leading { manager, id, partition, .. } = leading;
-    if !await_metadata(leading).await {
+    if !await_metadata(leading, has_copied_offsets).await {
         return lead(leading, replicas, |_| Ok(())).await;
     }
     let (log, segments) = (partition.log(), manager.metadata.list_remote_log_segments(id)?);
@@ -118,7 +138,7 @@ pub(super) async fn checkpoint(leading: &Leading) {
     let limit = || leading.context.dynamic_config.load().remote_log_manager_copier_thread_pool_size;
     let _slot = leading.manager.checkpoints.take(limit).await;
     let log = leading.partition.log();
-    if leading.is_current()
+    if log.latest_epoch() == Some(leading.leader_epoch)
         && let Err(cause) = task::blocking("checkpoint a leader epoch", move || log.checkpoint_leader_epoch()).await
     {
         tracing::debug!(topic = %leading.id.topic, partition = leading.id.partition, %cause,
@@ -127,7 +147,7 @@ pub(super) async fn checkpoint(leading: &Leading) {
 }
 
 /// Waits for the segment metadata. Returns false if the replica leads without it.
-async fn await_metadata(leading: &Leading) -> bool {
+async fn await_metadata(leading: &Leading, has_copied_offsets: bool) -> bool {
     let Leading { manager, id, partition, context, .. } = leading;
     let began = time::Instant::now();
     while partition.log().is_remote() {
@@ -138,7 +158,7 @@ async fn await_metadata(leading: &Leading) -> bool {
         if context.image().topics.by_name(REMOTE_LOG_METADATA).is_none() {
             break;
         }
-        if began.elapsed() >= METADATA_TIMEOUT && partition.has_copied_offsets() {
+        if began.elapsed() >= METADATA_TIMEOUT && has_copied_offsets {
             let log = partition.log();
             tracing::warn!(topic = %id.topic, partition = id.partition, log_end_offset = log.log_end_offset(),
                 "the remote log metadata is unavailable; the new leader continues at the end of its local log");

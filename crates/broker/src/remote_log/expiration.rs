@@ -16,8 +16,8 @@ use ottla_env::log_limit::LogLimit;
 use ottla_env::time;
 use ottla_protocol::Uuid;
 use ottla_remote_log::{RemoteLogSegmentMetadata, RemoteLogSegmentState};
-use ottla_storage::removal::remote::{DeleteReason, LogStartReason, Retention};
-use ottla_storage::{Log, LogConfig};
+use ottla_storage::removal::remote::{self, DeleteReason, LogStartReason, Retention};
+use ottla_storage::{ClosedSegment, Log, LogConfig};
 
 use super::RemoteLogError;
 use super::copy::millis;
@@ -141,6 +141,17 @@ fn facts(log: &Log, config: &LogConfig) -> Facts {
         retention_bytes: limit(config.retention_bytes),
         now_ms: log.dir().expiration_time(time::wall_clock_ms()),
     }
+}
+
+/// Why a local segment has expired, if it is the oldest of the whole log.
+pub(super) fn of_uncopied(log: &Log, closed: &ClosedSegment) -> Option<LogStartReason> {
+    let Facts { log_start_offset, retention_ms, retention_bytes, now_ms, .. } = facts(log, &log.config());
+    let (end_offset, bytes) = (closed.next_offset - 1, closed.size_bytes);
+    let segment = remote::Segment { end_offset, max_timestamp_ms: closed.max_timestamp, state: remote::State::Copying };
+    let excess = u64::try_from(retention_bytes).map_or(0, |keep| (bytes + closed.bytes_after).saturating_sub(keep));
+    let by_time = LogStartReason::RetentionTime(segment, Retention { retention_ms, now_ms });
+    let by_size = LogStartReason::RetentionSize { segment, bytes, excess };
+    [by_time, by_size].into_iter().find(|reason| closed.base_offset() <= log_start_offset && reason.offset().is_some())
 }
 
 /// Whether a segment is a part of the log.

@@ -297,7 +297,7 @@ fn end(
     let topic = TopicConfig::resolve(&context.config, &image.configs, &id.topic);
     let is_disabled = is_here && !topic.remote_storage_enable && topic.remote_log_delete_on_disable;
     let is_deleted = image.topics.by_id(id.topic_id).is_none();
-    let Role::Leader { leader_epoch, .. } = role else {
+    let (Role::Leader { leader_epoch, .. } | Role::Elected { leader_epoch }) = role else {
         manager.metadata.on_stop_partitions(&[id]);
         return None;
     };

@@ -93,7 +93,7 @@ impl Partition {
         let Some((log, role)) = replacement else { return false };
         self.log.store(Arc::clone(&log));
         // The topic may have been reconfigured meanwhile.
-        log.set_config(from.config());
+        log.set_config_keeping_start(from.config());
         drop(role);
         self.wake_all();
         true

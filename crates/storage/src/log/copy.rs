@@ -318,7 +318,7 @@ impl Log {
     /// Copies what the batches do not contain: producers without a batch, epochs without a batch, log start offset,
     /// high watermark, and the cleaner checkpoint.
     fn copy_state_of(&self, source: &Self, producers: &ProducerState) -> Result<(), StorageError> {
-        self.set_config(source.config());
+        self.set_config_keeping_start(source.config());
         let start = source.log_start_offset();
         if start > self.first_segment_offset() {
             // Checkpoint it here before the other directory drops its checkpoint.

@@ -29,7 +29,7 @@ pub enum LogEnd {
 #[derive(Debug)]
 pub(super) struct Health {
     end: Mutex<LogEnd>,
-    /// The machine has crashed, and the replica has neither led nor caught up since.
+    /// A crash of the machine explains any loss at the end, and the replica has neither led nor caught up since.
     lost_page_cache: AtomicBool,
     /// The log is damaged at unknown offsets.
     is_distrusted: AtomicBool,
@@ -69,6 +69,12 @@ impl Log {
     #[must_use]
     pub fn may_be_shorter(&self) -> bool {
         self.end_state() >= LogEnd::Doubtful || self.health.lost_page_cache.load(Ordering::Acquire)
+    }
+
+    /// Whether the end of the log shows a loss that a power failure does not explain.
+    #[must_use]
+    pub fn may_lack_synced_end(&self) -> bool {
+        self.end_state() >= LogEnd::Doubtful && !self.health.lost_page_cache.load(Ordering::Acquire)
     }
 
     pub fn set_end_state(&self, end: LogEnd) {
@@ -131,13 +137,15 @@ impl Log {
         *self.health.unsynced_end.lock() =
             last.filter(|(expected, _)| *expected >= self.flushed_offset()).map(|last| (last, end));
         let has_gap = self.gap_before_end().is_some();
-        if findings.lacks_end || options.high_watermark > end || self.readable_end(end) < end {
+        let lacks_synced_end = findings.lacks_end || self.readable_end(end) < end;
+        if lacks_synced_end || options.high_watermark > end {
             self.set_end_state(LogEnd::Lost);
         } else if !options.clean_shutdown {
             let is_truncated = options.is_written && self.report.bytes_truncated > 0;
             self.set_end_state(if is_truncated || has_gap { LogEnd::Doubtful } else { LogEnd::Unconfirmed });
-            self.health.lost_page_cache.store(!options.is_written, Ordering::Release);
         }
+        let is_power_failure = !options.clean_shutdown && !options.is_written;
+        self.health.lost_page_cache.store(is_power_failure && !lacks_synced_end && !has_gap, Ordering::Release);
     }
 
     /// Marks the log as damaged if a read has failed because a file was deleted or truncated while in use. May block.

@@ -24,8 +24,8 @@ impl Log {
         self.is_marked_remote.load(Ordering::Acquire) && self.log_start_offset() < self.first_segment_offset()
     }
 
-    /// Whether the log has a remote part although its configuration does not enable remote storage. The retention
-    /// settings of that configuration do not apply, because they may be equally outdated.
+    /// Whether the log has a remote part although its configuration does not enable remote storage. The cleanup
+    /// policy of that configuration does not apply, because it may be equally outdated.
     #[doc(hidden)]
     #[must_use]
     pub fn lacks_remote_config(&self) -> bool {

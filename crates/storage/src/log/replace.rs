@@ -84,12 +84,13 @@ impl Log {
     }
 
     /// Whether the pass with this ticket may continue: the log was not truncated or deleted, its directory is online,
-    /// it is not moving, and its topic still asks for compaction.
+    /// it is not moving, and its topic still asks for compaction in settings that are not outdated.
     pub(crate) fn may_clean(&self, ticket: Ticket) -> bool {
         self.cleaning.truncations.load(Ordering::Acquire) == ticket.0
             && self.check_usable().is_ok()
             && !self.is_moving()
             && self.config.read().cleanup_policy.compact
+            && !self.lacks_remote_config()
     }
 
     /// Makes running passes end without a result. Called before a truncation, with `flushing` held.
@@ -183,6 +184,7 @@ impl Log {
             let segments = self.segments.read();
             let is_active = |s: &Arc<Segment>| segments.active().is_some_and(|active| Arc::ptr_eq(s, active));
             let are_closed = old.iter().all(|s| segments.holds(s) && !is_active(s));
+            drop(segments);
             if !self.may_clean(ticket) || !are_closed {
                 return Ok(false);
             }

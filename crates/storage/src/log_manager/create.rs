@@ -113,7 +113,7 @@ impl LogManager {
     fn found(&self, wanted: &WantedLog) -> Result<Option<Arc<Log>>, StorageError> {
         let Some(log) = self.get(&wanted.topic, wanted.partition) else { return Ok(None) };
         if log.topic_id() == wanted.topic_id {
-            log.set_config(Arc::clone(&wanted.config));
+            log.set_config_keeping_start(Arc::clone(&wanted.config));
             return Ok(Some(log));
         }
         self.remove_future(&wanted.topic, wanted.partition)?;
@@ -135,7 +135,7 @@ impl LogManager {
         }
         let assigned = if let Placement::In(id) = wanted.placement { Some(id) } else { None };
         let copy = self.promote_abandoned(&wanted.topic, wanted.partition, wanted.topic_id, assigned)?;
-        Ok(copy.inspect(|copy| copy.set_config(Arc::clone(&wanted.config))))
+        Ok(copy.inspect(|copy| copy.set_config_keeping_start(Arc::clone(&wanted.config))))
     }
 
     /// Whether the partition has a future log with this topic id.

@@ -114,6 +114,29 @@ pub(crate) fn copied_segments_are_deleted() {
     check_producer(&log);
 }
 
+#[test]
+fn a_log_is_compacted_only_after_it_has_left_remote_storage() {
+    Sim::new(1).run(async {
+        let (manager, log) = copied();
+        assert!(log.delete_old_segments(NOW + 1_000_000).expect("deleted") > 0);
+        for _ in 0..RECORDS {
+            log.append_as_leader(&mut record(NOW, 30), 1, AppendOrigin::Client, NOW).expect("appended");
+        }
+        log.set_high_watermark(log.log_end_offset());
+        log.flush().expect("flushed");
+        let (local_start, bytes) = (log.local_log_start_offset(), log.only_local_bytes());
+        let mut compacted = LogConfig { remote: None, ..config() };
+        compacted.cleanup_policy.compact = true;
+        log.set_config_keeping_start(Arc::new(compacted.clone()));
+        manager.clean_once(NOW + 1_000_000);
+        assert_eq!((log.log_start_offset(), log.only_local_bytes()), (0, bytes));
+        log.set_config(Arc::new(compacted));
+        assert_eq!(log.log_start_offset(), local_start);
+        manager.clean_once(NOW + 1_000_000);
+        assert!(log.only_local_bytes() < bytes);
+    });
+}
+
 /// Settings of a log that deletes its segments once they are copied to remote storage.
 pub(crate) fn config() -> LogConfig {
     let remote = RemoteConfig {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_metadata::image::{NO_LEADER, PartitionRegistration};
 use ottla_protocol::Uuid;
-use ottla_storage::{Log, LogEnd, StorageError};
+use ottla_storage::{Log, StorageError};
 
 use super::ReplicaManager;
 use crate::replica::partition::Partition;
@@ -21,21 +21,27 @@ impl Partition {
     /// elected replica.
     pub(crate) fn has_copied_offsets(&self) -> bool {
         let log = self.log();
-        let (end_state, may_be_shorter, reached_epoch) = (log.end_state(), log.may_be_shorter(), log.reached_epoch());
-        end_state < LogEnd::Doubtful && self.deferred.lock().has_copied_offsets(may_be_shorter, reached_epoch)
+        let (may_be_shorter, reached_epoch) = (log.may_be_shorter(), log.reached_epoch());
+        !log.may_lack_synced_end() && self.deferred.lock().has_copied_offsets(may_be_shorter, reached_epoch)
     }
 }
 
 impl ReplicaManager {
     /// The registration that applies meanwhile, if the election must be deferred. A new partition has no remote
     /// segments, and a leader with in-sync followers has all committed records.
-    fn deferral(&self, log: &Log, registration: &PartitionRegistration) -> Option<PartitionRegistration> {
+    fn deferral(
+        &self,
+        log: &Log,
+        registration: &PartitionRegistration,
+        may_be_outdated: bool,
+    ) -> Option<PartitionRegistration> {
         let is_deferred = self.config.remote_log_storage_system_enable
             && registration.leader == self.config.node_id
             && registration.leader_epoch > 0
             && registration.isr.len() == 1
             && log.is_remote()
             && (registration.leader_recovery_state != 0
+                || may_be_outdated
                 || log.may_be_shorter()
                 || log.log_start_offset() == log.log_end_offset());
         is_deferred.then(|| PartitionRegistration {
@@ -53,7 +59,7 @@ impl ReplicaManager {
         log: Arc<Log>,
         registration: &PartitionRegistration,
     ) -> Result<Partition, StorageError> {
-        let deferral = self.deferral(&log, registration);
+        let deferral = self.deferral(&log, registration, false);
         let first = deferral.as_ref().unwrap_or(registration);
         let partition = Partition::new(topic, topic_id, index, Arc::clone(&self.context), log, first)?;
         partition.deferred.lock().update(registration, self.config.node_id, deferral.is_some());
@@ -67,10 +73,23 @@ impl ReplicaManager {
         registration: &PartitionRegistration,
     ) -> Result<(), StorageError> {
         let still_leads = || partition.check_leader(-1).is_ok_and(|epoch| epoch >= registration.leader_epoch - 1);
-        let deferral = self.deferral(&partition.log(), registration).filter(|_| !still_leads());
+        let reached_epoch = partition.log().reached_epoch();
+        let may_be_outdated = partition.deferred.lock().may_be_outdated(reached_epoch);
+        let deferral = self.deferral(&partition.log(), registration, may_be_outdated).filter(|_| !still_leads());
         partition.assign(deferral.as_ref().unwrap_or(registration))?;
         partition.deferred.lock().update(registration, self.config.node_id, deferral.is_some());
         Ok(())
+    }
+
+    /// Starts the epoch of a deferred election in the log, unless the election is obsolete. The next election takes
+    /// that as evidence that the log has all copied offsets. Blocks for the disk.
+    pub(crate) fn start_deferred_epoch(&self, partition: &Partition, leader_epoch: i32) -> Result<(), StorageError> {
+        let _one_at_a_time = self.changing.lock();
+        if partition.deferred_epoch() != Some(leader_epoch) {
+            return Ok(());
+        }
+        let _no_promotion = partition.role.read();
+        partition.log().start_leader_epoch(leader_epoch)
     }
 
     /// Calls `prepare` and makes the replica the leader, unless the election is obsolete. Blocks for the disk.
@@ -90,7 +109,7 @@ impl ReplicaManager {
         prepare(&partition.log())?;
         drop(no_promotion);
         partition.assign(&registration)?;
-        partition.deferred.lock().registration = None;
+        partition.deferred.lock().update(&registration, self.config.node_id, false);
         Ok(())
     }
 }

@@ -242,11 +242,11 @@ impl ReplicaManager {
         let Some(topic) = topics.by_name.get(name) else { return };
         let config = Arc::new(log_config(&self.config, image, name));
         for partition in topic.partitions.values().filter_map(HostedPartition::online) {
-            partition.log().set_config(Arc::clone(&config));
+            partition.log().set_config_keeping_start(Arc::clone(&config));
             forget_if_disabled(&self.config, image, &partition.log());
             self.syncs.check(partition);
             if let Some(future) = self.logs.future(name, partition.index) {
-                future.set_config(Arc::clone(&config));
+                future.set_config_keeping_start(Arc::clone(&config));
             }
         }
     }
