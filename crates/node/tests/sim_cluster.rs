@@ -140,6 +140,8 @@ mod shares;
 mod succession;
 #[path = "sim_cluster/tiered.rs"]
 mod tiered;
+#[path = "sim_cluster/tiered_elections.rs"]
+mod tiered_elections;
 #[path = "sim_cluster/tiered_losses.rs"]
 mod tiered_losses;
 #[path = "sim_cluster/timeouts.rs"]

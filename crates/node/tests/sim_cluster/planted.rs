@@ -12,7 +12,7 @@ use ottla_env::sim::{Sim, seeds};
 
 use crate::{
     disks, former_leaders, late_proposals, lookups, markers, members, metadata, power, quorum, run, succession,
-    tiered_losses,
+    tiered_elections, tiered_losses,
 };
 
 /// Number of seeds. Most bugs are noticed within the first five.
@@ -161,7 +161,7 @@ const SCENARIOS: [(Scenario, &[&str]); 16] = [
         |sim| sim.run(tiered_losses::run_lost_offsets()),
         &["a damaged segment is copied without a record of its lost offsets"],
     ),
-    (|sim| sim.run(tiered_losses::run_outdated_replica()), &["a short replica leads without the segment metadata"]),
+    (|sim| sim.run(tiered_elections::run_outdated_replica()), &["a short replica leads without the segment metadata"]),
     (|sim| sim.run(tiered_losses::run_older_metadata()), &["older cluster metadata raises the start of a tiered log"]),
 ];
 

@@ -23,7 +23,7 @@ use crate::{direct, nodes, simulate, within};
 /// Long enough for another broker to take over a deletion.
 const LONGEST_WAIT: Duration = Duration::from_mins(5);
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let began = time::Instant::now();
     while !holds().await {
         assert!(began.elapsed() < LONGEST_WAIT, "timed out: {what}");
@@ -36,7 +36,7 @@ fn partition() -> TopicPartition {
 }
 
 /// Produces numbers, each of which must get itself as its offset.
-async fn produce(numbers: Range<i64>) {
+pub(crate) async fn produce(numbers: Range<i64>) {
     let producer = load::producer(&[]).await;
     for number in numbers {
         let value = number.to_string();
@@ -46,7 +46,7 @@ async fn produce(numbers: Range<i64>) {
 }
 
 /// Checks that a consumer gets these numbers from the beginning.
-async fn consume(numbers: Range<i64>) {
+pub(crate) async fn consume(numbers: Range<i64>) {
     let (mut consumer, mut next) = (load::consumer(&[]).await, numbers.start);
     consumer.assign([partition()]);
     within("the records are read", async {
@@ -61,22 +61,22 @@ async fn consume(numbers: Range<i64>) {
 }
 
 /// A cluster with one tiered partition, which node 1 leads.
-struct Tiered {
-    cluster: Cluster,
-    store: Arc<RemoteStore>,
-    admin: Admin,
+pub(crate) struct Tiered {
+    pub(crate) cluster: Cluster,
+    pub(crate) store: Arc<RemoteStore>,
+    pub(crate) admin: Admin,
 }
 
 impl Tiered {
     /// Only remote storage has the numbers below 50.
-    async fn start(replicas: &[i32]) -> Self {
+    pub(crate) async fn start(replicas: &[i32]) -> Self {
         let tiered = Self::without_topic(PROPERTIES).await;
         tiered.create(replicas).await;
         tiered.fill(0..50).await;
         tiered
     }
 
-    async fn without_topic(properties: &'static str) -> Self {
+    pub(crate) async fn without_topic(properties: &'static str) -> Self {
         let store = Arc::new(RemoteStore::default());
         let cluster = Cluster::start_with_storage(Voters::Apart, properties, Arc::clone(&store) as _);
         let tiered = Self { cluster, store, admin: admin().await };
@@ -84,7 +84,7 @@ impl Tiered {
         tiered
     }
 
-    async fn create(&self, replicas: &[i32]) {
+    pub(crate) async fn create(&self, replicas: &[i32]) {
         let configs = TOPIC.into_iter().chain([("retention.ms", "-1"), ("min.insync.replicas", "1")]);
         let topic = [NewTopic {
             name: NUMBERS.to_owned(),
@@ -102,7 +102,7 @@ impl Tiered {
         assert!(self.admin.create_topics(&topic, false).await.expect("a response")[NUMBERS].is_ok());
     }
 
-    async fn fill(&self, numbers: Range<i64>) {
+    pub(crate) async fn fill(&self, numbers: Range<i64>) {
         produce(numbers.clone()).await;
         until("the records are only remote", async || {
             self.offset(OffsetSpec::EarliestLocal).await == Some(numbers.end)
@@ -110,7 +110,7 @@ impl Tiered {
         .await;
     }
 
-    async fn offset(&self, spec: OffsetSpec) -> Option<i64> {
+    pub(crate) async fn offset(&self, spec: OffsetSpec) -> Option<i64> {
         let found = self.admin.list_offsets(&[(partition(), spec)].into()).await.ok()?;
         Some(found.into_values().next()?.ok()?.offset)
     }
@@ -127,17 +127,17 @@ impl Tiered {
         assert!(self.admin.delete_records(&before).await.expect("a response").values().all(Result::is_ok));
     }
 
-    async fn restart(&mut self) {
+    pub(crate) async fn restart(&mut self) {
         self.cluster.stop(0).await;
         self.cluster.run(0);
     }
 
-    async fn configure(&self, configs: &[(&str, &str)]) {
+    pub(crate) async fn configure(&self, configs: &[(&str, &str)]) {
         let changes = Vec::from_iter(configs.iter().map(|&(name, to)| (name.to_owned(), ConfigChange::Set(to.into()))));
         self.admin.alter_configs(&ConfigResource::Topic(NUMBERS.to_owned()), &changes, false).await.expect("set");
     }
 
-    async fn fetch(&self) -> ErrorCode {
+    pub(crate) async fn fetch(&self) -> ErrorCode {
         self.fetch_at(0).await.0
     }
 
@@ -147,7 +147,7 @@ impl Tiered {
     }
 
     /// Waits until `doctor` has exactly these findings about remote storage, each with this text.
-    async fn reports(&self, expected: &[&str], text: &str) {
+    pub(crate) async fn reports(&self, expected: &[&str], text: &str) {
         until(&format!("doctor reports {expected:?}: {text}"), async || {
             let Ok(collected) = Box::pin(collect::cluster(&self.admin)).await else { return false };
             let mut findings = checks::run(&collected.facts);
@@ -357,6 +357,28 @@ fn a_segment_that_decays_before_its_copy_is_copied_by_another_replica() {
 }
 
 #[test]
+fn a_damaged_segment_expires_if_the_intact_replica_never_returns() {
+    simulate(1, || run_expiry_of_damage(("retention.ms", "60000")));
+    simulate(1, || run_expiry_of_damage(("retention.bytes", "2000")));
+}
+
+async fn run_expiry_of_damage(limit: (&str, &str)) {
+    let mut tiered = Tiered::start(&[1, 2]).await;
+    tiered.store.faults.lock().failing_copies = usize::MAX;
+    produce(50..100).await;
+    tiered.cluster.stop(1).await;
+    let path = format!("{DATA}/{NUMBERS}-0/{:020}.log", 50);
+    tiered.cluster.hosts[0].rot_file(&path, 65, &[0x55]).expect("a segment");
+    tiered.store.faults.lock().failing_copies = 0;
+    tiered.reports(&["remote-copy"], "50").await;
+    assert_eq!(tiered.offset(OffsetSpec::EarliestLocal).await, Some(50));
+    tiered.configure(&[limit]).await;
+    tiered.fill(100..101).await;
+    assert!(tiered.offset(OffsetSpec::Earliest).await > Some(50));
+    until("the file is deleted", async || !tiered.cluster.hosts[0].enter(|| fs::exists(&path))).await;
+}
+
+#[test]
 fn lost_offsets_of_the_only_replica_fail_in_remote_storage_too() {
     simulate(1, run_lost_offsets);
 }
@@ -400,6 +422,7 @@ pub(crate) async fn run_lost_offsets() {
     tiered.cluster.replace_disk(0);
     tiered.cluster.run(0);
     tiered.fill(401..402).await;
+    let mut readable_end = 49;
     for offset in 49..402 {
         let (code, bytes) = tiered.fetch_at(offset).await;
         let read = Vec::from_iter(record_batch::batches(&bytes).flatten().map(|(header, _)| header.base_offset));
@@ -408,114 +431,29 @@ pub(crate) async fn run_lost_offsets() {
         } else {
             assert_eq!(read, Vec::from_iter((offset..).take(read.len().max(1))), "{code:?}");
             assert!(!read.iter().any(|offset| lost.contains(offset)), "{read:?}");
+            if lost.contains(&(offset - 1)) || lost.contains(&(offset - 2)) {
+                let (first, _) = record_batch::batches(&bytes).flatten().next().expect("a batch");
+                assert_eq!(tiered.offset(OffsetSpec::Timestamp(first.max_timestamp)).await, Some(readable_end));
+            }
+            readable_end = offset + 1;
         }
     }
     tiered.reports(&["remote-read"], "are lost or corrupt").await;
 }
 
-impl Tiered {
-    /// Starts node 1 and stops the others, so that the segment metadata has no leader.
-    async fn start_without_segment_metadata(&mut self) {
-        until("node 1 has left the ISR", async || {
-            let topics = self.admin.describe_topics(&[REMOTE_LOG_METADATA.to_owned()]).await;
-            topics.is_ok_and(|topics| topics[0].partitions.iter().all(|p| p.isr.len() == 2 && !p.isr.contains(&1)))
-        })
-        .await;
-        self.cluster.stop(2).await;
-        self.cluster.stop(1).await;
-        self.cluster.run(0);
-        self.admin = admin().await;
-    }
-
-    /// Checks that the elected node 1 serves nothing until the segment metadata returns, also after restarts.
-    async fn waits_for_segment_metadata(&mut self, end: i64) {
-        for is_graceful in [true, false, true] {
-            self.reports(&["remote-election"], "no response").await;
-            assert_eq!(self.fetch().await, ErrorCode::NotLeaderOrFollower);
-            if !is_graceful {
-                self.cluster.cut_power(0);
-            }
-            self.restart().await;
-        }
-        self.cluster.run(2);
-        produce(end..end + 1).await;
-        consume(0..end + 1).await;
-    }
-}
-
-#[test]
-fn an_outdated_replica_does_not_lead_without_segment_metadata() {
-    simulate(1, run_outdated_replica);
-}
-
-pub(crate) async fn run_outdated_replica() {
-    let mut tiered = Tiered::start(&[2, 1]).await;
-    tiered.cluster.stop(0).await;
-    tiered.fill(50..100).await;
-    tiered.configure(&[("unclean.leader.election.enable", "true")]).await;
-    tiered.start_without_segment_metadata().await;
-    tiered.waits_for_segment_metadata(100).await;
-}
-
 /// The paths and contents of all files below a directory.
-fn files_in(dir: &str) -> Vec<(String, Vec<u8>)> {
+pub(crate) fn files_in(dir: &str) -> Vec<(String, Vec<u8>)> {
     let entries = fs::read_dir(dir).expect("listed").into_iter().map(|e| (format!("{dir}/{}", e.name), e.is_dir));
     let file = |path: &str| vec![(path.to_owned(), fs::read(path).expect("read"))];
     entries.flat_map(|(path, is_dir)| if is_dir { files_in(&path) } else { file(&path) }).collect()
 }
 
-fn restore(dir: &str, files: &[(String, Vec<u8>)]) {
+pub(crate) fn restore(dir: &str, files: &[(String, Vec<u8>)]) {
     fs::remove_dir_all(dir).expect("removed");
     for (path, bytes) in files {
         fs::create_dir_durably(path.rsplit_once('/').expect("a parent").0).expect("created");
         fs::write_atomically(path, bytes).expect("written");
     }
-}
-
-#[test]
-fn the_last_leader_does_not_lead_without_segment_metadata_if_it_has_lost_records() {
-    simulate(1, || async {
-        let (mut tiered, dir) = (Tiered::start(&[1]).await, format!("{DATA}/{NUMBERS}-0"));
-        let files = tiered.cluster.hosts[0].enter(|| files_in(&dir));
-        tiered.fill(50..100).await;
-        tiered.cluster.stop(0).await;
-        tiered.cluster.hosts[0].enter(|| {
-            restore(&dir, &files);
-            fs::remove_file(format!("{DATA}/recovery-point-offset-checkpoint")).expect("removed");
-        });
-        tiered.start_without_segment_metadata().await;
-        tiered.waits_for_segment_metadata(100).await;
-    });
-}
-
-#[test]
-fn the_last_leader_returns_after_a_power_failure_without_segment_metadata() {
-    simulate(1, || async {
-        let mut tiered = Tiered::start(&[1]).await;
-        (0..NODES).for_each(|node| tiered.cluster.cut_power(node));
-        tiered.cluster.power_cycle_controller();
-        (0..NODES).for_each(|node| tiered.cluster.run(node));
-        consume(0..50).await;
-        until("the leader has taken over", async || tiered.offset(OffsetSpec::LatestTiered).await == Some(49)).await;
-        // Its leader epoch has no records.
-        tiered.cluster.cut_power(0);
-        tiered.start_without_segment_metadata().await;
-        produce(50..51).await;
-        tiered.reports(&["remote-metadata"], "no response").await;
-    });
-}
-
-#[test]
-fn an_empty_partition_accepts_writes_after_a_restart_without_segment_metadata() {
-    simulate(1, || async {
-        let mut tiered = Tiered::without_topic(PROPERTIES).await;
-        tiered.create(&[1]).await;
-        until("node 1 leads", async || tiered.offset(OffsetSpec::Latest).await == Some(0)).await;
-        tiered.cluster.stop(0).await;
-        tiered.start_without_segment_metadata().await;
-        produce(0..1).await;
-        tiered.reports(&["remote-metadata"], "no response").await;
-    });
 }
 
 impl Tiered {

@@ -1,0 +1,187 @@
+//! A tiered replica leads without the segment metadata only if it has all copied offsets.
+
+use std::time::Duration;
+
+use ottla_client::ErrorCode;
+use ottla_client::admin::OffsetSpec;
+use ottla_env::{fs, time};
+use ottla_metadata::topic_name::REMOTE_LOG_METADATA;
+use ottla_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+
+use crate::cluster::{DATA, NODES, admin};
+use crate::load::NUMBERS;
+use crate::tiered::PROPERTIES;
+use crate::tiered_losses::{Tiered, consume, files_in, produce, restore, until};
+use crate::{nodes, simulate, within};
+
+impl Tiered {
+    /// Starts node 1 and stops the others, so that the segment metadata has no leader.
+    async fn start_without_segment_metadata(&mut self) {
+        until("node 1 has left the ISR", async || {
+            let topics = self.admin.describe_topics(&[REMOTE_LOG_METADATA.to_owned()]).await;
+            topics.is_ok_and(|topics| topics[0].partitions.iter().all(|p| p.isr.len() == 2 && !p.isr.contains(&1)))
+        })
+        .await;
+        self.cluster.stop(2).await;
+        self.cluster.stop(1).await;
+        self.cluster.run(0);
+        self.admin = admin().await;
+    }
+
+    /// Checks that the elected node 1 serves nothing until the segment metadata returns, also after restarts.
+    async fn waits_for_segment_metadata(&mut self, end: i64, returning_node: usize) {
+        for is_graceful in [true, false, true] {
+            self.reports(&["remote-election"], "no response").await;
+            assert_eq!(self.fetch().await, ErrorCode::NotLeaderOrFollower);
+            if !is_graceful {
+                self.cluster.cut_power(0);
+            }
+            self.restart().await;
+        }
+        self.cluster.run(returning_node);
+        produce(end..end + 1).await;
+        consume(0..end + 1).await;
+    }
+}
+
+#[test]
+fn an_outdated_replica_does_not_lead_without_segment_metadata() {
+    simulate(1, run_outdated_replica);
+}
+
+pub(crate) async fn run_outdated_replica() {
+    let mut tiered = Tiered::start(&[2, 1]).await;
+    tiered.cluster.stop(0).await;
+    tiered.fill(50..100).await;
+    tiered.configure(&[("unclean.leader.election.enable", "true")]).await;
+    tiered.start_without_segment_metadata().await;
+    tiered.waits_for_segment_metadata(100, 2).await;
+}
+
+#[test]
+fn the_last_leader_does_not_lead_without_segment_metadata_if_it_has_lost_records() {
+    simulate(1, || async {
+        let (mut tiered, dir) = (Tiered::start(&[1]).await, format!("{DATA}/{NUMBERS}-0"));
+        let files = tiered.cluster.hosts[0].enter(|| files_in(&dir));
+        tiered.fill(50..100).await;
+        tiered.cluster.stop(0).await;
+        tiered.cluster.hosts[0].enter(|| {
+            restore(&dir, &files);
+            fs::remove_file(format!("{DATA}/recovery-point-offset-checkpoint")).expect("removed");
+        });
+        tiered.start_without_segment_metadata().await;
+        tiered.waits_for_segment_metadata(100, 2).await;
+    });
+}
+
+#[test]
+fn the_last_leader_returns_after_a_power_failure_without_segment_metadata() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        (0..NODES).for_each(|node| tiered.cluster.cut_power(node));
+        tiered.cluster.power_cycle_controller();
+        (0..NODES).for_each(|node| tiered.cluster.run(node));
+        consume(0..50).await;
+        until("the leader has taken over", async || tiered.offset(OffsetSpec::LatestTiered).await == Some(49)).await;
+        // Its leader epoch has no records.
+        tiered.cluster.cut_power(0);
+        tiered.start_without_segment_metadata().await;
+        produce(50..51).await;
+        tiered.reports(&["remote-metadata"], "no response").await;
+    });
+}
+
+#[test]
+fn a_snapshot_of_an_older_epoch_does_not_lead_without_segment_metadata_or_elr() {
+    simulate(1, || run_older_snapshot(false));
+    simulate(1, || run_older_snapshot(true));
+}
+
+async fn run_older_snapshot(is_graceful: bool) {
+    let mut tiered = Tiered::start(&[1]).await;
+    let feature = "eligible.leader.replicas.version";
+    let downgrade = FeatureUpdateKey { feature, max_version_level: 0, upgrade_type: 2, ..Default::default() };
+    let request = UpdateFeaturesRequest { feature_updates: vec![downgrade], ..Default::default() };
+    let response = nodes::connect(1).await.expect("connected").send(&request).await.expect("a response");
+    assert_eq!(response.decode().expect("valid").error_code, 0);
+    if !is_graceful {
+        tiered.cluster.cut_power(0);
+    }
+    tiered.cluster.stop(0).await;
+    let files = tiered.cluster.hosts[0].enter(|| files_in(DATA));
+    tiered.cluster.run(0);
+    tiered.fill(50..100).await;
+    tiered.cluster.stop(0).await;
+    tiered.cluster.hosts[0].enter(|| restore(DATA, &files));
+    tiered.start_without_segment_metadata().await;
+    // Without ELR, only the last in-sync replica of the segment metadata can lead it.
+    tiered.waits_for_segment_metadata(100, 1).await;
+}
+
+#[test]
+fn the_loss_of_unsynced_records_needs_no_segment_metadata() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.cluster.cut_power(0);
+        let (path, text) = (format!("{DATA}/replication-offset-checkpoint"), format!("0\n1\n{NUMBERS} 0 51\n"));
+        tiered.cluster.hosts[0].enter(|| fs::write_atomically(path, text)).expect("written");
+        tiered.start_without_segment_metadata().await;
+        within("node 1 leads", produce(50..51)).await;
+    });
+}
+
+#[test]
+fn the_last_leader_returns_without_segment_metadata_after_interrupted_elections() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.cluster.cut_power(0);
+        tiered.start_without_segment_metadata().await;
+        for interruption in ["restart", "power failure", "fencing"] {
+            until("node 1 is elected", async || {
+                let topics = tiered.admin.describe_topics(&[NUMBERS.to_owned()]).await;
+                topics.is_ok_and(|topics| topics[0].partitions.iter().any(|p| p.leader == 1))
+            })
+            .await;
+            time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(tiered.fetch().await, ErrorCode::NotLeaderOrFollower, "before the {interruption}");
+            if interruption == "fencing" {
+                tiered.cluster.pause(0);
+                time::sleep(Duration::from_secs(10)).await;
+                tiered.cluster.heal();
+                time::sleep(Duration::from_secs(10)).await;
+            } else {
+                if interruption == "power failure" {
+                    tiered.cluster.cut_power(0);
+                }
+                tiered.restart().await;
+            }
+        }
+        within("node 1 leads", produce(50..51)).await;
+    });
+}
+
+#[test]
+fn remote_storage_can_be_disabled_during_a_deferred_election() {
+    simulate(1, || async {
+        let mut tiered = Tiered::start(&[1]).await;
+        tiered.cluster.replace_disk(0);
+        tiered.store.faults.lock().failing_indexes = true;
+        tiered.cluster.run(0);
+        tiered.reports(&["remote-election"], "as the test wants").await;
+        tiered.configure(&[("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")]).await;
+        until("the store is empty", async || tiered.store.len() == 0).await;
+    });
+}
+
+#[test]
+fn an_empty_partition_accepts_writes_after_a_restart_without_segment_metadata() {
+    simulate(1, || async {
+        let mut tiered = Tiered::without_topic(PROPERTIES).await;
+        tiered.create(&[1]).await;
+        until("node 1 leads", async || tiered.offset(OffsetSpec::Latest).await == Some(0)).await;
+        tiered.cluster.stop(0).await;
+        tiered.start_without_segment_metadata().await;
+        produce(0..1).await;
+        tiered.reports(&["remote-metadata"], "no response").await;
+    });
+}
