@@ -37,12 +37,20 @@ fn binary() -> Option<PathBuf> {
 
 /// Runs a scenario with a cluster of one node.
 pub(crate) fn with_node<F: Future<Output = ()>>(scenario: impl FnOnce(Cluster) -> F) {
+    with_configured_node(&[], scenario);
+}
+
+/// As [`with_node`], with more properties of the node.
+pub(crate) fn with_configured_node<F: Future<Output = ()>>(
+    extra: &[(&str, &str)],
+    scenario: impl FnOnce(Cluster) -> F,
+) {
     let Some(binary) = binary() else {
         println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
         return;
     };
     Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(Program::Ottla(binary), &QUICK_GROUPS).await.unwrap();
+        let mut server = Server::new(Program::Ottla(binary), &[&QUICK_GROUPS[..], extra].concat()).await.unwrap();
         server.start().await.unwrap();
         scenario(Cluster { bootstrap: server.address().to_string() }).await;
     });

@@ -139,8 +139,10 @@ impl Shared {
         if report.epoch == JOIN {
             (pace.known, pace.early) = (None, self.coordinator.backoff());
         }
+        let sent_ms = time::wall_clock_ms();
         let wait = match self.send(&report, pace.known).await {
             Ok(answer) => {
+                self.state.lock().confirmed_ms = sent_ms;
                 pace.known = Some(report.acknowledgements);
                 pace.offsets_interval = answer.offsets_interval;
                 if let Some(offsets) = report.offsets {

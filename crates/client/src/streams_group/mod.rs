@@ -148,6 +148,8 @@ struct State {
     lost: bool,
     failure: Option<Error>,
     touched_at: Instant,
+    /// See [`Member::confirmed_ms`].
+    confirmed_ms: i64,
 }
 
 #[derive(Debug)]
@@ -188,6 +190,7 @@ impl Member {
             lost: false,
             failure: None,
             touched_at: Instant::now(),
+            confirmed_ms: 0,
         };
         let shared = Arc::new(Shared {
             coordinator: Coordinator::new(cluster.clone(), &options.group_id),
@@ -225,6 +228,14 @@ impl Member {
     /// Records that the application is alive, for [`MemberOptions::max_poll_interval`].
     pub fn touch(&self) {
         self.shared.state.lock().touched_at = Instant::now();
+    }
+
+    /// When the last successful heartbeat was sent, in milliseconds since the Unix epoch; 0 before the first one.
+    /// Until then, no other member had the active tasks of this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn confirmed_ms(&self) -> i64 {
+        self.shared.state.lock().confirmed_ms
     }
 
     /// Returns a new assignment.

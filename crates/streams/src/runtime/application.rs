@@ -1,9 +1,9 @@
 //! [`Application`]: what the threads of an application share.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use ottla_client::streams_group::{EndpointPartitions, TaskOffsets, Topology as GroupTopology};
+use ottla_client::streams_group::{EndpointPartitions, Member, TaskOffsets, Topology as GroupTopology};
 use ottla_client::{Cluster, TopicPartition};
 use ottla_metrics::{Counter, Exposition, Kind, Labels};
 use parking_lot::Mutex;
@@ -78,6 +78,10 @@ pub(crate) struct ThreadReport {
     pub(crate) is_running: bool,
     pub(crate) tasks: Vec<TaskStatus>,
     pub(crate) endpoints: Arc<Vec<EndpointPartitions>>,
+    /// Its membership of the group, if it has running tasks.
+    pub(crate) owner: Option<Weak<Member>>,
+    /// Whether a running task may have missed tombstones during its restoration.
+    pub(crate) may_have_deleted_rows: bool,
 }
 
 /// A task of this instance.

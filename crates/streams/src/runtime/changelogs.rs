@@ -53,6 +53,8 @@ struct Changelog {
     began: Instant,
     /// The offset that the store had when its task was created.
     from: i64,
+    /// The number of records that were read since.
+    received: i64,
 }
 
 /// The next offsets of changelogs.
@@ -84,7 +86,7 @@ impl Changelogs {
         for (tp, store, offset) in changelogs {
             if let Entry::Vacant(place) = self.partitions.entry(tp) {
                 added.push((place.key().clone(), offset));
-                place.insert(Changelog { task, store, end: None, began: Instant::now(), from: offset });
+                place.insert(Changelog { task, store, end: None, began: Instant::now(), from: offset, received: 0 });
             }
         }
         self.consumer.assign(self.partitions.keys().cloned());
@@ -119,7 +121,23 @@ impl Changelogs {
 
     /// The next records, each with its task and store.
     pub(crate) async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, Error> {
-        self.consumer.poll(timeout).await
+        let records = self.consumer.poll(timeout).await?;
+        for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
+            if let Some(changelog) = run.first().and_then(|first| self.partitions.get_mut(&first.topic_partition())) {
+                changelog.received += i64::try_from(run.len()).unwrap_or(0);
+            }
+        }
+        Ok(records)
+    }
+
+    /// The number of offsets that each task has passed without a record, because of compaction or transactions.
+    pub(crate) fn skipped(&self) -> BTreeMap<TaskId, i64> {
+        let mut sums = BTreeMap::new();
+        for (tp, changelog) in &self.partitions {
+            let Some(position) = self.consumer.position(tp) else { continue };
+            *sums.entry(changelog.task).or_default() += position - changelog.from - changelog.received;
+        }
+        sums
     }
 
     /// Offset of the next record of a changelog; `None` if it is not read, or not found yet.

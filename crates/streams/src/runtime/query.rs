@@ -3,7 +3,9 @@
 //! A thread answers between two records, so a query sees the store as it is after a whole record.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use ottla_env::time;
 use tokio::sync::oneshot;
 
 use super::state::State;
@@ -47,6 +49,22 @@ pub enum Freshness {
 type Answers<T> = Vec<Result<(TaskId, T), BoxError>>;
 
 impl KafkaStreams {
+    /// The time since the coordinator last confirmed that this instance owns its running tasks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unconfirmed_for(&self) -> Duration {
+        let threads = self.supervised.application.threads.lock();
+        let times = threads.values().filter_map(|thread| Some(thread.owner.as_ref()?.upgrade()?.confirmed_ms()));
+        Duration::from_millis(times.min().map_or(0, |time_ms| time::wall_clock_ms().abs_diff(time_ms)))
+    }
+
+    /// Whether compaction may have removed tombstones before a running task had restored them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_have_deleted_rows(&self) -> bool {
+        self.supervised.application.threads.lock().values().any(|thread| thread.may_have_deleted_rows)
+    }
+
     /// Reads a store. Each task of this instance that has it answers for its partition: the result is empty while other
     /// instances have them all.
     ///

@@ -34,8 +34,6 @@ use crate::{BoxError, TaskId};
 const CACHE_OF_CHECKPOINT: usize = 1 << 20;
 /// Rows that are removed in one go.
 const REMOVED_AT_ONCE: usize = if cfg!(test) { 2 } else { 1000 };
-/// The time after which a checkpoint is written again that has changed nothing but its time.
-const REFRESH_MS: i64 = 60 * 60 * 1000;
 /// Changes with the keys of any kind of store. A store with another number is restored from the beginning.
 const FORMAT: u8 = 2;
 /// The end of the name of a store's file.
@@ -129,6 +127,19 @@ impl DiskStores {
         fs::remove_dir_all(self.directory.join(task.to_string()))?;
         tasks.remove(&task);
         Ok(true)
+    }
+
+    /// Deletes one store of a task. Fails if it is open.
+    pub(crate) fn remove_store(&self, task: TaskId, store: &str) -> io::Result<()> {
+        let mut tasks = self.tasks.lock();
+        let Some(stores) = tasks.get_mut(&task) else { return Ok(()) };
+        if stores.open.contains(store) {
+            return Err(io::Error::new(io::ErrorKind::ResourceBusy, format!("another thread has {store} open")));
+        }
+        fs::remove_file(path(&self.directory.join(task.to_string()), store))?;
+        stores.offsets.remove(store);
+        stores.extents.remove(store);
+        Ok(())
     }
 
     /// Deletes all stores that are not open.
@@ -382,11 +393,7 @@ impl ByteStore for DiskStore {
     }
 
     fn write_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), BoxError> {
-        let is_known = |last: Checkpoint| {
-            let is_fresh = checkpoint.written_ms.saturating_sub(last.written_ms) < REFRESH_MS;
-            is_fresh && Checkpoint { written_ms: last.written_ms, ..checkpoint } == last
-        };
-        if self.pending.rows.is_empty() && self.checkpoint.is_some_and(is_known) {
+        if self.pending.rows.is_empty() && self.checkpoint == Some(checkpoint) {
             return Ok(());
         }
         self.write(Some(checkpoint))

@@ -3,11 +3,12 @@
 use ottla_client::TopicPartition;
 use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
 use ottla_env::{fs, time};
+use ottla_protocol::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use ottla_streams::runtime::{Freshness, Handlers, KafkaStreams, QueryError, RuntimeError, State, TaskPhase};
 use ottla_streams::store::{StateBudget, StateLimit};
-use ottla_streams::{Materialized, StreamsBuilder};
+use ottla_streams::{Materialized, Optimization, StreamsBuilder};
 
-use crate::support::{Cluster, PATIENCE, eventually, run, with_node, word_count};
+use crate::support::{Cluster, PATIENCE, eventually, run, with_configured_node, with_node, word_count};
 
 /// Counts of a word in the tasks of an instance.
 async fn read(streams: &KafkaStreams, word: &str, freshness: Freshness) -> Vec<i64> {
@@ -253,9 +254,7 @@ fn a_store_that_is_behind_for_longer_than_its_changelog_keeps_tombstones_is_rest
             cluster.produce("lines", [("a", word)]).await;
             eventually("the word is counted", async || read(&streams, word, Freshness::Active).await == [1]).await;
             streams.close(PATIENCE).await.unwrap();
-            let metrics = streams.metrics();
-            let line = metrics.lines().find(|line| line.starts_with("ottla_streams_restored_records_total")).unwrap();
-            line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+            restored_records(&streams)
         };
         restored(&on_disk, "one").await;
         restored(&[], "two").await;
@@ -267,5 +266,113 @@ fn a_store_that_is_behind_for_longer_than_its_changelog_keeps_tombstones_is_rest
         assert_eq!(restored(&on_disk, "four").await, 0, "the changelog has not grown");
         restored(&[], "five").await;
         assert_eq!(restored(&on_disk, "six").await, 5);
+    });
+}
+
+fn restored_records(streams: &KafkaStreams) -> u64 {
+    let metrics = streams.metrics();
+    let line = metrics.lines().find(|line| line.starts_with("ottla_streams_restored_records_total")).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+/// Runs an instance until it has counted a new word.
+async fn count_word(cluster: &Cluster, properties: &[(&str, &str)], word: &str) -> KafkaStreams {
+    let streams = cluster.start(properties, Handlers::default()).await;
+    cluster.produce("lines", [("a", word)]).await;
+    eventually("the word is counted", async || read(&streams, word, Freshness::Active).await == [1]).await;
+    streams
+}
+
+#[test]
+fn without_describe_configs_the_configured_retention_applies_and_only_stale_stores_are_deleted() {
+    let authorizer = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    with_configured_node(&authorizer, |cluster| async move {
+        cluster.create("rows", 1).await;
+        cluster.produce("rows", [("a", "1"), ("a", "2")]).await;
+        let only_read = AclBinding {
+            resource_type: ResourceType::Topic.code(),
+            resource_name: "rows".to_owned(),
+            pattern_type: PatternType::Literal.code(),
+            principal: "User:ANONYMOUS".to_owned(),
+            host: "*".to_owned(),
+            operation: Operation::Read.code(),
+            permission_type: PermissionType::Allow.code(),
+        };
+        let (admin, topic) = (cluster.admin().await, ConfigResource::Topic("rows".to_owned()));
+        admin.create_acls(&[only_read]).await.unwrap().remove(0).unwrap();
+        eventually("the ACL applies", async || admin.describe_configs(&topic).await.is_err()).await;
+        let directory = tempfile::tempdir().unwrap();
+        for retention in ["86400000", "86400000", "1"] {
+            let builder = StreamsBuilder::new();
+            let rows = builder.table_with::<String, String>("rows", Default::default(), Materialized::in_store("rows"));
+            let _ = rows.to_stream().group_by_key().count_with(Materialized::in_store("counts").without_logging());
+            let topology = builder.build_optimized(&[Optimization::ReuseKTableSourceTopics]).unwrap();
+            let properties = [
+                ("state.dir", directory.path().to_str().unwrap()),
+                ("statestore.cache.max.bytes", "0"),
+                ("topic.delete.retention.ms", retention),
+            ];
+            let streams = run(topology, cluster.config("rows", &properties), Handlers::default()).await;
+            eventually("the unlogged store has the count", async || {
+                read(&streams, "a", Freshness::Active).await == [2]
+            })
+            .await;
+            streams.close(PATIENCE).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn idle_active_and_standby_tasks_keep_their_stores() {
+    with_configured_node(&[("log.cleaner.delete.retention.ms", "40000")], |cluster| async move {
+        cluster.create("lines", 1).await;
+        cluster.create("counts", 1).await;
+        use_standby_tasks(&cluster).await;
+        let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [first, second] =
+            directories.each_ref().map(|directory| [("state.dir", directory.path().to_str().unwrap())]);
+        let instances = [count_word(&cluster, &first, "one").await, cluster.start(&second, Handlers::default()).await];
+        for streams in &instances {
+            eventually("it has the store", async || read(streams, "one", Freshness::AllowStale).await == [1]).await;
+        }
+        // Half of the retention passes without a record.
+        time::sleep(std::time::Duration::from_secs(20)).await;
+        for streams in instances.into_iter().rev() {
+            streams.close(PATIENCE).await.unwrap();
+        }
+        count_word(&cluster, &[], "two").await.close(PATIENCE).await.unwrap();
+        for (properties, word, missed) in [(second, "three", 1), (first, "four", 2)] {
+            let streams = count_word(&cluster, &properties, word).await;
+            streams.close(PATIENCE).await.unwrap();
+            assert_eq!(restored_records(&streams), missed);
+        }
+    });
+}
+
+#[test]
+fn a_restoration_that_exceeds_the_tombstone_retention_is_reported_and_repeated() {
+    with_configured_node(&[("log.cleaner.delete.retention.ms", "0")], |cluster| async move {
+        cluster.create("lines", 1).await;
+        cluster.create("counts", 1).await;
+        let directory = tempfile::tempdir().unwrap();
+        // Like compaction, transaction markers leave offsets without a record.
+        let properties =
+            [("processing.guarantee", "exactly_once_v2"), ("state.dir", directory.path().to_str().unwrap())];
+        let outcome = async |properties: &[(&str, &str)], word: &str| {
+            let streams = count_word(&cluster, properties, word).await;
+            let outcome = (streams.may_have_deleted_rows(), restored_records(&streams));
+            streams.close(PATIENCE).await.unwrap();
+            outcome
+        };
+        assert_eq!(outcome(&properties[..1], "one").await, (false, 0));
+        assert_eq!(outcome(&properties, "two").await, (true, 1));
+        let changelog = ConfigResource::Topic("word-count-counts-changelog".to_owned());
+        let change = ("delete.retention.ms".to_owned(), ConfigChange::Set("86400000".to_owned()));
+        cluster.admin().await.alter_configs(&changelog, &[change], false).await.unwrap();
+        assert_eq!(outcome(&properties, "three").await, (false, 2));
+        assert_eq!(outcome(&properties, "four").await, (false, 0));
     });
 }

@@ -13,7 +13,7 @@ use crate::runtime::application::Application;
 use crate::runtime::error::{Fault, RuntimeError};
 use crate::runtime::group::task_ids;
 use crate::runtime::sources::Sources;
-use crate::runtime::stale;
+use crate::runtime::stale::{self, SyncState};
 use crate::runtime::tasks::{LiveTask, TaskPhase};
 use crate::{Task, TaskId};
 
@@ -113,8 +113,8 @@ impl StreamThread {
         }
         let sources =
             Sources::new(source_partitions(&self.application, id).await?, self.application.config.max_task_idle);
-        let (task, synced_ms) = open(&self.application, id).await?;
-        self.synced.set(id, synced_ms);
+        let (task, state) = open(&self.application, id).await?;
+        self.synced.insert(id, state);
         let logged = task.stores().iter().filter_map(|store| {
             let changelog = TopicPartition::new(Arc::clone(store.changelog()?), id.partition);
             Some((changelog, store.name().to_owned(), store.offset()))
@@ -126,25 +126,23 @@ impl StreamThread {
 }
 
 /// Opens the stores of a task, and deletes stale ones on disk. Also returns when they were last up to date.
-async fn open(application: &Application, id: TaskId) -> Result<(Task, i64), Fault> {
+async fn open(application: &Application, id: TaskId) -> Result<(Task, SyncState), Fault> {
     let now_ms = time::wall_clock_ms();
     let new = || {
         let (config, globals) = (Arc::clone(&application.task_config), Arc::clone(&application.globals));
         task::blocking_here(|| Task::new(&application.topology, id, config, globals, now_ms))
     };
     let opened = new()?;
-    let checkpoints = stale::checkpoints(application, &opened);
-    let is_stale = Box::pin(stale::may_miss_tombstones(application, &checkpoints)).await?;
-    let Some(disk) = application.disk.as_ref().filter(|_| is_stale) else {
-        return Ok((opened, checkpoints.iter().map(|(_, checkpoint)| checkpoint.written_ms).fold(now_ms, i64::min)));
-    };
-    tracing::info!(task = %id, "the on-disk stores are stale and will be restored");
+    let stores = stale::logged_stores(application, &opened);
+    let (stale, state) = Box::pin(stale::check(application, stores)).await?;
+    let Some(disk) = application.disk.as_ref().filter(|_| !stale.is_empty()) else { return Ok((opened, state)) };
+    tracing::info!(task = %id, stores = ?stale, "the on-disk stores are stale and will be restored");
     let removed = task::blocking_here(|| {
         drop(opened);
-        disk.remove(id)
+        stale.iter().try_for_each(|store| disk.remove_store(id, store))
     });
     removed.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
-    Ok((new()?, now_ms))
+    Ok((new()?, state))
 }
 
 /// The source partitions of a task. Topics that are not joined may have fewer partitions than there are tasks.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ottla_client::{Error, OffsetAndMetadata, TopicPartition};
 use ottla_env::task;
-use ottla_env::time::{self, Instant};
+use ottla_env::time::Instant;
 use ottla_protocol::ErrorCode;
 
 use super::StreamThread;
@@ -32,7 +32,6 @@ impl StreamThread {
         if !self.tasks.is_dirty {
             return Ok(());
         }
-        let began_ms = time::wall_clock_ms();
         let mut output = task::blocking_here(|| self.tasks.prepare_commit()).map_err(Fault::Fatal)?;
         self.collector.write(&mut output).await?;
         let offsets = self.offsets()?;
@@ -50,8 +49,6 @@ impl StreamThread {
                 outcome => outcome?,
             }
         }
-        // Only the owner of the tasks can commit, so no other member has changed their stores.
-        self.tasks.in_phase(TaskPhase::Running).for_each(|(id, _)| self.synced.set(id, began_ms));
         self.purge_if_due(&offsets);
         (self.tasks.is_dirty, self.failures) = (false, None);
         self.backoff.reset();
@@ -81,6 +78,7 @@ impl StreamThread {
         if self.application.disk.is_none() {
             return Ok(());
         }
+        self.advance_sync_times();
         let (changelogs, collector, tasks) = (&self.changelogs, &self.collector, &mut self.tasks);
         let offset = |tp: &TopicPartition| changelogs.position(tp).or_else(|| collector.written(tp));
         task::blocking_here(|| ids.iter().try_for_each(|id| tasks.checkpoint(*id, self.synced.get(*id), offset)))

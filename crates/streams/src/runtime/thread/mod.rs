@@ -16,6 +16,7 @@ mod commit;
 mod purge;
 mod recover;
 mod start;
+mod sync;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,6 +39,7 @@ use super::stale::SyncTimes;
 use super::tasks::{TaskPhase, Tasks, Work};
 use crate::OutputRecord;
 use start::{Preparation, finished};
+use sync::StandbyEnds;
 
 /// Reads stores of the thread.
 pub(crate) type Query = Box<dyn FnOnce(&Tasks) + Send>;
@@ -56,6 +58,7 @@ pub(crate) struct StreamThread {
     changelogs: Changelogs,
     tasks: Tasks,
     synced: SyncTimes,
+    standby: StandbyEnds,
     /// The memory for what tasks put out in a slice of time.
     output: Vec<OutputRecord>,
     /// What the coordinator wants; `None` before the first assignment.
@@ -99,6 +102,7 @@ impl StreamThread {
                 &config.state_budget,
             ),
             synced: SyncTimes::default(),
+            standby: StandbyEnds::default(),
             output: Vec::new(),
             assigned: None,
             is_reconciled: true,
@@ -138,7 +142,8 @@ impl StreamThread {
         self.member.touch();
         self.follow_group().await?;
         let mut is_busy = self.answer_queries();
-        is_busy |= self.start_tasks().await?;
+        let has_started = self.start_tasks().await?;
+        is_busy |= has_started;
         is_busy |= self.restore(Duration::ZERO).await?;
         if !self.application.orders().is_paused {
             is_busy |= self.fetch().await?;
@@ -146,7 +151,7 @@ impl StreamThread {
         }
         self.commit_if_due().await?;
         self.checkpoint_if_due()?;
-        self.report();
+        self.report(has_started);
         if !is_busy {
             self.wait().await?;
         }
@@ -248,14 +253,15 @@ impl StreamThread {
         any
     }
 
-    /// Tells the application and the coordinator how far the tasks are.
-    fn report(&mut self) {
+    /// Tells the application and the coordinator how far the tasks are. `has_started`: a task has just started to run.
+    fn report(&mut self, has_started: bool) {
         let is_running = self.has_its_tasks() && self.tasks.live.values().all(|live| live.is_settled());
         let was_running = self.application.threads.lock().get(&self.number).is_some_and(|thread| thread.is_running);
-        if is_running == was_running && self.reported_at.elapsed() < REPORT_INTERVAL {
+        if !has_started && is_running == was_running && self.reported_at.elapsed() < REPORT_INTERVAL {
             return;
         }
         self.reported_at = Instant::now();
+        self.advance_sync_times();
         let status = |(id, live): (&_, &super::tasks::LiveTask)| {
             let lag = |(tp, queued): (&_, usize)| {
                 let lag = lag(&self.consumer, tp).map(|lag| lag + i64::try_from(queued).unwrap_or(i64::MAX));
@@ -264,10 +270,14 @@ impl StreamThread {
             TaskStatus { id: *id, phase: live.phase, lags: live.sources.lengths().map(lag).collect() }
         };
         let tasks = self.tasks.live.iter().map(status).collect();
-        self.application.report(self.number, ThreadReport { is_running, tasks, endpoints: self.member.endpoints() });
+        let may_have_deleted_rows =
+            self.tasks.in_phase(TaskPhase::Running).any(|(id, _)| self.synced.may_have_deleted_rows(id));
+        let owner = self.tasks.has(TaskPhase::Running).then(|| Arc::downgrade(&self.member));
+        let endpoints = self.member.endpoints();
+        self.application
+            .report(self.number, ThreadReport { is_running, tasks, endpoints, owner, may_have_deleted_rows });
         let mut offsets = self.application.dormant_offsets();
         for (id, (position, end)) in self.changelogs.offsets() {
-            self.synced.follow(id, position, end, time::wall_clock_ms());
             offsets.positions.insert(group_task(id), position);
             offsets.ends.insert(group_task(id), end);
         }

@@ -75,6 +75,7 @@ impl StreamThread {
         if self.preparation.is_none() {
             self.prepare();
         }
+        self.check_skipped_offsets();
         let restoring: Vec<TaskId> = self.tasks.in_phase(TaskPhase::Restoring).map(|(id, _)| id).collect();
         let complete = match restoring.is_empty() {
             true => BTreeMap::new(),
