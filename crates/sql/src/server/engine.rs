@@ -32,6 +32,7 @@ use super::policy::{INSERT_VALUES, Policy};
 use super::push::PushQueries;
 use super::queries::Queries;
 use super::readers::Readers;
+use super::report_cache::ReportCache;
 use super::schemas;
 use super::topic_checks::TopicChecks;
 use crate::ast::{InsertValues, Parsed, Statement};
@@ -83,6 +84,7 @@ pub(crate) struct Engine {
     pub(crate) pushes: PushQueries,
     pub(crate) log: Arc<ServerLog>,
     pub(super) others: Others,
+    pub(super) report_cache: ReportCache,
     pub(super) policy: Policy,
     /// What users may do; `None` if everybody may do everything.
     pub(crate) rights: Option<Arc<dyn Rights>>,
@@ -138,6 +140,7 @@ impl Engine {
             queries,
             log,
             others: Others::default(),
+            report_cache: ReportCache::default(),
             producer,
             places: Arc::new(Semaphore::new(MAX_STATEMENTS)),
             registry_permits: Arc::new(Semaphore::new(MAX_REGISTRY_STATEMENTS)),

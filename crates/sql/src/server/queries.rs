@@ -227,7 +227,7 @@ impl Queries {
         // The serdes of some formats ask the schema registry.
         let running = task::blocking_here(|| match self.starts.stops(since) {
             true if fetched.is_err() => Running::stopped(query, since),
-            true => self.stopped(query, since),
+            true => self.with_view(Running::stopped(query, since)),
             false => {
                 if !is_retry {
                     self.starts.begin();
@@ -240,17 +240,19 @@ impl Queries {
         running
     }
 
-    /// A query that does not start before a `RESUME`.
-    fn stopped(&self, query: &Arc<PersistentQuery>, since: u64) -> Running {
+    /// Lets a query that does not run here forward pull queries. Its schemas must have been fetched.
+    fn with_view(&self, running: Running) -> Running {
+        let query = &running.query;
         let environment = self.environment(&query.settings);
         let table = view(&query.plan, &environment).ok().flatten().zip(build(&query.plan, &environment).ok());
         let (sources, view) =
             table.map(|(view, topology)| (sources(&topology, &query.application(), view.store()), view)).unzip();
-        Running { view, sources: sources.unwrap_or_default(), ..Running::stopped(query, since) }
+        Running { view, sources: sources.unwrap_or_default(), ..running }
     }
 
     fn start(&self, query: &Arc<PersistentQuery>, since: u64, fetched: Result<(), String>) -> Running {
         let id = &query.plan.id;
+        let has_schemas = fetched.is_ok();
         let started = fetched.and_then(|()| self.application(query, since)).and_then(|running| {
             let streams = running.streams.as_ref().map_err(Clone::clone)?;
             streams.start().map_err(|error| error.to_string())?;
@@ -263,7 +265,8 @@ impl Queries {
             }
             Err(error) => {
                 tracing::error!(query = id, error, "cannot start a query");
-                Running::new(query, since, Err(error))
+                let failed = Running::new(query, since, Err(error));
+                if has_schemas { self.with_view(failed) } else { failed }
             }
         }
     }

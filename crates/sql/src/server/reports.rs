@@ -1,20 +1,23 @@
 //! [`Reports`]: the state of the persistent queries on each server of the service.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_client::rights::Actor;
+use ottla_env::task;
 use ottla_env::time::{self, Instant};
-use ottla_streams::runtime::{KafkaStreams, TaskPhase, TaskStatus};
-use serde::{Deserialize, Serialize};
+use parking_lot::Mutex;
+use serde::Deserialize as _;
 use serde_json::Value as Json;
 
 use super::discovery;
 use super::engine::Engine;
 use super::fault::Fault;
 use super::others::Forwarded;
-use super::running::Running;
+use super::query_report::{QueryReport, TaskState};
+use super::report_cache::{Entry, Servers};
 
 /// The member of `/clusterStatus?own` that has a server's [`QueryReport`]s.
 pub(super) const QUERIES: &str = "queryReports";
@@ -22,51 +25,11 @@ pub(super) const QUERIES: &str = "queryReports";
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a report waits for new queries to start.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
+/// How much longer a statement waits for them, so that `SHOW QUERIES` after `CREATE` shows `RUNNING` on a busy server.
+const STATEMENT_START_TIMEOUT: Duration = Duration::from_secs(4);
 const START_PAUSE: Duration = Duration::from_millis(10);
 /// The first of these states that a query has on any server is its overall state.
 const STATES: [&str; 6] = ["ERROR", "STOPPED", "PAUSED", "RUNNING", "STARTING", "UNRESPONSIVE"];
-
-/// A query on one server.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct QueryReport {
-    pub(super) state: String,
-    pub(super) error: Option<String>,
-    pub(super) tasks: Vec<TaskReport>,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct TaskReport {
-    pub(super) id: String,
-    pub(super) state: TaskState,
-    /// The partition of the query's table that the task stores.
-    pub(super) partition: Option<i32>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub(super) enum TaskState {
-    Created,
-    Restoring,
-    Running,
-    Standby,
-}
-
-impl QueryReport {
-    pub(super) fn of(running: &Running) -> Self {
-        let task = |task: TaskStatus| {
-            let has_table = task.lags.keys().any(|input| running.sources.iter().any(|topic| **topic == *input.topic));
-            let state = match task.phase {
-                TaskPhase::Created => TaskState::Created,
-                TaskPhase::Restoring => TaskState::Restoring,
-                TaskPhase::Running => TaskState::Running,
-                TaskPhase::Standby => TaskState::Standby,
-            };
-            TaskReport { id: task.id.to_string(), state, partition: has_table.then_some(task.id.partition) }
-        };
-        let tasks = running.streams.iter().flat_map(KafkaStreams::tasks).map(task).collect();
-        Self { state: running.status().to_owned(), error: running.error(), tasks }
-    }
-}
 
 /// The state of the persistent queries on each server of the service.
 #[derive(Debug)]
@@ -118,13 +81,17 @@ impl Reports {
 }
 
 impl Engine {
-    /// The queries on this server that a user may see.
-    pub(super) async fn query_reports(&self, actor: &Actor) -> BTreeMap<String, QueryReport> {
+    async fn await_starts(&self, timeout: Duration) {
         let began = Instant::now();
         let is_starting = || self.journal.state().queries.keys().any(|id| self.queries.get(id).is_none());
-        while is_starting() && began.elapsed() < START_TIMEOUT {
+        while is_starting() && began.elapsed() < timeout {
             time::sleep(START_PAUSE).await;
         }
+    }
+
+    /// The queries on this server that a user may see.
+    pub(super) async fn query_reports(&self, actor: &Actor) -> BTreeMap<String, QueryReport> {
+        self.await_starts(START_TIMEOUT).await;
         let state = self.journal.state();
         let seen = state.queries.keys().filter(|id| state.sees_query(actor, id));
         seen.filter_map(|id| Some((id.clone(), QueryReport::of(&*self.queries.get(id)?)))).collect()
@@ -132,13 +99,14 @@ impl Engine {
 
     /// The report of this server alone.
     pub(super) async fn local_reports(&self, actor: &Actor) -> Reports {
+        self.await_starts(STATEMENT_START_TIMEOUT).await;
         Reports { servers: [(self.config.host(), Some(self.query_reports(actor).await))].into(), warnings: Vec::new() }
     }
 
     /// The reports of all servers.
     pub(super) async fn reports(&self, actor: &Actor, login: Option<&str>) -> Reports {
-        let (others, warning) = Box::pin(self.statuses_of_others(login)).await;
         let mut reports = self.local_reports(actor).await;
+        let (others, warning) = Box::pin(self.statuses_of_others(login)).await;
         reports.warnings.extend(warning);
         for (host, status) in others {
             let queries = status.and_then(|status| {
@@ -157,9 +125,20 @@ impl Engine {
         &self,
         login: Option<&str>,
     ) -> (Vec<(String, Result<Json, Fault>)>, Option<String>) {
+        let (hosts, warning) = self.other_servers().await;
+        let mut requests = Vec::new();
+        for host in &hosts {
+            requests.push(self.status_of(host, login));
+        }
+        let statuses = join_all(requests).await;
+        (hosts.into_iter().zip(statuses).collect(), warning)
+    }
+
+    /// The `HOST:PORT` of each other server, and a warning if some may be missing.
+    async fn other_servers(&self) -> (BTreeSet<String>, Option<String>) {
         let state = self.journal.state();
         if state.queries.is_empty() {
-            return (Vec::new(), None);
+            return (BTreeSet::new(), None);
         }
         let (mut hosts, warning) = match discovery::servers(&self.config.service_id, &self.admin).await {
             Ok(hosts) => (hosts, None),
@@ -171,12 +150,7 @@ impl Engine {
             hosts.extend(streams.endpoints().iter().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port)));
         }
         hosts.remove(&self.config.host());
-        let mut requests = Vec::new();
-        for host in &hosts {
-            requests.push(self.status_of(host, login));
-        }
-        let statuses = join_all(requests).await;
-        (hosts.into_iter().zip(statuses).collect(), warning)
+        (hosts, warning)
     }
 
     async fn status_of(&self, host: &str, login: Option<&str>) -> Result<Json, Fault> {
@@ -185,6 +159,36 @@ impl Engine {
         let status: Json = serde_json::from_str(&self.ask(host, forwarded).await?).unwrap_or_default();
         let own = status["clusterStatus"].get(host).filter(|own| own.is_object()).cloned();
         own.ok_or_else(|| Fault::server(format!("The server at {host} does not advertise that address")))
+    }
+
+    /// The reports that have arrived so far. Requests new ones when they are due.
+    pub(super) fn recent_reports(self: &Arc<Self>, login: Option<&str>) -> Servers {
+        let login = login.map(str::to_owned);
+        let (entry, is_due) = self.report_cache.entry(login.clone(), Instant::now());
+        let servers = entry.lock().servers.clone();
+        if is_due {
+            task::spawn("query reports", Arc::clone(self).refresh_reports(entry, login));
+        }
+        servers
+    }
+
+    async fn refresh_reports(self: Arc<Self>, entry: Arc<Mutex<Entry>>, login: Option<String>) {
+        let (hosts, _) = Box::pin(self.other_servers()).await;
+        entry.lock().servers.retain(|host, _| hosts.contains(host));
+        let mut requests = Vec::new();
+        for host in hosts {
+            requests.push(self.refresh_report(&entry, host, login.as_deref()));
+        }
+        join_all(requests).await;
+        entry.lock().refreshed_at = Some(Instant::now());
+    }
+
+    async fn refresh_report(&self, entry: &Mutex<Entry>, host: String, login: Option<&str>) {
+        let status = self.status_of(&host, login).await.unwrap_or_default();
+        match BTreeMap::deserialize(&status[QUERIES]) {
+            Ok(queries) => entry.lock().servers.insert(host, Arc::new(queries)),
+            Err(_) => entry.lock().servers.remove(&host),
+        };
     }
 }
 

@@ -305,7 +305,9 @@ impl Build<'_> {
                 let condition = Arc::new(self.evaluator(step, condition, &input.schema, message)?);
                 let view = view.as_ref().map(|view| {
                     let condition = Arc::clone(&condition);
-                    view.then(move |row, _| condition.is_true(&row).then_some(row))
+                    let mut filtered = view.then(move |row, _| condition.is_true(&row).then_some(row));
+                    filtered.withholds_rows = true;
+                    filtered
                 });
                 Ok(Table { table: stateless::filter_table(table, &name, condition), view })
             }
@@ -430,6 +432,7 @@ impl Build<'_> {
                 let retention = aggregate::retention(window, self.settings.window_retention());
                 if let Some(view) = &mut view {
                     view.retention = Some(retention);
+                    view.withholds_rows = is_final;
                 }
                 let table = aggregate::aggregate_windows(groups, aggregator, &state, window, retention, is_final);
                 Node::WindowedTable(Table { table, view })

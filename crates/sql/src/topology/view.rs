@@ -43,6 +43,8 @@ pub struct View {
     changes: Vec<Change>,
     /// How long the store retains windows.
     pub(crate) retention: Option<Duration>,
+    /// Whether the store can have rows that the query has not written to its topic.
+    pub(crate) withholds_rows: bool,
 }
 
 impl fmt::Debug for View {
@@ -53,7 +55,7 @@ impl fmt::Debug for View {
 
 impl View {
     pub(super) fn new(store: impl Into<Arc<str>>, form: Form) -> Self {
-        Self { store: store.into(), form, changes: Vec::new(), retention: None }
+        Self { store: store.into(), form, changes: Vec::new(), retention: None, withholds_rows: false }
     }
 
     /// The rows after another step.

@@ -7,7 +7,7 @@ use ottla_env::net::TcpListener;
 use ottla_env::{fs, task, time};
 use serde_json::json;
 
-use crate::server::support::{eventually, with_node};
+use crate::server::support::{Node, eventually, with_node, with_runtime};
 
 const STOCK: &str = "CREATE STREAM orders (id INT KEY, item STRING, pieces INT) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON', PARTITIONS=4);
     CREATE TABLE stock AS SELECT item, SUM(pieces) AS pieces FROM orders GROUP BY item;";
@@ -291,5 +291,69 @@ fn a_server_whose_query_has_failed_is_listed_and_forwards_pull_queries() {
         assert!(forwarded("3,4").await.contains("4] are unavailable"));
         failed.server.stop().await;
         healthy.server.stop().await;
+    });
+}
+
+#[test]
+fn a_server_that_cannot_start_a_query_forwards_lookups_without_waiting_for_an_unresponsive_one() {
+    with_node(async |cluster| {
+        let healthy = cluster.sql(&[]).await;
+        healthy.execute(STOCK).await;
+        healthy.execute("INSERT INTO orders VALUES (1, 'tea', 2);").await;
+        let (lookup, row) = ("SELECT * FROM stock WHERE item = 'tea';", [json!(["tea", 2])]);
+        healthy.has(&lookup.replace(';', " ORDER BY item;"), &row).await;
+        let listed = async || healthy.execute("SHOW QUERIES;").await[0]["queries"][0].clone();
+        let application = format!("_confluent-ksql-default_query_{}", listed().await["id"].as_str().unwrap());
+        // A file is in the place of the query's state directory.
+        let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let [first, second] = directories.each_ref().map(|directory| {
+            fs::write_atomically(directory.path().join(&application), "").unwrap();
+            ("ksql.streams.state.dir", directory.path().to_str().unwrap())
+        });
+        let silent = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let address = format!("http://{}", silent.local_addr().unwrap());
+        let failed = cluster.sql(&[first, ("ksql.query.pull.table.scan.enabled", "false")]).await;
+        let frozen = cluster.sql(&[second, ("ksql.advertised.listener", &address)]).await;
+        eventually("all are listed", async || listed().await["state"] == "ERROR:1,RUNNING:1,UNRESPONSIVE:1").await;
+        let began = time::Instant::now();
+        for _ in 0..5 {
+            assert_eq!(failed.rows(lookup).await, row);
+        }
+        assert!(began.elapsed() < Duration::from_secs(8), "each lookup waited 2 s for a report");
+        healthy.server.stop().await;
+        assert_eq!(frozen.rows(lookup).await, row, "without any store, the topic is read");
+        failed.server.stop().await;
+        frozen.server.stop().await;
+    });
+}
+
+#[test]
+fn lookups_warn_while_the_server_with_the_key_cannot_reach_the_brokers() {
+    with_runtime(async || {
+        let mut node = Node::start().await;
+        let servers = [node.cluster.sql(&[]).await, node.cluster.sql(&[]).await];
+        servers[0].execute(STOCK).await;
+        servers[0].execute("INSERT INTO orders VALUES (1, 'tea', 2);").await;
+        let lookup = "SELECT * FROM stock WHERE item = 'tea';";
+        for sql in &servers {
+            // A scan waits for the commit.
+            sql.has("SELECT * FROM stock ORDER BY item;", &[json!(["tea", 2])]).await;
+            sql.has(lookup, &[json!(["tea", 2])]).await;
+        }
+        let answers = async || format!("{} {}", servers[0].query(lookup).await.1, servers[1].query(lookup).await.1);
+        let warning = "The result may be out of date: the server cannot reach";
+        // A thread with uncommitted work would wait for the broker instead of answering.
+        time::sleep(Duration::from_secs(2)).await;
+        node.server.kill().unwrap();
+        eventually("the local and the forwarded lookup warn", async || {
+            let answers = answers().await;
+            answers.contains(&format!("\"{warning}")) && answers.contains("\"On 127.0.0.1:")
+        })
+        .await;
+        node.server.start().await.unwrap();
+        eventually("the warnings end", async || !answers().await.contains(warning)).await;
+        for sql in servers {
+            sql.server.stop().await;
+        }
     });
 }

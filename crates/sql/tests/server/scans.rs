@@ -334,6 +334,16 @@ fn a_scan_omits_the_windows_that_the_store_has_expired() {
             let limit = json!({ "ottla.sql.query.memory.max.bytes": 100_000 });
             check(&sql, limit, &[(&format!("COUNT(*) FROM {table}"), "[2]")]).await;
         }
+        let cases = [(1, "", false), (1, "HAVING COUNT(*) > 1", true), (1, "EMIT FINAL", true), (2, "", true)];
+        for (index, (partitions, clause, warns)) in cases.into_iter().enumerate() {
+            sql.execute(&format!(
+                "CREATE TABLE t{index} WITH (PARTITIONS={partitions}) AS SELECT k, COUNT(*) n FROM e
+                 WINDOW TUMBLING (SIZE 1 MINUTE) WHERE t > 0 GROUP BY k {clause};"
+            ))
+            .await;
+            let body = response(&sql, &format!("COUNT(*) FROM t{index}"), &json!({})).await;
+            assert_eq!(body.contains("may include expired windows"), warns, "{body}");
+        }
         sql.server.stop().await;
     });
 }

@@ -56,7 +56,7 @@ pub(crate) fn with_node<F: Future<Output = ()>>(scenario: impl FnOnce(Cluster) -
 
 /// A cluster of one node, which serves a schema registry.
 pub(crate) struct Node {
-    server: Server,
+    pub(crate) server: Server,
     pub(crate) cluster: Cluster,
 }
 

@@ -13,6 +13,7 @@ use twox_hash::XxHash3_64;
 use super::Asked;
 use super::lag::upstream;
 use super::routes::Routes;
+use super::stores::{STORE_WARNINGS, Wanted};
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
 use crate::server::metastore::PersistentQuery;
@@ -76,12 +77,12 @@ impl Engine {
         warnings
     }
 
-    /// The rows of the servers at `HOST:PORT` as texts of JSON. With `has_one_key` one of them has all rows.
+    /// The rows of the servers at `HOST:PORT` as texts of JSON. One of them has all rows of a key.
     pub(super) async fn rows_of_others(
         &self,
         query: &PersistentQuery,
         routes: &Routes,
-        has_one_key: bool,
+        wanted: &Wanted,
         asked: Asked<'_>,
     ) -> Result<Vec<String>, Fault> {
         let form = if asked.form == Form::Protobuf { Form::Protobuf } else { Form::Delimited };
@@ -103,10 +104,17 @@ impl Engine {
                     "Another server hosts a part of the table. If it is down, retry in a minute. {fault}"
                 ))
             })?;
+            // In both forms, the first line is the header.
+            let header = answer.lines().next().unwrap_or_default();
+            for warning in STORE_WARNINGS {
+                if header.contains(warning) {
+                    wanted.warnings.lock().insert(format!("On {host}: {warning}"));
+                }
+            }
             let rows = if form == Form::Protobuf { messages(&answer) } else { lines(&answer) };
             rows.map_err(|error| Fault::server(format!("The rows on {host} cannot be read: {error}")))
         });
-        match has_one_key {
+        match wanted.has_one_key() {
             true => first_rows(answers.collect()).await,
             false => Ok(try_join_all(answers).await?.concat()),
         }

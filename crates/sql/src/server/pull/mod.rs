@@ -165,7 +165,14 @@ impl Engine {
                     && is_plain(query, asked.clauses, &self.functions)
                     && let Some(keeper) = self.keeper_of(table).await
                 {
-                    return self.read_stores(asked, query, table, keeper, settings).await;
+                    // If the query cannot start here and no other server answers, the table's topic still has the rows.
+                    let may_scan = keeper.0.streams.is_err() && !keeper.0.is_stopped && !is_off(&settings, TABLE_SCAN);
+                    return match self.read_stores(asked, query, table, keeper, settings).await {
+                        Err(_) if may_scan && !asked.session.contains_key(forward::IS_FORWARDED) => {
+                            Box::pin(self.scan(asked, query, origin)).await
+                        }
+                        rows => rows,
+                    };
                 }
                 if is_off(&settings, TABLE_SCAN) {
                     return Err(Fault::statement(format!(
@@ -223,8 +230,10 @@ impl Engine {
         let limit = usize::try_from(query.limit.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
         let memory = self.budget.memory().clone();
         let is_too_large = false.into();
-        let wanted = Arc::new(Wanted { view, keys, selection, limit, memory, is_too_large });
+        let wanted =
+            Arc::new(Wanted { view, keys, selection, limit, memory, is_too_large, warnings: Default::default() });
         let (mut found, others) = self.rows_of(&running, &wanted, asked).await?;
+        warnings.extend(std::mem::take(&mut *wanted.warnings.lock()));
         let (sender, items) = mpsc::channel(MAX_WAITING);
         task::spawn("pull query", async move {
             let summary = Item::summary((found.rows.len() + others.len()) as u64, &Causes::default());

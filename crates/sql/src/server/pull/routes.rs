@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::server::reports::{QueryReport, TaskState};
+use crate::server::query_report::{QueryReport, TaskState};
 use crate::server::running::Running;
 
 /// The partitions to request from each `HOST:PORT`.
 pub(super) type Routes = BTreeMap<String, BTreeSet<i32>>;
 
 /// Routes `partitions` by the assignment that the server `own` has last received, corrected by the servers' reports.
-/// The error explains why a partition has no server.
+/// If some partitions have no server, it also returns the explanation.
 pub(super) fn routes(
     running: &Running,
     own: &str,
     partitions: &BTreeSet<i32>,
     reports: &[(&str, &QueryReport)],
-) -> Result<Routes, String> {
+) -> (Routes, Option<String>) {
     let mut owners = BTreeMap::new();
     if let Ok(streams) = &running.streams {
         for endpoint in streams.endpoints().iter() {
@@ -46,7 +46,7 @@ pub(super) fn routes(
             None => missing.insert(*partition),
         };
     }
-    if missing.is_empty() { Ok(routes) } else { Err(unavailable(&running.query.plan.id, &missing, reports)) }
+    (routes, (!missing.is_empty()).then(|| unavailable(&running.query.plan.id, &missing, reports)))
 }
 
 /// Explains why partitions of the table of the query `id` cannot be read.

@@ -162,6 +162,24 @@ impl Engine {
         Ok(view(&query.plan, &self.environment(&query.settings))?.and_then(|view| view.retention))
     }
 
+    /// Warns unless each partition of a table's topic has the same newest window as the corresponding store.
+    async fn expiry_warning(&self, table: &Source) -> Option<String> {
+        let cluster = self.admin.cluster();
+        if let Some((running, view)) = self.keeper_of(table).await
+            && !view.withholds_rows
+            && let Ok(stores) = self.partitions(&running).await
+            && let Ok(topic) = cluster.topic(&table.topic.name, false, cluster.config().default_api_timeout).await
+            && usize::try_from(stores) == Ok(topic.partitions.len())
+        {
+            return None;
+        }
+        Some(format!(
+            "The result may include expired windows or omit the oldest ones: it was read from the topic of {}, where \
+             HAVING, EMIT FINAL or a different partition count changes when windows expire",
+            table.name
+        ))
+    }
+
     /// Whether ksqlDB has this query. Such a query keeps ksqlDB's rules and errors.
     fn is_ksqldb(&self, asked: Asked<'_>, query: &Query, origin: &Origin) -> bool {
         matches!(origin, Origin::Declared(source) if source.kind == SourceKind::Stream)
@@ -279,6 +297,9 @@ impl Engine {
         warnings.extend(self.upstream_warnings(None, &source.topic.name, asked.actor));
         warnings.extend(snapshot.warning());
         warnings.extend_from_slice(scan.column_warnings());
+        if scan.expires_windows() {
+            warnings.extend(Box::pin(self.expiry_warning(&source)).await);
+        }
         let is_table = source.kind == SourceKind::Table;
         if is_table && snapshot.is_trimmed && (source.is_read_only || source.is_query_result) {
             warnings.push("The table was read from its topic, which may have lost rows to retention".to_owned());

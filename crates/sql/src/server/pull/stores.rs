@@ -9,13 +9,14 @@ use ottla_env::time::{self, Instant};
 use ottla_http::{Counted, Memory};
 use ottla_streams::BoxError;
 use ottla_streams::runtime::{Freshness, QueryError, TaskPhase};
+use parking_lot::Mutex;
 
 use super::Asked;
 use super::forward::{IS_FORWARDED, requested_partitions};
 use super::routes::{Routes, routes, unavailable};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
-use crate::server::reports::QueryReport;
+use crate::server::query_report::QueryReport;
 use crate::server::running::Running;
 use crate::topology::{Key, Row, Selection, View};
 use crate::value::Value;
@@ -26,6 +27,14 @@ const MAX_ROWS: usize = if cfg!(test) { 3 } else { 1_000_000 };
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_millis(500);
+/// After this time without a successful heartbeat, the tasks of this server may be running on another one.
+const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
+const DISCONNECTED: &str =
+    "The result may be out of date: the server cannot reach the group coordinator, and its tasks may have moved";
+const DELETED_ROWS: &str = "The result may contain deleted rows: restoring the state took longer than delete.retention.ms \
+    of its changelog. Raise that value and restart the server";
+/// The warnings about a server's stores, which a server that has forwarded the query passes on.
+pub(super) const STORE_WARNINGS: [&str; 2] = [DISCONNECTED, DELETED_ROWS];
 
 /// What a query wants of a store.
 pub(super) struct Wanted {
@@ -39,11 +48,13 @@ pub(super) struct Wanted {
     pub(super) memory: Memory,
     /// Whether the result is too large. Another try would not help.
     pub(super) is_too_large: AtomicBool,
+    /// The warnings about the stores that the current attempt has read.
+    pub(super) warnings: Mutex<BTreeSet<String>>,
 }
 
 impl Wanted {
     /// Whether the query wants one key, whose rows lie in one partition.
-    fn has_one_key(&self) -> bool {
+    pub(super) fn has_one_key(&self) -> bool {
         self.keys.as_ref().is_some_and(|keys| keys.len() == 1)
     }
 }
@@ -70,7 +81,7 @@ impl Engine {
     /// The result's rows of a table: those in the stores of this server, and those of others as text. Waits while tasks
     /// start, move or restore their stores.
     pub(super) async fn rows_of(
-        &self,
+        self: &Arc<Self>,
         running: &Running,
         wanted: &Arc<Wanted>,
         asked: Asked<'_>,
@@ -82,17 +93,24 @@ impl Engine {
         loop {
             // A server on which the query has ended receives no assignments.
             let needs_reports = pause > PAUSE || !running.is_live();
+            wanted.warnings.lock().clear();
             let failure = match self.stored(running, wanted, asked, needs_reports).await {
-                Ok((rows, routes)) => match self
-                    .rows_of_others(&running.query, &routes, wanted.has_one_key(), asked)
-                    .await
-                {
-                    Ok(others) => return Ok((rows, others)),
-                    Err(fault) if self.others.have_gone(&Vec::from_iter(routes.keys().cloned()), Instant::now()) => {
-                        return Err(fault);
+                Ok((_, _, Some(missing))) if !wanted.has_one_key() => unreadable(missing),
+                Ok((rows, routes, missing)) => {
+                    match self.rows_of_others(&running.query, &routes, wanted, asked).await {
+                        // Once the key is found, the other partitions do not matter.
+                        Ok(others) => match missing.filter(|_| others.is_empty()) {
+                            Some(missing) => unreadable(missing),
+                            None => return Ok((rows, others)),
+                        },
+                        Err(fault)
+                            if self.others.have_gone(&Vec::from_iter(routes.keys().cloned()), Instant::now()) =>
+                        {
+                            return Err(fault);
+                        }
+                        Err(fault) => fault,
                     }
-                    Err(fault) => fault,
-                },
+                }
                 Err(fault) => fault,
             };
             if began.elapsed() > PATIENCE || wanted.is_too_large.load(Ordering::Relaxed) {
@@ -122,17 +140,17 @@ impl Engine {
         )))
     }
 
-    /// The rows in the stores of this server, and the servers that have the other partitions.
+    /// The rows in the stores of this server, the servers that have the other partitions, and why some have none.
     async fn stored(
-        &self,
+        self: &Arc<Self>,
         running: &Running,
         wanted: &Arc<Wanted>,
         asked: Asked<'_>,
         needs_reports: bool,
-    ) -> Result<(Found, Routes), Fault> {
+    ) -> Result<(Found, Routes, Option<String>), Fault> {
         let found = read(running, Arc::clone(wanted), None).await?;
         if wanted.has_one_key() && found.has_key {
-            return Ok((found, Routes::new()));
+            return Ok((found, Routes::new(), None));
         }
         if asked.session.contains_key(IS_FORWARDED) {
             // A server of an earlier version names no partitions. It asks only servers that it expects to have some.
@@ -140,20 +158,24 @@ impl Engine {
             let is_restoring = tasks.any(|task| matches!(task.phase, TaskPhase::Created | TaskPhase::Restoring));
             return match is_restoring || found.partitions.is_empty() {
                 true => Err(unreadable("tasks are moving or restoring their stores")),
-                false => Ok((found, Routes::new())),
+                false => Ok((found, Routes::new(), None)),
             };
         }
         let remote = &BTreeSet::from_iter(0..self.partitions(running).await?) - &found.partitions;
         if remote.is_empty() {
-            return Ok((found, Routes::new()));
+            return Ok((found, Routes::new(), None));
         }
-        let reports = if needs_reports { Some(self.reports(asked.actor, asked.login).await) } else { None };
-        let reports = Vec::from_iter(reports.iter().flat_map(|reports| reports.of(&running.query.plan.id)));
-        Ok((found, routes(running, &self.config.host(), &remote, &reports).map_err(unreadable)?))
+        let (id, host) = (&running.query.plan.id, self.config.host());
+        let others = needs_reports.then(|| self.recent_reports(asked.login));
+        let own = (needs_reports && self.journal.state().sees_query(asked.actor, id)).then(|| QueryReport::of(running));
+        let mut reports = Vec::from_iter(own.iter().map(|report| (host.as_str(), report)));
+        reports.extend(others.iter().flatten().filter_map(|(host, queries)| Some((host.as_str(), queries.get(id)?))));
+        let (routes, missing) = routes(running, &host, &remote, &reports);
+        Ok((found, routes, missing))
     }
 
     /// The number of tasks that have a part of the table.
-    async fn partitions(&self, running: &Running) -> Result<i32, Fault> {
+    pub(super) async fn partitions(&self, running: &Running) -> Result<i32, Fault> {
         let cluster = self.admin.cluster();
         let mut partitions = 0;
         for topic in &running.sources {
@@ -172,6 +194,7 @@ fn unreadable(cause: impl std::fmt::Display) -> Fault {
 async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32>>) -> Result<Found, Fault> {
     let Ok(streams) = &running.streams else { return Ok(Found::default()) };
     let store = wanted.view.store().to_owned();
+    let (shared, unconfirmed) = (Arc::clone(&wanted), streams.unconfirmed_for());
     let found = streams.query(&store, Freshness::Active, move |store| {
         let (mut rows, mut counted, mut full, mut has_key) = (Vec::new(), Counted::default(), None, false);
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
@@ -212,6 +235,13 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
             all.counted.push(counted);
             all.has_key |= has_key;
         }
+    }
+    if !all.partitions.is_empty() {
+        // The server may have lost or regained its connection during the read.
+        let is_disconnected = unconfirmed.max(streams.unconfirmed_for()) > MAX_UNCONFIRMED;
+        let warnings =
+            [is_disconnected.then_some(DISCONNECTED), streams.may_have_deleted_rows().then_some(DELETED_ROWS)];
+        shared.warnings.lock().extend(warnings.into_iter().flatten().map(str::to_owned));
     }
     Ok(all)
 }
