@@ -7,7 +7,7 @@
 //! suites.rs    `test`: quick, one crate        compat/    foreign clients against a broker
 //! deep.rs      `test --deep`, part by part
 //! binaries.rs  builds and runs test binaries   planted.rs bugs that the simulation has to find
-//! simulation.rs   `sim`: seeds and replays
+//! simulation.rs   `sim`: seeds and replays    simulator.rs   `simulate`: whole deployments
 //! count.rs     reads what test runners print  shell.rs   child processes, time, the tree's root
 //! package.rs   `package`: what is installed
 //! instructions.rs `count`: what a request costs   weight.rs  `weigh`: what binary and idle node weigh
@@ -47,6 +47,7 @@ mod rule;
 mod semver;
 mod shell;
 mod simulation;
+mod simulator;
 mod strict;
 mod suites;
 mod test_build;
@@ -76,6 +77,8 @@ cargo xtask VERB
                       the tests of the crates that differ from REVISION (default: HEAD), and of those that depend on them
   soak [ROUNDS [CRATE...]]
                       the quick tests 50 times on busy cores: a test whose outcome depends on luck fails here
+  simulate run|replay|reduce|planted
+                      random deployments, workloads and faults; `simulate help` lists the flags
   sim [SEED]          everything that is simulated: one thread, virtual time, faults; SEED replays one run
   sim large           100 brokers with 200,000 partitions, beside a tenth of that; needs 13 GB of memory
   sim planted [NAME]  searches for every planted bug, of storage, coordinator or cluster
@@ -162,6 +165,7 @@ fn run(args: &[String]) -> Result<()> {
         "tidy" => tidy::report(),
         "test" => suites::test(rest),
         "soak" => suites::soak(rest),
+        "simulate" => simulator::verb(rest),
         "sim" => simulation::verb(rest),
         "crash" => suites::crash(rest.first().map(String::as_str), rest.get(1).map(String::as_str)),
         "chaos" => compat::chaos::verb(rest),

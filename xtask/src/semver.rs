@@ -10,7 +10,7 @@ use crate::count::Count;
 use crate::shell::{Cmd, empty_dir, has, root, target};
 
 /// The commit of the last release.
-const RELEASE: &str = "dc9df425";
+const RELEASE: &str = "7e6ff98f";
 
 const TOOL: &str = "cargo-semver-checks";
 

@@ -16,7 +16,7 @@ use crate::binaries::{self, Run};
 use crate::count::Count;
 use crate::shell::{Cmd, root, target};
 use crate::suites::{alone, cargo_test};
-use crate::{packages, planted};
+use crate::{packages, planted, simulator};
 
 /// Seeds of the storage simulation in the deep tests.
 const DEEP_STORAGE_SEEDS: &str = "10000";
@@ -52,12 +52,16 @@ pub(crate) enum Part {
     Planted { name: &'static str, share: usize, of: usize },
     /// Many seeds of the storage.
     Seeds,
+    /// New seeds of the simulator.
+    Simulator,
+    /// The search for the planted bugs of the simulator.
+    SimulatorPlanted,
 }
 
-/// The search for planted bugs, and many seeds of the storage.
+/// The search for planted bugs, and many seeds of the storage and of the simulator.
 pub(crate) fn deep() -> Vec<Part> {
     let planted = |(name, of)| (1..=of).map(move |share| Part::Planted { name, share, of });
-    SHARES.into_iter().flat_map(planted).chain([Part::Seeds]).collect()
+    SHARES.into_iter().flat_map(planted).chain([Part::Seeds, Part::Simulator, Part::SimulatorPlanted]).collect()
 }
 
 impl Part {
@@ -66,6 +70,8 @@ impl Part {
             Self::Planted { name, of: 1, .. } => format!("planted bugs: {name}"),
             Self::Planted { name, share, of } => format!("planted bugs: {name}, {share} of {of}"),
             Self::Seeds => format!("{DEEP_STORAGE_SEEDS} seeds of the storage"),
+            Self::Simulator => "new seeds of the simulator".to_owned(),
+            Self::SimulatorPlanted => "planted bugs: simulator".to_owned(),
         }
     }
 
@@ -73,6 +79,8 @@ impl Part {
         match self {
             Self::Planted { name, share, of } => search(count, &[name], &format!("{share}/{of}")),
             Self::Seeds => many(count, "storage", DEEP_STORAGE_SEEDS, "1"),
+            Self::Simulator => simulator::new_seeds(count),
+            Self::SimulatorPlanted => simulator::find_planted(count),
         }
     }
 }
@@ -163,7 +171,7 @@ impl Simulation {
 
 /// The same command in the tree with planted bugs, with a target directory of its own: artifacts of both would replace
 /// each other. A search runs hundreds of seeds, so the crates in which it spends its time are optimized.
-fn with_planted(cmd: Cmd) -> Result<Cmd> {
+pub(crate) fn with_planted(cmd: Cmd) -> Result<Cmd> {
     let (tree, build) = (planted::tree()?, target().join("planted/build"));
     planted::share_dependencies(&build)?;
     let optimized = OPTIMIZED.map(|name| format!("--config=profile.dev.package.ottla-{name}.opt-level=1"));

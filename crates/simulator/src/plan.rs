@@ -28,6 +28,16 @@ pub(crate) enum Feature {
     Sql,
 }
 
+impl Feature {
+    /// One in this many runs has the feature. Those that cost little CPU time are more frequent.
+    fn rarity(self) -> u64 {
+        match self {
+            Self::Transactions | Self::Synced | Self::FollowerFetching | Self::LargeRecords | Self::NewClients => 2,
+            _ => 4,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Fault {
     Crash,
@@ -41,6 +51,8 @@ pub(crate) enum Fault {
     Freeze,
     /// All links to or from a server, or both.
     Isolation,
+    /// As `isolation`, except for the links of the clients.
+    PeerIsolation,
     /// One direction of the link between two servers.
     OneWayCut,
     FullDisk,
@@ -135,7 +147,8 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn new(seed: u64, selection: &Selection) -> Self {
         let mut dice = Dice::new(seed, "features");
-        let chosen = Feature::value_variants().iter().copied().filter(|_| dice.one_in(3)).collect();
+        let chosen =
+            Feature::value_variants().iter().copied().filter(|feature| dice.one_in(feature.rarity())).collect();
         let features = selection.features.clone().unwrap_or(chosen);
         let mut steps = steps(seed, &selection.faults);
         steps.retain(|step| selection.steps.as_ref().is_none_or(|kept| kept.contains(&step.number)));
@@ -157,10 +170,13 @@ fn steps(seed: u64, faults: &[Fault]) -> Vec<Step> {
     let mut dice = Dice::new(seed, "steps");
     let window_ms = dice.pick(&[20_000, 60_000, 120_000]);
     let kinds = dice.pick(&[1, 2, 2, 3, 4]);
-    let faults = dice.sample(if faults.is_empty() { Fault::value_variants() } else { faults }, kinds);
-    let operations = dice.sample(Operation::value_variants(), 3);
+    // A server that keeps running in a degraded state has more ways to fail than one that stops.
+    let degrading = [Fault::FullDisk, Fault::FullDisk, Fault::HungDisk, Fault::Freeze, Fault::StalledClients];
+    let weighted = [Fault::value_variants(), &degrading, &degrading].concat();
+    let faults = dice.sample(if faults.is_empty() { &weighted } else { faults }, kinds);
+    let operations = [dice.sample(Operation::value_variants(), 2), vec![Operation::Idle]].concat();
     let mut actions = Vec::new();
-    actions.extend((0..dice.pick(&[1, 2, 3, 5, 8])).map(|_| Action::Fault(dice.pick(&faults))));
+    actions.extend((0..dice.pick(&[1, 2, 2, 3, 6])).map(|_| Action::Fault(dice.pick(&faults))));
     actions.extend((0..dice.below(7)).map(|_| Action::Operation(dice.pick(&operations))));
     for feature in [Feature::Connect, Feature::Sql] {
         actions.extend((0..dice.below(13)).map(|_| Action::Manage(feature)));
@@ -169,7 +185,7 @@ fn steps(seed: u64, faults: &[Fault]) -> Vec<Step> {
     timed.sort_by_key(|(at_ms, _)| *at_ms);
     let step = |(number, (at_ms, action))| {
         let mut dice = Dice::new(seed, ("step", number));
-        let longest_ms = dice.pick(&[1_000, 10_000, 40_000, 90_000, 180_000]);
+        let longest_ms = dice.pick(&[1_000, 10_000, 40_000, 90_000, 180_000, 180_000]);
         let lasts = Duration::from_millis(longest_ms - dice.below(longest_ms / 2));
         Step { number, at: Duration::from_millis(at_ms), lasts, action, dice }
     };

@@ -23,7 +23,7 @@ impl Fault {
             Self::Crash | Self::PowerFailure | Self::Replace | Self::StalledClients => 15,
             Self::Outage | Self::DamagedFile | Self::SlowDisk => 30,
             // The server is silent, so clients wait for their request timeouts.
-            Self::Freeze | Self::Isolation | Self::OneWayCut | Self::StaleDns => 70,
+            Self::Freeze | Self::Isolation | Self::PeerIsolation | Self::OneWayCut | Self::StaleDns => 70,
             // As above, after `log.dir.failure.timeout.ms`.
             Self::HungDisk => 90,
         })
@@ -34,9 +34,9 @@ impl Fault {
         !matches!(self, Self::WrongClock | Self::FailingStore | Self::StalledClients)
     }
 
-    /// Whether a server can reach the controller but not a peer. As in Apache Kafka, it then keeps its work.
+    /// Whether clients can reach a server that cannot reach a peer. As in Apache Kafka, they may keep using it.
     fn is_partial(self) -> bool {
-        matches!(self, Self::OneWayCut | Self::StaleDns | Self::DnsOutage)
+        matches!(self, Self::PeerIsolation | Self::OneWayCut | Self::StaleDns | Self::DnsOutage)
     }
 }
 

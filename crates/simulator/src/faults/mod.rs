@@ -38,10 +38,11 @@ pub(crate) async fn inject(world: &'static World, fault: Fault, Step { number, l
 }
 
 async fn targets(world: &World, fault: Fault, dice: &mut Dice) -> Vec<Arc<Server>> {
-    use Fault::{Crash, Freeze, Isolation, OneWayCut, PowerFailure, Restart};
+    use Fault::{Crash, Freeze, Isolation, OneWayCut, PeerIsolation, PowerFailure, Restart};
     let nodes = world.servers(Role::Node);
     let mut candidates: Vec<_> = world.servers.lock().iter().filter(|s| s.role != Role::Node).cloned().collect();
-    let suits_services = matches!(fault, Crash | PowerFailure | Restart | Freeze | Isolation | OneWayCut);
+    let suits_services =
+        matches!(fault, Crash | PowerFailure | Restart | Freeze | Isolation | PeerIsolation | OneWayCut);
     if dice.one_in(2) || !suits_services || candidates.is_empty() {
         candidates.clone_from(&nodes);
     }
@@ -116,14 +117,11 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
             own.pause(lasts);
             wait.await;
         }
-        Fault::Isolation => {
+        Fault::Isolation | Fault::PeerIsolation => {
             let mut others: Vec<Host> = world.servers.lock().iter().map(|other| other.host.clone()).collect();
-            others.extend(dice.one_in(2).then(|| host("main")));
+            others.extend((fault == Fault::Isolation).then(|| host("main")));
             let (sending, receiving) = dice.pick(&[(true, true), (true, false), (false, true)]);
-            event!(
-                "cut: sending {sending}, receiving {receiving}, clients {}",
-                others.len() > world.servers.lock().len()
-            );
+            event!("cut: sending {sending}, receiving {receiving}");
             let links =
                 others.iter().flat_map(|other| [sending.then_some((own, other)), receiving.then_some((other, own))]);
             cut(links.flatten().collect(), lasts).await;
@@ -147,7 +145,8 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
             wait.await;
         }
         Fault::WrongClock => {
-            let step_ms = dice.pick(&[5_000, 3_600_000, 8 * DAY_MS, 8 * DAY_MS]) * dice.pick(&[1, 1, -1]);
+            // As in Apache Kafka, a broker rejects records that are more than an hour ahead of its clock.
+            let step_ms = dice.pick(&[-3_000_000, -5_000, 5_000, 3_600_000, 8 * DAY_MS, 8 * DAY_MS]);
             event!("the clock moves by {step_ms} ms");
             own.step_clock(step_ms);
             wait.await;

@@ -1,0 +1,45 @@
+//! `simulate`: builds and runs the simulator of whole deployments, `crates/simulator`.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+
+use crate::count::Count;
+use crate::shell::{Cmd, root};
+use crate::simulation::with_planted;
+use crate::suites::alone;
+
+/// The time for new seeds in the deep tests, and the limit of the search for one planted bug.
+const DEEP_SECONDS: &str = "--seconds=1800";
+
+/// The verb. Without `planted`, the simulator interprets the arguments.
+pub(crate) fn verb(args: &[String]) -> Result<()> {
+    if args == ["planted"] { alone(find_planted) } else { program()?.args(args).run() }
+}
+
+/// The optimized build is that of the tree with planted bugs, which are inactive unless a run selects one.
+fn program() -> Result<Cmd> {
+    Ok(with_planted(Cmd::cargo(["run", "--package", "ottla-simulator"]))?.args(["--"]))
+}
+
+pub(crate) fn new_seeds(count: &mut Count) -> Result<()> {
+    run(count, &[])
+}
+
+pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
+    let mut bugs = BTreeSet::new();
+    for patch in std::fs::read_dir(root().join("crates/simulator/tests/planted"))? {
+        let text = std::fs::read_to_string(patch?.path())?;
+        bugs.extend(text.split("planted::is(").skip(1).filter_map(|call| call.split('"').nth(1)).map(str::to_owned));
+    }
+    bugs.iter().try_for_each(|bug| run(count, &["--first=1", "--planted", bug]))
+}
+
+/// Counts a search as one test.
+fn run(count: &mut Count, flags: &[&str]) -> Result<()> {
+    match program()?.args(["run", DEEP_SECONDS]).args(flags).lines(|line| println!("{line}"))? {
+        true => count.passed += 1,
+        false => count.failed += 1,
+    }
+    Ok(())
+}
