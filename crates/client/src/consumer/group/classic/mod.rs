@@ -311,7 +311,9 @@ impl Membership {
         }
         let leads = joined.leader == joined.member_id;
         let (shares, led) = if leads { self.assign(&joined).await? } else { (Assignments::new(), None) };
+        let sent_at = Instant::now();
         let assigned = self.sync(&joined, shares).await?;
+        self.renew(sent_at);
         self.state.lock().phase = Phase::Member;
         Ok(Joined { generation: joined.generation_id, assigned, led })
     }
