@@ -146,6 +146,11 @@ impl Consumer {
             PartitionOutcome::ReadFrom(broker) => {
                 let until_ms = time::monotonic_ms() + self.config.client.metadata_max_age.as_millis() as i64;
                 state.preferred = Some(PreferredReplica { broker, until_ms });
+                // Until the address of the replica is known, the leader would be asked again, and name it again.
+                if !self.cluster.view().brokers.contains_key(&broker) {
+                    self.cluster.mark_stale();
+                    state.not_before_ms = retry_ms;
+                }
             }
             // A follower may lack the offset that the leader has.
             PartitionOutcome::OutOfRange if state.preferred.take().is_some() => {}
