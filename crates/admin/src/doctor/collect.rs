@@ -8,9 +8,11 @@ pub mod transactions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_balance::mismatch::{AUTHORIZER_OPTIONS, HIDDEN};
-use ottla_client::cluster::TopicView;
+use ottla_client::admin::QuorumState;
+use ottla_client::cluster::{Broker, TopicView};
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_env::{task, time};
 
@@ -41,11 +43,13 @@ impl Collected {
 /// # Errors
 /// When no broker describes the cluster.
 pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
+    let is_local = node_http::is_local(&admin.cluster().config().bootstrap_servers).await;
+    let informed = through_other_broker(admin).await;
+    let admin = informed.as_ref().unwrap_or(admin);
     let described = admin.describe_cluster().await?;
     let mut collected = Collected { facts: Facts::default(), not_checked: Vec::new() };
-    collected.facts.is_local = node_http::is_local(&admin.cluster().config().bootstrap_servers).await;
+    collected.facts.is_local = is_local;
     collected.facts.cluster_id = described.cluster_id;
-    let is_local = collected.facts.is_local;
     let looks: Vec<_> = described
         .brokers
         .into_iter()
@@ -70,6 +74,34 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
         }
     }
     Ok(collected)
+}
+
+/// A broker that is cut off from the others reports them as failed. If the broker of `admin` reaches no active
+/// controller, returns a client of one that does.
+async fn through_other_broker(admin: &Admin) -> Option<Admin> {
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    const MAX_ASKED: usize = 16;
+    match time::timeout(TIMEOUT, admin.quorum_state(Duration::ZERO)).await {
+        Ok(Ok(QuorumState::Led(_))) => return None,
+        Ok(Err(error)) if !error.is_retriable() => return None,
+        _ => {}
+    }
+    let ask = |broker: &Broker| {
+        let mut config = admin.cluster().config().clone();
+        config.bootstrap_servers = vec![broker.address.to_string()];
+        let asking = time::timeout(TIMEOUT, async move {
+            let other = Admin::connect(&config).await.ok()?;
+            matches!(other.quorum_state(Duration::ZERO).await, Ok(QuorumState::Led(_))).then_some(other)
+        });
+        task::spawn("look", asking).abort_on_drop()
+    };
+    let answers: Vec<_> = admin.cluster().view().brokers.values().take(MAX_ASKED).map(ask).collect();
+    for answer in answers {
+        if let Ok(Ok(Some(other))) = answer.await {
+            return Some(other);
+        }
+    }
+    None
 }
 
 /// Describes the quorum. Its leader also tells its time: that of its own entry.

@@ -82,7 +82,9 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
                 .run("ottla cluster quorum add NODE HOST:9093 --execute"),
         );
     }
-    let behind: Vec<&QuorumReplica> = quorum.observers.iter().filter(lags).collect();
+    // After a disk was replaced, the leader still lists the node with its former directory ID for some minutes.
+    let follows = |id| voters.iter().chain(&quorum.observers).any(|replica| replica.id == id && !lags(&replica));
+    let behind: Vec<&QuorumReplica> = quorum.observers.iter().filter(|observer| !follows(observer.id)).collect();
     if !behind.is_empty() {
         let on = behind.iter().map(|observer| format!("node {}", observer.id));
         findings.push(
