@@ -51,6 +51,8 @@ pub(crate) struct SpaceState {
     /// All bytes that were counted, and how many of them the free space is known to reflect.
     pub(crate) written: u64,
     reported: u64,
+    /// By how much the last measurement has reduced the room.
+    decrease: u64,
     /// An earlier time, and the value of `written` then.
     earlier: (i64, u64),
 }
@@ -59,13 +61,19 @@ impl SpaceState {
     /// Records that a write failed, and may succeed later.
     pub(crate) fn write_failed(&mut self, is_out_of_space: bool, now_ms: i64) {
         self.is_out_of_space |= is_out_of_space;
+        if !self.lacks_space() && self.level(now_ms) != DiskSpace::Full {
+            // Appends are retried at least once per second, so one has succeeded in a longer pause.
+            self.shortage_ms.take_if(|(_, last)| now_ms - *last > FULL_AFTER_MS);
+        }
         self.shortage_ms.get_or_insert((now_ms, now_ms)).1 = now_ms;
     }
 
     /// Records the free space; `None` if the file system does not report it.
     pub(crate) fn measured(&mut self, space: Option<Space>, now_ms: i64) {
         let space = space.filter(|space| space.total > 0);
-        self.room = space.map(|space| space.available.saturating_sub((space.total / 32).min(MARGIN_BYTES_MAX)));
+        let room = space.map(|space| space.available.saturating_sub((space.total / 32).min(MARGIN_BYTES_MAX)));
+        self.decrease = self.room.zip(room).map_or(0, |(before, now)| before.saturating_sub(now));
+        self.room = room;
         if self.room == Some(0) {
             self.write_failed(true, now_ms);
         }
@@ -84,6 +92,8 @@ impl SpaceState {
     /// That is half of the room, because of indexes and other writers. `unused` is the rest of the last allowance.
     pub(crate) fn grant(&mut self, unused: u64, bytes: u64, now_ms: i64) -> (bool, u64) {
         self.written += self.granted.saturating_sub(unused);
+        // Most file systems show a write at once, and it must not count twice.
+        self.reported = (self.reported + std::mem::take(&mut self.decrease)).min(self.written);
         if now_ms - self.earlier.0 >= REPORT_DELAY_MS {
             self.synced(self.earlier.1);
             self.earlier = (now_ms, self.written);
@@ -161,6 +171,24 @@ mod tests {
         state.synced(400);
         assert_eq!(state.grant(100, 0, 35_000), (true, 300));
         assert_eq!(state.grant(300, 0, 70_000), (true, 500));
+    }
+
+    #[test]
+    fn writes_that_the_file_system_shows_at_once_count_once() {
+        let mut state = SpaceState::default();
+        for available in (200..=1_100).rev().step_by(100) {
+            state.measured(Some(Space { total: 3_200, available }), 0);
+            assert!(state.grant(UNLIMITED, 100, 0).0, "{available}");
+        }
+    }
+
+    #[test]
+    fn isolated_failures_for_other_causes_do_not_add_up() {
+        let mut state = SpaceState::default();
+        for now_ms in [0, 3_000, 6_000] {
+            state.write_failed(false, now_ms);
+            assert_eq!(measure(&mut state, 50, now_ms + 2_500), DiskSpace::Low);
+        }
     }
 
     #[test]

@@ -536,7 +536,9 @@ impl Log {
         if let Err(error) = &result
             && error.may_pass()
         {
-            self.folder.dir.request_space(error);
+            if error.is_disk_full() {
+                self.folder.dir.request_space(error);
+            }
             return result;
         }
         self.or_offline(result)

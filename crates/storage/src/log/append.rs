@@ -292,7 +292,7 @@ impl Log {
             self.or_offline_unless_full(self.folder.dir.claim_space(batches.len() as u64))?;
         }
         let segment = self.segment_for(appender, batches.len(), first_offset, summary, config, now_ms);
-        let segment = self.or_offline_unless_full(segment)?;
+        let segment = self.or_offline_unless_full(segment).inspect_err(|error| self.folder.dir.append_failed(error))?;
         if let Reserve::Always(bytes) = config.reserve {
             segment.keep_reserve(batches.len() as u64, bytes);
         } else if self.folder.dir.is_reserve_released.load(Ordering::Acquire) {

@@ -29,7 +29,7 @@ impl Log {
             self.subtract_unflushed(bytes.min(self.unflushed_bytes()));
             return Ok(());
         }
-        self.or_offline_unless_full(self.sync())
+        self.or_offline_unless_full(self.sync()).inspect_err(|error| self.folder.dir.append_failed(error))
     }
 
     /// Syncs the log. The caller holds `flushing`.

@@ -67,6 +67,14 @@ impl LogDir {
         self.space.lock().write_failed(cause.is_disk_full(), time::monotonic_ms());
     }
 
+    /// Records a failure that keeps a replica from appending or acknowledging. Any temporary cause counts, whereas
+    /// background writes count only for a lack of space.
+    pub(crate) fn append_failed(&self, cause: &StorageError) {
+        if cause.may_pass() {
+            self.request_space(cause);
+        }
+    }
+
     /// Whether the disk is full. Does no I/O.
     #[doc(hidden)]
     #[must_use]
