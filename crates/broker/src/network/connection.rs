@@ -280,8 +280,12 @@ impl Connection {
         if self.buffer.bytes.is_empty() {
             self.state.parked.park(&mut self.buffer);
             self.transport.readable_in_bulk(self.missing).await?;
-        } else if !self.server.connections.memory_waits.readable(&self.transport, self.missing).await? {
-            return Err(End::Silent);
+        } else {
+            let connections = &self.server.connections;
+            let waits = if self.is_oversized() { &connections.oversized_waits } else { &connections.memory_waits };
+            if !waits.readable(&self.transport, self.missing).await? {
+                return Err(End::Silent);
+            }
         }
         self.read_available().await
     }
@@ -336,7 +340,8 @@ impl Connection {
             } else if is_oversized {
                 let _paused = self.state.pause_frame_deadline();
                 // The empty pool admits only its oldest ticket. The frame counts toward the budget once it is complete.
-                waits.track(self.server.oversized.grow(&self.server.oversized.permit(0), 1, half_read)).await;
+                let turns = &self.server.connections.oversized_waits;
+                turns.track(self.server.oversized.grow(&self.server.oversized.permit(0), 1, half_read)).await;
                 // Wait until the previous frame of this size has left the budget.
                 waits.track(memory.grow(permit, 0, None)).await;
             } else if !permit.try_add_within(wanted, memory.limit() - headroom) {

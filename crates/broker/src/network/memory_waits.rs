@@ -1,21 +1,23 @@
 //! [`MemoryWaits`]: tracks the requests that wait for memory, so that silent partial frames give way to them.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use ottla_env::memory::Pool;
 use ottla_env::time::{self, Instant};
 use ottla_security::Transport;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// Longest silence within a frame while other requests wait for memory.
 const SILENCE: Duration = Duration::from_secs(2);
 /// Time for a socket to report the bytes that had arrived below its low-water mark.
 const LAST_CHECK: Duration = Duration::from_millis(250);
-/// The memory counts as exhausted once requests have been waiting for this long without interruption.
+/// The memory counts as exhausted once a request has been waiting for this long.
 const EXHAUSTED_MS: i64 = 5_000;
 /// Largest frame that may use all of the pool.
 const SMALL_REQUEST: usize = 128 << 10;
@@ -29,16 +31,17 @@ pub(super) fn headroom(memory: &Pool, frame_size: usize) -> usize {
 #[derive(Debug, Default)]
 pub(crate) struct MemoryWaits {
     count: AtomicUsize,
-    /// When the count last rose from zero, by the monotonic clock.
-    since_ms: AtomicI64,
+    /// When each wait began, by the monotonic clock, oldest first.
+    since_ms: Mutex<BTreeMap<u64, i64>>,
     began: Notify,
 }
 
-struct Waiting<'a>(&'a MemoryWaits);
+struct Waiting<'a>(&'a MemoryWaits, u64);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.0.count.fetch_sub(1, SeqCst);
+        self.0.since_ms.lock().remove(&self.1);
     }
 }
 
@@ -58,19 +61,21 @@ impl MemoryWaits {
 
     fn begin(&self) -> Waiting<'_> {
         if self.count.fetch_add(1, SeqCst) == 0 {
-            self.since_ms.store(time::monotonic_ms(), SeqCst);
             self.began.notify_waiters();
         }
-        Waiting(self)
+        let (now_ms, mut since_ms) = (time::monotonic_ms(), self.since_ms.lock());
+        let number = since_ms.last_key_value().map_or(0, |(last, _)| last + 1);
+        since_ms.insert(number, now_ms);
+        Waiting(self, number)
     }
 
     fn is_empty(&self) -> bool {
         self.count.load(SeqCst) == 0
     }
 
-    /// Whether requests have been waiting for [`EXHAUSTED_MS`].
+    /// Whether a request has been waiting for [`EXHAUSTED_MS`].
     pub(crate) fn is_exhausted(&self, now_ms: i64) -> bool {
-        !self.is_empty() && now_ms - self.since_ms.load(SeqCst) >= EXHAUSTED_MS
+        self.since_ms.lock().first_key_value().is_some_and(|(_, since_ms)| now_ms - since_ms >= EXHAUSTED_MS)
     }
 
     /// Waits for more bytes of a partial frame. Returns false if none arrives for [`SILENCE`] and other requests wait
@@ -111,7 +116,7 @@ mod tests {
         assert!(reserve().as_mut().poll(cx).is_ready() && waits.is_empty());
         let mut second = reserve();
         assert!(second.as_mut().poll(cx).is_pending());
-        let due_ms = waits.since_ms.load(SeqCst) + EXHAUSTED_MS;
+        let due_ms = waits.since_ms.lock()[&0] + EXHAUSTED_MS;
         assert!(!waits.is_exhausted(due_ms - 1) && waits.is_exhausted(due_ms));
         drop(second);
         assert!(!waits.is_exhausted(due_ms), "its connection has closed");

@@ -273,6 +273,8 @@ pub struct Connections {
     pub(super) invalid_requests: LogLimit,
     pub(super) old_clients: OldClients,
     pub(crate) memory_waits: MemoryWaits,
+    /// Oversized frames that wait for their turn. Only closing another such frame can help them.
+    pub(super) oversized_waits: MemoryWaits,
     open: Mutex<HashMap<u64, Arc<ConnectionState>>>,
 }
 

@@ -83,8 +83,7 @@ impl Partition {
         if self.health.is_suspended.load(Ordering::Acquire) { Err(NotLeader::Stopping) } else { Ok(()) }
     }
 
-    /// The leader, if a consumer in `rack` should return to it, because this follower may not get further records. An
-    /// error would not do: librdkafka retries the same follower until its choice expires.
+    /// The leader, if a consumer in `rack` should return to it, because this follower may not get further records.
     pub(crate) fn leader_for_consumer(&self, rack: &str) -> Option<i32> {
         let is_unfit = || self.health.is_out_of_sync.load(Ordering::Acquire) || self.check_not_suspended().is_err();
         let must_return = self.context.is_rack_aware && !rack.is_empty() && is_unfit();
