@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 
 use crate::count::Count;
-use crate::shell::{Cmd, root};
+use crate::planted;
+use crate::shell::{Cmd, root, target};
 use crate::simulation::with_planted;
 use crate::suites::alone;
 
@@ -19,7 +20,9 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
 
 /// The optimized build is that of the tree with planted bugs, which are inactive unless a run selects one.
 fn program() -> Result<Cmd> {
-    Ok(with_planted(Cmd::cargo(["run", "--package", "ottla-simulator"]))?.args(["--"]))
+    // As a test of the workspace, it shares its compiled crates with the other searches for planted bugs.
+    with_planted(Cmd::cargo(["test", "--workspace", "--test", "seeds", "--no-run"]))?.run()?;
+    Ok(Cmd::new(target().join("planted/build/debug/simulator")))
 }
 
 pub(crate) fn new_seeds(count: &mut Count) -> Result<()> {
@@ -30,7 +33,7 @@ pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
     let mut bugs = BTreeSet::new();
     for patch in std::fs::read_dir(root().join("crates/simulator/tests/planted"))? {
         let text = std::fs::read_to_string(patch?.path())?;
-        bugs.extend(text.split("planted::is(").skip(1).filter_map(|call| call.split('"').nth(1)).map(str::to_owned));
+        bugs.extend(planted::bugs(&text).map(str::to_owned));
     }
     bugs.iter().try_for_each(|bug| run(count, &["--first=1", "--planted", bug]))
 }

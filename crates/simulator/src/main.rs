@@ -3,9 +3,9 @@
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> anyhow::Result<()> {
+fn main() -> Result<(), String> {
     #[cfg(debug_assertions)]
-    return ottla_simulator::main();
+    return ottla_simulator::main().map_err(|error| error.to_string());
     #[cfg(not(debug_assertions))]
-    anyhow::bail!("the simulation needs a build with debug assertions");
+    Err("the simulation needs a build with debug assertions".to_owned())
 }

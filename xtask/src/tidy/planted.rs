@@ -11,7 +11,8 @@ pub(super) fn check(tree: &Tree) -> Vec<String> {
             None => Err("it names no file of the tree".to_owned()),
         };
         complaints.extend(applied.err().map(|complaint| format!("{path}: {complaint}")));
-        for bug in bugs(patch) {
+        // `simulate planted` takes its list from the patches.
+        for bug in bugs(patch).filter(|_| !path.starts_with("crates/simulator/")) {
             let named = format!("\"{bug}\"");
             if !tree.rust("crates/").any(|(path, text)| is_test(path) && text.contains(&named)) {
                 complaints.push(format!("{path}: no test looks for the planted bug {named}: name it in a test's list"));

@@ -146,7 +146,9 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
         }
         Fault::WrongClock => {
             // As in Apache Kafka, a broker rejects records that are more than an hour ahead of its clock.
-            let step_ms = dice.pick(&[-3_000_000, -5_000, 5_000, 3_600_000, 8 * DAY_MS, 8 * DAY_MS]);
+            // Delayed records wait for that clock, too.
+            let behind_ms = if world.plan.has(Feature::Delayed) { 10_000 } else { 3_000_000 };
+            let step_ms = dice.pick(&[-behind_ms, -5_000, 5_000, 3_600_000, 8 * DAY_MS, 8 * DAY_MS]);
             event!("the clock moves by {step_ms} ms");
             own.step_clock(step_ms);
             wait.await;

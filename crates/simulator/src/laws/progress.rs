@@ -27,6 +27,8 @@ struct State {
     role: Role,
     limit: Duration,
     succeeded: Instant,
+    /// For how long the input was paused since then.
+    idle: Duration,
     last_error: String,
 }
 
@@ -35,15 +37,22 @@ impl Activity {
     /// plus the tolerances of the faults in that time.
     pub(crate) fn new(world: &World, law: Law, name: &str, role: Role, limit: Duration) -> Self {
         let (name, last_error) = (name.to_owned(), String::new());
-        let activity =
-            Self(Arc::new(Mutex::new(State { name, law, role, limit, succeeded: Instant::now(), last_error })));
+        let activity = Self(Arc::new(Mutex::new(State {
+            name,
+            law,
+            role,
+            limit,
+            succeeded: Instant::now(),
+            idle: Duration::ZERO,
+            last_error,
+        })));
         world.activities.lock().push(activity.clone());
         activity
     }
 
     pub(crate) fn succeeded(&self) {
         let state = &mut *self.0.lock();
-        state.succeeded = Instant::now();
+        (state.succeeded, state.idle) = (Instant::now(), Duration::ZERO);
         state.last_error.clear();
     }
 
@@ -60,24 +69,25 @@ impl Activity {
 
 /// Watches all activities until the input ends.
 pub(crate) async fn monitor(world: &'static World) {
-    let (mut resumed, mut examined) = (Instant::now(), Instant::now());
+    let mut examined = Instant::now();
     loop {
         time::sleep(seconds(1)).await;
         match *world.input.borrow() {
             Input::Running => {}
-            Input::Paused => resumed = Instant::now(),
+            Input::Paused => world.activities.lock().iter().for_each(|activity| activity.0.lock().idle += seconds(1)),
             Input::Ended => return,
         }
         let mut faults = world.faults.lock();
         faults.update(world);
         for activity in world.activities.lock().iter() {
-            let State { name, law, role, limit, succeeded, last_error } = &*activity.0.lock();
-            let paused = resumed.max(*succeeded);
-            let due_since = paused.max(faults.sufficient_since(*role));
-            if due_since.elapsed() > *limit + faults.tolerance(*role, due_since) {
+            let State { name, law, role, limit, succeeded: paused, idle, last_error } = &*activity.0.lock();
+            let due_since = faults.sufficient_since(*role).max(*paused);
+            if due_since.elapsed() > *limit + *idle + faults.tolerance(*role, due_since) {
                 law.violated(name, format_args!("no success for {:.0?}{last_error}", paused.elapsed()));
             }
-            if *role == Role::Node && paused.max(faults.last_change()).max(examined).elapsed() > MUST_BE_REPORTED {
+            if *role == Role::Node
+                && faults.last_change().max(*paused).max(examined).elapsed() > MUST_BE_REPORTED.max(*limit) + *idle
+            {
                 examined = Instant::now();
                 let (activity, name) = (activity.clone(), name.clone());
                 task::spawn("examination", async move {

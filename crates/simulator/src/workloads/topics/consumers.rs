@@ -37,8 +37,9 @@ pub(super) async fn start(world: &'static World, topics: &[Arc<Topic>]) {
     let groups =
         [(Feature::ClassicGroup, "classic"), (Feature::ConsumerGroup, "consumer"), (Feature::ShareGroup, "share")];
     for (feature, protocol) in groups.into_iter().filter(|(feature, _)| world.plan.has(*feature)) {
-        // A member that cannot leave the group keeps its partitions until its session of 45 s expires.
-        let reader = Reader::new(world, &format!("{protocol}-group"), topics, seconds(60));
+        // A member that cannot leave the group keeps its partitions until its session of 45 s expires, and a new
+        // coordinator starts that time again.
+        let reader = Reader::new(world, &format!("{protocol}-group"), topics, seconds(110));
         if feature == Feature::ShareGroup {
             let changes = [("share.auto.offset.reset", "earliest"), ("share.isolation.level", "read_committed")]
                 .map(|(name, value)| (name.to_owned(), ConfigChange::Set(value.to_owned())));

@@ -76,11 +76,12 @@ async fn send(
     mut done: impl FnMut(Written),
 ) -> Result<(), Error> {
     let name = if topic.kind == Kind::Delayed { format!("{}.later", topic.name) } else { topic.name.clone() };
-    let mut deliveries = Vec::new();
+    // A relative delay would count from the clock of the leader, which can be wrong.
+    let (due_ms, mut deliveries) = ((time::wall_clock_ms() + 2_000).to_string(), Vec::new());
     for number in numbers {
         let (key, value, header) = (model::key(number).to_be_bytes(), topic.value(number), number.to_be_bytes());
         // Only a waiting topic interprets the second header.
-        let headers = [(NUMBER, Some(&header[..])), ("ottla-deliver-after", Some(&b"2s"[..]))];
+        let headers = [(NUMBER, Some(&header[..])), ("ottla-deliver-at", Some(due_ms.as_bytes()))];
         for partition in 0..PARTITIONS {
             let record = ProducerRecord { topic: &name, value: value.as_deref(), ..Default::default() };
             let record = record.with_key(&key).with_headers(&headers).with_partition(partition as i32);
