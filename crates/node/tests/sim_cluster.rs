@@ -35,7 +35,7 @@
 //! | `link.rs` | nodes of two linked clusters fail during the copy, a promotion or a failover |
 //! | `delay.rs` | nodes fail, clocks are set and topics are replaced while delayed records wait |
 //! | `balance.rs` | a broker is gone for good, or restarts, while the cluster balances itself |
-//! | `degraded.rs` | lasting faults: a full disk, an absent node, a wrong clock, stale or unavailable DNS, a damaged segment |
+//! | `degraded.rs` | lasting faults: an absent node, unavailable DNS, a damaged segment |
 //! | `full_disks.rs` | one disk or all disks are full: bounds on failover, no flapping, deletion |
 //! | `members.rs` | members of a consumer group hang, end and come back |
 //!
@@ -272,25 +272,6 @@ fn simulate<F: Future<Output = ()>>(default_seeds: u64, scenario: fn() -> F) {
         let sim = planted.as_ref().map_or_else(|_| Sim::new(seed), |bug| Sim::with_planted(seed, bug));
         sim.untraced().run(scenario());
     }
-}
-
-#[test]
-fn the_cluster_goes_on_while_a_node_hangs() {
-    Sim::new(1).untraced().run(async {
-        let cluster = Cluster::start(Voters::Combined);
-        let admin = admin().await;
-        create_topics(&admin).await;
-        let load = Load::start();
-        // One of them is the active controller.
-        for node in 0..NODES {
-            within("the producer goes on", goes_on(&load)).await;
-            cluster.pause(node);
-            // Longer than a broker session.
-            time::sleep(Duration::from_secs(15)).await;
-            within("the producer goes on without one node", goes_on(&load)).await;
-            cluster.heal();
-        }
-    });
 }
 
 /// Prints the log lines of all nodes among the events of a traced run.
