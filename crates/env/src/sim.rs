@@ -27,7 +27,6 @@ mod executor;
 mod faults;
 mod file;
 pub(crate) mod fs;
-pub(crate) mod hang;
 mod host;
 pub mod hunt;
 pub(crate) mod lock;

@@ -188,7 +188,7 @@ pub fn blocking_here<T>(work: impl FnOnce() -> T) -> T {
 pub fn holding<T>(guard: impl Send + 'static, work: impl FnOnce() -> T) -> T {
     #[cfg(debug_assertions)]
     if crate::sim::is_running() {
-        return crate::sim::hang::holding(guard, work);
+        return crate::sim::task::holding(guard, work);
     }
     let _guard = guard;
     work()

@@ -62,6 +62,7 @@ impl Use {
             }
             let left_ms = (IDLE_MS - idle_ms).max(1_000);
             tokio::select! {
+                biased;
                 () = self.ended.notified() => return,
                 () = time::sleep(Duration::from_millis(left_ms.unsigned_abs())) => {}
             }

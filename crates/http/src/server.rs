@@ -378,6 +378,7 @@ async fn connection<H: Handler>(
         serve(HyperStream::new(transport), client, peer.ip(), shared, place).await
     };
     tokio::select! {
+        biased;
         ended = served => if let Err(error) = ended {
             tracing::debug!(%peer, %error, "HTTP connection closed");
         },

@@ -269,6 +269,7 @@ impl Node {
     /// Waits until the node cannot go on, and returns why.
     pub async fn failed(&mut self) -> String {
         tokio::select! {
+            biased;
             ended = self.controller.ended() => ended.map_or_else(|e| e.to_string(), |()| "the controller stopped".into()),
             cause = offline(&self.metadata_dir) => cause,
             cause = broker_failure(self.broker.as_mut()) => cause,
@@ -375,6 +376,7 @@ async fn broker_failure(broker: Option<&mut RunningBroker>) -> String {
         if online == 0 { Poll::Ready(()) } else { Poll::Pending }
     });
     tokio::select! {
+        biased;
         () = all_offline => "all log directories are offline".to_owned(),
         cause = running.gave_up() => cause,
     }

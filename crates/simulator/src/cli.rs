@@ -20,7 +20,7 @@ enum Command {
         /// Run at most this many seeds
         #[arg(long, default_value_t = u64::MAX, hide_default_value = true)]
         seeds: u64,
-        /// Runs at the same time [default: the number of CPUs]
+        /// Use at most this many CPUs
         #[arg(long)]
         jobs: Option<usize>,
         #[command(flatten)]

@@ -1,13 +1,16 @@
 //! Runs many seeds. Each gets a process, so that no state of one run reaches the next, and a deadlock can be ended.
-#![allow(clippy::disallowed_methods, reason = "this code runs outside the simulation")]
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::ensure;
+use ottla_env::sim::hunt;
+use ottla_env::task;
+use ottla_env::time::Instant;
 use parking_lot::Mutex;
 
 use crate::coverage::Coverage;
@@ -28,15 +31,14 @@ impl Report {
         let mut command = Command::new(std::env::current_exe().expect("the program has a path"));
         command.args(["replay", &seed.to_string()]).args(selection.flags()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("the program starts");
-        let (stdout, (reading, ended)) = (child.stdout.take().expect("a pipe"), mpsc::sync_channel::<()>(0));
-        let reader = std::thread::spawn(move || {
-            let _until_the_end = reading;
-            std::io::read_to_string(stdout)
-        });
-        if ended.recv_timeout(TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout) {
+        let (stdout, (sender, read)) = (child.stdout.take().expect("a pipe"), mpsc::sync_channel(1));
+        let reader = task::thread("output", move || drop(sender.send(std::io::read_to_string(stdout))));
+        let output = read.recv_timeout(TIMEOUT).or_else(|_| {
             child.kill().expect("the process is a child");
-        }
-        let (status, output) = (child.wait().expect("a status"), reader.join().expect("no panic").expect("text"));
+            read.recv()
+        });
+        reader.expect("a thread").join().expect("no panic");
+        let (status, output) = (child.wait().expect("a status"), output.expect("it was sent").expect("text"));
         let cause = output.lines().find_map(|line| line.strip_prefix(FAILED));
         let failure =
             (!status.success()).then(|| cause.map_or_else(|| format!("timeout or crash: {status}"), str::to_owned));
@@ -66,8 +68,12 @@ pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, select
             }
         }
     };
-    let jobs = jobs.unwrap_or_else(|| std::thread::available_parallelism().map_or(1, usize::from));
-    std::thread::scope(|scope| (0..jobs).for_each(|_| drop(scope.spawn(work))));
+    let started = AtomicUsize::new(0);
+    hunt::on_all_cores(|| {
+        if jobs.is_none_or(|jobs| started.fetch_add(1, Ordering::Relaxed) < jobs) {
+            work();
+        }
+    });
     let (count, failures) = (seeds.into_inner().start - first, failures.into_inner());
     println!("{count} seeds from {first} in {:.0?}", began.elapsed());
     if is_planted {

@@ -127,9 +127,9 @@ impl Future for ThreadTask {
     /// Panics with the thread's panic, as a task would.
     fn poll(mut self: Pin<&mut Self>, cx: &mut TaskContext<'_>) -> Poll<()> {
         self.baton.state.lock().waker = cx.waker().clone();
-        let (has_ended, hang) = super::hang::detect(|| self.baton.lend());
+        let (has_ended, hang) = super::task::detect_hang(|| self.baton.lend());
         if let Some(duration) = hang {
-            super::hang::suspend_task(duration);
+            super::task::suspend_task(duration);
         }
         if !has_ended {
             return Poll::Pending;

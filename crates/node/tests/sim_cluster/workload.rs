@@ -24,7 +24,7 @@ pub(crate) const TABLE: &str = "table";
 /// Receives the records of [`EVENTS`] through delayed delivery.
 const DELAYED: &str = "delayed";
 /// Longer than any run.
-pub(crate) const RETENTION_MS: i64 = 60 * 86_400_000;
+const RETENTION_MS: i64 = 60 * 86_400_000;
 
 /// Each node is the preferred leader of one partition. All partitions of a topic get the same records.
 const PARTITIONS: i32 = NODES as i32;
@@ -133,14 +133,6 @@ impl Workload {
     pub(crate) async fn abandon_transaction(&mut self) {
         let producer = self.begin().await.expect("a healthy cluster begins a transaction");
         write(&producer, TABLE, "aborted", Some("never visible")).await.expect("a healthy cluster accepts records");
-    }
-
-    /// Checks that all groups still have the offset of the last round.
-    pub(crate) async fn check_offsets(&self) {
-        for group in GROUPS {
-            let offsets = self.admin.group_offsets(group).await.expect("the coordinator answers");
-            assert_eq!(offsets.values().map(|o| o.offset).collect::<Vec<_>>(), [self.rounds], "group {group}");
-        }
     }
 
     /// Checks agreement. Followers get a few seconds to learn the high watermark.
