@@ -324,6 +324,11 @@ pub trait SinkTask: Debug + Send {
     fn health(&self) -> Health {
         Health::default()
     }
+    /// Reports the consumer's `max.poll.interval.ms`, after which the worker cancels a write and restarts the task.
+    #[doc(hidden)]
+    fn max_poll_interval(&mut self, interval: Duration) {
+        let _ = interval;
+    }
     /// Reports the topics that the records of the next [`Self::put`] were read from, in the order of the records.
     #[doc(hidden)]
     fn origins(&mut self, origins: Vec<Origin>) {
@@ -389,6 +394,7 @@ pub trait SinkTask: Debug + Send {
         Box::pin(async { Ok(()) })
     }
     /// Drops the records of partitions that other tasks read from now on, from the committed offsets.
+    /// It must not write them. The last call can follow a write that the worker has canceled.
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         let _ = partitions;
         Box::pin(async {})

@@ -17,12 +17,13 @@ mod tables;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
 use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::{DataError, Work};
-use ottla_env::time;
+use ottla_env::time::{self, Instant};
 
 use super::database::{Database, DatabaseError, PAUSE_MS, Write, WriteError};
 use super::dialect::{Dialect, Sql};
@@ -69,12 +70,21 @@ pub(super) struct JdbcSinkTask {
     used_ms: i64,
     /// Retries that are left until a transaction succeeds.
     retries: i32,
+    /// When the current put began.
+    put_at: Instant,
+    /// For how long a put may retry foreign key violations.
+    foreign_key_timeout: Duration,
 }
 
 impl SinkTask for JdbcSinkTask {
+    fn max_poll_interval(&mut self, interval: Duration) {
+        self.foreign_key_timeout = interval / 2;
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             self.errant.clear();
+            self.put_at = Instant::now();
             let size = self.settings.batch_size;
             for (batch, first) in records.chunks(size).zip((0..).step_by(size)) {
                 self.write(batch, first).await?;
@@ -100,7 +110,17 @@ impl JdbcSinkTask {
         let settings = Settings::new(config)?;
         let retries = settings.max_retries;
         let (tables, known, errant) = (Tables::default(), BTreeMap::new(), Vec::new());
-        Ok(Self { settings, database: None, tables, known, errant, used_ms: time::monotonic_ms(), retries })
+        Ok(Self {
+            settings,
+            database: None,
+            tables,
+            known,
+            errant,
+            used_ms: time::monotonic_ms(),
+            retries,
+            put_at: Instant::now(),
+            foreign_key_timeout: Duration::MAX,
+        })
     }
 
     /// Waits before the database is asked again, or returns the error after the last retry.
@@ -206,6 +226,12 @@ impl JdbcSinkTask {
         }
     }
 
+    /// Whether all tables of these statements are transactional.
+    fn can_roll_back(&self, places: &[(usize, Arc<Statement>)]) -> bool {
+        self.database.as_ref().is_some_and(|database| database.dialect() != Dialect::Mysql)
+            || !places.iter().any(|(_, statement)| self.tables.lacks_transactions(&statement.table.name))
+    }
+
     /// If a table was altered, returns the place from which the records must be converted and written again.
     async fn write_until_altered(&mut self, records: &[SinkRecord], first: usize) -> Result<Option<usize>, DataError> {
         self.tables.begin_batch();
@@ -235,9 +261,15 @@ impl JdbcSinkTask {
                 self.wait(cause).await?;
                 continue;
             }
-            if foreign_key_retries > 0 && violates_foreign_key(&cause) {
+            // A task that fails reads the batch again, so it must not commit a part of its inserts.
+            let may_split = self.settings.is_tolerant || self.settings.insert_mode != InsertMode::Insert;
+            if foreign_key_retries > 0
+                && violates_foreign_key(&cause)
+                && self.put_at.elapsed() + self.settings.backoff < self.foreign_key_timeout
+                && (may_split || self.can_roll_back(&places))
+            {
                 // The other task may be waiting for the preceding records, so they are committed first.
-                if let Some(place) = place.filter(|place| *place > next) {
+                if let Some(place) = place.filter(|place| may_split && *place > next) {
                     end = place;
                     continue;
                 }

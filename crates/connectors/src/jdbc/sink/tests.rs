@@ -232,12 +232,57 @@ fn a_record_waits_for_its_parent_row_and_violations_name_a_remedy() {
             execute("INSERT INTO states VALUES ('paid')").await;
         };
         let put = patient.put(vec![record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))]);
-        tokio::join!(put, time::timeout(std::time::Duration::from_secs(60), parent)).0.unwrap();
+        tokio::join!(put, time::timeout(Duration::from_secs(60), parent)).0.unwrap();
         assert_eq!(shop.rows("SELECT state FROM orders ORDER BY id").await, ["new", "paid"]);
         for (state, remedy) in [("lost", "drop the foreign key"), ("new", "drop unique indexes")] {
             let mut task = task("2").await;
             task.put(vec![record(2, key(3), order(3, state))]).await.unwrap();
             assert!(task.errant()[0].cause.0.contains(remedy), "{state}");
         }
+    });
+}
+
+/// An inserting task for a table whose foreign key allows only the state `new`.
+async fn child_task(shop: &Shop, properties: &[(&str, &str)]) -> JdbcSinkTask {
+    let mut task = shop.task(properties);
+    for sql in [
+        "CREATE TABLE states (name TEXT PRIMARY KEY)",
+        "CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT REFERENCES states)",
+        "INSERT INTO states VALUES ('new')",
+        "PRAGMA foreign_keys = ON",
+    ] {
+        task.connected().await.unwrap().execute(sql).await.unwrap();
+    }
+    task
+}
+
+#[test]
+fn a_failed_batch_of_inserts_can_be_repeated_after_its_parent_row_arrives() {
+    let shop = Shop::new();
+    run(async {
+        let mut task = child_task(&shop, &[("retry.backoff.ms", "30")]).await;
+        let batch = || vec![record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))];
+        task.put(batch()).await.unwrap();
+        assert!(task.put_at.elapsed() >= Duration::from_millis(300), "the batch is retried ten times");
+        assert_eq!(task.errant()[0].place, 1);
+        assert_eq!(shop.rows("SELECT state FROM orders").await, [""; 0]);
+        task.connected().await.unwrap().execute("INSERT INTO states VALUES ('paid')").await.unwrap();
+        task.put(batch()).await.unwrap();
+        assert_eq!(shop.rows("SELECT state FROM orders ORDER BY id").await, ["new", "paid"]);
+    });
+}
+
+#[test]
+fn the_poll_interval_limits_foreign_key_retries() {
+    let shop = Shop::new();
+    run(async {
+        let properties = [("errors.tolerance", "all"), ("max.retries", "1000000"), ("batch.size", "2")];
+        let mut task = child_task(&shop, &properties).await;
+        task.max_poll_interval(Duration::from_millis(200));
+        let records = ["new", "lost", "lost", "new"].into_iter().zip(0..);
+        let put = task.put(records.map(|(state, id)| record(id, key(id), order(id, state))).collect());
+        time::timeout(Duration::from_secs(60), put).await.unwrap().unwrap();
+        assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2]);
+        assert_eq!(shop.rows("SELECT state FROM orders").await, ["new", "new"]);
     });
 }
