@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use ottla_connect::runtime::{Mode, Worker};
 use ottla_env::fs;
 use serde_json::json;
@@ -106,5 +107,39 @@ fn a_worker_with_different_or_deleted_topics_is_unhealthy_and_rejects_changes() 
         first.stop().await;
         let view = admin.cluster().refresh(ottla_client::cluster::Topics::All, false).await.unwrap();
         assert!(topics.iter().all(|name| view.topic(name).is_none_or(|topic| topic.partitions.is_empty())));
+    });
+}
+
+#[test]
+fn tasks_move_while_the_status_topic_cannot_be_read_to_its_end() {
+    with_node(|node| async move {
+        node.create("t", 1).await;
+        let (first, second) = (worker(&node).await, worker(&node).await);
+        for name in ["a", "b"] {
+            let sink = json!({ "connector.class": "FileStreamSink", "file": node.path(name), "topics": "t" });
+            assert_eq!(send(first.address(), &format!("PUT /connectors/{name}/config"), &sink).await.status, 201);
+            is_in_state(first.address(), name, "RUNNING", 1).await;
+        }
+        let owner = async |name| {
+            get(first.address(), &format!("/connectors/{name}/status")).await.body["tasks"][0]["worker_id"].clone()
+        };
+        eventually("each worker has a task", async || owner("a").await != owner("b").await).await;
+
+        // An open transaction blocks the readers of its partition.
+        let mut config = ProducerConfig { client: node.client(), ..ProducerConfig::default() };
+        config.set("transactional.id", "open").unwrap();
+        config.set("transaction.timeout.ms", "600000").unwrap();
+        let producer = Producer::connect(config).await.unwrap();
+        producer.init_transactions().await.unwrap();
+        producer.begin_transaction().unwrap();
+        let record = ProducerRecord { topic: "connect-status", key: Some(b"open"), ..ProducerRecord::default() };
+        producer.send(record).await.unwrap().wait().await.unwrap();
+
+        second.stop().await;
+        node.produce("t", &["x"]).await;
+        let is_written = |name| fs::read_to_string(node.path(name)).unwrap_or_default() == "x\n";
+        eventually("both tasks run", async || is_written("a") && is_written("b")).await;
+        producer.abort_transaction().await.unwrap();
+        first.stop().await;
     });
 }

@@ -70,6 +70,8 @@ pub(crate) struct Journal {
     commands: mpsc::Sender<Command>,
     /// The offset after the last record that was read of the topic with the connectors.
     offset: Arc<AtomicI64>,
+    /// The reader's position in that topic, which also advances over transaction markers.
+    position: Arc<AtomicI64>,
     /// The statuses of the units that run on this worker.
     own: Arc<Mutex<BTreeMap<Unit, OwnStatus>>>,
     /// Why the internal topics cannot be used.
@@ -87,8 +89,8 @@ impl Journal {
     /// A journal with an empty state, and the commands for its keeper.
     pub(crate) fn new() -> (Self, mpsc::Receiver<Command>) {
         let (commands, waiting) = mpsc::channel(MAX_WAITING);
-        let (state, offset, own, failure) = Default::default();
-        (Self { state, commands, offset, own, failure }, waiting)
+        let (state, offset, position, own, failure) = Default::default();
+        (Self { state, commands, offset, position, own, failure }, waiting)
     }
 
     /// The newest state that was replayed.
@@ -104,6 +106,15 @@ impl Journal {
     /// Notes that the topic with the connectors is read so far.
     pub(crate) fn has_read(&self, offset: i64) {
         self.offset.fetch_max(offset, Ordering::AcqRel);
+    }
+
+    /// The state includes all records of the config topic before this offset.
+    pub(crate) fn config_position(&self) -> i64 {
+        self.position.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_config_position(&self, position: i64) {
+        self.position.store(position, Ordering::Release);
     }
 
     /// Tells of changes of the state.

@@ -60,7 +60,26 @@ impl WorkerLease {
     }
 
     pub(crate) fn is_valid(&self) -> bool {
-        self.0.lock().is_none_or(|expiry| Instant::now() < expiry)
+        self.outlasts(Duration::ZERO)
+    }
+
+    fn outlasts(&self, margin: Duration) -> bool {
+        self.0.lock().is_none_or(|expiry| Instant::now() + margin < expiry)
+    }
+
+    /// Waits until at most `margin` of the lease is left.
+    pub(crate) async fn expiring(&self, margin: Duration) {
+        while self.outlasts(margin) {
+            let Some(expiry) = *self.0.lock() else { return std::future::pending().await };
+            time::sleep(expiry.saturating_duration_since(Instant::now() + margin)).await;
+        }
+    }
+
+    /// Waits until more than `margin` of the lease is left.
+    pub(crate) async fn renewed(&self, margin: Duration) {
+        while !self.outlasts(margin) {
+            time::sleep(RECHECK_INTERVAL).await;
+        }
     }
 
     /// See [`hold`].
@@ -75,9 +94,24 @@ impl WorkerLease {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
     use ottla_env::task::{self, Runtime};
 
     use super::*;
+
+    #[test]
+    fn expiry_is_announced_while_the_lease_is_still_valid() {
+        Runtime::new(1).unwrap().block_on(async {
+            let (lease, margin) = (WorkerLease::default(), Duration::from_secs(3600));
+            assert_eq!(lease.expiring(margin).now_or_never(), None);
+            lease.set_expiry(Instant::now() + margin + Duration::from_millis(5));
+            assert_eq!(lease.hold(lease.expiring(margin)).await, Ok(()));
+            assert_eq!(lease.renewed(margin).now_or_never(), None);
+            lease.set_expiry(Instant::now() + margin * 2);
+            assert_eq!(lease.renewed(margin).now_or_never(), Some(()));
+            assert_eq!(lease.expiring(margin).now_or_never(), None);
+        });
+    }
 
     #[test]
     fn work_takes_no_step_after_the_lease_has_expired() {

@@ -61,7 +61,7 @@ impl Node {
         self.server.address().to_string()
     }
 
-    fn client(&self) -> ClientConfig {
+    pub(crate) fn client(&self) -> ClientConfig {
         let mut config = ClientConfig::default();
         config.set("bootstrap.servers", &self.bootstrap()).unwrap();
         config

@@ -145,10 +145,7 @@ impl Membership {
             owned.extend(assigned.iter().cloned());
         }
         let joined = self.requests.join(member_id, &owned, self.journal.offset()).await?;
-        // A leader that cannot read the internal topics lets its session expire, so that another member can lead.
-        if !joined.is_leader() {
-            self.session.set_member(&joined);
-        }
+        self.session.set_member(&joined, joined.is_leader());
         if joined.is_shared() && !owned.is_empty() {
             self.release().await;
         }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::Lane;
 use ottla_client::connection::Connection;
-use ottla_client::{Admin, Cluster, Error};
-use ottla_env::time::Instant;
+use ottla_client::{Admin, Cluster, Error, TopicPartition, state_topic};
+use ottla_env::time::{self, Instant};
 use ottla_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use ottla_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use ottla_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
@@ -21,6 +22,8 @@ use crate::runtime::state::Unit;
 
 /// Time for the answer to a join beyond the rebalance timeout.
 const GRACE: Duration = Duration::from_secs(5);
+/// Interval between checks of the config topic's end offset while a read of the internal topics is pending.
+const END_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The first version of LeaveGroup with several members.
 const FIRST_LEAVE_WITH_MEMBERS: i16 = 3;
 
@@ -93,7 +96,7 @@ impl Requests {
             admin: Admin::with_cluster(cluster.with_own_connections()),
             group: config.group_id.clone(),
             session_timeout: config.session_timeout,
-            rebalance_timeout: config.rebalance_timeout,
+            rebalance_timeout: super::session::rebalance_timeout(config),
             request_timeout: config.client.request_timeout,
             url,
             may_share: config.shares_group,
@@ -154,13 +157,33 @@ impl Requests {
         })
     }
 
+    /// Waits until the config topic is read to its end. An assignment does not depend on the status topic, which can
+    /// block a refresh.
+    async fn read_configs(&self, journal: &Journal) -> Result<(), Error> {
+        let [config_topic, ..] = &self.storage.topics;
+        let partition = TopicPartition::new(config_topic.as_str(), 0);
+        let reached_end = Box::pin(async {
+            loop {
+                time::sleep(END_CHECK_INTERVAL).await;
+                let end = state_topic::offset(&self.admin, &partition, OffsetSpec::Latest).await;
+                if end.is_ok_and(|end| end == journal.config_position()) {
+                    return;
+                }
+            }
+        });
+        tokio::select! {
+            biased;
+            outcome = journal.refresh(Scope::Connectors) => outcome.map_err(|fault| Error::IllegalState(fault.message)),
+            () = reached_end => Ok(()),
+        }
+    }
+
     /// Gets the units of this member. As the leader, divides all units of the cluster first.
     pub(super) async fn sync(&self, joined: &Joined, journal: &Journal) -> Result<Member, Error> {
         let (mut shares, mut divided) = (Vec::new(), None);
         if let Some(members) = &joined.members {
             // The leader must not divide less than the members know.
-            let refreshed = journal.refresh(Scope::Connectors).await;
-            refreshed.map_err(|fault| Error::IllegalState(fault.message))?;
+            self.read_configs(journal).await?;
             let units: BTreeSet<Unit> = plan::units(&journal.state()).into_keys().collect();
             shares = if joined.is_shared() {
                 self.share(joined, members, &units, journal.offset())
@@ -186,8 +209,7 @@ impl Requests {
             (member.units, member.has_failed) = (assigned.units, assigned.has_failed);
             member.leader_url = Some(assigned.leader_url);
             // The leader may know more than this worker has read.
-            let refreshed = journal.refresh(Scope::Connectors).await;
-            refreshed.map_err(|fault| Error::IllegalState(fault.message))?;
+            self.read_configs(journal).await?;
         } else {
             (member.units, member.gives_up) = protocol::decode(&assignment);
             let other = protocol::storage(&assignment).filter(|group| group.topics != self.storage.topics);

@@ -1,6 +1,7 @@
 //! [`Session`]: sends a worker's heartbeats, and renews its lease with them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_client::cluster::Lane;
 use ottla_client::{Admin, Cluster, Error, ErrorCode};
@@ -11,6 +12,12 @@ use parking_lot::Mutex;
 use super::requests::Joined;
 use crate::runtime::config::WorkerConfig;
 use crate::runtime::lease::WorkerLease;
+
+/// The rebalance timeout that the worker sends to the coordinator. It also limits the lease, which must last while the
+/// group waits for the session of a failed worker to expire.
+pub(super) fn rebalance_timeout(config: &WorkerConfig) -> Duration {
+    config.rebalance_timeout.max(config.session_timeout + config.heartbeat_interval * 2)
+}
 
 /// A worker's session with its group coordinator.
 #[derive(Debug)]
@@ -32,12 +39,22 @@ struct State {
     renewed_at: Instant,
     /// The same, for a request that found no rebalance in progress.
     stable_at: Instant,
+    /// Whether the group waits for this member's assignment.
+    is_assigning: bool,
 }
 
 impl Session {
     pub(super) fn new(config: Arc<WorkerConfig>, cluster: &Cluster, lease: WorkerLease) -> Self {
+        let timeout = rebalance_timeout(&config);
+        if timeout > config.rebalance_timeout {
+            tracing::warn!(
+                ?timeout,
+                "rebalance.timeout.ms is too short for session.timeout.ms; using a longer timeout"
+            );
+        }
         let now = Instant::now();
-        let state = Mutex::new(State { member: None, coordinator: None, renewed_at: now, stable_at: now });
+        let state =
+            Mutex::new(State { member: None, coordinator: None, renewed_at: now, stable_at: now, is_assigning: false });
         let session = Self { config, admin: Admin::with_cluster(cluster.with_own_connections()), lease, state };
         session.stand_by();
         session
@@ -45,18 +62,19 @@ impl Session {
 
     /// Keeps a worker without units healthy for the duration of a join.
     pub(super) fn stand_by(&self) {
-        self.lease.set_expiry(Instant::now() + self.config.session_timeout + self.config.rebalance_timeout);
+        self.lease.set_expiry(Instant::now() + self.config.session_timeout + rebalance_timeout(&self.config));
     }
 
-    pub(super) fn set_member(&self, joined: &Joined) {
+    pub(super) fn set_member(&self, joined: &Joined, is_assigning: bool) {
         let mut state = self.state.lock();
         (state.member, state.coordinator) = (Some((joined.id.clone(), joined.generation)), Some(joined.coordinator));
+        state.is_assigning = is_assigning;
     }
 
     /// Obtains the lease for a new assignment. This takes a heartbeat, because JoinGroup and SyncGroup do not renew the
     /// session in a stable group.
     pub(super) async fn confirm(&self, joined: &Joined, synced_at: Instant) -> Result<(), Error> {
-        self.set_member(joined);
+        self.set_member(joined, false);
         self.state.lock().stable_at = synced_at;
         match self.heartbeat(true).await {
             Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => Ok(()),
@@ -78,7 +96,7 @@ impl Session {
             state.stable_at = state.renewed_at;
         }
         // The coordinator removes a member that does not complete a rebalance in time, despite its heartbeats.
-        let limit = state.stable_at + self.config.rebalance_timeout.max(self.config.session_timeout);
+        let limit = state.stable_at + rebalance_timeout(&self.config);
         self.lease.set_expiry(limit.min(state.renewed_at + self.config.session_timeout));
     }
 
@@ -101,6 +119,13 @@ impl Session {
         if code == 0 { Ok(()) } else { Err(Error::broker(format!("group {group_id}"), code, None)) }
     }
 
+    /// A leader that cannot read the config topic lets its session expire, so that another member can lead before the
+    /// leases of all members expire.
+    fn should_resign(&self) -> bool {
+        let state = self.state.lock();
+        state.is_assigning && state.stable_at.elapsed() > rebalance_timeout(&self.config) / 2
+    }
+
     /// Sends heartbeats during a rebalance or a shutdown, in which tasks still need the lease.
     pub(super) async fn keep_alive<T>(&self, work: impl Future<Output = T>) -> T {
         let heartbeats = async {
@@ -108,7 +133,9 @@ impl Session {
             loop {
                 time::sleep_until(last + self.config.heartbeat_interval).await;
                 last = Instant::now();
-                if let Err(error) = self.heartbeat(false).await {
+                if !self.should_resign()
+                    && let Err(error) = self.heartbeat(false).await
+                {
                     tracing::debug!(%error, "heartbeat failed");
                 }
             }
@@ -117,6 +144,20 @@ impl Session {
             biased;
             outcome = work => outcome,
             never = heartbeats => never,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rebalance_timeout_outlasts_the_session_of_a_failed_worker() {
+        for (session, rebalance, expected) in [(10, 60, 60), (120, 60, 126), (10, 0, 16)] {
+            let mut config = WorkerConfig::default();
+            [config.session_timeout, config.rebalance_timeout] = [session, rebalance].map(Duration::from_secs);
+            assert_eq!(rebalance_timeout(&config).as_secs(), expected);
         }
     }
 }

@@ -104,7 +104,9 @@ impl Topics {
 
     /// Serves commands until there can be none.
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
+        let configs = TopicPartition::new(self.config.config_topic.name.as_str(), 0);
         loop {
+            self.journal.set_config_position(self.consumer.position(&configs).unwrap_or_default());
             let is_intact = self.check_topics().is_ok();
             let patience = if self.readers.is_empty() { IDLE } else { STEP };
             let command = tokio::select! {

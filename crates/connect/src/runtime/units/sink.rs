@@ -33,6 +33,8 @@ use writes::Writes;
 
 /// One wait for records.
 const POLL: Duration = Duration::from_secs(1);
+/// Time to close a task after its lease has expired, possibly because the target does not respond.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
@@ -84,6 +86,7 @@ pub(super) async fn run(
 ) -> Result<(), Halt> {
     let consumer = context.config.consumer(&unit.connector, connector, &format!("connector-consumer-{unit}"));
     let consumer = consumer.map_err(failed)?;
+    let max_poll_interval = consumer.max_poll_interval;
     // The task waits for brokers that cannot be reached yet.
     let cluster = Cluster::lazy(&consumer.client).map_err(failed)?;
     let metadata = Cluster::lazy(&consumer.client).map_err(failed)?;
@@ -132,6 +135,7 @@ pub(super) async fn run(
         gone,
     };
     sink.task.guard(guard);
+    sink.task.max_poll_interval(max_poll_interval);
     stalls.retries.get_or_init(|| sink.task.health());
     let probe = stalls.probe(sink.metadata.clone());
     let outcome = tokio::select! {
@@ -141,7 +145,9 @@ pub(super) async fn run(
     };
     let outcome = if outcome.is_ok() { sink.commit().await } else { outcome };
     if !outcome.as_ref().is_err_and(Halt::is_lease_expiry) {
-        sink.close(sink.consumer.assignment()).await;
+        sink.close_all().await;
+    } else if time::timeout(CLOSE_TIMEOUT, sink.close_all()).await.is_err() {
+        tracing::warn!(%unit, "timed out while discarding the task's incomplete writes");
     }
     // Cancels the writes that the task runs in the background.
     drop(sink.task);
@@ -393,10 +399,18 @@ impl Sink<'_> {
         }
     }
 
+    /// Closes the assigned partitions, and those that were lost or revoked and are still open.
+    async fn close_all(&mut self) {
+        let Gone { lost: mut open, revoked } = std::mem::take(&mut *self.gone.lock());
+        open.extend(revoked.into_iter().chain(self.consumer.assignment()));
+        self.close(open).await;
+    }
+
     /// Fails if the task may have buffered records of lost partitions, which its next flush would write.
     async fn close_lost(&mut self) -> Result<(), Expired> {
         let lost = std::mem::take(&mut self.gone.lock().lost);
         if !lost.is_empty() && self.is_dirty {
+            self.gone.lock().lost.extend(lost);
             return Err(Expired);
         }
         self.close(lost).await;

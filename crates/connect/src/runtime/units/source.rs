@@ -139,6 +139,8 @@ impl Source<'_> {
         let interval = self.transactions.as_ref().and_then(Transactions::interval);
         let interval = interval.unwrap_or(self.context.config.offset_flush_interval);
         let mut store_at = Instant::now() + interval;
+        let Context { config, lease, .. } = self.context;
+        let margin = config.session_timeout.saturating_sub(config.heartbeat_interval) / 2;
         loop {
             let wish = *wishes.borrow_and_update();
             match wish {
@@ -169,6 +171,15 @@ impl Source<'_> {
                         Ok(()) => break,
                         Err(_) => return Ok(()),
                     },
+                    // Offsets cannot be stored after the lease has expired, so further records would be repeated.
+                    () = lease.expiring(margin), if has_news && self.transactions.is_none() => {
+                        self.store(task).await?;
+                        tokio::select! {
+                            biased;
+                            _ = wishes.changed() => break,
+                            () = lease.renewed(margin) => {}
+                        }
+                    }
                     () = time::sleep_until(store_at), if has_news => {
                         self.save(task, wishes).await?;
                         store_at = Instant::now() + interval;

@@ -17,9 +17,15 @@ use crate::runtime::providers::Providers;
 
 /// The task of a target system that is down.
 #[derive(Debug)]
-struct Down;
+struct Down {
+    closed: Arc<Mutex<Vec<(String, i32)>>>,
+}
 
 impl SinkTask for Down {
+    fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
+        Box::pin(async { self.closed.lock().extend_from_slice(partitions) })
+    }
+
     fn put(&mut self, _: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async { Err(DataError::new("down")) })
     }
@@ -65,6 +71,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             lease: crate::runtime::lease::WorkerLease::default(),
         };
         let unit = Unit::task("a", 0);
+        let closed = Arc::default();
         let mut sink = Sink {
             context: &context,
             unit: &unit,
@@ -81,7 +88,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
                 Cluster::lazy(&ClientConfig::default()).unwrap(),
             ),
             metadata: Cluster::lazy(&ClientConfig::default()).unwrap(),
-            task: Box::new(Down),
+            task: Box::new(Down { closed: Arc::clone(&closed) }),
             class: "Down",
             is_dirty: false,
             topics: BTreeSet::new(),
@@ -93,5 +100,9 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
         assert_eq!(sink.put(vec![record("1")]).await, Err(DataError::new("down").into()));
         sink.writes.expiry = Box::new(|| None);
         assert_eq!(sink.put(vec![record("1")]).await, Err(Expired.into()), "a removed member does not write");
+        sink.gone.lock().lost.insert(TopicPartition::new("t", 0));
+        assert_eq!(sink.flush().await, Err(Expired.into()));
+        sink.close_all().await;
+        assert_eq!(*closed.lock(), [("t".to_owned(), 0)], "the task can abort its uploads");
     });
 }

@@ -14,7 +14,7 @@ pub(super) struct Writes<'c> {
 }
 
 impl Writes<'_> {
-    /// Waits for a valid lease, and cancels the write if it expires. The task must not be used after an error.
+    /// Waits for a valid lease, and cancels the write if it expires. After an error, the task may only be closed.
     pub(super) async fn run<T>(&self, write: impl Future<Output = T>) -> Result<T, Expired> {
         if !self.has_records {
             return Ok(self.stalls.write(write).await);
