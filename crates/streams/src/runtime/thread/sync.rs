@@ -38,6 +38,11 @@ impl StreamThread {
         self.refresh_standby_ends();
         let (changelogs, ends) = (&self.changelogs, &mut self.standby.ends);
         for (id, _) in self.tasks.in_phase(TaskPhase::Standby) {
+            // A standby task does not follow the stores that are restored from a source topic.
+            if self.application.subtopologies.get(&id.subtopology).is_some_and(|own| !own.source_changelogs.is_empty())
+            {
+                continue;
+            }
             let reached = |tp| ends.get(tp).filter(|(end, _)| changelogs.position(tp) >= Some(*end)).map(|(_, at)| *at);
             // `None` is the minimum if any changelog is behind.
             if let Some(time_ms) = changelogs.partitions_of(id).map(reached).min().flatten() {
