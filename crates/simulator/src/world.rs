@@ -65,6 +65,10 @@ impl World {
         self.servers.lock().iter().filter(|server| server.role == role).cloned().collect()
     }
 
+    pub(crate) fn are_nodes_healthy(&self) -> bool {
+        self.servers(Role::Node).iter().all(|node| self.faults.lock().is_healthy(node))
+    }
+
     /// Waits for `interval`, and while the input is paused. Returns false once the input has ended.
     pub(crate) async fn next_input(&self, interval: Duration) -> bool {
         time::sleep(interval).await;

@@ -82,8 +82,8 @@ async fn is_allowed(world: &World, fault: Fault, servers: &[Arc<Server>]) -> boo
     };
     let is_replicated =
         destroys_copies && matches!(time::timeout(seconds(1), cluster::check_replicated(world)).await, Ok(Ok(())));
+    let is_replicated = is_replicated && world.are_nodes_healthy();
     let mut faults = world.faults.lock();
-    let is_replicated = is_replicated && world.servers(Role::Node).iter().all(|node| faults.is_healthy(node));
     let current = faults.of(target);
     let is_possible = match fault {
         Fault::Replace if plan.deployment.voters.contains(&target.id) => {
