@@ -146,9 +146,11 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
         }
         Fault::WrongClock => {
             // As in Apache Kafka, a broker rejects records that are more than an hour ahead of its clock.
-            // Delayed records wait for that clock, too.
-            let behind_ms = if world.plan.has(Feature::Delayed) { 10_000 } else { 3_000_000 };
-            let step_ms = dice.pick(&[-behind_ms, -5_000, 5_000, 3_600_000, 8 * DAY_MS, 8 * DAY_MS]);
+            let mut step_ms = dice.pick(&[-3_000_000, -5_000, 5_000, 3_600_000, 8 * DAY_MS, 8 * DAY_MS]);
+            if world.plan.has(Feature::Delayed) {
+                // Delayed records are late by as much as the clock of their leader is wrong.
+                step_ms = step_ms.clamp(-10_000, 10_000);
+            }
             event!("the clock moves by {step_ms} ms");
             own.step_clock(step_ms);
             wait.await;

@@ -76,7 +76,6 @@ async fn send(
     mut done: impl FnMut(Written),
 ) -> Result<(), Error> {
     let name = if topic.kind == Kind::Delayed { format!("{}.later", topic.name) } else { topic.name.clone() };
-    // A relative delay would count from the clock of the leader, which can be wrong.
     let (due_ms, mut deliveries) = ((time::wall_clock_ms() + 2_000).to_string(), Vec::new());
     for number in numbers {
         let (key, value, header) = (model::key(number).to_be_bytes(), topic.value(number), number.to_be_bytes());
