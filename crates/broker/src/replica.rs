@@ -12,6 +12,7 @@ mod group_commit;
 pub(crate) mod health;
 pub(crate) mod idle_fetches;
 pub mod isr;
+pub(crate) mod lookup;
 pub mod manager;
 mod mirror;
 pub(crate) mod mirror_rule;

@@ -77,3 +77,16 @@ fn a_damaged_batch_is_an_error_and_the_others_are_served() {
         assert_eq!(log.dir().damage_found(), 1, "counted once");
     });
 }
+
+#[test]
+fn a_lookup_by_timestamp_does_not_skip_damaged_records() {
+    fn damage_first_two(dir: &Path) {
+        write_and_flip(dir);
+        let file = File::open_rw(dir.join(format!("{TOPIC}-0/00000000000000000000.log"))).unwrap();
+        file.write_all_at(&[0xff], 70).unwrap();
+    }
+    with_written_logs(damage_first_two, |rig| async move {
+        let found = crate::offsets_after_an_election::offset(&rig.connect().await, 7, -1, 1).await;
+        assert_eq!(found, (ErrorCode::None, 0));
+    });
+}

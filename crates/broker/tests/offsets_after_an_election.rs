@@ -27,7 +27,7 @@ const DEBUGGER: i32 = -2;
 const FOLLOWER: i32 = 2;
 
 /// Error code and offset.
-async fn offset(client: &Client, version: i16, replica_id: i32, timestamp: i64) -> (ErrorCode, i64) {
+pub(crate) async fn offset(client: &Client, version: i16, replica_id: i32, timestamp: i64) -> (ErrorCode, i64) {
     let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic { name: TOPIC, partitions: vec![partition], ..ListOffsetsTopic::default() };
     let request = ListOffsetsRequest { replica_id, topics: vec![topic], ..ListOffsetsRequest::default() };

@@ -37,6 +37,7 @@ use self::keys::RecordBytes;
 use super::fetch_isolation;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::quota::QuotaKind;
+use crate::replica::lookup;
 use crate::replica::partition::Partition;
 use crate::replica::partition_errors;
 use crate::replica::read::Reader;
@@ -274,7 +275,7 @@ async fn search(partition: Arc<Partition>, timestamp: i64) -> Result<Option<Time
     let (dir, replica) = (Arc::clone(partition.log().dir()), Arc::clone(&partition));
     let found = dir.reads.run("list offsets", move || match timestamp {
         MAX_TIMESTAMP => partition.log().offset_of_max_timestamp(),
-        timestamp => partition.log().offset_for_timestamp(timestamp),
+        timestamp => lookup::first_possible_offset(&partition.log(), timestamp),
     });
     found.await.map_err(|cause| partition_errors::of_replica(&replica, partition_errors::read(&cause)))
 }

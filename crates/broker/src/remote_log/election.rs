@@ -88,7 +88,7 @@ async fn complete(
         return lead(leading, replicas, |_| Ok(())).await;
     }
     let (log, segments) = (partition.log(), manager.metadata.list_remote_log_segments(id)?);
-    let local = log.local_log_start_offset()..log.log_end_offset();
+    let local = log.local_log_start_offset()..partition.end_for_election();
     let last_epoch = log.epoch_at(local.end - 1);
     match decide(&local, last_epoch, &segments, &manager.metadata.deleted_offsets(id)?) {
         Start::AtLogEnd => return lead(leading, replicas, |_| Ok(())).await,
@@ -122,7 +122,7 @@ async fn lead(
         if log.is_remote() {
             prepare(log)?;
         }
-        if log.log_end_offset() > previous_end_offset {
+        if log.log_end_offset() != previous_end_offset {
             tracing::warn!(event = "continued_after_remote_segments", topic = %log.topic(), partition = log.partition(),
                 previous_end_offset, log_end_offset = log.log_end_offset(),
                 "the new leader lacked records, and continues after the last remote segment; records that were not copied are lost");

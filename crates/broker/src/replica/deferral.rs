@@ -45,10 +45,10 @@ impl Deferral {
         }
     }
 
-    /// Whether the last leader may have restarted with an older copy of its log, or during a deferred election.
-    pub(super) fn may_be_outdated(&self, reached_epoch: Option<i32>) -> bool {
-        let last_leader = self.before.filter(|before| before.led_epoch.is_some() && !self.has_led);
-        last_leader.is_some_and(|before| !before.was_in_sync || reached_epoch < before.led_epoch)
+    /// Whether this replica was the last leader, and has restarted since. No local file shows whether its log is now an
+    /// older copy from the same leader epoch.
+    pub(super) fn is_restarted_leader(&self) -> bool {
+        !self.has_led && self.before.is_some_and(|before| before.led_epoch.is_some())
     }
 
     /// Whether the elected replica has all copied offsets, given that its log shows no loss of synced records.
@@ -59,7 +59,7 @@ impl Deferral {
         let is_in_sync = before.was_in_sync
             && elected.leader_recovery_state == 0
             && !may_be_shorter
-            && !self.may_be_outdated(reached_epoch);
+            && (self.has_led || reached_epoch >= before.led_epoch);
         // A leader syncs what it copies, and its predecessors have copied only records below the start of its epoch.
         let has_synced = before.led_epoch.is_some() && reached_epoch == before.led_epoch;
         elected.leader_epoch - 1 == before.leader_epoch && (is_in_sync || has_synced)

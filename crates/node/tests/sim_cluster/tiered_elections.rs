@@ -75,6 +75,31 @@ fn the_last_leader_does_not_lead_without_segment_metadata_if_it_has_lost_records
 }
 
 #[test]
+fn the_only_replica_continues_after_its_remote_segments_if_its_directory_is_an_older_copy() {
+    simulate(1, || run_older_directory(false));
+    simulate(1, || run_older_directory(true));
+}
+
+/// Only after a graceful shutdown does a checkpoint show that the log was longer.
+async fn run_older_directory(is_graceful: bool) {
+    let (mut tiered, dir) = (Tiered::start(&[1]).await, format!("{DATA}/{NUMBERS}-0"));
+    let files = tiered.cluster.hosts[0].enter(|| files_in(&dir));
+    tiered.fill(50..100).await;
+    if !is_graceful {
+        tiered.cluster.kill(0);
+        for checkpoint in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
+            let _ = tiered.cluster.hosts[0].enter(|| fs::remove_file(format!("{DATA}/{checkpoint}")));
+        }
+    }
+    tiered.cluster.stop(0).await;
+    tiered.cluster.hosts[0].enter(|| restore(&dir, &files));
+    tiered.cluster.run(0);
+    tiered.admin = admin().await;
+    tiered.fill(100..150).await;
+    consume(0..150).await;
+}
+
+#[test]
 fn the_last_leader_returns_after_a_power_failure_without_segment_metadata() {
     simulate(1, || async {
         let mut tiered = Tiered::start(&[1]).await;

@@ -17,6 +17,14 @@ impl Partition {
         self.deferred.lock().registration.as_ref().map(|registration| registration.leader_epoch)
     }
 
+    /// The end of the log, for the comparison with remote storage. It excludes lost records at the end if no other
+    /// replica can restore them, so that they do not hide their remote copies.
+    pub(crate) fn end_for_election(&self) -> i64 {
+        let is_only = self.deferred.lock().registration.as_ref().is_some_and(|elected| elected.replicas.len() == 1);
+        let (log, end) = (self.log(), self.log().log_end_offset());
+        if is_only { log.readable_end(end).max(log.local_log_start_offset()) } else { end }
+    }
+
     /// Whether there is evidence, apart from the segment metadata, that no remote segment ends after the log of this
     /// elected replica.
     pub(crate) fn has_copied_offsets(&self) -> bool {
@@ -73,8 +81,7 @@ impl ReplicaManager {
         registration: &PartitionRegistration,
     ) -> Result<(), StorageError> {
         let still_leads = || partition.check_leader(-1).is_ok_and(|epoch| epoch >= registration.leader_epoch - 1);
-        let reached_epoch = partition.log().reached_epoch();
-        let may_be_outdated = partition.deferred.lock().may_be_outdated(reached_epoch);
+        let may_be_outdated = partition.deferred.lock().is_restarted_leader();
         let deferral = self.deferral(&partition.log(), registration, may_be_outdated).filter(|_| !still_leads());
         partition.assign(deferral.as_ref().unwrap_or(registration))?;
         partition.deferred.lock().update(registration, self.config.node_id, deferral.is_some());
