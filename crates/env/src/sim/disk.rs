@@ -25,6 +25,9 @@ pub(super) type NodeId = u64;
 /// Capacity of a disk without limit. Such a disk does not count its content.
 const UNBOUNDED: u64 = 1 << 40;
 
+/// A nearly full device allocates whole blocks, so a small append can succeed although a new file gets no space.
+const BLOCK_BYTES: u64 = 4096;
+
 /// The root directory.
 pub(super) const ROOT: NodeId = 0;
 
@@ -288,8 +291,14 @@ impl Disk {
         match self.filled.iter().find(|(dir, _)| path.starts_with(dir)) {
             Some((dir, limit)) => limit.saturating_sub(self.used_in(dir)),
             None if self.capacity >= UNBOUNDED => self.capacity,
-            None => self.capacity.saturating_sub(self.used(ROOT)),
+            None => self.capacity.saturating_sub(self.used(ROOT, 1)),
         }
+    }
+
+    /// The length that a file can reach.
+    pub(super) fn room(&self, path: &Path, allocated: u64) -> u64 {
+        let unit = if self.filled.keys().any(|dir| path.starts_with(dir)) { BLOCK_BYTES } else { 1 };
+        allocated.next_multiple_of(unit).saturating_add(self.free(path) / unit * unit)
     }
 
     pub(super) fn fill(&mut self, dir: &str, available: Option<u64>) {
@@ -301,15 +310,15 @@ impl Disk {
 
     fn used_in(&self, dir: &str) -> u64 {
         let node = self.dir(ROOT).and_then(|root| root.current.get(dir.trim_start_matches('/')));
-        node.map_or(0, |node| self.used(*node))
+        node.map_or(0, |node| self.used(*node, BLOCK_BYTES))
     }
 
-    /// Bytes of the files below a directory.
-    fn used(&self, dir: NodeId) -> u64 {
+    /// Bytes of the files below a directory, each rounded up to a multiple of `unit`.
+    fn used(&self, dir: NodeId, unit: u64) -> u64 {
         self.reachable(dir)
             .into_iter()
             .map(|id| match self.nodes.get(&id) {
-                Some(Node::File(file)) => file.allocated(),
+                Some(Node::File(file)) => file.allocated().next_multiple_of(unit),
                 _ => 0,
             })
             .sum()

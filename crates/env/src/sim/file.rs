@@ -136,7 +136,7 @@ impl File {
     /// Maximum length of the file.
     fn room(&self, disk: &mut Disk) -> Result<u64, Errno> {
         let allocated = self.file(disk)?.allocated();
-        Ok(allocated.saturating_add(disk.free(&self.path)))
+        Ok(disk.room(&self.path, allocated))
     }
 
     /// Reads once. Returns the number of bytes, which may be fewer than available; 0 at the end of the file.

@@ -51,10 +51,12 @@ async fn targets(world: &World, fault: Fault, dice: &mut Dice) -> Vec<Arc<Server
     }
     let mut target = dice.pick(&candidates);
     // Faults that accumulate on one node leave enough healthy ones, so that progress is still required.
+    let affected = world.faults.lock().affected_nodes().first().copied();
     let preferred = match dice.below(4) {
-        0 => active_controller(world).await,
-        1 | 2 => world.faults.lock().affected_nodes().first().copied(),
-        _ => None,
+        0 => None,
+        1 | 2 if affected.is_some() => affected,
+        1 => None,
+        _ => active_controller(world).await,
     };
     if let Some(node) = candidates.iter().find(|server| server.role == Role::Node && Some(server.id) == preferred) {
         target = Arc::clone(node);
@@ -128,7 +130,7 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
         }
         Fault::OneWayCut => cut(vec![dice.pick(&[(own, &servers[1].host), (&servers[1].host, own)])], lasts).await,
         Fault::FullDisk => {
-            let available = dice.pick(&[0, 0, 2_000, 200_000]);
+            let available = dice.pick(&[0, 0, 20_000, 200_000]);
             event!("{dir} has {available} bytes left");
             own.fill_disk(dir, Some(available));
             wait.await;
