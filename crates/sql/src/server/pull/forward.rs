@@ -13,7 +13,7 @@ use twox_hash::XxHash3_64;
 use super::Asked;
 use super::lag::upstream;
 use super::routes::Routes;
-use super::stores::{STORE_WARNINGS, Wanted};
+use super::stores::{PARTITIONS_CONFIRMED, STORE_WARNINGS, Wanted};
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
 use crate::server::metastore::PersistentQuery;
@@ -29,6 +29,7 @@ const VERSION: &str = "request.ksql.ottla.query.version";
 /// Time for the rows of a server.
 const PATIENCE: Duration = Duration::from_secs(30);
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(2);
+const OLDER_SERVER: &str = "The result may be incomplete while tasks move, because this server runs an older release";
 
 /// Distinguishes a query from the one that it has replaced, and from that of a dropped table with the same name.
 fn version(query: &PersistentQuery) -> String {
@@ -106,11 +107,7 @@ impl Engine {
             })?;
             // In both forms, the first line is the header.
             let header = answer.lines().next().unwrap_or_default();
-            for warning in STORE_WARNINGS {
-                if header.contains(warning) {
-                    wanted.warnings.lock().insert(format!("On {host}: {warning}"));
-                }
-            }
+            wanted.warnings.lock().extend(warnings_in(header).map(|warning| format!("On {host}: {warning}")));
             let rows = if form == Form::Protobuf { messages(&answer) } else { lines(&answer) };
             rows.map_err(|error| Fault::server(format!("The rows on {host} cannot be read: {error}")))
         });
@@ -119,6 +116,12 @@ impl Engine {
             false => Ok(try_join_all(answers).await?.concat()),
         }
     }
+}
+
+/// The warnings that follow from the header of another server's response.
+fn warnings_in(header: &str) -> impl Iterator<Item = &str> {
+    let unconfirmed = (!header.contains(PARTITIONS_CONFIRMED)).then_some(OLDER_SERVER);
+    STORE_WARNINGS.into_iter().filter(|warning| header.contains(warning)).chain(unconfirmed)
 }
 
 /// The rows of the first server with rows. Failures of the others are then ignored.
@@ -160,6 +163,12 @@ mod tests {
     use ottla_env::task::Runtime;
 
     use super::*;
+
+    #[test]
+    fn a_server_that_does_not_confirm_its_partitions_causes_a_warning() {
+        assert!(warnings_in("{}").eq([OLDER_SERVER]));
+        assert_eq!(warnings_in(&json!({ "warnings": [PARTITIONS_CONFIRMED] }).to_string()).count(), 0);
+    }
 
     #[test]
     fn one_server_has_the_rows_of_a_key() {

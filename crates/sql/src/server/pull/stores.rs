@@ -35,6 +35,8 @@ const DELETED_ROWS: &str = "The result may contain deleted rows: restoring the s
     of its changelog. Raise that value and restart the server";
 /// The warnings about a server's stores, which a server that has forwarded the query passes on.
 pub(super) const STORE_WARNINGS: [&str; 2] = [DISCONNECTED, DELETED_ROWS];
+/// Sent among the warnings to a server that has requested partitions. Older releases ignore that request.
+pub(super) const PARTITIONS_CONFIRMED: &str = "Only the requested partitions were read";
 
 /// What a query wants of a store.
 pub(super) struct Wanted {
@@ -131,6 +133,7 @@ impl Engine {
         let found = read(running, Arc::clone(wanted), Some(partitions)).await?;
         let missing = partitions - &found.partitions;
         if missing.is_empty() || wanted.has_one_key() && found.has_key {
+            wanted.warnings.lock().insert(PARTITIONS_CONFIRMED.to_owned());
             return Ok(found);
         }
         Err(unreadable(unavailable(
