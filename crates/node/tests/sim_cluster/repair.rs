@@ -183,3 +183,19 @@ fn a_reassignment_keeps_the_only_intact_log() {
         until("the log is set aside", async || files::has_strays(&hosts[0])).await;
     });
 }
+
+#[test]
+fn a_segment_that_is_cut_under_all_running_replicas_is_reported() {
+    simulate(1, || async {
+        let trial = Trial::start(Voters::Apart, Stop::Graceful).await;
+        for host in &trial.cluster.hosts {
+            let path = &files::segments(host, EVENTS)[0];
+            host.enter(|| fs::File::open_rw(path)?.set_len(30)).expect("cut");
+        }
+        until("consumers get an error", async || {
+            let Some(&(leader @ 1.., _)) = trial.history.leaders().await.first() else { return false };
+            trial.history.read(leader as usize, EVENTS).await == Err(ErrorCode::CorruptMessage)
+        })
+        .await;
+    });
+}

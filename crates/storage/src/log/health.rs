@@ -164,8 +164,14 @@ impl Log {
             for (suffix, expected) in indexes.chain([(LOG, size)]).filter(|(_, expected)| *expected > 0) {
                 let name = offset_file(segment.base_offset(), suffix);
                 let found = fs::file_len(self.folder.file(&name));
+                if suffix == LOG && found.as_ref().is_ok_and(|len| *len < expected) {
+                    // With zeros in place of the lost bytes, reads find the damaged range and serve the rest. If this
+                    // write fails, the next failed read repeats it.
+                    segment.verify_at_reads();
+                    let _ = segment.file().map(|file| file.write_all_at(&[0], expected - 1));
+                }
                 if found.map_or_else(|error| error.kind() == ErrorKind::NotFound, |len| len < expected) {
-                    return self.distrust(&format!("{name} is missing or too short"));
+                    self.distrust(&format!("{name} is missing or too short"));
                 }
             }
         }
