@@ -166,6 +166,7 @@ RELEASES: dict[str, list[Callable[[str], None]]] = {
     "7724af9f": [schemas, sql_table, transactions, tiered_records, user_and_quota],
     "9c7db9cf": [key_index],
     "dc9df425": [delayed_records],
+    "7e6ff98f": [],
 }
 
 
