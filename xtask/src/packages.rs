@@ -122,8 +122,8 @@ mod tests {
             let folders: BTreeSet<&str> = affected(&all, &[file.to_owned()]).iter().map(|p| p.folder()).collect();
             Vec::from_iter(folders)
         };
-        assert_eq!(of("crates/sql/src/lib.rs"), ["node", "server", "sql", "xtask"]);
-        assert_eq!(of("crates/connect/src/lib.rs"), ["connect", "connectors", "server", "xtask"]);
+        assert_eq!(of("crates/sql/src/lib.rs"), ["node", "server", "simulator", "sql", "xtask"]);
+        assert_eq!(of("crates/connect/src/lib.rs"), ["connect", "connectors", "server", "simulator", "xtask"]);
         assert_eq!(of("crates/connect-api/tests/main.rs"), ["connect-api", "xtask"]);
         assert_eq!(of("README.md"), ["server", "xtask"]);
         assert_eq!(of("Cargo.lock").len(), all.len());

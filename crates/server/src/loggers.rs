@@ -208,8 +208,8 @@ mod tests {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let mut loggers = BTreeSet::new();
         for package in fs::read_dir(crates).unwrap() {
-            // The testkit is no part of the program.
-            if package.name != "testkit" {
+            // The testkit and the simulator are not part of the program.
+            if package.name != "testkit" && package.name != "simulator" {
                 let source = crates.join(&package.name).join("src");
                 walk(&mut loggers, &package.name, &source, &source);
             }

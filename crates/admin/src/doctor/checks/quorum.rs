@@ -121,7 +121,7 @@ mod tests {
             leader_epoch: 1,
             high_watermark: 0,
             voters: voters.iter().enumerate().map(replica).collect(),
-            observers: observers.iter().enumerate().map(replica).collect(),
+            observers: (voters.len()..).zip(observers).map(replica).collect(),
             listener: None,
         };
         Facts { quorum: Some(quorum), brokers: vec![Broker::default(), Broker::default()], ..Facts::default() }
@@ -132,7 +132,10 @@ mod tests {
         assert!(check(&quorum(&[0, 1, 2], &[3])).is_empty());
         assert_eq!(told(&check(&quorum(&[0, 0, 0, 0, 60], &[]))), ["warning lagging-voter on controller 5"]);
         assert_eq!(told(&check(&quorum(&[0, 0, 60], &[]))), ["serious lagging-voter on controller 3"]);
-        assert_eq!(told(&check(&quorum(&[0, 0, 0], &[0, 60]))), ["warning old-metadata on node 2"]);
+        assert_eq!(told(&check(&quorum(&[0, 0, 0], &[0, 60]))), ["warning old-metadata on node 5"]);
+        let mut replaced = quorum(&[0, 0, 0], &[0, 60]);
+        replaced.quorum.as_mut().unwrap().observers[1].id = 4;
+        assert!(check(&replaced).is_empty(), "node 4 follows with a new disk");
     }
 
     #[test]
