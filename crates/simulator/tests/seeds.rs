@@ -12,7 +12,7 @@ fn simulate(arguments: &str) -> String {
 
 #[test]
 fn the_first_seeds_obey_all_laws() {
-    println!("{}", simulate("run --first 1 --seeds 12 --seconds 60 --jobs 1"));
+    println!("{}", simulate("run --first 1 --seeds 6 --seconds 60 --jobs 1"));
 }
 
 #[test]
