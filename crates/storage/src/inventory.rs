@@ -38,6 +38,9 @@ use crate::{offset_index, time_index, transaction_index};
 pub(crate) const FILE_NAME: &str = ".ottla-inventory";
 /// Releases without manifests reject version 2. They then list the files of each log, and remove its manifest.
 const VERSION: &str = "2";
+/// Bits of the number that follows the log end offset.
+const HAS_PRODUCERS: u8 = 1;
+const IS_MARKED_REMOTE: u8 = 2;
 
 /// Entries by the name of the partition's directory.
 pub(crate) type Inventory = BTreeMap<String, Entry>;
@@ -52,6 +55,8 @@ pub(crate) struct Entry {
     pub(crate) end: i64,
     /// Whether the producer snapshot at the log end has producers.
     pub(crate) has_producers: bool,
+    /// Whether the directory has the marker for remote segments.
+    pub(crate) is_marked_remote: bool,
     pub(crate) epochs: Vec<EpochStart>,
     /// Offsets of the producer snapshots.
     pub(crate) snapshots: Vec<i64>,
@@ -108,7 +113,7 @@ impl Entry {
         put(&self.topic_id);
         put(&self.names);
         put(&self.end);
-        put(&i32::from(self.has_producers));
+        put(&(u8::from(self.has_producers) * HAS_PRODUCERS + u8::from(self.is_marked_remote) * IS_MARKED_REMOTE));
         put(&self.epochs.len());
         self.epochs.iter().for_each(|epoch| put(&format_args!("{} {}", epoch.epoch, epoch.start_offset)));
         put(&self.snapshots.len());
@@ -129,11 +134,13 @@ impl Entry {
     fn read(line: &str) -> Option<(String, Self)> {
         let mut words = Words(line.split_ascii_whitespace());
         let name = words.next()?;
+        let (topic_id, names, end, flags) = (words.next()?, words.next()?, words.next()?, words.next::<u8>()?);
         let entry = Self {
-            topic_id: words.next()?,
-            names: words.next()?,
-            end: words.next()?,
-            has_producers: words.next::<u8>()? != 0,
+            topic_id,
+            names,
+            end,
+            has_producers: flags & HAS_PRODUCERS != 0,
+            is_marked_remote: flags & IS_MARKED_REMOTE != 0,
             epochs: words.list(|w| Some(EpochStart { epoch: w.next()?, start_offset: w.next()? }))?,
             snapshots: words.list(Words::next)?,
             segments: words.list(|w| {
@@ -261,6 +268,7 @@ mod tests {
             names: 1_766_000_000_000_000_001,
             end: 42,
             has_producers: true,
+            is_marked_remote: true,
             epochs: vec![EpochStart { epoch: 0, start_offset: 0 }, EpochStart { epoch: 3, start_offset: 17 }],
             snapshots: vec![17, 42],
             segments: vec![(0, files(1_900)), (17, files(2_100))],

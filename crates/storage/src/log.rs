@@ -218,7 +218,7 @@ impl Log {
         dir.check_online()?;
         let cleaned_to = dir.cleaned.get(topic, partition).unwrap_or(0);
         let may_lack_records = !options.clean_shutdown && !options.is_written;
-        let is_marked_remote = fs::exists(folder.file(REMOTE_MARKER));
+        let is_marked_remote = there.map_or_else(|| fs::exists(folder.file(REMOTE_MARKER)), |e| e.is_marked_remote);
         let plan = Plan {
             folder: &folder,
             config: &config,

@@ -56,9 +56,22 @@ impl Manifest {
         self.segments.last().map_or(0, |last| last.base_offset)
     }
 
-    /// Identifies the content in the inventory.
+    /// Identifies the content in the inventory. Startup computes it for every log, so it avoids formatting text.
     pub(crate) fn checksum(&self) -> u32 {
-        checked_text::checksum(&self.to_text())
+        let mut bytes = Vec::with_capacity(128);
+        bytes.extend_from_slice(&self.topic_id.0);
+        bytes.extend_from_slice(&self.log_start_offset.to_be_bytes());
+        for EpochStart { epoch, start_offset } in &self.epochs {
+            bytes.extend_from_slice(&epoch.to_be_bytes());
+            bytes.extend_from_slice(&start_offset.to_be_bytes());
+        }
+        for Listed { base_offset, size, aborted: (entries, crc) } in &self.segments {
+            bytes.extend_from_slice(&base_offset.to_be_bytes());
+            bytes.extend_from_slice(&size.unwrap_or(u64::MAX).to_be_bytes());
+            bytes.extend_from_slice(&entries.to_be_bytes());
+            bytes.extend_from_slice(&crc.to_be_bytes());
+        }
+        crc_fast::crc32_iscsi(&bytes)
     }
 
     fn to_text(&self) -> String {
