@@ -206,7 +206,7 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and cannot be rebuilt"
           runbook: docs/operate/alerts.md#kafkadamagedreplicas
       - alert: KafkaRemoteStorageFailing
-        expr: ottla_remote_log_problem_partitions{problem=~"copy|read|metadata|election|missing-segments|not-enabled"} > 0
+        expr: ottla_remote_log_problem_partitions{problem=~"copy|read|corrupt|metadata|election|missing-segments|not-enabled"} > 0
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -97,14 +97,15 @@ async fn complete(
             let leader_epochs = manager.storage.fetch_index(&segment, IndexType::LeaderEpoch).await?;
             let producer_snapshot = manager.storage.fetch_index(&segment, IndexType::ProducerSnapshot).await?;
             let restart = move |log: &Log| {
-                let next_offset = segment.end_offset.saturating_add(1);
+                let (next_offset, known_end) = (segment.end_offset.saturating_add(1), log.log_end_offset());
                 Reason::InRemoteStorage(next_offset).check(&log.path(), local)?;
                 log.start_after_remote_segment(&RemoteState {
                     next_offset,
                     log_start_offset: log.log_start_offset(),
                     leader_epochs: &leader_epochs,
                     producer_snapshot: &producer_snapshot,
-                })
+                })?;
+                log.skip_lost_offsets(known_end)
             };
             lead(leading, replicas, restart).await?;
         }
@@ -118,11 +119,11 @@ async fn lead(
     prepare: impl FnOnce(&Log) -> Result<(), StorageError> + Send + 'static,
 ) -> Result<(), RemoteLogError> {
     let prepare = |log: &Log| {
-        let previous_end_offset = log.log_end_offset();
+        let (previous_start, previous_end_offset) = (log.local_log_start_offset(), log.log_end_offset());
         if log.is_remote() {
             prepare(log)?;
         }
-        if log.log_end_offset() != previous_end_offset {
+        if (log.local_log_start_offset(), log.log_end_offset()) != (previous_start, previous_end_offset) {
             tracing::warn!(event = "continued_after_remote_segments", topic = %log.topic(), partition = log.partition(),
                 previous_end_offset, log_end_offset = log.log_end_offset(),
                 "the new leader lacked records, and continues after the last remote segment; records that were not copied are lost");

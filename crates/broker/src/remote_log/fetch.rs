@@ -143,15 +143,18 @@ impl RemoteLogManager {
             return ErrorCode::OffsetOutOfRange;
         }
         self.counters.fetch_errors.add(1);
-        self.problems.set(&id_of(partition), Problem::Read, Some(format!("at offset {offset}: {cause}")));
+        let is_corrupt = matches!(
+            cause,
+            RemoteLogError::Corrupt { .. } | RemoteLogError::Read(ottla_storage::ReadError::Damaged { .. })
+        );
+        let problem = if is_corrupt { Problem::Corrupt } else { Problem::Read };
+        self.problems.set(&id_of(partition), problem, Some(format!("at offset {offset}: {cause}")));
         if let Some(suppressed) = FAILED.allow("read") {
             tracing::warn!(topic = %partition.topic, partition = partition.index, offset, %cause, suppressed,
                 "could not read from remote storage");
         }
         match cause {
-            RemoteLogError::Corrupt { .. } | RemoteLogError::Read(ottla_storage::ReadError::Damaged { .. }) => {
-                ErrorCode::CorruptMessage
-            }
+            _ if is_corrupt => ErrorCode::CorruptMessage,
             _ => ErrorCode::KafkaStorageError,
         }
     }

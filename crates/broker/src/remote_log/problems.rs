@@ -27,6 +27,8 @@ pub(super) const SLOW: Duration = Duration::from_secs(20);
 pub(super) enum Problem {
     Copy,
     Read,
+    /// A read has reached lost or corrupt records.
+    Corrupt,
     Delete,
     /// The segment metadata cannot be loaded.
     Metadata,
@@ -41,9 +43,10 @@ pub(super) enum Problem {
 }
 
 /// The names in the metric and in the field.
-const NAMES: [(Problem, &str); 8] = [
+const NAMES: [(Problem, &str); 9] = [
     (Problem::Copy, "copy"),
     (Problem::Read, "read"),
+    (Problem::Corrupt, "corrupt"),
     (Problem::Delete, "delete"),
     (Problem::Metadata, "metadata"),
     (Problem::Election, "election"),
@@ -108,9 +111,9 @@ impl Problems {
     /// Forgets old read failures, and the partitions for which this broker has no task.
     pub(super) fn expire(&self, has_task: impl Fn(&TopicIdPartition) -> bool) {
         let oldest_ms = time::monotonic_ms() - READ_REPORTED_MS;
-        self.0
-            .lock()
-            .retain(|(problem, id), entry| has_task(id) && (*problem != Problem::Read || entry.seen_ms > oldest_ms));
+        self.0.lock().retain(|(problem, id), entry| {
+            has_task(id) && (!matches!(problem, Problem::Read | Problem::Corrupt) || entry.seen_ms > oldest_ms)
+        });
     }
 
     /// The number of partitions with each problem.

@@ -100,6 +100,26 @@ async fn run_older_directory(is_graceful: bool) {
 }
 
 #[test]
+fn the_only_replica_does_not_reuse_lost_offsets_that_were_not_copied() {
+    simulate(1, || async {
+        let (mut tiered, dir) = (Tiered::start(&[1]).await, format!("{DATA}/{NUMBERS}-0"));
+        let files = tiered.cluster.hosts[0].enter(|| files_in(&dir));
+        tiered.fill(50..100).await;
+        produce(100..101).await;
+        tiered.cluster.stop(0).await;
+        tiered.cluster.hosts[0].enter(|| restore(&dir, &files));
+        tiered.cluster.run(0);
+        tiered.admin = admin().await;
+        until("a leader", async || tiered.fetch_at(100).await.0 == ErrorCode::CorruptMessage).await;
+        tiered.restart().await;
+        tiered.fill(101..150).await;
+        assert_eq!(tiered.fetch_at(99).await.0, ErrorCode::None);
+        assert_eq!(tiered.fetch_at(100).await.0, ErrorCode::CorruptMessage);
+        assert_eq!(tiered.fetch_at(101).await.0, ErrorCode::None);
+    });
+}
+
+#[test]
 fn the_last_leader_returns_after_a_power_failure_without_segment_metadata() {
     simulate(1, || async {
         let mut tiered = Tiered::start(&[1]).await;

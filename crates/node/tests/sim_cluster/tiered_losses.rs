@@ -141,7 +141,7 @@ impl Tiered {
         self.fetch_at(0).await.0
     }
 
-    async fn fetch_at(&self, offset: i64) -> (ErrorCode, Vec<u8>) {
+    pub(crate) async fn fetch_at(&self, offset: i64) -> (ErrorCode, Vec<u8>) {
         let topic_id = self.admin.describe_topics(&[NUMBERS.to_owned()]).await.expect("a response")[0].id;
         direct::fetch_bytes(&nodes::connect(1).await.expect("connected"), topic_id, 0, offset).await
     }
@@ -438,7 +438,7 @@ pub(crate) async fn run_lost_offsets() {
             readable_end = offset + 1;
         }
     }
-    tiered.reports(&["remote-read"], "are lost or corrupt").await;
+    tiered.reports(&["remote-corrupt"], "are lost or corrupt").await;
 }
 
 /// The paths and contents of all files below a directory.

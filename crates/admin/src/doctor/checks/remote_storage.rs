@@ -33,6 +33,12 @@ fn finding(problems: &[&RemoteProblem]) -> Option<Finding> {
         "read" => Finding::serious("remote-read", on, seen("a remote read failed in the last two minutes"))
             .because("Consumers do not advance until the store responds, or a missing object is restored.")
             .remedy(CHECK_STORE, LOG),
+        "corrupt" => Finding::serious("remote-corrupt", on, seen("a consumer has reached lost or corrupt remote records"))
+            .because("Consumers get CORRUPT_MESSAGE there. The only replica was damaged before the copy, or the object has changed.")
+            .remedy(
+                "restore a changed object, move the consumers past these offsets, or give up these and all earlier records",
+                "ottla topic delete-records TOPIC --partition N --offset N",
+            ),
         "delete" => Finding::warning("remote-delete", on, seen("remote segments cannot be deleted"))
             .because("Expired and deleted records stay in the store.")
             .remedy(CHECK_STORE, LOG),
