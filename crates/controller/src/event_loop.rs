@@ -10,8 +10,9 @@
 //!
 //! A response with records is sent once the records are published on this node: a client that created a topic finds its
 //! partitions on this node's broker. Kafka replies at the commit. A response without records is sent at the commit, so
-//! a publisher that creates ten thousand directories does not delay it. So are all responses while the loader is
-//! stalled, because its publishers may be waiting for a hung data disk.
+//! a publisher that creates ten thousand directories does not delay it. So are most responses while the loader is
+//! stalled, because its publishers may be waiting for a hung data disk. Only changes of ACLs, credentials and
+//! broker properties always wait for their publication.
 //!
 //! There are two states. The *decided* state holds every appended record, committed or not. Deciders read it, so two
 //! requests in a row cannot both create one topic. The *committed* state is the loader's image. A controller that loses
@@ -503,7 +504,13 @@ impl EventLoop {
         let is_of_other_broker = client.is_some() && of_brokers.iter().any(|api| api.code() == api_key);
         let has_records = !decided.decision.records.is_empty() || !decided.control.is_empty();
         let is_local = client.is_none() || self.options.listeners.iter().all(|own| own.endpoint.listener != listener);
-        let until = if has_records && !is_of_other_broker { Until::Loaded { is_local } } else { Until::Committed };
+        let until = if self.pending.changes_access(api_key, &decided.decision.records) {
+            Until::Enforced
+        } else if has_records && !is_of_other_broker {
+            Until::Loaded { is_local }
+        } else {
+            Until::Committed
+        };
         self.append_and_reply(epoch, decided, until, reply, now_ms).await
     }
 
@@ -536,6 +543,7 @@ impl EventLoop {
             None => {}
         }
         self.pending.add(until, self.driver.core().log().end_offset(), reply, decided.decision.body);
+        self.pending.on_loaded(self.loaded.offset);
         self.pending.on_committed(self.driver.core().high_watermark().unwrap_or(0));
         Ok(())
     }

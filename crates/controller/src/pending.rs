@@ -2,9 +2,13 @@
 
 use std::collections::VecDeque;
 
+use ottla_metadata::MetadataRecord;
 use ottla_metadata::controller_channel::ChannelError;
+use ottla_metadata::records::ConfigRecord;
+use ottla_protocol::api::ApiKey;
 use tokio::sync::oneshot;
 
+use crate::configs::BROKER;
 use crate::stall::LoaderLag;
 
 /// For how long a loader that does not advance delays the responses to other nodes and their clients.
@@ -23,6 +27,9 @@ pub(crate) enum Until {
     /// The publication of the response's records on this node, or their commit if the loader has stalled. `is_local` is
     /// true for a request that came through this node's broker.
     Loaded { is_local: bool },
+    /// The publication on this node, however long it takes: the node authenticates and authorizes with published
+    /// metadata. See [`Pending::changes_access`].
+    Enforced,
 }
 
 #[derive(Debug)]
@@ -39,16 +46,43 @@ pub(crate) struct Pending {
     until_committed: VecDeque<Response>,
     local: VecDeque<Response>,
     remote: VecDeque<Response>,
+    until_enforced: VecDeque<Response>,
     high_watermark: i64,
 }
 
 impl Pending {
+    /// Whether a request can grant or revoke access. Broker properties include truststores and JAAS configurations.
+    /// A request without records may be the retry of such a change that is not published yet.
+    pub(crate) fn changes_access(&self, api_key: i16, records: &[MetadataRecord]) -> bool {
+        match ApiKey::from_code(api_key) {
+            Some(
+                ApiKey::CreateAcls
+                | ApiKey::DeleteAcls
+                | ApiKey::AlterUserScramCredentials
+                | ApiKey::CreateDelegationToken
+                | ApiKey::RenewDelegationToken
+                | ApiKey::ExpireDelegationToken,
+            ) => true,
+            Some(ApiKey::AlterConfigs | ApiKey::IncrementalAlterConfigs) => {
+                let is_of_broker =
+                    |record| matches!(record, &MetadataRecord::Config(ConfigRecord { resource_type: BROKER, .. }));
+                records.iter().any(is_of_broker) || records.is_empty() && !self.until_enforced.is_empty()
+            }
+            _ => false,
+        }
+    }
+
     /// Adds a response that describes records below `end_offset`.
     pub(crate) fn add(&mut self, until: Until, end_offset: i64, reply: Reply, body: Vec<u8>) {
         let waiting = match until {
             Until::Committed => &mut self.until_committed,
             Until::Loaded { is_local: true } => &mut self.local,
             Until::Loaded { is_local: false } => &mut self.remote,
+            Until::Enforced => {
+                // A stall can outlast any number of callers.
+                self.until_enforced.retain(|response| !response.reply.is_closed());
+                &mut self.until_enforced
+            }
         };
         waiting.push_back(Response { end_offset, reply, body });
     }
@@ -63,6 +97,7 @@ impl Pending {
     pub(crate) fn on_loaded(&mut self, offset: i64) {
         answer(&mut self.local, offset);
         answer(&mut self.remote, offset);
+        answer(&mut self.until_enforced, offset);
     }
 
     /// When [`Self::on_tick`] has responses to send.
@@ -85,7 +120,8 @@ impl Pending {
     /// Answers every waiting request with NOT_CONTROLLER: this controller lost leadership, so its records may be
     /// truncated.
     pub(crate) fn fail_all(&mut self) {
-        for response in self.until_committed.drain(..).chain(self.local.drain(..)).chain(self.remote.drain(..)) {
+        let queues = [&mut self.until_committed, &mut self.local, &mut self.remote, &mut self.until_enforced];
+        for response in queues.into_iter().flat_map(|waiting| waiting.drain(..)) {
             // A caller that has gone away needs no response.
             let _ = response.reply.send(Err(ChannelError::NotController));
         }
@@ -102,6 +138,13 @@ fn answer(waiting: &mut VecDeque<Response>, offset: i64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn abandoned_access_changes_do_not_accumulate() {
+        let mut pending = Pending::default();
+        (1..100).for_each(|end_offset| pending.add(Until::Enforced, end_offset, oneshot::channel().0, Vec::new()));
+        assert_eq!(pending.until_enforced.len(), 1);
+    }
 
     #[test]
     fn a_stalled_loader_releases_only_committed_responses() {

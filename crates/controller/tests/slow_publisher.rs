@@ -11,7 +11,9 @@ use ottla_env::task::StopSignal;
 use ottla_env::{task, time};
 use ottla_metadata::delta::MetadataDelta;
 use ottla_metadata::{MetadataImage, MetadataPublisher};
-use support::{Node, block_on, format_dir, standalone};
+use ottla_protocol::api::ApiKey;
+use ottla_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use support::{Node, block_on, encode, format_dir, standalone};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -93,5 +95,48 @@ fn a_stop_waits_for_what_is_being_published() {
         assert!(early.is_err(), "files are still being made");
         publisher.done.stop();
         time::timeout(PATIENCE, node.controller.ended()).await.expect("now").expect("stops");
+    });
+}
+
+#[test]
+fn an_acl_and_its_retry_are_acknowledged_only_after_their_publication() {
+    let root = tempfile::tempdir().expect("a directory");
+    let dir = format_dir(root.path(), standalone());
+    block_on(async {
+        let node = Arc::new(Node::start(&dir, VoterSet::default()).expect("starts"));
+        let epoch = node.register_broker(-1).await;
+        let publisher = Arc::new(Slow::default());
+        node.loader.add_publisher(Arc::clone(&publisher) as _);
+        assert_eq!(node.create_topic("slow", 1, &[]).await, 0, "a stalled loader does not block other changes");
+        node.heartbeat(epoch, false).await;
+
+        let deny_read = AclCreation {
+            resource_type: 2,
+            resource_name: "slow",
+            resource_pattern_type: 3,
+            principal: "User:alice",
+            host: "*",
+            operation: 3,
+            permission_type: 2,
+            ..Default::default()
+        };
+        let body = encode(&CreateAclsRequest { creations: vec![deny_read], ..Default::default() }, 3);
+        let create = || {
+            let (node, body) = (Arc::clone(&node), body.clone());
+            task::spawn("create", async move {
+                node.ask(ApiKey::CreateAcls, 3, body).await;
+                node.loader.current().acls.iter().count()
+            })
+        };
+        let attempts = [create(), create()];
+        for name in ["a", "b", "c"] {
+            node.create_topic(name, 1, &[]).await;
+        }
+        publisher.done.stop();
+        for attempt in attempts {
+            assert_eq!(time::timeout(PATIENCE, attempt).await.expect("now").expect("ends"), 1);
+        }
+        assert_eq!(time::timeout(PATIENCE, create()).await.expect("nothing is left to publish").expect("ends"), 1);
+        node.controller.stop().await.expect("stops");
     });
 }
