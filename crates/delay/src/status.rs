@@ -1,6 +1,6 @@
 //! Reports on waiting topics. They are read from the checkpoints, so they are the same for every kind of server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::TopicView;
@@ -143,8 +143,8 @@ async fn read(admin: &Admin, names: &Names, waiting: &TopicView) -> Result<Statu
     } else if paused == Some(false)
         && let Some(problem) = problems.iter_mut().find(|problem| *problem == NO_OWNER)
     {
-        "delivery is enabled, but has stopped: see delay_failed in the log of the partition's leader"
-            .clone_into(problem);
+        let stopped = waiting.partitions.iter().zip(&partitions).filter(|(_, partition)| partition.owner.is_none());
+        *problem = stopped_on(stopped.map(|(view, _)| view.leader));
     }
     problems.extend(target_problem(admin, names, partitions.len()).await);
     Ok(Status {
@@ -157,6 +157,13 @@ async fn read(admin: &Admin, names: &Names, waiting: &TopicView) -> Result<Statu
         problems,
         partitions,
     })
+}
+
+/// The problem of partitions whose leaders should deliver, but commit no checkpoints.
+fn stopped_on(leaders: impl Iterator<Item = i32>) -> String {
+    let leaders: BTreeSet<i32> = leaders.filter(|id| *id >= 0).collect();
+    let brokers: Vec<_> = leaders.iter().map(|id| format!("{BROKER_OWNER}{id}")).collect();
+    format!("delivery is enabled, but has stopped: see delay_failed in the log of {}", brokers.join(", "))
 }
 
 fn assess(
@@ -213,6 +220,11 @@ async fn target_problem(admin: &Admin, names: &Names, partitions: usize) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stopped_delivery_names_each_leader_once() {
+        assert!(stopped_on([3, -1, 1, 3].into_iter()).ends_with("log of broker 1, broker 3"));
+    }
 
     #[test]
     fn an_old_checkpoint_has_no_owner_and_its_records_become_late() {
