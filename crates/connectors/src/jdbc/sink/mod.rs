@@ -261,12 +261,13 @@ impl JdbcSinkTask {
                 self.wait(cause).await?;
                 continue;
             }
-            // A task that fails reads the batch again, so it must not commit a part of its inserts.
-            let may_split = self.settings.is_tolerant || self.settings.insert_mode != InsertMode::Insert;
+            // A task that fails or is stopped while it waits reads the batch again, so it must not commit a part of its
+            // inserts first. A tolerant task commits those around each rejected record, and therefore does not wait.
+            let may_split = self.settings.insert_mode != InsertMode::Insert;
             if foreign_key_retries > 0
                 && violates_foreign_key(&cause)
                 && self.put_at.elapsed() + self.settings.backoff < self.foreign_key_timeout
-                && (may_split || self.can_roll_back(&places))
+                && (may_split || !self.settings.is_tolerant && self.can_roll_back(&places))
             {
                 // The other task may be waiting for the preceding records, so they are committed first.
                 if let Some(place) = place.filter(|place| may_split && *place > next) {

@@ -242,7 +242,7 @@ fn a_record_waits_for_its_parent_row_and_violations_name_a_remedy() {
     });
 }
 
-/// An inserting task for a table whose foreign key allows only the state `new`.
+/// A task for a table whose foreign key allows only the state `new`.
 async fn child_task(shop: &Shop, properties: &[(&str, &str)]) -> JdbcSinkTask {
     let mut task = shop.task(properties);
     for sql in [
@@ -274,11 +274,20 @@ fn a_failed_batch_of_inserts_can_be_repeated_after_its_parent_row_arrives() {
 
 #[test]
 fn the_poll_interval_limits_foreign_key_retries() {
+    assert_orphans_are_rejected(&UPSERT, Duration::from_millis(200));
+}
+
+#[test]
+fn a_tolerant_task_does_not_wait_between_its_inserts() {
+    assert_orphans_are_rejected(&[], Duration::MAX);
+}
+
+fn assert_orphans_are_rejected(mode: &[(&str, &str)], max_poll_interval: Duration) {
     let shop = Shop::new();
     run(async {
         let properties = [("errors.tolerance", "all"), ("max.retries", "1000000"), ("batch.size", "2")];
-        let mut task = child_task(&shop, &properties).await;
-        task.max_poll_interval(Duration::from_millis(200));
+        let mut task = child_task(&shop, &[mode, &properties].concat()).await;
+        task.max_poll_interval(max_poll_interval);
         let records = ["new", "lost", "lost", "new"].into_iter().zip(0..);
         let put = task.put(records.map(|(state, id)| record(id, key(id), order(id, state))).collect());
         time::timeout(Duration::from_secs(60), put).await.unwrap().unwrap();
