@@ -112,6 +112,15 @@ fn a_worker_with_different_or_deleted_topics_is_unhealthy_and_rejects_changes() 
 
 #[test]
 fn tasks_move_while_the_status_topic_cannot_be_read_to_its_end() {
+    assert_tasks_move_while_blocked("connect-status");
+}
+
+#[test]
+fn tasks_move_while_the_config_topic_cannot_be_read_to_its_end() {
+    assert_tasks_move_while_blocked("connect-configs");
+}
+
+fn assert_tasks_move_while_blocked(topic: &str) {
     with_node(|node| async move {
         node.create("t", 1).await;
         let (first, second) = (worker(&node).await, worker(&node).await);
@@ -132,7 +141,7 @@ fn tasks_move_while_the_status_topic_cannot_be_read_to_its_end() {
         let producer = Producer::connect(config).await.unwrap();
         producer.init_transactions().await.unwrap();
         producer.begin_transaction().unwrap();
-        let record = ProducerRecord { topic: "connect-status", key: Some(b"open"), ..ProducerRecord::default() };
+        let record = ProducerRecord { topic, key: Some(b"open"), ..ProducerRecord::default() };
         producer.send(record).await.unwrap().wait().await.unwrap();
 
         second.stop().await;

@@ -8,6 +8,7 @@ mod kept;
 mod numbers;
 mod rest;
 mod restarts;
+mod slow_writes;
 mod stalls;
 mod standalone;
 mod support;

@@ -73,6 +73,14 @@ impl Consumer {
         move || membership.as_ref()?.lease_expiry()
     }
 
+    /// Makes `max.poll.interval.ms` apply to this subscriber only while a rebalance waits for it.
+    #[doc(hidden)]
+    pub fn stay_while_stable(&self) {
+        if let Some(group) = &self.group {
+            group.membership.stay_while_stable();
+        }
+    }
+
     pub(super) fn tell(&mut self, rebalance: Rebalance) {
         if let Some(listener) = &mut self.listeners.rebalance {
             listener(rebalance);

@@ -37,6 +37,13 @@ impl Membership {
         }
     }
 
+    pub(super) fn stay_while_stable(&self) {
+        match self {
+            Self::Classic(membership) => membership.stay_while_stable(),
+            Self::Consumer(membership) => membership.stay_while_stable(),
+        }
+    }
+
     /// Starts to send heartbeats.
     pub(super) fn start_heartbeats(&self) -> task::AbortOnDrop {
         let name = "consumer-heartbeat";

@@ -30,7 +30,8 @@ use super::lease::{Expired, WorkerLease};
 use super::plan::{self, Assignment};
 use super::state::Unit;
 use requests::{Member, Requests};
-use session::Session;
+pub(crate) use session::lease_duration;
+use session::{Session, takeover_delay};
 
 /// Pause after a failed join.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -213,9 +214,20 @@ impl Membership {
     /// Applies an assignment, and sends heartbeats until the member must join again.
     async fn stay(&mut self, member: &Member) -> Result<(), Expired> {
         (self.is_member, self.requests.storage.is_accepted) = (true, true);
-        self.assign(&member.units);
+        let delay = takeover_delay(&self.config);
+        let mut takeover_at = Some(time::Instant::now() + delay);
+        if !delay.is_zero() {
+            let kept = match &*self.assignment.borrow() {
+                Assignment::Some(assigned) => assigned & &member.units,
+                Assignment::All => BTreeSet::new(),
+            };
+            self.assign(&kept);
+        }
         let mut state = self.journal.subscribe();
         loop {
+            if takeover_at.take_if(|at| *at <= time::Instant::now()).is_some() {
+                self.assign(&member.units);
+            }
             let news = async {
                 loop {
                     let has_others = member

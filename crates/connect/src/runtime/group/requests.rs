@@ -96,7 +96,7 @@ impl Requests {
             admin: Admin::with_cluster(cluster.with_own_connections()),
             group: config.group_id.clone(),
             session_timeout: config.session_timeout,
-            rebalance_timeout: super::session::rebalance_timeout(config),
+            rebalance_timeout: config.rebalance_timeout,
             request_timeout: config.client.request_timeout,
             url,
             may_share: config.shares_group,
@@ -182,13 +182,23 @@ impl Requests {
     pub(super) async fn sync(&self, joined: &Joined, journal: &Journal) -> Result<Member, Error> {
         let (mut shares, mut divided) = (Vec::new(), None);
         if let Some(members) = &joined.members {
-            // The leader must not divide less than the members know.
-            self.read_configs(journal).await?;
+            // The members' leases would expire while the leader waits. In a shared group, nothing runs at this point.
+            let (read, timeout) = (self.read_configs(journal), self.session_timeout.min(self.rebalance_timeout / 4));
+            let read = if joined.is_shared() { Some(read.await) } else { time::timeout(timeout, read).await.ok() };
+            let is_current = read.transpose()?.is_some();
             let units: BTreeSet<Unit> = plan::units(&journal.state()).into_keys().collect();
             shares = if joined.is_shared() {
                 self.share(joined, members, &units, journal.offset())
-            } else {
+            } else if is_current {
                 protocol::assign(members, &units, &self.storage)
+            } else {
+                tracing::warn!(
+                    ?timeout,
+                    "cannot read the config topic to its end; assigning the known connectors and tasks"
+                );
+                // The members may know more. The leader starts another rebalance when it has read about other units.
+                let running = members.iter().flat_map(|(_, metadata)| protocol::decode(metadata).0);
+                protocol::assign(members, &running.chain(units.iter().cloned()).collect(), &self.storage)
             };
             divided = Some(units);
         }

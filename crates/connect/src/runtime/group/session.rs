@@ -13,10 +13,20 @@ use super::requests::Joined;
 use crate::runtime::config::WorkerConfig;
 use crate::runtime::lease::WorkerLease;
 
-/// The rebalance timeout that the worker sends to the coordinator. It also limits the lease, which must last while the
-/// group waits for the session of a failed worker to expire.
-pub(super) fn rebalance_timeout(config: &WorkerConfig) -> Duration {
-    config.rebalance_timeout.max(config.session_timeout + config.heartbeat_interval * 2)
+/// For how long the lease outlasts the last heartbeat that found no rebalance. It must cover a rebalance that waits for
+/// a failed worker, and the heartbeats before and after it.
+fn rebalance_lease(config: &WorkerConfig) -> Duration {
+    config.rebalance_timeout.max(config.rebalance_timeout.min(config.session_timeout) + config.heartbeat_interval * 2)
+}
+
+/// For how long a worker that a rebalance has removed can still hold its lease. Zero with the default timeouts.
+pub(super) fn takeover_delay(config: &WorkerConfig) -> Duration {
+    rebalance_lease(config).saturating_sub(config.rebalance_timeout)
+}
+
+/// The lease that a heartbeat grants in a stable group.
+pub(crate) fn lease_duration(config: &WorkerConfig) -> Duration {
+    rebalance_lease(config).min(config.session_timeout)
 }
 
 /// A worker's session with its group coordinator.
@@ -45,13 +55,6 @@ struct State {
 
 impl Session {
     pub(super) fn new(config: Arc<WorkerConfig>, cluster: &Cluster, lease: WorkerLease) -> Self {
-        let timeout = rebalance_timeout(&config);
-        if timeout > config.rebalance_timeout {
-            tracing::warn!(
-                ?timeout,
-                "rebalance.timeout.ms is too short for session.timeout.ms; using a longer timeout"
-            );
-        }
         let now = Instant::now();
         let state =
             Mutex::new(State { member: None, coordinator: None, renewed_at: now, stable_at: now, is_assigning: false });
@@ -62,7 +65,7 @@ impl Session {
 
     /// Keeps a worker without units healthy for the duration of a join.
     pub(super) fn stand_by(&self) {
-        self.lease.set_expiry(Instant::now() + self.config.session_timeout + rebalance_timeout(&self.config));
+        self.lease.set_expiry(Instant::now() + self.config.session_timeout + rebalance_lease(&self.config));
     }
 
     pub(super) fn set_member(&self, joined: &Joined, is_assigning: bool) {
@@ -96,7 +99,7 @@ impl Session {
             state.stable_at = state.renewed_at;
         }
         // The coordinator removes a member that does not complete a rebalance in time, despite its heartbeats.
-        let limit = state.stable_at + rebalance_timeout(&self.config);
+        let limit = state.stable_at + rebalance_lease(&self.config);
         self.lease.set_expiry(limit.min(state.renewed_at + self.config.session_timeout));
     }
 
@@ -119,11 +122,10 @@ impl Session {
         if code == 0 { Ok(()) } else { Err(Error::broker(format!("group {group_id}"), code, None)) }
     }
 
-    /// A leader that cannot read the config topic lets its session expire, so that another member can lead before the
-    /// leases of all members expire.
+    /// A leader that cannot assign the units lets its session expire, so that another member can lead.
     fn should_resign(&self) -> bool {
         let state = self.state.lock();
-        state.is_assigning && state.stable_at.elapsed() > rebalance_timeout(&self.config) / 2
+        state.is_assigning && state.stable_at.elapsed() > rebalance_lease(&self.config) / 2
     }
 
     /// Sends heartbeats during a rebalance or a shutdown, in which tasks still need the lease.
@@ -153,11 +155,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rebalance_timeout_outlasts_the_session_of_a_failed_worker() {
-        for (session, rebalance, expected) in [(10, 60, 60), (120, 60, 126), (10, 0, 16)] {
+    fn a_takeover_waits_for_a_lease_that_outlasts_the_rebalance_timeout() {
+        for (session, rebalance, expected) in [(10, 60, [60, 0, 10]), (120, 60, [66, 6, 66]), (10, 0, [6, 6, 6])] {
             let mut config = WorkerConfig::default();
             [config.session_timeout, config.rebalance_timeout] = [session, rebalance].map(Duration::from_secs);
-            assert_eq!(rebalance_timeout(&config).as_secs(), expected);
+            assert_eq!([rebalance_lease, takeover_delay, lease_duration].map(|of| of(&config).as_secs()), expected);
         }
     }
 }

@@ -115,6 +115,10 @@ pub(super) async fn run(
         Rebalance::Assigned(partitions) => assigned.lock().extend(partitions),
     });
     subscribe(&mut consumer, connector)?;
+    if context.journal.state().connector(&unit.connector).is_some_and(|(own, _)| own.tasks.len() == 1) {
+        // No other task could take over, so leaving the group would only cancel a slow write and repeat it.
+        consumer.stay_while_stable();
+    }
     let errors = Errors::new(unit, connector)?.with_counters(context.counters.of(unit, false));
     let errors = errors.with_dead_letters(context, connector).await?;
     let mut sink = Sink {

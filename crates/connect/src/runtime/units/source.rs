@@ -24,6 +24,7 @@ use super::stall::Stalls;
 use super::topics::{InFlight, Topics};
 use crate::runtime::context::Context;
 use crate::runtime::counters::TaskCounters;
+use crate::runtime::group::lease_duration;
 use crate::runtime::offsets::{Positions, SourceOffsets};
 use crate::runtime::state::{Target, Unit, UnitState};
 use transactions::Transactions;
@@ -140,7 +141,7 @@ impl Source<'_> {
         let interval = interval.unwrap_or(self.context.config.offset_flush_interval);
         let mut store_at = Instant::now() + interval;
         let Context { config, lease, .. } = self.context;
-        let margin = config.session_timeout.saturating_sub(config.heartbeat_interval) / 2;
+        let margin = lease_duration(config).saturating_sub(config.heartbeat_interval) / 2;
         loop {
             let wish = *wishes.borrow_and_update();
             match wish {

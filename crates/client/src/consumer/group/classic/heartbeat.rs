@@ -57,6 +57,12 @@ impl Membership {
         if outcome.is_ok() || judge(&outcome) == News::Rebalance {
             self.renew(sent_at);
         }
+        if outcome.is_ok() && phase == Phase::Member {
+            let mut state = self.state.lock();
+            if state.stays_while_stable {
+                state.polled_at = state.polled_at.max(sent_at);
+            }
+        }
         if let Err(e) = &outcome {
             tracing::debug!(error = %e, "heartbeat failed");
         }

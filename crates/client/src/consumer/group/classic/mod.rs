@@ -66,6 +66,8 @@ struct State {
     /// The group has removed this member: its partitions belong to others.
     lost: bool,
     polled_at: Instant,
+    /// Whether a heartbeat that finds no rebalance counts as a poll.
+    stays_while_stable: bool,
     /// When the last request was sent that renewed the session.
     renewed_at: Option<Instant>,
 }
@@ -98,6 +100,7 @@ impl Membership {
             wants_join: true,
             lost: false,
             polled_at: Instant::now(),
+            stays_while_stable: false,
             renewed_at: None,
         };
         Arc::new(Self { coordinator, config, state: Mutex::new(state), news: Notify::new() })
@@ -111,6 +114,10 @@ impl Membership {
     /// Records the time of the last poll, for `max.poll.interval.ms`.
     pub(in crate::consumer) fn touch(&self) {
         self.state.lock().polled_at = Instant::now();
+    }
+
+    pub(super) fn stay_while_stable(&self) {
+        self.state.lock().stays_while_stable = true;
     }
 
     pub(super) fn lease_expiry(&self) -> Option<Instant> {

@@ -106,10 +106,10 @@ impl Membership {
         let sent_at = time::Instant::now();
         let wait = match self.send(epoch, &report, known.as_ref()).await {
             Ok(answer) => {
+                self.renew(sent_at, &report.owned, &answer);
                 *known = Some(report);
                 pace.retries.reset();
                 let interval = answer.interval;
-                self.state.lock().alive_until = Some(sent_at + interval * INTERVALS_PER_SESSION);
                 match self.apply(answer) || pace.early.attempts() >= EARLY_HEARTBEATS {
                     true => interval,
                     false => interval.min(pace.early.next(random::next_u64())),
@@ -164,6 +164,19 @@ impl Membership {
         });
         let interval = Duration::from_millis(u64::try_from(decoded.heartbeat_interval_ms).unwrap_or(0));
         Ok(Answer { epoch: decoded.member_epoch, interval: interval.max(SHORTEST_INTERVAL), assigned })
+    }
+
+    /// Extends the lease after the coordinator has accepted a heartbeat with these partitions.
+    fn renew(&self, sent_at: time::Instant, owned: &Partitions, answer: &Answer) {
+        let mut state = self.state.lock();
+        state.alive_until = Some(sent_at + answer.interval * INTERVALS_PER_SESSION);
+        if let Some(assigned) = &answer.assigned {
+            state.target.clone_from(assigned);
+        }
+        let keeps = |topic, partition| state.target.get(topic).is_some_and(|kept| kept.contains(partition));
+        if state.stays_while_stable && owned.iter().all(|(topic, all)| all.iter().all(|one| keeps(topic, one))) {
+            state.polled_at = state.polled_at.max(sent_at);
+        }
     }
 
     /// Applies a response. Returns whether the member has partitions.

@@ -61,11 +61,15 @@ struct State {
     acknowledgements: u64,
     /// An assignment that poll has not seen.
     assigned: Option<Partitions>,
+    /// The latest assignment.
+    target: Partitions,
     /// The group has removed this member: its partitions belong to others.
     lost: bool,
     /// The error of the next poll.
     failure: Option<Error>,
     polled_at: Instant,
+    /// Whether a heartbeat that finds no rebalance counts as a poll.
+    stays_while_stable: bool,
     /// Until when the last accepted heartbeat keeps the session alive.
     alive_until: Option<Instant>,
 }
@@ -93,9 +97,11 @@ impl Membership {
             owned: Arc::default(),
             acknowledgements: 0,
             assigned: None,
+            target: Partitions::new(),
             lost: false,
             failure: None,
             polled_at: Instant::now(),
+            stays_while_stable: false,
             alive_until: None,
         };
         Arc::new(Self {
@@ -111,6 +117,10 @@ impl Membership {
     /// Records the time of the last poll, for `max.poll.interval.ms`.
     pub(in crate::consumer) fn touch(&self) {
         self.state.lock().polled_at = Instant::now();
+    }
+
+    pub(super) fn stay_while_stable(&self) {
+        self.state.lock().stays_while_stable = true;
     }
 
     pub(super) fn lease_expiry(&self) -> Option<Instant> {
