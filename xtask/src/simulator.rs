@@ -10,7 +10,7 @@ use crate::shell::{Cmd, root, target};
 use crate::simulation::with_planted;
 use crate::suites::alone;
 
-/// The time for new seeds in the deep tests, and the limit of the search for one planted bug.
+/// The time for new seeds in the deep tests, and the limit of the search for the planted bugs.
 const DEEP_SECONDS: &str = "--seconds=1800";
 
 /// The verb. Without `planted`, the simulator interprets the arguments.
@@ -35,7 +35,7 @@ pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
         let text = std::fs::read_to_string(patch?.path())?;
         bugs.extend(planted::bugs(&text).map(str::to_owned));
     }
-    bugs.iter().try_for_each(|bug| run(count, &["--first=1", "--planted", bug]))
+    run(count, &["--first=1", "--planted", &Vec::from_iter(bugs).join("|")])
 }
 
 /// Counts a search as one test.

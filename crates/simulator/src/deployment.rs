@@ -56,6 +56,7 @@ pub(crate) struct Deployment {
     pub(crate) log_dirs: &'static [&'static str],
     pub(crate) metadata_dir: &'static str,
     pub(crate) can_preallocate: bool,
+    fetchers: u32,
     has_little_memory: bool,
     has_frequent_snapshots: bool,
     pub(crate) has_default_timeouts: bool,
@@ -82,6 +83,7 @@ impl Deployment {
             has_little_memory: dice.one_in(2),
             has_frequent_snapshots: dice.one_in(2),
             has_default_timeouts: !dice.one_in(3),
+            fetchers: dice.pick(&[1, 1, 4]),
         }
     }
 }
@@ -117,6 +119,7 @@ pub(crate) fn config(plan: &Plan, id: i32) -> BrokerConfig {
     add(deployment.is_dynamic && is_voter, "controller.quorum.auto.join.enable=true\n");
     add(!deployment.is_dynamic, &format!("controller.quorum.voters={entries}\n"));
     add(deployment.has_racks || plan.has(Feature::FollowerFetching), &format!("broker.rack={}\n", rack(id)));
+    add(deployment.fetchers > 1, &format!("num.replica.fetchers={}\n", deployment.fetchers));
     add(deployment.has_little_memory, LITTLE_MEMORY);
     add(deployment.has_frequent_snapshots, FREQUENT_SNAPSHOTS);
     add(!deployment.has_default_timeouts, SHORT_TIMEOUTS);

@@ -14,9 +14,11 @@ mod coverage;
 mod deployment;
 mod dice;
 mod faults;
+mod focus;
 mod laws;
 mod operations;
 mod plan;
+mod planted;
 mod reduce;
 #[path = "../../broker/tests/support/remote_store.rs"]
 mod remote_store;

@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 
 use crate::deployment::Deployment;
 use crate::dice::Dice;
+use crate::focus::Focus;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Feature {
@@ -26,16 +27,6 @@ pub(crate) enum Feature {
     NewClients,
     Connect,
     Sql,
-}
-
-impl Feature {
-    /// One in this many runs has the feature. Those that cost little CPU time are more frequent.
-    fn rarity(self) -> u64 {
-        match self {
-            Self::Transactions | Self::Synced | Self::FollowerFetching | Self::LargeRecords | Self::NewClients => 2,
-            _ => 4,
-        }
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -109,9 +100,9 @@ pub(crate) struct Selection {
     /// Run only the steps with these numbers
     #[arg(long, value_delimiter = ',', num_args = 0..=1)]
     pub(crate) steps: Option<Vec<usize>>,
-    /// Enable a planted bug
-    #[arg(long)]
-    pub(crate) planted: Option<String>,
+    /// Enable a planted bug; can be repeated
+    #[arg(long, value_delimiter = '|')]
+    pub(crate) planted: Vec<String>,
 }
 
 impl Selection {
@@ -125,7 +116,7 @@ impl Selection {
             self.features.as_ref().map(|features| flag("features", features.iter().map(name).collect())),
             (!self.faults.is_empty()).then(|| flag("faults", self.faults.iter().map(name).collect())),
             self.steps.as_ref().map(|steps| flag("steps", steps.iter().map(usize::to_string).collect())),
-            self.planted.as_ref().map(|bug| flag("planted", vec![bug.clone()])),
+            (!self.planted.is_empty()).then(|| flag("planted", vec![self.planted.join("|")])),
         ];
         flags.into_iter().flatten().collect()
     }
@@ -146,11 +137,14 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn new(seed: u64, selection: &Selection) -> Self {
-        let mut dice = Dice::new(seed, "features");
-        let chosen =
-            Feature::value_variants().iter().copied().filter(|feature| dice.one_in(feature.rarity())).collect();
+        let (mut dice, focus) = (Dice::new(seed, "features"), Focus::of(seed));
+        let chosen = Feature::value_variants()
+            .iter()
+            .copied()
+            .filter(|feature| dice.below(100) < focus.percent(*feature))
+            .collect();
         let features = selection.features.clone().unwrap_or(chosen);
-        let mut steps = steps(seed, &selection.faults);
+        let mut steps = steps(seed, if selection.faults.is_empty() { focus.faults() } else { &selection.faults });
         steps.retain(|step| selection.steps.as_ref().is_none_or(|kept| kept.contains(&step.number)));
         steps.retain(|step| !matches!(step.action, Action::Manage(feature) if !features.contains(&feature)));
         Self { seed, deployment: Deployment::new(seed), features, steps }
@@ -168,15 +162,15 @@ impl Plan {
 
 fn steps(seed: u64, faults: &[Fault]) -> Vec<Step> {
     let mut dice = Dice::new(seed, "steps");
-    let window_ms = dice.pick(&[20_000, 60_000, 120_000]);
+    let window_ms = dice.pick(&[20_000, 20_000, 60_000, 120_000]);
     let kinds = dice.pick(&[1, 2, 2, 3, 4]);
-    // A server that keeps running in a degraded state has more ways to fail than one that stops.
-    let degrading = [Fault::FullDisk, Fault::FullDisk, Fault::HungDisk, Fault::Freeze, Fault::StalledClients];
-    let weighted = [Fault::value_variants(), &degrading, &degrading].concat();
-    let faults = dice.sample(if faults.is_empty() { &weighted } else { faults }, kinds);
+    let faults = dice.sample(faults, kinds);
+    // Each further fault extends the limits of progress, and the end of a fault ends the stall that it has caused.
+    let has_one_lasting_fault = dice.one_in(3);
+    let count = if has_one_lasting_fault { 1 } else { dice.pick(&[2, 2, 3, 6]) };
     let operations = [dice.sample(Operation::value_variants(), 2), vec![Operation::Idle]].concat();
     let mut actions = Vec::new();
-    actions.extend((0..dice.pick(&[1, 2, 2, 3, 6])).map(|_| Action::Fault(dice.pick(&faults))));
+    actions.extend((0..count).map(|_| Action::Fault(dice.pick(&faults))));
     actions.extend((0..dice.below(7)).map(|_| Action::Operation(dice.pick(&operations))));
     for feature in [Feature::Connect, Feature::Sql] {
         actions.extend((0..dice.below(13)).map(|_| Action::Manage(feature)));
@@ -185,8 +179,11 @@ fn steps(seed: u64, faults: &[Fault]) -> Vec<Step> {
     timed.sort_by_key(|(at_ms, _)| *at_ms);
     let step = |(number, (at_ms, action))| {
         let mut dice = Dice::new(seed, ("step", number));
-        let longest_ms = dice.pick(&[1_000, 10_000, 40_000, 90_000, 180_000, 180_000]);
-        let lasts = Duration::from_millis(longest_ms - dice.below(longest_ms / 2));
+        let longest_ms = dice.pick(&[1_000, 10_000, 40_000, 90_000, 90_000, 180_000]);
+        let lasts = match action {
+            Action::Fault(fault) if has_one_lasting_fault => fault.tolerance() + Duration::from_secs(70),
+            _ => Duration::from_millis(longest_ms - dice.below(longest_ms / 2)),
+        };
         Step { number, at: Duration::from_millis(at_ms), lasts, action, dice }
     };
     timed.into_iter().enumerate().map(step).collect()

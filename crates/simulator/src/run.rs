@@ -26,7 +26,7 @@ pub(crate) fn replay(seed: u64, selection: &Selection, log: Option<&str>) {
     }
     let plan = Plan::new(seed, selection);
     println!("{plan}");
-    let sim = selection.planted.as_ref().map_or_else(|| Sim::new(seed), |bug| Sim::with_planted(seed, bug));
+    let sim = Sim::with_planted(seed, &selection.planted.join("|"));
     sim.untraced().with_descriptors(4096).run(async {
         if time::timeout(seconds(1800), Box::pin(run(World::new(plan)))).await.is_err() {
             Law::Progress.violated("the run does not end", "30 minutes have passed");

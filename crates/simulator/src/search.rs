@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use crate::coverage::Coverage;
 use crate::laws::FAILED;
 use crate::plan::{Plan, Selection};
+use crate::planted;
 
 /// A run that takes this much real time is in a deadlock or a busy loop.
 const TIMEOUT: Duration = Duration::from_secs(900);
@@ -51,20 +52,30 @@ impl Report {
     }
 }
 
-/// Starts seeds until the time is over. With a planted bug, it stops at the first seed that fails only with the bug.
+/// Starts seeds until the time is over. With planted bugs, it stops when each has been detected.
 pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, selection: &Selection) -> anyhow::Result<()> {
     let (began, first, seeds) = (Instant::now(), seeds.start, Mutex::new(seeds));
     let (coverage, failures) = (Mutex::new(Coverage::default()), Mutex::new(BTreeMap::<String, Vec<u64>>::new()));
-    let is_planted = selection.planted.is_some();
+    let (is_planted, undetected) = (!selection.planted.is_empty(), Mutex::new(selection.planted.clone()));
     let work = || {
-        while began.elapsed() < time && (!is_planted || failures.lock().is_empty()) {
+        while began.elapsed() < time && (!is_planted || !undetected.lock().is_empty()) {
             let Some(seed) = seeds.lock().next() else { return };
+            let selection = &Selection { planted: undetected.lock().clone(), ..selection.clone() };
             let report = Report::of(seed, selection);
             coverage.lock().add(&Plan::new(seed, selection).features, &report.output);
             let (Some(kind), Some(failure)) = (report.kind(), &report.failure) else { continue };
-            if !is_planted || Report::of(seed, &Selection { planted: None, ..selection.clone() }).kind().is_none() {
+            if !is_planted {
                 println!("seed {seed} after {:.0?}: {failure:.400}", began.elapsed());
                 failures.lock().entry(kind.to_owned()).or_default().push(seed);
+                continue;
+            }
+            let run =
+                |bugs: &[String]| Report::of(seed, &Selection { planted: bugs.to_vec(), ..selection.clone() }).failure;
+            if let Some(failure) = run(&[]) {
+                println!("seed {seed} fails without a planted bug: {failure:.400}");
+            } else if let Some((bug, failure)) = planted::cause(&selection.planted, failure.clone(), &run) {
+                println!("seed {seed} after {:.0?} detects \"{bug}\": {failure:.200}", began.elapsed());
+                undetected.lock().retain(|other| other != bug);
             }
         }
     };
@@ -77,7 +88,8 @@ pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, select
     let (count, failures) = (seeds.into_inner().start - first, failures.into_inner());
     println!("{count} seeds from {first} in {:.0?}", began.elapsed());
     if is_planted {
-        ensure!(!failures.is_empty(), "no seed detected the planted bug");
+        let undetected = undetected.into_inner();
+        ensure!(undetected.is_empty(), "no seed detected {undetected:?}");
         return Ok(());
     }
     print!("{}", coverage.into_inner());

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const PAGE_BYTES: usize = 32 * 1024;
+static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
 type Page = Arc<Vec<u8>>;
 
@@ -24,7 +25,10 @@ impl Content {
         let unchanged = len.min(self.len()) / PAGE_BYTES;
         self.0.resize_with(len.div_ceil(PAGE_BYTES), Page::default);
         for (index, page) in self.0.iter_mut().enumerate().skip(unchanged) {
-            Arc::make_mut(page).resize(PAGE_BYTES.min(len - index * PAGE_BYTES), 0);
+            let (page, len) = (Arc::make_mut(page), PAGE_BYTES.min(len - index * PAGE_BYTES));
+            // In a debug build, `Vec::resize` writes one byte at a time.
+            page.truncate(len);
+            page.extend_from_slice(&ZEROS[page.len()..len]);
         }
     }
 

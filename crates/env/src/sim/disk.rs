@@ -38,6 +38,8 @@ pub(super) struct Disk {
     /// Top-level directories on nearly full devices, with the bytes that their files can have.
     filled: BTreeMap<String, u64>,
     pub(super) ignores_preallocation: bool,
+    /// The directory in which no file can be created.
+    pub(super) without_inodes: Option<String>,
     /// Counts events that invalidate all open files.
     pub(super) generation: u64,
     /// Locked nodes.
@@ -118,6 +120,7 @@ impl Default for Disk {
             capacity: UNBOUNDED,
             filled: BTreeMap::new(),
             ignores_preallocation: false,
+            without_inodes: None,
             generation: 0,
             locks: BTreeSet::new(),
             nodes: BTreeMap::from([(ROOT, Node::Dir(DirNode::default()))]),

@@ -89,6 +89,9 @@ impl File {
                 Some((_, Some(Node::Dir(_)))) => Err(Errno::ISDIR),
                 Some((id, _)) => Ok((id, disk.generation)),
                 None if matches!(mode, Mode::Create | Mode::CreateNew) => {
+                    if disk.without_inodes.as_ref().is_some_and(|dir| path.starts_with(dir)) {
+                        return Err(Errno::NOSPC);
+                    }
                     fs::fail_sometimes(disk, DiskOperation::Name, rng)?;
                     Ok((disk.create(dir, &name, Node::File(FileNode::new(wall_ms))), disk.generation))
                 }

@@ -253,6 +253,12 @@ impl Host {
         self.world.state.lock().hosts[self.index].disk.fill(dir, available);
     }
 
+    /// Makes the creation of files below a directory fail with ENOSPC, although space is free. `None` ends that.
+    #[doc(hidden)]
+    pub fn exhaust_inodes(&self, dir: Option<&str>) {
+        self.world.state.lock().hosts[self.index].disk.without_inodes = dir.map(str::to_owned);
+    }
+
     /// Makes the preallocation of space succeed without effect, as on ZFS.
     #[doc(hidden)]
     pub fn ignore_preallocation(&self) {

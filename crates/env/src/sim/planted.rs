@@ -3,7 +3,7 @@
 
 use super::context::Context;
 
-/// Whether the planted bug with this name is active.
+/// Whether the planted bug with this name is active. A run can have several, separated by `|`.
 #[must_use]
 pub fn is(bug: &str) -> bool {
     Context::has_planted(bug)

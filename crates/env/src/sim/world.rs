@@ -103,7 +103,7 @@ impl World {
     }
 
     pub(super) fn has_planted(&self, bug: &str) -> bool {
-        let has = self.planted.as_deref() == Some(bug);
+        let has = self.planted.as_deref().is_some_and(|bugs| bugs.split('|').any(|planted| planted == bug));
         if has {
             self.planted_reached.fetch_add(1, Ordering::Relaxed);
         }

@@ -16,7 +16,7 @@ const RECOVERY: Duration = seconds(20);
 
 impl Fault {
     /// For how long this fault may delay a client.
-    fn tolerance(self) -> Duration {
+    pub(crate) fn tolerance(self) -> Duration {
         seconds(match self {
             Self::WrongClock | Self::DnsOutage | Self::FailingStore => 0,
             Self::FullDisk | Self::Restart => 10,
@@ -50,6 +50,16 @@ struct Entry {
 impl Entry {
     fn affects(&self, server: &Server) -> bool {
         self.servers.iter().any(|own| own.name == server.name)
+    }
+
+    /// How much of this fault's tolerance was left when a later one began, if both still last on the same servers.
+    fn covers(&self, later: &Self) -> Duration {
+        let coincide = self.ended.or(later.ended).is_none() && later.servers.iter().all(|server| self.affects(server));
+        if coincide {
+            (self.began + self.fault.tolerance()).saturating_duration_since(later.began)
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn lasted_until(&self, ago: Duration) -> bool {
@@ -151,7 +161,13 @@ impl History {
             entry.lasted_until(since.elapsed() + RECOVERY + entry.fault.tolerance())
                 && [Role::Node, role].contains(&entry.servers[0].role)
         };
-        self.entries.iter().filter(matters).map(|entry| entry.fault.tolerance()).sum()
+        // A client can wait for one server after another, but simultaneous faults of one server delay it only once.
+        let entries: Vec<_> = self.entries.iter().filter(matters).collect();
+        let delay = |(index, entry): (usize, &&Entry)| {
+            let covered = entries[..index].iter().map(|earlier| earlier.covers(entry)).max();
+            entry.fault.tolerance().saturating_sub(covered.unwrap_or_default())
+        };
+        entries.iter().enumerate().map(delay).sum()
     }
 
     /// A server may exit because of a fault of its own, or because it cannot reach the cluster.

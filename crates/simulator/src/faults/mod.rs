@@ -12,6 +12,7 @@ use ottla_env::{net, time};
 
 use crate::deployment::is_broker;
 use crate::dice::Dice;
+use crate::focus::Focus;
 use crate::laws::Law;
 use crate::plan::{Fault, Feature, Step, name};
 use crate::servers::{Role, Server};
@@ -43,7 +44,8 @@ async fn targets(world: &World, fault: Fault, dice: &mut Dice) -> Vec<Arc<Server
     let mut candidates: Vec<_> = world.servers.lock().iter().filter(|s| s.role != Role::Node).cloned().collect();
     let suits_services =
         matches!(fault, Crash | PowerFailure | Restart | Freeze | Isolation | PeerIsolation | OneWayCut);
-    if dice.one_in(2) || !suits_services || candidates.is_empty() {
+    let node_rarity = if matches!(Focus::of(world.plan.seed), Focus::Service(_)) { 5 } else { 2 };
+    if dice.one_in(node_rarity) || !suits_services || candidates.is_empty() {
         candidates.clone_from(&nodes);
     }
     if matches!(fault, Fault::DamagedFile | Fault::StalledClients) {
@@ -55,7 +57,6 @@ async fn targets(world: &World, fault: Fault, dice: &mut Dice) -> Vec<Arc<Server
     let preferred = match dice.below(4) {
         0 => None,
         1 | 2 if affected.is_some() => affected,
-        1 => None,
         _ => active_controller(world).await,
     };
     if let Some(node) = candidates.iter().find(|server| server.role == Role::Node && Some(server.id) == preferred) {
@@ -129,6 +130,12 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
             cut(links.flatten().collect(), lasts).await;
         }
         Fault::OneWayCut => cut(vec![dice.pick(&[(own, &servers[1].host), (&servers[1].host, own)])], lasts).await,
+        Fault::FullDisk if dice.one_in(4) => {
+            event!("{dir} has no free inodes");
+            own.exhaust_inodes(Some(dir));
+            wait.await;
+            own.exhaust_inodes(None);
+        }
         Fault::FullDisk => {
             let available = dice.pick(&[0, 0, 20_000, 200_000]);
             event!("{dir} has {available} bytes left");

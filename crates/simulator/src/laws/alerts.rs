@@ -3,9 +3,8 @@
 const RULES: &str = include_str!("../../../../monitoring/alerts.yml");
 
 /// Alerts that need a history of samples or the time of the scrape. Any other rule must be understood.
-const NOT_EVALUATED: [&str; 12] = [
+const NOT_EVALUATED: [&str; 11] = [
     "DelayedDeadLetters",
-    "DelayedDelivery",
     "DelayedLateDeliveries",
     "DelayedUnmatchedCancellations",
     "KafkaAuditLog",
@@ -31,6 +30,11 @@ pub(super) fn holding(metrics: &str) -> Vec<&'static str> {
 }
 
 fn compare(expression: &str, metrics: &str) -> Option<bool> {
+    if let Some(grouped) = expression.strip_prefix("count by (").and_then(|rest| rest.strip_suffix(')')) {
+        // Prometheus has no earlier sample in the first hour, so `unless ... offset 1h` removes nothing.
+        let union = grouped.split_once(") (")?.1.strip_suffix(" offset 1h")?.rsplit_once(" unless ")?.0;
+        return union.split(" or ").try_fold(false, |holds, term| Some(holds | compare(term, metrics)?));
+    }
     let (rest, threshold) = expression.rsplit_once(' ')?;
     let ((operand, operator), threshold) = (rest.rsplit_once(' ')?, threshold.parse::<f64>().ok()?);
     let holds = match operator {
@@ -81,6 +85,7 @@ mod tests {
     fn rules_are_evaluated_or_rejected() {
         let metrics = "up 1\nup 0\nottla_remote_log_problem_partitions{problem=\"read\"} 2\n";
         assert_eq!(holding(metrics), ["KafkaNodeDown", "KafkaRemoteStorageFailing"]);
+        assert_eq!(holding("ottla_delay_problem{topic=\"t\"} 1\n"), ["DelayedDelivery"]);
         assert_eq!(compare("sum(up) != 1", metrics), Some(false));
         assert_eq!(compare("increase(up[5m]) > 0", metrics), None);
         assert_eq!(compare("up > 0 or up < 0", metrics), None);

@@ -39,6 +39,7 @@ pub(super) async fn configure(world: &World, plugins: Plugins, dice: &mut Dice) 
         ("exactly.once.source.support", dice.pick(&["enabled", "disabled"])),
         ("offset.flush.interval.ms", dice.pick(&["3000", "10000", "60000"])),
         dice.pick(&SINK_PROTOCOLS),
+        ("rebalance.timeout.ms", dice.pick(&["60000", "60000", "60000", "5000"])),
     ];
     event!("workers: {chosen:?}, {configs:?}");
     let common = [
