@@ -103,12 +103,12 @@ fn an_acl_and_its_retry_are_acknowledged_only_after_their_publication() {
     let root = tempfile::tempdir().expect("a directory");
     let dir = format_dir(root.path(), standalone());
     block_on(async {
-        let node = Arc::new(Node::start(&dir, VoterSet::default()).expect("starts"));
-        let epoch = node.register_broker(-1).await;
+        let node = Node::start_with(&dir, VoterSet::default(), |options| options.has_authorizer = true);
+        let node = Arc::new(node.expect("starts"));
+        node.register_broker(-1).await;
         let publisher = Arc::new(Slow::default());
         node.loader.add_publisher(Arc::clone(&publisher) as _);
         assert_eq!(node.create_topic("slow", 1, &[]).await, 0, "a stalled loader does not block other changes");
-        node.heartbeat(epoch, false).await;
 
         let deny_read = AclCreation {
             resource_type: 2,
