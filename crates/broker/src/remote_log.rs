@@ -31,6 +31,7 @@ mod leading;
 mod lineage;
 mod metadata;
 pub(crate) mod offsets;
+mod positions;
 pub(crate) mod problems;
 mod reads;
 mod removal;
@@ -79,6 +80,7 @@ pub struct RemoteLogManager {
     /// Ids of the segments that this process is copying.
     copying: Mutex<HashSet<Uuid>>,
     reads: RemoteReads,
+    positions: positions::Positions,
     pub(crate) problems: Problems,
     deleted_topics: DeletedTopics,
     node_id: i32,
@@ -144,6 +146,7 @@ impl RemoteLogManager {
             fetch_throttle: Mutex::new(Throttle::with_burst(fetch_burst_ms)),
             copying: Mutex::default(),
             reads: RemoteReads::default(),
+            positions: positions::Positions::default(),
             problems: Problems::default(),
             deleted_topics: DeletedTopics::load(Path::new(log_dir)),
             node_id: config.node_id,

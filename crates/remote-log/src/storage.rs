@@ -99,6 +99,12 @@ pub trait RemoteStorageManager: Debug + Send + Sync {
         "remote storage".to_owned()
     }
 
+    /// The bytes of segments that were read from the store, without indexes.
+    #[doc(hidden)]
+    fn downloaded_bytes(&self) -> u64 {
+        0
+    }
+
     /// Copies the files of a segment. What it returns is stored with the segment's metadata.
     ///
     /// # Errors

@@ -17,6 +17,14 @@ pub fn position_of_offset(offset_index: &[u8], base_offset: i64, offset: i64) ->
     found.map_or(0, |entry| offset_index::decode(base_offset, entry).position)
 }
 
+/// The position of the last indexed batch that begins at or before `position`, or 0.
+#[doc(hidden)]
+#[must_use]
+pub fn batch_start_before(offset_index: &[u8], position: u64) -> u64 {
+    let found = last_before(offset_index, |entry| offset_index::decode(0, entry).position <= position);
+    found.map_or(0, |entry| offset_index::decode(0, entry).position)
+}
+
 /// An offset up to which every record is older than `timestamp`; the base offset if the index does not know.
 #[must_use]
 pub fn offset_before_timestamp(time_index: &[u8], base_offset: i64, timestamp: i64) -> i64 {

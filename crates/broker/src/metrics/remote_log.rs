@@ -64,6 +64,8 @@ pub(super) fn write(manager: &RemoteLogManager, online: &[Arc<Partition>], out: 
     ] {
         out.metric(name, Kind::Counter, help).plain(counter.get());
     }
+    let help = "Bytes of segments downloaded from remote storage, including those that no consumer received.";
+    out.metric("ottla_remote_log_downloaded_bytes_total", Kind::Counter, help).plain(manager.downloaded_bytes());
     let mut problems = out.metric(
         "ottla_remote_log_problem_partitions",
         Kind::Gauge,

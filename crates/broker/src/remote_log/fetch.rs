@@ -181,9 +181,10 @@ impl RemoteLogManager {
         while offset < log.local_log_start_offset() || is_damaged(offset) {
             let segment = self.segment_of(&log, &id, offset)?;
             let index = self.index(context, &segment, IndexType::Offset).await?;
-            let position = remote_indexes::position_of_offset(&index, segment.start_offset, offset);
+            let indexed = || remote_indexes::position_of_offset(&index, segment.start_offset, offset).into();
+            let position = self.positions.get(segment.id.id, offset).unwrap_or_else(indexed);
             let is_wanted = |header: &BatchHeader| header.last_offset() >= offset && lineage.has_batch(header);
-            match self.read_batches(&segment, position, limits, is_wanted).await? {
+            match self.read_batches((&segment, &index), position, limits, is_wanted).await? {
                 Some(Batches { bytes, next_offset }) => {
                     self.counters.fetch_bytes.add(bytes.len() as u64);
                     self.fetch_throttle.lock().copied(bytes.len() as u64);

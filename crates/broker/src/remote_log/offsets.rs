@@ -70,7 +70,13 @@ impl RemoteLogManager {
             is_reached
         };
         // With these limits, the read ends at the header of the first wanted batch.
-        self.read_batches(segment, position, Limits { max_bytes: 0, at_least_one_batch: false }, is_wanted).await?;
+        self.read_batches(
+            (segment, &offsets),
+            position.into(),
+            Limits { max_bytes: 0, at_least_one_batch: false },
+            is_wanted,
+        )
+        .await?;
         Ok(Some(start.into_inner()).filter(|start| *start <= offset))
     }
 
@@ -138,7 +144,8 @@ impl RemoteLogManager {
             let is_wanted = |header: &record_batch::BatchHeader| {
                 header.last_offset() >= offset && lineage.has_batch(header) && !is_placeholder(header)
             };
-            let Some(Batches { bytes, next_offset }) = self.read_batches(segment, position, limits, is_wanted).await?
+            let Some(Batches { bytes, next_offset }) =
+                self.read_batches((segment, &offsets), position.into(), limits, is_wanted).await?
             else {
                 break;
             };

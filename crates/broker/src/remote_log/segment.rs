@@ -3,18 +3,20 @@
 //! ```text
 //!   segment   ├─ batch ─┼─ batch ─┼─ batch ─┼── batch ──┼─ …
 //!             ^ position of the index entry   ^ first wanted batch
-//!   bytes     ├─────────────────────────────── one request ──────────┤  the rest of the last batch is not used
+//!   bytes     ├─────────────────────────────── one request ──────────┤  ends after the header of the next batch
 //! ```
 
 use bytes::Bytes;
 use ottla_protocol::record_batch::{self, BatchHeader, HEADER_BYTES};
 use ottla_remote_log::RemoteLogSegmentMetadata;
+use ottla_storage::remote_indexes;
 
+use super::positions::Position;
 use super::{RemoteLogError, RemoteLogManager};
 
 /// Bytes of a request that looks for the first batch. An index entry is at most `index.interval.bytes` and a batch
 /// before it.
-const LOOK_BYTES: usize = 64 << 10;
+const LOOK_BYTES: usize = 16 << 10;
 /// Most bytes of one request, unless a single batch is larger.
 pub(super) const READ_BYTES_MAX: usize = 8 << 20;
 
@@ -36,8 +38,8 @@ enum Found {
     Nothing { bytes: usize },
     /// The first wanted batch begins after `bytes`, and needs `size`.
     Incomplete { bytes: usize, size: usize },
-    /// The first wanted batch does not fit the limit.
-    TooLarge,
+    /// The first wanted batch begins after `bytes`, and its `size` exceeds the limit.
+    TooLarge { bytes: usize, size: usize, base_offset: i64 },
 }
 
 /// Limits of a read.
@@ -48,39 +50,64 @@ pub(super) struct Limits {
 }
 
 impl RemoteLogManager {
-    /// Reads batches from `position` of the segment, from the first one that `is_wanted`, up to the first one that is
-    /// not. None if the segment has none, or the limit allows none.
+    /// See [`ottla_remote_log::RemoteStorageManager::downloaded_bytes`].
+    pub(crate) fn downloaded_bytes(&self) -> u64 {
+        self.storage.downloaded_bytes()
+    }
+
+    /// Reads batches from `start` of the segment, from the first one that `is_wanted`, up to the first one that is
+    /// not. None if the segment has none, or the limit allows none. Requests end at a batch of `offset_index`.
     pub(super) async fn read_batches(
         &self,
-        segment: &RemoteLogSegmentMetadata,
-        mut position: u64,
+        (segment, offset_index): (&RemoteLogSegmentMetadata, &[u8]),
+        mut start: Position,
         limits: Limits,
         is_wanted: impl Fn(&BatchHeader) -> bool,
     ) -> Result<Option<Batches>, RemoteLogError> {
-        let corrupt = |reason: String| RemoteLogError::Corrupt { id: segment.id.id, reason };
-        let size = u64::try_from(segment.segment_size_in_bytes).unwrap_or(0);
-        let mut len = limits.max_bytes.clamp(LOOK_BYTES, READ_BYTES_MAX);
-        while position < size {
+        let (id, size) = (segment.id.id, u64::try_from(segment.segment_size_in_bytes).unwrap_or(0));
+        let corrupt = |reason: String| RemoteLogError::Corrupt { id, reason };
+        if start.batch_bytes > limits.max_bytes && !limits.at_least_one_batch {
+            return Ok(None);
+        }
+        while start.at < size {
+            let (position, len) = (start.at, request_bytes(offset_index, size, start, limits.max_bytes));
             let bytes = self.storage.fetch_log_segment(segment, position, len).await?;
             let left = usize::try_from(size - position).unwrap_or(usize::MAX);
+            let at = |distance: usize, batch_bytes| Position { at: position + distance as u64, batch_bytes };
             match look(&bytes, limits, &is_wanted).map_err(corrupt)? {
                 Found::Batches { from, to, next_offset } => {
+                    let next_bytes = bytes.get(to..).and_then(batch_size).filter(|next| to + next <= left);
+                    self.positions.insert(id, next_offset, at(to, next_bytes.unwrap_or(0)));
                     return Ok(Some(Batches { bytes: bytes.slice(from..to), next_offset }));
                 }
-                Found::TooLarge => return Ok(None),
+                Found::TooLarge { bytes, size, base_offset } => {
+                    self.positions.insert(id, base_offset, at(bytes, if bytes + size <= left { size } else { 0 }));
+                    return Ok(None);
+                }
                 Found::Nothing { bytes: 0 } => return Err(corrupt(format!("no batch at position {position}"))),
-                Found::Nothing { bytes } => position += bytes as u64,
+                Found::Nothing { bytes } => start = at(bytes, 0),
                 Found::Incomplete { bytes, size } if bytes + size > left || (bytes == 0 && size <= len) => {
                     return Err(corrupt(format!("a batch at position {position} exceeds the segment")));
                 }
-                Found::Incomplete { bytes, size } => {
-                    position += bytes as u64;
-                    len = size.max(len);
-                }
+                Found::Incomplete { bytes, size } => start = at(bytes, size),
             }
         }
         Ok(None)
     }
+}
+
+/// The size of a request: whole batches, as far as the index shows them, and the header of the next one.
+fn request_bytes(offset_index: &[u8], segment_bytes: u64, start: Position, max_bytes: usize) -> usize {
+    let wanted = max_bytes.clamp(LOOK_BYTES, READ_BYTES_MAX);
+    let end = start.at + wanted as u64;
+    let indexed = remote_indexes::batch_start_before(offset_index, end).saturating_sub(start.at);
+    let len = if indexed > 0 && end < segment_bytes { indexed as usize } else { wanted };
+    len.max(start.batch_bytes) + HEADER_BYTES
+}
+
+/// The size of the batch whose valid header begins `bytes`.
+fn batch_size(bytes: &[u8]) -> Option<usize> {
+    BatchHeader::read(bytes).ok().and(record_batch::entry_size(bytes).ok()?)
 }
 
 /// Finds the wanted batches at the start of `bytes`, and checks them.
@@ -92,7 +119,9 @@ fn look(bytes: &[u8], limits: Limits, is_wanted: impl Fn(&BatchHeader) -> bool) 
         match (is_wanted(&header), from) {
             (false, None) => {}
             (false, Some(_)) => break,
-            (true, None) if batch.len() > limits.max_bytes && !limits.at_least_one_batch => return Ok(Found::TooLarge),
+            (true, None) if batch.len() > limits.max_bytes && !limits.at_least_one_batch => {
+                return Ok(Found::TooLarge { bytes: at, size: batch.len(), base_offset: header.base_offset });
+            }
             (true, Some(from)) if at + batch.len() - from > limits.max_bytes => break,
             // The next read begins at this batch, and fails.
             (true, Some(_)) if !record_batch::check_crc(batch) => break,
@@ -111,14 +140,18 @@ fn look(bytes: &[u8], limits: Limits, is_wanted: impl Fn(&BatchHeader) -> bool) 
         return Ok(Found::Batches { from, to: at, next_offset });
     }
     let rest = bytes.get(at..).unwrap_or_default();
-    if rest.len() >= HEADER_BYTES {
-        // The size of something else may be a gigabyte.
-        BatchHeader::read(rest).map_err(|error| error.to_string())?;
+    if rest.len() < HEADER_BYTES {
+        return Ok(Found::Nothing { bytes: at });
     }
-    match record_batch::entry_size(rest).map_err(|error| error.to_string())? {
-        Some(size) if size > rest.len() => Ok(Found::Incomplete { bytes: at, size }),
-        Some(_) | None => Ok(Found::Nothing { bytes: at }),
-    }
+    // The size of something else may be a gigabyte.
+    let header = BatchHeader::read(rest).map_err(|error| error.to_string())?;
+    Ok(match batch_size(rest).filter(|size| *size > rest.len()) {
+        Some(size) if size > limits.max_bytes && !limits.at_least_one_batch && is_wanted(&header) => {
+            Found::TooLarge { bytes: at, size, base_offset: header.base_offset }
+        }
+        Some(size) => Found::Incomplete { bytes: at, size },
+        None => Found::Nothing { bytes: at },
+    })
 }
 
 #[cfg(test)]
@@ -149,10 +182,25 @@ mod tests {
         assert_eq!(find(&bytes, 2..4, 1 << 20, true), found(2, 4));
         assert_eq!(find(&bytes, 1..9, 2 * one + 1, true), found(1, 3));
         assert_eq!(find(&bytes, 1..9, 1, true), found(1, 2));
-        assert_eq!(find(&bytes, 1..9, 1, false), Found::TooLarge);
+        assert_eq!(find(&bytes, 1..9, 1, false), Found::TooLarge { bytes: one, size: one, base_offset: 1 });
+        assert_eq!(find(&bytes[..one + HEADER_BYTES], 1..9, 1, false), find(&bytes, 1..9, 1, false));
         assert_eq!(find(&bytes, 7..9, 1, true), Found::Nothing { bytes: 5 * one });
-        assert_eq!(find(&bytes[..2 * one + 20], 2..9, 1, true), Found::Incomplete { bytes: 2 * one, size: one });
+        assert_eq!(
+            find(&bytes[..2 * one + HEADER_BYTES], 2..9, 1, true),
+            Found::Incomplete { bytes: 2 * one, size: one }
+        );
         assert_eq!(find(&bytes[..2 * one + 5], 2..9, 1, true), Found::Nothing { bytes: 2 * one }, "not even its size");
+    }
+
+    #[test]
+    fn a_request_ends_after_the_header_of_the_first_batch_that_does_not_fit() {
+        let entries = [1_u32, 600_000, 2, 1_200_000];
+        let index = Vec::from_iter(entries.into_iter().flat_map(u32::to_be_bytes));
+        let len =
+            |at, batch_bytes, max| request_bytes(&index, 1_500_000, Position { at, batch_bytes }, max) - HEADER_BYTES;
+        assert_eq!(len(0, 0, 1_000_000), 600_000);
+        assert_eq!(len(600_000, 0, 1_000_000), 1_000_000, "the rest of the segment");
+        assert_eq!([len(0, 0, 100_000), len(0, 600_000, 100_000)], [100_000, 600_000]);
     }
 
     #[test]

@@ -9,6 +9,7 @@
 
 use std::path::{Path as FilePath, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -36,6 +37,7 @@ pub(super) struct LocalTieredStorage {
     deletes: bool,
     /// `delete.on.close`.
     deletes_on_close: bool,
+    downloaded: AtomicU64,
 }
 
 fn suffix(index: IndexType) -> &'static str {
@@ -63,7 +65,7 @@ impl LocalTieredStorage {
         let config = ObjectStoreConfig::Directory(root.clone());
         let store = open(&config).map_err(|error| error.to_string())?;
         let [deletes, deletes_on_close] = ["delete.enable", "delete.on.close"].map(|name| properties.is_on(name));
-        Ok(Self { root, config, store, deletes, deletes_on_close })
+        Ok(Self { root, config, store, deletes, deletes_on_close, downloaded: AtomicU64::new(0) })
     }
 
     async fn copy_file(&self, from: PathBuf, to: Path) -> Result<(), RemoteStorageError> {
@@ -134,6 +136,10 @@ impl RemoteStorageManager for LocalTieredStorage {
         super::place(&self.config)
     }
 
+    fn downloaded_bytes(&self) -> u64 {
+        self.downloaded.load(Ordering::Relaxed)
+    }
+
     fn copy_log_segment_data<'a>(
         &'a self,
         metadata: &'a RemoteLogSegmentMetadata,
@@ -154,7 +160,9 @@ impl RemoteStorageManager for LocalTieredStorage {
             if position >= end {
                 return Ok(Bytes::new());
             }
-            Ok(self.store.get_range(&object(metadata, LOG)?, position..end).await?)
+            let bytes = self.store.get_range(&object(metadata, LOG)?, position..end).await?;
+            self.downloaded.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            Ok(bytes)
         })
     }
 

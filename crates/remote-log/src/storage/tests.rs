@@ -197,6 +197,21 @@ fn chunks_are_read_as_they_were_written() {
 }
 
 #[test]
+fn plain_segments_are_read_in_ranges_unless_a_chunk_cache_is_configured() {
+    run(async || {
+        let files = Files::new();
+        for (properties, downloaded) in [(&[][..], 20), (&[("fetch.chunk.cache.size", "10000")], 2000)] {
+            let manager = remote_storage_manager(TIERED, &files.tiered(properties)).unwrap();
+            manager.copy_log_segment_data(&files.metadata(), &files.data()).await.unwrap();
+            for _ in 0..2 {
+                assert_eq!(manager.fetch_log_segment(&files.metadata(), 990, 20).await.unwrap(), files.log[990..1010]);
+            }
+            assert_eq!(manager.downloaded_bytes(), downloaded);
+        }
+    });
+}
+
+#[test]
 fn a_segment_may_have_no_index_by_key() {
     run(async || {
         let files = Files::new();

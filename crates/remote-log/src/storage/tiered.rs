@@ -23,6 +23,7 @@ mod transform;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -54,6 +55,9 @@ pub(super) struct TieredStorage {
     chunks: ChunkCache,
     /// `fetch.chunk.cache.prefetch.max.size`.
     prefetch: u64,
+    /// Whether reads of plain segments download only the requested bytes, because no chunk cache is configured.
+    reads_ranges: bool,
+    downloaded: Arc<AtomicU64>,
     manifests: Arc<Cache<Path, Arc<Manifest>>>,
     indexes: Arc<Cache<(Path, IndexType), Bytes>>,
 }
@@ -86,6 +90,10 @@ impl TieredStorage {
 impl RemoteStorageManager for TieredStorage {
     fn place(&self) -> String {
         super::place(&self.store_config)
+    }
+
+    fn downloaded_bytes(&self) -> u64 {
+        self.downloaded.load(Ordering::Relaxed)
     }
 
     fn copy_log_segment_data<'a>(

@@ -1,5 +1,6 @@
 //! [`ChunkCache`]: `fetch.chunk.cache.class`. Chunks of segments in memory or on disk.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,8 +20,8 @@ const DEFAULT_SIZE: i64 = 64 << 20;
 /// Directory of cached chunks, which are of no use after a restart.
 const DIRECTORY: &str = "cache";
 
-/// The object of a segment's records, and the number of a chunk.
-pub(super) type ChunkKey = (Arc<str>, u64);
+/// The object of a segment's records, and a range of the segment.
+pub(super) type ChunkKey = (Arc<str>, Range<u64>);
 
 /// `fetch.chunk.cache.class`.
 #[derive(Debug, Clone)]

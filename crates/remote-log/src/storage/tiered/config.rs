@@ -55,6 +55,8 @@ impl TieredStorage {
                 .map(|rate: u64| RateLimit::new(rate as f64)),
             chunks,
             prefetch,
+            reads_ranges: prefetch == 0 && properties.text("fetch.chunk.cache.size").is_none(),
+            downloaded: Arc::default(),
             manifests: Cache::new(manifests, |_| Some(1)),
             indexes: Cache::new(indexes, |index| Some(index.len() as u64)),
         })

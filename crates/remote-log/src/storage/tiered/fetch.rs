@@ -1,18 +1,19 @@
 //! Reads records and indexes from the store, through the caches.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use ottla_env::task;
 use ottla_object_store::path::Path;
-use ottla_object_store::{ObjectStore, ObjectStoreExt, object_size};
+use ottla_object_store::{ObjectStoreExt, object_size};
 
 use super::TieredStorage;
+use super::chunk_cache::ChunkKey;
 use super::chunk_index::Chunk;
 use super::keys::Suffix;
 use super::manifest::Manifest;
-use super::transform::Transform;
 use crate::{IndexType, RemoteLogSegmentMetadata, RemoteStorageError};
 
 /// Largest manifest. Its list of chunks has at most 10 MiB.
@@ -26,21 +27,6 @@ struct Records<'a> {
     /// Name of the object in keys of the cache.
     name: Arc<str>,
     manifest: &'a Manifest,
-}
-
-/// Reads a part of an object, and undoes its transformation.
-async fn load(
-    store: Arc<dyn ObjectStore>,
-    object: Path,
-    chunk: Chunk,
-    transform: Transform,
-) -> Result<Bytes, RemoteStorageError> {
-    let bytes = store.get_range(&object, chunk.transformed).await?;
-    let len = usize::try_from(chunk.original.end - chunk.original.start).unwrap_or(usize::MAX);
-    if transform.is_none() {
-        return transform.undo(bytes, len);
-    }
-    task::blocking("remote chunk", move || transform.undo(bytes, len)).await
 }
 
 impl TieredStorage {
@@ -59,13 +45,24 @@ impl TieredStorage {
         self.manifests.get(&object, load).await
     }
 
-    fn chunk(
+    /// Returns the cache key of a part of an object, and a future that reads it and undoes its transformation.
+    fn part(
         &self,
         records: &Records<'_>,
-        number: u64,
-    ) -> Option<impl Future<Output = Result<Bytes, RemoteStorageError>> + use<>> {
-        let chunk = records.manifest.chunks.chunk(number)?;
-        Some(load(Arc::clone(&self.store), records.object.clone(), chunk, records.manifest.transform.clone()))
+        chunk: Chunk,
+    ) -> (ChunkKey, impl Future<Output = Result<Bytes, RemoteStorageError>> + use<>) {
+        let (store, downloaded) = (Arc::clone(&self.store), Arc::clone(&self.downloaded));
+        let (object, transform) = (records.object.clone(), records.manifest.transform.clone());
+        let len = usize::try_from(chunk.original.end - chunk.original.start).unwrap_or(usize::MAX);
+        let load = async move {
+            let bytes = store.get_range(&object, chunk.transformed).await?;
+            downloaded.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            if transform.is_none() {
+                return transform.undo(bytes, len);
+            }
+            task::blocking("remote chunk", move || transform.undo(bytes, len)).await
+        };
+        ((Arc::clone(&records.name), chunk.original), load)
     }
 
     /// Begins to load the chunks after a position, as many as `prefetch.max.size` allows.
@@ -74,8 +71,8 @@ impl TieredStorage {
         let end = position.saturating_add(self.prefetch).min(chunks.file_size());
         if position < end {
             for number in chunks.number_at(position)..=chunks.number_at(end - 1) {
-                if let Some(load) = self.chunk(records, number) {
-                    self.chunks.prefetch(&(Arc::clone(&records.name), number), load);
+                if let Some((key, load)) = chunks.chunk(number).map(|chunk| self.part(records, chunk)) {
+                    self.chunks.prefetch(&key, load);
                 }
             }
         }
@@ -101,17 +98,21 @@ impl TieredStorage {
         }
         let object = self.object_keys.key(metadata, Suffix::Log)?;
         let records = Records { name: object.as_ref().into(), object, manifest: &manifest };
+        if self.reads_ranges && manifest.transform.is_none() {
+            let (key, load) = self.part(&records, Chunk { original: position..end, transformed: position..end });
+            return self.chunks.get(&key, load).await;
+        }
         let (first, last) = (chunks.number_at(position), chunks.number_at(end - 1));
         let wanted = |number: u64| {
-            let (load, key) = (self.chunk(&records, number), (Arc::clone(&records.name), number));
-            let chunk = chunks.chunk(number).map(|chunk| chunk.original);
+            let damaged =
+                || RemoteStorageError::Invalid(format!("the manifest of {} has no chunk {number}", records.name));
+            let part = chunks.chunk(number).map(|chunk| self.part(&records, chunk)).ok_or_else(damaged);
             async move {
-                let damaged =
-                    || RemoteStorageError::Invalid(format!("the manifest of {} has no chunk {number}", key.0));
-                let (Some(load), Some(range)) = (load, chunk) else { return Err(damaged()) };
+                let (key, load) = part?;
+                let range = &key.1;
                 let bytes = self.chunks.get(&key, load).await?;
                 let [from, to] = [position.max(range.start), end.min(range.end)].map(|at| (at - range.start) as usize);
-                Ok(bytes.slice(from..to))
+                Ok::<_, RemoteStorageError>(bytes.slice(from..to))
             }
         };
         let mut pieces = stream::iter((first..=last).map(wanted)).buffered(CHUNKS_AT_A_TIME);
