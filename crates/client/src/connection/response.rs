@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_env::memory::Permit;
 use ottla_env::time;
 use ottla_protocol::message::Message;
 use ottla_protocol::reader::{DecodeError, Reader};
@@ -88,6 +89,22 @@ impl<R: Request> Response<R> {
             Ok(body_at) => Ok(Self { frame, body_at, version, address, _request: PhantomData }),
             Err(source) => Err(ConnectionError::Decode { address, api: R::NAME, source }),
         }
+    }
+
+    /// Makes a permit count the frame until its last slice is dropped.
+    pub(crate) fn count_in(&mut self, permit: Permit) {
+        struct Counted {
+            frame: Bytes,
+            _permit: Permit,
+        }
+        impl AsRef<[u8]> for Counted {
+            fn as_ref(&self) -> &[u8] {
+                &self.frame
+            }
+        }
+        permit.shrink_to(self.frame.len());
+        permit.add(self.frame.len() - permit.bytes());
+        self.frame = Bytes::from_owner(Counted { frame: std::mem::take(&mut self.frame), _permit: permit });
     }
 
     /// The version of request and response.

@@ -40,6 +40,8 @@ pub(crate) struct DecodeOptions {
     property: &'static str,
     /// Memory for decompressed batches, which the servers inside a node share.
     room: Option<Room>,
+    /// Whether a poll ends after [`FREE_BYTES`] of decompressed records even without `room`.
+    pub(super) limits_polls: bool,
 }
 
 impl DecodeOptions {
@@ -49,7 +51,7 @@ impl DecodeOptions {
         let own = (config.max_decompressed_batch_bytes, "max.decompressed.batch.bytes");
         let of_room = room.as_ref().map(|room| (room.largest(), room.source()));
         let (max_batch_bytes, property) = of_room.filter(|(largest, _)| *largest < own.0).unwrap_or(own);
-        Self { check_crcs: config.check_crcs, max_batch_bytes, property, room }
+        Self { check_crcs: config.check_crcs, max_batch_bytes, property, room, limits_polls: false }
     }
 
     /// The same for a reader that copies the records at once, and cannot wait until others free memory.
@@ -259,7 +261,10 @@ impl FetchedRecords {
     /// Takes room for decompressed bytes.
     fn take(&mut self, bytes: usize) -> Result<(), Error> {
         self.unpacked = Unpacked::default();
-        let Some(room) = &self.options.room else { return Ok(()) };
+        let Some(room) = &self.options.room else {
+            self.unpacked.bytes = if self.options.limits_polls { bytes } else { 0 };
+            return Ok(());
+        };
         if bytes > FREE_BYTES {
             let Some(taken) = room.take(bytes) else {
                 self.missing = Some(bytes);
@@ -424,8 +429,13 @@ mod tests {
 
     use super::*;
 
-    const OPTIONS: DecodeOptions =
-        DecodeOptions { check_crcs: true, max_batch_bytes: 4 << 20, property: "a.property", room: None };
+    const OPTIONS: DecodeOptions = DecodeOptions {
+        check_crcs: true,
+        max_batch_bytes: 4 << 20,
+        property: "a.property",
+        room: None,
+        limits_polls: false,
+    };
 
     fn batch(options: BatchOptions, values: &[&str]) -> Vec<u8> {
         let mut builder = BatchBuilder::new(options);

@@ -27,6 +27,17 @@ pub(crate) type FetchOutcome = Result<Response<FetchRequest<'static>>, Error>;
 
 /// Sends the request of a plan and waits for the response.
 pub(crate) async fn fetch(cluster: &Cluster, broker: i32, plan: &Plan, config: &ConsumerConfig) -> FetchOutcome {
+    fetch_up_to(config.fetch_max_bytes, cluster, broker, plan, config).await
+}
+
+/// As [`fetch`], with another value for `fetch.max.bytes`.
+pub(super) async fn fetch_up_to(
+    max_bytes: i32,
+    cluster: &Cluster,
+    broker: i32,
+    plan: &Plan,
+    config: &ConsumerConfig,
+) -> FetchOutcome {
     let connection = cluster.broker(Lane::Fetch, broker).await?;
     let with_ids = plan.all.values().all(|w| !w.topic_id.is_zero());
     let most = if with_ids { i16::MAX } else { LAST_VERSION_WITH_NAMES };
@@ -35,7 +46,7 @@ pub(crate) async fn fetch(cluster: &Cluster, broker: i32, plan: &Plan, config: &
     let request = FetchRequest {
         max_wait_ms,
         min_bytes: config.fetch_min_bytes,
-        max_bytes: config.fetch_max_bytes,
+        max_bytes,
         isolation_level: config.isolation_level.code(),
         session_id: plan.session_id,
         session_epoch: plan.session_epoch,

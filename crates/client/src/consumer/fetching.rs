@@ -24,7 +24,10 @@ use crate::error::Error;
 impl Consumer {
     /// Starts a fetch from each broker that has none in flight, while the buffer has room.
     pub(super) fn start_fetches(&mut self, now_ms: i64) {
-        if self.buffer.bytes() >= self.config.fetch_max_bytes as usize {
+        let buffered = self.buffer.bytes();
+        if buffered >= self.config.fetch_max_bytes as usize
+            || self.memory.as_ref().is_some_and(|memory| !memory.allows_fetch(buffered))
+        {
             return;
         }
         let view = self.cluster.view();
@@ -56,8 +59,14 @@ impl Consumer {
     fn start_fetch(&mut self, broker: i32, wanted: BTreeMap<TopicPartition, Wanted>) {
         let plan = self.sessions.entry(broker).or_default().plan(wanted);
         let (cluster, config) = (self.cluster.clone(), Arc::clone(&self.config));
+        let (allowed, permit) = self.memory.as_ref().map(|memory| memory.reserve(broker)).unzip();
+        let allowed = allowed.and_then(|bytes| i32::try_from(bytes).ok()).unwrap_or(i32::MAX);
+        let max_bytes = allowed.max(config.fetch_min_bytes.saturating_mul(2)).min(config.fetch_max_bytes);
         self.requests.start(async move {
-            let outcome = fetch::fetch(&cluster, broker, &plan, &config).await;
+            let mut outcome = fetch::fetch_up_to(max_bytes, &cluster, broker, &plan, &config).await;
+            if let (Ok(response), Some(permit)) = (&mut outcome, permit) {
+                response.count_in(permit);
+            }
             Event::Fetched(broker, plan, outcome)
         });
     }
@@ -78,6 +87,9 @@ impl Consumer {
                 return;
             }
         };
+        if let Some(memory) = &mut self.memory {
+            memory.record_response(broker, response.body().len());
+        }
         let decoded = match response.decode() {
             Ok(decoded) => decoded,
             Err(e) => {
@@ -138,7 +150,8 @@ impl Consumer {
                     let from = position.max(fetch);
                     state.place = Place::At { position, fetch: next.max(from) };
                     state.fetched_epoch = epoch;
-                    let options = DecodeOptions::of(&self.config);
+                    let mut options = DecodeOptions::of(&self.config);
+                    options.limits_polls = self.memory.is_some();
                     let fetched = FetchedRecords::new(tp.clone(), bytes, from, aborted, options);
                     if is_paused { self.buffer.push_parked(fetched) } else { self.buffer.push(fetched) }
                 }

@@ -18,6 +18,7 @@ mod fetching;
 mod group;
 mod join;
 mod locate;
+mod memory;
 mod metadata;
 mod rebalance;
 mod reconcile;
@@ -35,6 +36,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_env::memory::Pool;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 
@@ -72,6 +74,7 @@ pub struct Consumer {
     assignment: Assignment,
     histories: BTreeMap<Arc<str>, TopicHistory>,
     buffer: Buffer,
+    memory: Option<memory::FetchMemory>,
     /// What the records take that were returned last.
     returned: Unpacked,
     /// Whether the next records wait for memory that others use.
@@ -133,6 +136,7 @@ impl Consumer {
             assignment: Assignment::default(),
             histories: BTreeMap::new(),
             buffer: Buffer::default(),
+            memory: None,
             returned: Unpacked::default(),
             lacks_room: false,
             sessions: BTreeMap::new(),
@@ -145,6 +149,14 @@ impl Consumer {
             driven_at: Instant::now(),
             failed,
         }
+    }
+
+    /// Counts fetch responses in a pool until their last record is dropped, and fetches less while the pool is full.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_fetch_memory(mut self, pool: Option<Pool>) -> Self {
+        self.memory = pool.map(memory::FetchMemory::new);
+        self
     }
 
     /// The cluster that it reads from.
