@@ -10,7 +10,7 @@ use crate::error::ProcessingError;
 use crate::global::GlobalStores;
 use crate::processor::{AnyProcessor, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
-use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, Unsent};
+use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, StoreFailure, Unsent};
 use crate::{BoxError, Header, InputRecord, OutputRecord, RecordMetadata, TaskId};
 
 /// What the processors of a task act on.
@@ -177,7 +177,7 @@ impl TaskState {
     #[cold]
     fn handle(&mut self, node: usize, cause: BoxError) -> Result<(), BoxError> {
         // Without a place for its state the task cannot process the next record either.
-        if cause.is::<ProcessingError>() || cause.is::<StateFull>() {
+        if cause.is::<ProcessingError>() || cause.is::<StateFull>() || cause.is::<StoreFailure>() {
             return Err(cause);
         }
         let config = self.config.clone();

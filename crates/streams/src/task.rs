@@ -451,7 +451,7 @@ impl Task {
     /// When a store cannot be written.
     pub fn checkpoint(&mut self, wall_clock_ms: i64, offset: impl Fn(&str) -> Option<i64>) -> Result<(), StreamsError> {
         for store in &mut self.state.stores {
-            let offset = if store.changelog.is_some() { offset(store.name()) } else { Some(0) };
+            let offset = offset(store.name()).or_else(|| store.changelog.is_none().then(|| store.offset()));
             let written = offset.map_or(Ok(()), |offset| store.write_checkpoint(offset, wall_clock_ms));
             written.map_err(|cause| StreamsError::Store { store: store.name().to_owned(), cause })?;
         }

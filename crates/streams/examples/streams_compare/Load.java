@@ -6,7 +6,9 @@ import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
+import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.function.Function;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.Serde;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
@@ -22,12 +24,14 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.kstream.StreamJoined;
 import org.apache.kafka.streams.kstream.TimeWindows;
+import org.apache.kafka.streams.processor.StateRestoreListener;
 
-/** The workloads of programs.rs for Kafka Streams: {@code java -cp 'classes:kafka/*' Load WORKLOAD ID BOOTSTRAP STATE_DIR}. */
+/** The workloads of programs.rs for Kafka Streams: {@code java -cp 'classes:kafka/*' Load WORKLOAD ID BOOTSTRAP STATE_DIR run|restore}. */
 public final class Load {
     private static final Serde<String> TEXT = Serdes.String();
     private static final Serde<Long> LONG = Serdes.Long();
     private static final ObjectMapper JSON = new ObjectMapper();
+    private static final Duration WARM_UP = seconds(15);
 
     private Load() {}
 
@@ -39,9 +43,58 @@ public final class Load {
     public record Closing(int category, String seller, long price, boolean is_valid) {}
     public record Average(long sum, long count) {}
 
-    public static void main(String[] args) {
+    public static void main(String[] args) throws InterruptedException {
+        if (args[4].equals("restore")) {
+            // The first restoration warms up the JVM.
+            restore(args);
+            System.out.println(restore(args));
+            return;
+        }
+        warmUp(args);
+        KafkaStreams streams = application(args, args[1]);
+        Runtime.getRuntime().addShutdownHook(new Thread(streams::close));
+        streams.start();
+    }
+
+    /** Runs the workload under other IDs, so that the measured run has compiled code. */
+    private static void warmUp(String[] args) throws InterruptedException {
+        long end = System.nanoTime() + WARM_UP.toNanos();
+        while (System.nanoTime() < end) {
+            try (KafkaStreams streams = application(args, "warm-up-" + System.nanoTime())) {
+                streams.start();
+                double before;
+                do {
+                    before = processed(streams);
+                    Thread.sleep(1000);
+                } while (System.nanoTime() < end && (before == 0 || processed(streams) > before));
+            }
+        }
+    }
+
+    private static double processed(KafkaStreams streams) {
+        return streams.metrics().values().stream().filter(metric -> metric.metricName().name().equals("process-total"))
+            .mapToDouble(metric -> (double) metric.metricValue()).sum();
+    }
+
+    /** Returns the seconds from the start of the first store's restoration to the end of the last one's. */
+    private static double restore(String[] args) throws InterruptedException {
+        var times = new ConcurrentLinkedDeque<Long>();
+        try (KafkaStreams streams = application(args, args[1])) {
+            streams.cleanUp();
+            streams.setGlobalStateRestoreListener(new StateRestoreListener() {
+                public void onRestoreStart(TopicPartition partition, String store, long from, long to) { times.add(System.nanoTime()); }
+                public void onBatchRestored(TopicPartition partition, String store, long to, long count) {}
+                public void onRestoreEnd(TopicPartition partition, String store, long count) { times.add(System.nanoTime()); }
+            });
+            streams.start();
+            while (times.isEmpty() || streams.state() != KafkaStreams.State.RUNNING) Thread.sleep(20);
+        }
+        return (times.getLast() - times.getFirst()) / 1e9;
+    }
+
+    private static KafkaStreams application(String[] args, String id) {
         Properties all = new Properties();
-        all.put("application.id", args[1]);
+        all.put("application.id", id);
         all.put("bootstrap.servers", args[2]);
         all.put("state.dir", args[3]);
         all.put("group.protocol", "streams");
@@ -51,8 +104,8 @@ public final class Load {
         all.put("statestore.cache.max.bytes", "0");
         all.put("enable.metrics.push", "false");
         var builder = new StreamsBuilder();
-        build(args[0], builder, args[1] + "-out");
-        new KafkaStreams(builder.build(), all).start();
+        build(args[0], builder, id + "-out");
+        return new KafkaStreams(builder.build(), all);
     }
 
     private static void build(String workload, StreamsBuilder builder, String out) {

@@ -14,14 +14,14 @@ pub(crate) enum Engine {
     Java { jars: PathBuf, classes: PathBuf },
     /// `ottla-streams`: this program again.
     Rust,
-    /// `ottla sql-server`.
-    Sql(PathBuf),
+    /// `ottla sql-server`, with a number of additional queries that get no input.
+    Sql(PathBuf, usize),
 }
 
 impl Engine {
     /// The programs that can run: Java if `OTTLA_KAFKA_STREAMS` names a directory of jars, SQL if `OTTLA_BIN` names a
     /// binary.
-    pub(crate) fn all(directory: &Path) -> Result<Vec<Self>, AnyError> {
+    pub(crate) fn all(directory: &Path, idle: usize) -> Result<Vec<Self>, AnyError> {
         let mut engines = Vec::new();
         match std::env::var_os("OTTLA_KAFKA_STREAMS").map(PathBuf::from) {
             Some(jars) => {
@@ -39,7 +39,7 @@ impl Engine {
         }
         engines.push(Self::Rust);
         match std::env::var_os("OTTLA_BIN") {
-            Some(binary) => engines.push(Self::Sql(binary.into())),
+            Some(binary) => engines.push(Self::Sql(binary.into(), idle)),
             None => eprintln!("NOT RUN: sql; OTTLA_BIN is not set to an `ottla` binary"),
         }
         Ok(engines)
@@ -49,13 +49,15 @@ impl Engine {
         match self {
             Self::Java { .. } => "java",
             Self::Rust => "rust",
-            Self::Sql(_) => "sql",
+            Self::Sql(..) => "sql",
         }
     }
 
     /// Starts a workload. `id` begins the names of its topics, and `directory` is for its files.
+    /// `mode` is `run`, or `restore` to print the seconds of a full restoration and exit.
     pub(crate) fn start(
         &self,
+        mode: &str,
         workload: &Workload,
         id: &str,
         bootstrap: &str,
@@ -66,19 +68,20 @@ impl Engine {
                 let class_path = format!("{}:{}/*", classes.display(), jars.display());
                 let mut java = Command::new("java");
                 java.args(["-Xmx768m", "-cp", &class_path, "Load", workload.name, id, bootstrap])
-                    .arg(directory.join(id));
+                    .arg(directory.join(id))
+                    .arg(mode);
                 java
             }
             Self::Rust => {
                 let mut rust = Command::new(std::env::current_exe()?);
-                rust.args(["run", workload.name, id, bootstrap]);
+                rust.args([mode, workload.name, id, bootstrap]).arg(directory.join(id));
                 rust
             }
-            Self::Sql(binary) => {
+            Self::Sql(binary, idle) => {
                 let (queries, properties) =
                     (directory.join(format!("{id}.sql")), directory.join(format!("{id}.properties")));
-                std::fs::write(&queries, statements(workload, id)?)?;
-                std::fs::write(&properties, sql_properties(id, bootstrap, &queries))?;
+                std::fs::write(&queries, idle_statements(*idle) + &statements(workload, id)?)?;
+                std::fs::write(&properties, sql_properties(id, bootstrap, &queries, &directory.join(id)))?;
                 let mut sql = Command::new(binary);
                 sql.args(["sql-server", "--config"]).arg(properties);
                 sql
@@ -90,13 +93,23 @@ impl Engine {
 }
 
 /// The same settings as the other programs: one thread, the whole topic, each update of a table, a commit a second.
-fn sql_properties(id: &str, bootstrap: &str, queries: &Path) -> String {
+fn sql_properties(id: &str, bootstrap: &str, queries: &Path, state: &Path) -> String {
     format!(
         "bootstrap.servers={bootstrap}\nlisteners=http://127.0.0.1:0\nksql.service.id={id}_\nksql.queries.file={}\n\
          ksql.streams.auto.offset.reset=earliest\nksql.streams.num.stream.threads=1\n\
-         ksql.streams.commit.interval.ms=1000\nksql.streams.cache.max.bytes.buffering=0\n",
-        queries.display()
+         ksql.streams.commit.interval.ms=1000\nksql.streams.cache.max.bytes.buffering=0\n\
+         ksql.streams.state.dir={}\nottla.sql.state.memory.max.bytes=268435456\n",
+        queries.display(),
+        state.display()
     )
+}
+
+/// Aggregations of an empty topic.
+fn idle_statements(count: usize) -> String {
+    let source =
+        "CREATE STREAM idle (k STRING KEY, v STRING) WITH (KAFKA_TOPIC='idle', PARTITIONS=6, VALUE_FORMAT='JSON');\n";
+    let query = |number| format!("CREATE TABLE idle{number} AS SELECT k, COUNT(*) AS n FROM idle GROUP BY k;\n");
+    std::iter::once(source.to_owned()).chain((0..count).map(query)).collect()
 }
 
 /// The statements of a workload.

@@ -22,7 +22,14 @@ const OPEN_MS: i64 = 20_000;
 const STATES: [&str; 6] = ["OR", "ID", "CA", "WA", "AZ", "WY"];
 
 /// Writes the topics that are not there. Records are a millisecond apart.
-pub(crate) async fn write(client: &ClientConfig, topics: &[&str], records: usize) -> Result<(), AnyError> {
+///
+/// With `has_many_keys`, each record of `events` and `rows` has its own random key, and no window expires.
+pub(crate) async fn write(
+    client: &ClientConfig,
+    topics: &[&str],
+    records: usize,
+    has_many_keys: bool,
+) -> Result<(), AnyError> {
     let admin = Admin::connect(client).await?;
     let known = admin.list_topics().await?;
     let first_ms = time::wall_clock_ms() - i64::try_from(records + KEYS)?;
@@ -33,15 +40,25 @@ pub(crate) async fn write(client: &ClientConfig, topics: &[&str], records: usize
         }
         let config = ProducerConfig { client: client.clone(), ..ProducerConfig::default() };
         let producer = Producer::connect(config).await?;
-        let number = if *topic == "rows" { KEYS } else { records };
+        let number = if *topic == "rows" && !has_many_keys { KEYS } else { records };
         for (number, timestamp_ms) in (0..i64::try_from(number)?).zip(first_ms..) {
-            let Some((key, value)) = record(topic, number, timestamp_ms)? else { continue };
+            let (made, timestamp_ms) = match (has_many_keys, *topic) {
+                (true, "rows") => (Some(with_random_key(number)), first_ms),
+                (true, _) => (Some(with_random_key(number * 7919 % i64::try_from(records)?)), first_ms + 1),
+                (false, _) => (record(topic, number, timestamp_ms)?, timestamp_ms),
+            };
+            let Some((key, value)) = made else { continue };
             let record = ProducerRecord::new(topic, &value).with_key(key.as_bytes());
             drop(producer.send(record.with_timestamp_ms(timestamp_ms)).await?);
         }
         producer.close(PATIENCE).await?;
     }
     Ok(())
+}
+
+/// A record with a key of 32 characters.
+fn with_random_key(number: i64) -> (String, Vec<u8>) {
+    (format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&number.to_be_bytes())), FILLER.into())
 }
 
 /// The record of a topic that an event makes, if it is one of the topic.

@@ -6,28 +6,35 @@
 //! ```
 //!
 //! Without names all workloads run. With `--json` each run is a line of JSON; `--reversed` lets SQL begin.
+//! `--many-keys` gives each record its own key, `--idle=N` adds idle SQL queries, `--only=sql,rust` selects programs,
+//! and `--restore` also measures a full restoration. All programs keep their state on disk.
 //!
 //! A run lasts from the first record that the program writes to the last one, in its output or an internal topic. Start
-//! and assignment do not count, and the same is measured of all programs.
+//! and assignment do not count, and the same is measured of all programs. CPU time and written bytes include the
+//! graceful shutdown, which writes the rest of the state.
 
 #![allow(clippy::disallowed_methods, reason = "a tool that starts processes")]
 
 mod engines;
 mod events;
 mod programs;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Child;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::{Admin, ClientConfig, TopicPartition};
+use ottla_env::task::signal;
 use ottla_env::time::{self, Instant};
 use ottla_streams::StreamsBuilder;
-use ottla_streams::runtime::{KafkaStreams, State, StreamsConfig};
+use ottla_streams::runtime::{Handlers, KafkaStreams, State, StreamsConfig};
 
 use engines::Engine;
 use programs::{WORKLOADS, Workload};
+use usage::Usage;
 
 type AnyError = Box<dyn std::error::Error>;
 
@@ -38,16 +45,15 @@ const LOOK: Duration = Duration::from_millis(20);
 const QUIET: Duration = Duration::from_secs(1);
 /// A run that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// Ticks a second in `/proc`.
-const TICKS: f64 = 100.0;
 
 #[tokio::main]
 async fn main() -> Result<(), AnyError> {
     let (flags, words): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|word| word.starts_with("--"));
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    if let ["run", name, id, bootstrap] = words[..] {
-        return run(name, id, bootstrap).await;
+    if let [mode @ ("run" | "restore"), name, id, bootstrap, state] = words[..] {
+        return run(mode, name, id, bootstrap, state).await;
     }
+    let flag = |name: &str| flags.iter().find_map(|flag| flag.strip_prefix(name));
     let bootstrap = words.first().copied().unwrap_or("localhost:9092");
     let records = words.get(1).map_or(Ok(DEFAULT_RECORDS), |count| count.parse())?;
     let names = words.get(2..).unwrap_or_default();
@@ -57,27 +63,39 @@ async fn main() -> Result<(), AnyError> {
     let mut client = ClientConfig::default();
     client.set("bootstrap.servers", bootstrap)?;
     let topics: BTreeSet<&str> = chosen.iter().flat_map(|workload| workload.sources).copied().collect();
-    events::write(&client, &topics.into_iter().collect::<Vec<_>>(), records).await?;
+    events::write(&client, &topics.into_iter().collect::<Vec<_>>(), records, flag("--many-keys").is_some()).await?;
     let directory = std::env::temp_dir().join(format!("streams-compare-{}", std::process::id()));
     std::fs::create_dir_all(&directory)?;
-    let (mut engines, admin) = (Engine::all(&directory)?, Admin::connect(&client).await?);
-    if flags.iter().any(|flag| flag == "--reversed") {
+    let (mut engines, admin) =
+        (Engine::all(&directory, flag("--idle=").map_or(Ok(0), str::parse)?)?, Admin::connect(&client).await?);
+    engines.retain(|engine| flag("--only=").is_none_or(|names| names.contains(engine.name())));
+    if flag("--reversed").is_some() {
         engines.reverse();
     }
     for workload in chosen {
         for engine in &engines {
             let id = format!("{}-{}-{}", workload.name, engine.name(), time::wall_clock_ms());
-            let mut program = engine.start(workload, &id, bootstrap, &directory)?;
+            let mut program = engine.start("run", workload, &id, bootstrap, &directory)?;
             let measured = measure(&admin, workload, &id, &mut program).await;
             program.kill()?;
             program.wait()?;
-            let Measured { records, written, seconds, cpu_seconds, mib } =
+            let Measured { records, written, seconds, cpu_seconds, disk_bytes, mib } =
                 measured.map_err(|error| format!("{id}: {error}; its log is in {}", directory.display()))?;
+            let state_bytes = usage::size(&directory.join(&id));
+            let mut restore_seconds = None;
+            // A stateless program may have no directory.
+            let _ = std::fs::remove_dir_all(directory.join(&id));
+            if flag("--restore").is_some() && !matches!(engine, Engine::Sql(..)) {
+                engine.start("restore", workload, &id, bootstrap, &directory)?.wait()?;
+                let log = std::fs::read_to_string(directory.join(format!("{id}.log")))?;
+                restore_seconds = Some(log.lines().find_map(|line| line.parse::<f64>().ok()).ok_or(log.as_str())?);
+            }
             let (workload, engine, rate) = (workload.name, engine.name(), records as f64 / seconds);
-            if flags.iter().any(|flag| flag == "--json") {
+            if flag("--json").is_some() {
                 let line = serde_json::json!({
                     "workload": workload, "engine": engine, "records": records, "written": written,
                     "seconds": seconds, "cpu_seconds": cpu_seconds, "mib": mib,
+                    "disk_bytes": disk_bytes, "state_bytes": state_bytes, "restore_seconds": restore_seconds,
                 });
                 println!("{line}");
             } else {
@@ -90,18 +108,27 @@ async fn main() -> Result<(), AnyError> {
     Ok(std::fs::remove_dir_all(&directory)?)
 }
 
-/// Runs a workload until the process is killed.
-async fn run(name: &str, id: &str, bootstrap: &str) -> Result<(), AnyError> {
+/// Runs a workload until SIGTERM, or until its state is restored.
+async fn run(mode: &str, name: &str, id: &str, bootstrap: &str, state: &str) -> Result<(), AnyError> {
     let workload = WORKLOADS.iter().find(|workload| workload.name == name).ok_or("no such workload")?;
     let builder = StreamsBuilder::new();
     (workload.program)(&builder, &format!("{id}-out"));
     let mut config = StreamsConfig::new(id);
     config.set("bootstrap.servers", bootstrap)?;
     config.set("commit.interval.ms", "1000")?;
-    let streams = KafkaStreams::new(builder.build()?, config)?;
+    config.set("state.dir", state)?;
+    static RESTORE_START: OnceLock<Instant> = OnceLock::new();
+    let handlers = Handlers::default().on_restore(|_| _ = RESTORE_START.get_or_init(Instant::now));
+    let streams = KafkaStreams::with_handlers(builder.build()?, config, handlers)?;
     streams.start()?;
-    streams.wait_for(State::Error).await;
-    Err(streams.error().map_or_else(|| "it has stopped".into(), Into::into))
+    tokio::select! {
+        biased;
+        () = signal::terminate() => {}
+        _ = streams.wait_for(if mode == "restore" { State::Running } else { State::Error }) => {}
+    }
+    streams.error().map_or(Ok(()), Err)?;
+    RESTORE_START.get().iter().for_each(|start| println!("{}", start.elapsed().as_secs_f64()));
+    Ok(streams.close(PATIENCE).await?)
 }
 
 /// Result of a run.
@@ -112,13 +139,15 @@ struct Measured {
     written: i64,
     seconds: f64,
     cpu_seconds: f64,
+    /// Bytes written to files.
+    disk_bytes: f64,
     /// The largest resident set.
     mib: f64,
 }
 
 async fn measure(admin: &Admin, workload: &Workload, id: &str, program: &mut Child) -> Result<Measured, AnyError> {
     let (started, mut began, mut written) = (Instant::now(), None, 0);
-    let mut last = started;
+    let (mut last, mut before) = (started, Usage::default());
     loop {
         time::sleep(LOOK).await;
         if let Some(status) = program.try_wait()? {
@@ -127,18 +156,22 @@ async fn measure(admin: &Admin, workload: &Workload, id: &str, program: &mut Chi
         if started.elapsed() > PATIENCE {
             return Err("timed out".into());
         }
+        let current = Usage::of(program)?;
         let now: i64 = ends(admin, |topic| topic.contains(id)).await?.values().sum();
         if now > written {
             (last, written) = (Instant::now(), now);
             began.get_or_insert(last);
-        } else if written > 0 && last.elapsed() > QUIET && has_read_all(admin, workload, id).await? {
+        } else if written == 0 {
+            before = current;
+        } else if last.elapsed() > QUIET && has_read_all(admin, workload, id).await? {
             break;
         }
     }
     let records = ends(admin, |topic| workload.sources.contains(&topic)).await?.values().sum();
     let seconds = last.saturating_duration_since(began.unwrap_or(started)).as_secs_f64().max(LOOK.as_secs_f64());
-    let (cpu_seconds, mib) = usage(program.id())?;
-    Ok(Measured { records, written, seconds, cpu_seconds, mib })
+    let mib = usage::peak_mib(program)?;
+    let Usage { cpu_seconds, disk_bytes } = Usage::until_exit(program)? - before;
+    Ok(Measured { records, written, seconds, cpu_seconds, disk_bytes, mib })
 }
 
 /// The ends of all partitions of some topics.
@@ -166,16 +199,4 @@ async fn has_read_all(admin: &Admin, workload: &Workload, id: &str) -> Result<bo
     };
     let ends = ends(admin, is_read).await?;
     Ok(ends.iter().all(|(tp, end)| committed.get(tp).map_or(0, |at| at.offset) >= *end))
-}
-
-/// Processor time and largest resident set of a process.
-fn usage(process: u32) -> Result<(f64, f64), AnyError> {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
-    // User and system time are the 12th and 13th values after the name.
-    let values = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(11).take(2);
-    let ticks: f64 = values.filter_map(|value| value.parse::<f64>().ok()).sum();
-    let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).ok_or("no VmHWM")?;
-    let kib: f64 = line.trim().trim_end_matches("kB").trim().parse()?;
-    Ok((ticks / TICKS, kib / 1024.0))
 }

@@ -77,6 +77,8 @@ pub(crate) struct ThreadReport {
     /// Whether it has its tasks, and all of them run.
     pub(crate) is_running: bool,
     pub(crate) tasks: Vec<TaskStatus>,
+    /// The changelog offsets that each restoring task has read, and those that it has to read.
+    pub(crate) restorations: BTreeMap<TaskId, (i64, i64)>,
     pub(crate) endpoints: Arc<Vec<EndpointPartitions>>,
     /// Its membership of the group, if it has running tasks.
     pub(crate) owner: Option<Weak<Member>>,
@@ -117,6 +119,10 @@ impl Application {
         TaskOffsets { positions: known.map(|(id, offset)| (group_task(id), offset)).collect(), ends: BTreeMap::new() }
     }
 
+    pub(crate) fn restorations(&self) -> BTreeMap<TaskId, (i64, i64)> {
+        self.threads.lock().values().flat_map(|thread| thread.restorations.clone()).collect()
+    }
+
     /// Tells all threads to stop.
     pub(crate) fn stop(&self) {
         self.orders.send_modify(|orders| orders.stops = true);
@@ -144,6 +150,9 @@ impl Application {
         for (name, help, counter) in totals {
             text.metric(name, Kind::Counter, help).with(&labels, counter.get());
         }
+        let remaining: i64 = self.restorations().values().map(|(read, total)| total - read).sum();
+        let help = "Changelog offsets that restoring tasks have yet to read.";
+        text.metric("ottla_streams_restore_remaining_records", Kind::Gauge, help).with(&labels, remaining);
         let mut lag = text.metric(
             "ottla_streams_lag_records",
             Kind::Gauge,

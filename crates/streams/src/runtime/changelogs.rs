@@ -142,7 +142,20 @@ impl Changelogs {
 
     /// Offset of the next record of a changelog; `None` if it is not read, or not found yet.
     pub(crate) fn position(&self, tp: &TopicPartition) -> Option<i64> {
-        self.consumer.position(tp).filter(|_| self.partitions.contains_key(tp))
+        // Records after the end are not applied.
+        Some(self.consumer.position(tp)?.min(self.partitions.get(tp)?.end.unwrap_or(i64::MAX)))
+    }
+
+    /// The number of offsets that each restoring task has read, and the number that it has to read.
+    pub(crate) fn progress(&self) -> BTreeMap<TaskId, (i64, i64)> {
+        let mut sums: BTreeMap<TaskId, (i64, i64)> = BTreeMap::new();
+        for (tp, Changelog { task, end, from, .. }) in &self.partitions {
+            let Some(end) = end else { continue };
+            let (read, total) = sums.entry(*task).or_default();
+            *read += self.position(tp).map_or(0, |position| position - from).max(0);
+            *total += end - from;
+        }
+        sums
     }
 
     /// The changelogs of a task.
@@ -150,10 +163,9 @@ impl Changelogs {
         self.partitions.iter().filter(move |(_, changelog)| changelog.task == task).map(|(tp, _)| tp)
     }
 
-    /// The task and store that a record belongs to; `None` after the end of the restoration.
-    pub(crate) fn target(&self, tp: &TopicPartition, offset: i64) -> Option<(TaskId, &str)> {
-        let changelog = self.partitions.get(tp).filter(|changelog| changelog.end.is_none_or(|end| offset < end));
-        changelog.map(|changelog| (changelog.task, changelog.store.as_str()))
+    /// The task and store of a changelog, and the offset at which its restoration ends.
+    pub(crate) fn target(&self, tp: &TopicPartition) -> Option<(TaskId, &str, i64)> {
+        self.partitions.get(tp).map(|changelog| (changelog.task, &*changelog.store, changelog.end.unwrap_or(i64::MAX)))
     }
 
     /// Tells the listener how far the store of a partition is.

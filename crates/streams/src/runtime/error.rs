@@ -24,7 +24,7 @@ pub enum RuntimeError {
     /// A processor, a serde or a store failed.
     #[error(transparent)]
     Task(Arc<StreamsError>),
-    /// The state of the application has no more place. Its files are deleted, since the changelogs have their rows.
+    /// The state of the application has no more place. If that is disk space, stores with a changelog are deleted.
     #[error(transparent)]
     StateFull(StateFull),
     /// The directory of `state.dir` cannot be used.

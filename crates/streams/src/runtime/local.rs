@@ -74,7 +74,8 @@ impl LocalStreams {
         let tasks = task::blocking_here(|| start(topology, config, tasks, &subtopologies, &partitions))?;
         let mut consumer = config.main_consumer()?;
         consumer.isolation_level = IsolationLevel::ReadCommitted;
-        let mut consumer = Consumer::with_cluster(consumer, cluster.clone());
+        let mut consumer =
+            Consumer::with_cluster(consumer, cluster.clone()).with_fetch_memory(config.state_budget.input());
         consumer.assign(tasks.running_partitions().into_iter().filter(|tp| !relay.has(&tp.topic)));
         begin(&mut consumer, &subtopologies, cluster).await?;
         let commit_interval = config.commit_interval();
@@ -112,6 +113,7 @@ impl LocalStreams {
         }
         let records = self.consumer.poll(timeout).await?;
         self.tasks.enqueue(records, &self.consumer);
+        self.tasks.count_input();
         Ok(())
     }
 

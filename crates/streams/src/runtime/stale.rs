@@ -24,8 +24,8 @@ const NEVER: i64 = 0;
 
 /// A store that is restored from a topic.
 pub(super) struct LoggedStore {
-    name: String,
-    changelog: TopicPartition,
+    pub(super) name: String,
+    pub(super) changelog: TopicPartition,
     checkpoint: Option<Checkpoint>,
 }
 

@@ -1,5 +1,6 @@
 //! [`KafkaStreams`]: runs a topology as an instance of an application.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use super::state::{State, StateKeeper};
 use super::supervisor::{self, Supervised};
 use super::{group, partitions};
 use crate::store::DiskStores;
-use crate::{GlobalTask, HandlerResponse, TaskConfig, Topology};
+use crate::{GlobalTask, HandlerResponse, TaskConfig, TaskId, Topology};
 
 /// An instance of an application. Instances with the same `application.id` share the tasks of the topology.
 ///
@@ -83,7 +84,9 @@ impl KafkaStreams {
         let unusable = |error| RuntimeError::StateDirectory(Arc::new(error));
         let directory = config.state_dir.as_ref().map(|state| Path::new(state).join(&config.application_id));
         let disk = directory.map(|directory| DiskStores::open_within(directory, &config.state_budget)).transpose();
-        let disk = disk.map_err(unusable)?;
+        let specs = topology.stores.iter().map(|store| &store.spec);
+        let unlogged = specs.filter(|spec| topology.changelog(spec, "").is_none()).map(|spec| spec.name.clone());
+        let disk = disk.map_err(unusable)?.map(|disk| disk.with_unlogged(unlogged.collect()));
         // With the same id, the coordinators know after a crash that the members and the transactions of the process
         // before are over.
         let random_id = || Uuid::from_random_bytes(random::bytes16()).to_string();
@@ -200,6 +203,13 @@ impl KafkaStreams {
     pub fn tasks(&self) -> Vec<TaskStatus> {
         let threads = self.supervised.application.threads.lock();
         threads.values().flat_map(|thread| thread.tasks.clone()).collect()
+    }
+
+    /// For each restoring task, the number of changelog offsets that it has read, and the number that it has to read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restorations(&self) -> BTreeMap<TaskId, (i64, i64)> {
+        self.supervised.application.restorations()
     }
 
     /// Number of records that the active tasks of this instance have not processed; `None` while one of them has not

@@ -74,7 +74,7 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
     }
     supervised.queries.lock().clear();
     application.threads.lock().clear();
-    let is_full = matches!(*supervised.error.lock(), Some(RuntimeError::StateFull(_)));
+    let is_full = matches!(&*supervised.error.lock(), Some(RuntimeError::StateFull(full)) if full.is_of_disk());
     if let Some(disk) = application.disk.as_ref().filter(|_| is_full) {
         // Others need the place.
         task::blocking_here(|| disk.clear());

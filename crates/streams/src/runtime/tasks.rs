@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_client::{Consumer, ConsumerRecord, OffsetAndMetadata, TopicPartition};
+use ottla_env::memory::{Permit, Pool};
 use ottla_env::share::work_memory;
 use ottla_env::time::{self, Instant};
 
@@ -14,7 +14,7 @@ use super::error::RuntimeError;
 use super::metadata::OffsetTimes;
 use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
-use crate::store::{StateBudget, Taken, Unsent};
+use crate::store::{StateBudget, Taken, Unsent, resize};
 use crate::{InputRecord, OutputRecord, PunctuationType, StateStore, StreamsError, Task, TaskId};
 
 /// Records that tasks may write before the thread hands them to the producer.
@@ -83,6 +83,8 @@ pub(crate) struct Tasks {
     cached: Taken,
     /// State that has no other place than memory.
     in_memory: Taken,
+    /// The memory for input, and the part of it that queued records use.
+    input: Option<(Pool, Permit)>,
     budget: StateBudget,
     /// Counts the tasks that have had their turn.
     turn: usize,
@@ -119,6 +121,7 @@ impl Tasks {
             max_cached: max_cached as u64,
             cached,
             in_memory,
+            input: budget.input().map(|pool| (pool.clone(), pool.permit(0))),
             budget: budget.clone(),
             turn: 0,
             is_dirty: false,
@@ -253,13 +256,40 @@ impl Tasks {
             guarded(|| live.task.commit())?;
             live.task.write_outbox(&mut output);
         }
+        self.check_stores()?;
         Ok(output)
     }
 
-    /// Applies the records of changelogs to the stores of a task.
-    pub(crate) fn restore(&mut self, id: TaskId, store: &str, record: ConsumerRecord) -> Result<(), RuntimeError> {
+    /// Applies the records of a changelog to a store of a task.
+    pub(crate) fn restore(
+        &mut self,
+        id: TaskId,
+        store: &str,
+        mut records: impl Iterator<Item = ConsumerRecord>,
+    ) -> Result<(), RuntimeError> {
         let Some(live) = self.live.get_mut(&id) else { return Ok(()) };
-        guarded(|| live.task.restore(store, &detached(record)))
+        guarded(|| records.try_for_each(|record| live.task.restore(store, &detached(record))))
+    }
+
+    /// The tasks whose stores need a checkpoint to free memory.
+    pub(crate) fn needing_checkpoint(&self) -> BTreeSet<TaskId> {
+        let is_needed = |live: &&LiveTask| live.task.stores().iter().any(|store| store.bytes.needs_checkpoint());
+        self.live.values().filter(is_needed).map(|live| live.task.id()).collect()
+    }
+
+    /// Fails if a store is corrupt. A processor may have ignored the store's error, so its output must not be sent.
+    pub(crate) fn check_stores(&self) -> Result<(), StreamsError> {
+        let corrupt = self.live.values().flat_map(|live| live.task.stores()).find(|store| store.bytes.is_corrupt());
+        corrupt.map_or(Ok(()), |store| {
+            Err(StreamsError::Store { store: store.name().to_owned(), cause: "it is corrupt".into() })
+        })
+    }
+
+    /// Counts the queued records in the memory for input. Returns whether that is used up.
+    pub(crate) fn count_input(&self) -> bool {
+        let Some((pool, queued)) = &self.input else { return false };
+        resize(queued, self.live.values().map(|live| live.task.queued_bytes(|_| true)).sum());
+        pool.used() > pool.limit()
     }
 
     /// Starts the processors of a task whose stores are complete. Its first punctuations on stream time are due at once
@@ -277,21 +307,14 @@ impl Tasks {
         Ok(())
     }
 
-    /// Makes the stores of a task durable, if they are on disk. `offset` knows the next offset of a changelog.
+    /// Makes the stores of a task durable, if they are on disk. `offsets` has the next changelog offset of each store.
     pub(crate) fn checkpoint(
         &mut self,
         id: TaskId,
         synced_ms: i64,
-        offset: impl Fn(&TopicPartition) -> Option<i64>,
+        offsets: &BTreeMap<String, i64>,
     ) -> Result<(), RuntimeError> {
         let Some(live) = self.live.get_mut(&id) else { return Ok(()) };
-        let mut offsets = BTreeMap::new();
-        for store in live.task.stores() {
-            let Some(changelog) = store.changelog() else { continue };
-            let tp = TopicPartition::new(Arc::clone(changelog), id.partition);
-            let restored = live.restored.get(&tp).copied();
-            offsets.extend(offset(&tp).max(restored).map(|offset| (store.name().to_owned(), offset)));
-        }
         guarded(|| live.task.checkpoint(synced_ms, |store| offsets.get(store).copied()))
     }
 
@@ -377,6 +400,8 @@ fn input(record: ConsumerRecord) -> InputRecord {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use crate::runtime::config::TaskIdle;
     use crate::{BoxError, Context, GlobalStores, Processor, Punctuation, Record, StreamsBuilder, TaskConfig};

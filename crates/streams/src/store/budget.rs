@@ -1,11 +1,12 @@
 //! [`StateBudget`]: what the state of several applications may take of one machine, all together.
 //!
 //! ```text
-//!   disk     files of stores                 an application that needs more stops, and deletes its files: the changelogs have the rows
-//!   memory   stores and buffers without file an application that needs more stops
-//!            what one record writes          an application that needs more stops
-//!            caches                          they have a half, and hand on what does not fit
-//!   files    stores that are open            further ones are in memory
+//!   disk     files of stores                  an application that needs more stops, and deletes the stores that it can restore
+//!   memory   stores and buffers without file  an application that needs more stops
+//!            what one record writes           an application that needs more stops
+//!            write buffers and caches         half of the limit; they write or evict what does not fit
+//!            fetched records                  an eighth; consumers fetch less
+//!   files    cached file descriptors          with a limit of 0, stores are in memory
 //! ```
 
 use std::fmt;
@@ -13,12 +14,11 @@ use std::sync::Arc;
 
 use ottla_env::memory::{Permit, Pool};
 
-/// The most that a store on disk has in memory: once for rows that are not written yet, and once for pages of its file.
-const CACHE: u64 = 16 << 20;
-/// What a store on disk has in memory when others have used up the memory for caches.
-const MIN_CACHE: u64 = 256 << 10;
-/// A store gets this part of the free memory for caches, so that later ones get some as well.
-const PART: u64 = 16;
+use super::disk::{SharedResources, resize};
+
+const ON_DISK: &str = "on disk";
+/// More memory for fetched records would not make an application faster.
+const MAX_INPUT_BYTES: usize = 256 << 20;
 
 /// A number of bytes, and the property that sets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub struct StateLimit {
 pub struct StateBudget {
     disk: Arc<Resource>,
     memory: Arc<Resource>,
-    files: Arc<Resource>,
+    pub(super) stores: Arc<SharedResources>,
 }
 
 /// Why an application has to stop: its state has no more place.
@@ -56,16 +56,25 @@ pub enum StateFull {
     Disk(String),
 }
 
+impl StateFull {
+    pub(crate) fn is_of_disk(&self) -> bool {
+        matches!(self, Self::Disk(_) | Self::Budget { place: ON_DISK, .. })
+    }
+}
+
 #[derive(Debug)]
 struct Resource {
     pool: Pool,
     limit: StateLimit,
     place: &'static str,
+    /// The pool for fetched records, and the resources of on-disk stores, which are part of the memory.
+    elastic: Option<(Pool, Arc<SharedResources>)>,
 }
 
 impl Resource {
-    fn new(limit: StateLimit, place: &'static str, pool: fn(usize) -> Pool) -> Arc<Self> {
-        Arc::new(Self { pool: pool(size(limit.bytes)), limit, place })
+    /// Bytes that are released soon without any error, and therefore never cause one.
+    fn transient(&self) -> usize {
+        self.elastic.as_ref().map_or(0, |(input, stores)| input.used() + stores.excess())
     }
 
     fn used(&self) -> u64 {
@@ -99,11 +108,13 @@ impl StateBudget {
     /// A budget for bytes on disk, bytes in memory, and open files.
     #[must_use]
     pub fn new(disk: StateLimit, memory: StateLimit, files: u64) -> Self {
-        let files = StateLimit { bytes: files, property: String::new() };
+        let pool = Pool::of_process("stream state", size(memory.bytes));
+        let stores = Arc::new(SharedResources::new(&pool, files));
+        let elastic = Some((pool.child((pool.limit() / 8).min(MAX_INPUT_BYTES)), Arc::clone(&stores)));
         Self {
-            disk: Resource::new(disk, "on disk", Pool::new),
-            memory: Resource::new(memory, "in memory", |limit| Pool::of_process("stream state", limit)),
-            files: Resource::new(files, "open", Pool::new),
+            disk: Arc::new(Resource { pool: Pool::new(size(disk.bytes)), limit: disk, place: ON_DISK, elastic: None }),
+            memory: Arc::new(Resource { pool, limit: memory, place: "in memory", elastic }),
+            stores,
         }
     }
 
@@ -132,20 +143,11 @@ impl StateBudget {
         Taken::none(&self.memory)
     }
 
-    /// A place for an open file; `None` if there is no further one.
-    pub(crate) fn file(&self) -> Option<Taken> {
-        let mut taken = Taken::none(&self.files);
-        taken.resize(1).is_ok().then_some(taken)
-    }
-
-    /// Memory for a store on disk, and its size: once for rows that are not written yet, and once for pages of the
-    /// file.
-    pub(crate) fn cache(&self) -> (Taken, usize) {
-        let free = self.memory.for_caches().saturating_sub(self.memory.used());
-        let size = (free / PART).clamp(MIN_CACHE, CACHE);
-        let mut taken = Taken::none(&self.memory);
-        taken.set(size * 2);
-        (taken, usize::try_from(size).unwrap_or(usize::MAX))
+    /// The memory for fetched records; `None` without a limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn input(&self) -> Option<Pool> {
+        self.memory.elastic.as_ref().filter(|_| self.memory.limit.bytes < u64::MAX).map(|(input, _)| input.clone())
     }
 }
 
@@ -172,8 +174,7 @@ impl Taken {
 
     /// Changes the amount, whether it fits or not.
     pub(crate) fn set(&mut self, amount: u64) {
-        self.permit.shrink_to(size(amount));
-        self.permit.add(size(amount) - self.permit.bytes());
+        resize(&self.permit, size(amount));
     }
 
     /// Changes the amount. A smaller one always fits.
@@ -194,7 +195,7 @@ impl Taken {
     fn fits(&mut self, amount: u64, limit: u64) -> bool {
         self.permit.shrink_to(size(amount));
         let more = size(amount) - self.permit.bytes();
-        more == 0 || self.permit.try_add_within(more, size(limit))
+        more == 0 || self.permit.try_add_within(more, size(limit).saturating_add(self.resource.transient()))
     }
 }
 
@@ -225,24 +226,10 @@ mod tests {
     #[test]
     fn caches_leave_a_half_of_the_memory_to_what_has_no_other_place() {
         let budget = budget(0, 64 << 20, 0);
-        let (first, size) = budget.cache();
-        assert_eq!((size, first.amount()), (2 << 20, 4 << 20));
-        let stores: Vec<_> = (0..100).map(|_| budget.cache()).collect();
-        assert!(stores.iter().is_sorted_by(|a, b| a.1 >= b.1) && stores.iter().all(|(_, size)| *size >= 256 << 10));
-        drop(stores);
+        let _fetched = budget.input().unwrap().permit(8 << 20);
         let (mut cache, mut buffer) = (budget.in_memory(), budget.in_memory());
-        assert!(cache.resize_cache(28 << 20) && !cache.resize_cache(29 << 20));
+        assert!(cache.resize_cache(32 << 20) && !cache.resize_cache(33 << 20));
         buffer.resize(32 << 20).unwrap();
         assert!(buffer.resize(33 << 20).is_err() && cache.resize_cache(0));
-    }
-
-    #[test]
-    fn open_files_have_an_end() {
-        let budget = budget(0, 0, 1);
-        let first = budget.file();
-        assert!(first.is_some() && budget.file().is_none());
-        drop(first);
-        assert!(budget.file().is_some());
-        assert_eq!(StateBudget::default().cache().1, 16 << 20);
     }
 }

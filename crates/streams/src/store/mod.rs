@@ -16,7 +16,6 @@ mod buffer;
 mod builder;
 mod cache;
 mod disk;
-mod extent;
 mod join_times;
 mod key_value;
 mod memory;
@@ -44,13 +43,16 @@ pub use window::{ReadOnlyWindowStore, WindowEntries, WindowStore, WindowsOfKey};
 pub(crate) use buffer::{Buffered, TimeOrderedBuffer};
 pub(crate) use builder::{StoreKind, StoreSpec};
 pub(crate) use cache::{RecordCache, Update};
+pub(crate) use disk::{StoreFailure, resize};
 use join_times::JoinTimes;
-use memory::ENTRY;
 pub(crate) use segments::Segments;
 pub(crate) use unsent::Unsent;
 
 use crate::serde::SharedSerde;
 use crate::{BoxError, Header, OutputRecord, RecordMetadata, TargetPartition, TaskId};
+
+/// The memory of a row in a suppression buffer, beside its key and values.
+const BUFFERED_ROW_BYTES: usize = 300;
 
 /// A value with the timestamp of the record that it came with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,6 +127,18 @@ pub trait ByteStore: Send + Sync {
     /// When the store cannot be written.
     fn write_checkpoint(&mut self, _: Checkpoint) -> Result<(), BoxError> {
         Ok(())
+    }
+
+    /// Whether a checkpoint is needed to free memory.
+    #[doc(hidden)]
+    fn needs_checkpoint(&self) -> bool {
+        false
+    }
+
+    /// Whether corruption was detected. The store must then be opened again.
+    #[doc(hidden)]
+    fn is_corrupt(&self) -> bool {
+        false
     }
 }
 
@@ -229,7 +243,7 @@ impl StateStore {
 
     /// Bytes that have no other place than memory.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.bytes.memory_bytes() + self.buffer.bytes() + self.buffer.len() * ENTRY
+        self.bytes.memory_bytes() + self.buffer.bytes() + self.buffer.len() * BUFFERED_ROW_BYTES
     }
 
     /// Number of entries: rows, windows or sessions. An estimate on disk.

@@ -269,7 +269,7 @@ fn a_store_that_is_behind_for_longer_than_its_changelog_keeps_tombstones_is_rest
     });
 }
 
-fn restored_records(streams: &KafkaStreams) -> u64 {
+pub(super) fn restored_records(streams: &KafkaStreams) -> u64 {
     let metrics = streams.metrics();
     let line = metrics.lines().find(|line| line.starts_with("ottla_streams_restored_records_total")).unwrap();
     line.rsplit(' ').next().unwrap().parse().unwrap()

@@ -14,6 +14,7 @@ use ottla_protocol::ErrorCode;
 use super::StreamThread;
 use crate::TaskId;
 use crate::runtime::error::{Fault, RuntimeError};
+use crate::runtime::stale::logged_stores;
 use crate::runtime::tasks::TaskPhase;
 
 /// Time between two checkpoints of stores on disk: each waits for the disk.
@@ -57,14 +58,20 @@ impl StreamThread {
     }
 
     /// Makes stores on disk durable from time to time, so that a restart after a crash reads only the rest of the
-    /// changelogs.
-    pub(super) fn checkpoint_if_due(&mut self) -> Result<(), Fault> {
+    /// changelogs, and when their write buffers are full.
+    pub(super) async fn checkpoint_if_due(&mut self) -> Result<(), Fault> {
+        let mut due = self.tasks.needing_checkpoint();
+        if !due.is_empty() {
+            self.commit().await?;
+        }
         // Between a record and its commit, a store has changes that may be taken back.
-        if self.tasks.is_dirty || self.checkpointed_at.elapsed() < CHECKPOINT_INTERVAL {
+        if self.tasks.is_dirty {
             return Ok(());
         }
-        self.checkpointed_at = Instant::now();
-        self.checkpoint(&self.tasks.live.keys().copied().collect())
+        if self.checkpointed_at.elapsed() >= CHECKPOINT_INTERVAL {
+            (due, self.checkpointed_at) = (self.tasks.live.keys().copied().collect(), Instant::now());
+        }
+        if due.is_empty() { Ok(()) } else { self.checkpoint(&due) }
     }
 
     /// Before tasks leave this thread.
@@ -79,10 +86,23 @@ impl StreamThread {
             return Ok(());
         }
         self.advance_sync_times();
-        let (changelogs, collector, tasks) = (&self.changelogs, &self.collector, &mut self.tasks);
-        let offset = |tp: &TopicPartition| changelogs.position(tp).or_else(|| collector.written(tp));
-        task::blocking_here(|| ids.iter().try_for_each(|id| tasks.checkpoint(*id, self.synced.get(*id), offset)))
-            .map_err(Fault::Fatal)
+        let mut checkpoint = |id: &TaskId| self.tasks.checkpoint(*id, self.synced.get(*id), &self.store_offsets(*id));
+        task::blocking_here(|| ids.iter().try_for_each(&mut checkpoint)).map_err(Fault::Fatal)
+    }
+
+    /// The offset from which each store of a task would have to be restored, where it is known.
+    fn store_offsets(&self, id: TaskId) -> BTreeMap<String, i64> {
+        let Some(live) = self.tasks.live.get(&id) else { return BTreeMap::new() };
+        let offset = |tp: &TopicPartition| match live.phase {
+            // The changelog of a table can be its source topic.
+            TaskPhase::Running => match live.sources.positions().find(|(source, _)| *source == tp) {
+                Some((_, processed)) => processed,
+                None => self.collector.written(tp).max(live.restored.get(tp).copied()),
+            },
+            TaskPhase::Standby | TaskPhase::Created | TaskPhase::Restoring => self.changelogs.position(tp),
+        };
+        let stores = logged_stores(&self.application, &live.task).into_iter();
+        stores.filter_map(|store| Some((store.name, offset(&store.changelog)?))).collect()
     }
 
     /// Deletes the stores of a task that its changelogs do not explain. The task begins again with empty ones.

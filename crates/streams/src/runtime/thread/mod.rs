@@ -90,11 +90,13 @@ impl StreamThread {
         queries: mpsc::Receiver<Query>,
     ) -> Result<Self, RuntimeError> {
         let (config, cluster) = (&application.config, &application.cluster);
-        let (restore, began) = (Consumer::with_cluster(config.restore_consumer()?, cluster.clone()), Instant::now());
+        let consumer =
+            |own| Consumer::with_cluster(own, cluster.clone()).with_fetch_memory(config.state_budget.input());
+        let (restore, began) = (consumer(config.restore_consumer()?), Instant::now());
         Ok(Self {
             number,
             member,
-            consumer: Consumer::with_cluster(config.main_consumer()?, cluster.clone()),
+            consumer: consumer(config.main_consumer()?),
             collector: connect_collector(&application, number, || began.elapsed() < config.task_timeout).await?,
             changelogs: Changelogs::new(restore, application.on_restore.clone()),
             tasks: Tasks::new(
@@ -140,6 +142,7 @@ impl StreamThread {
     /// One round through everything that a thread has to do.
     async fn turn(&mut self) -> Result<(), Fault> {
         self.member.touch();
+        self.tasks.check_stores()?;
         self.follow_group().await?;
         let mut is_busy = self.answer_queries();
         let has_started = self.start_tasks().await?;
@@ -150,7 +153,7 @@ impl StreamThread {
             is_busy |= self.process().await?;
         }
         self.commit_if_due().await?;
-        self.checkpoint_if_due()?;
+        self.checkpoint_if_due().await?;
         self.report(has_started);
         if !is_busy {
             self.wait().await?;
@@ -195,7 +198,7 @@ impl StreamThread {
 
     /// Fetches records if a task has too few to go on.
     async fn fetch(&mut self) -> Result<bool, Fault> {
-        let limit = self.application.config.buffered_records_per_partition;
+        let limit = if self.tasks.count_input() { 0 } else { self.application.config.buffered_records_per_partition };
         let lengths = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.lengths());
         let lengths: Vec<_> = lengths.map(|(tp, length)| (tp.clone(), length)).collect();
         if lengths.iter().all(|(_, length)| *length > 0) {
@@ -232,6 +235,7 @@ impl StreamThread {
         let (consumer, tasks) = (&self.consumer, &mut self.tasks);
         let mut work = Work { output: std::mem::take(&mut self.output), ..Work::default() };
         let outcome = task::blocking_here(|| tasks.work(&mut work, |tp| lag(consumer, tp)));
+        self.tasks.check_stores()?;
         let metrics = &self.application.metrics;
         metrics.processed.add(work.processed);
         metrics.written.add(work.output.len() as u64);
@@ -273,9 +277,11 @@ impl StreamThread {
         let may_have_deleted_rows =
             self.tasks.in_phase(TaskPhase::Running).any(|(id, _)| self.synced.may_have_deleted_rows(id));
         let owner = self.tasks.has(TaskPhase::Running).then(|| Arc::downgrade(&self.member));
-        let endpoints = self.member.endpoints();
-        self.application
-            .report(self.number, ThreadReport { is_running, tasks, endpoints, owner, may_have_deleted_rows });
+        let (endpoints, restorations) = (self.member.endpoints(), self.changelogs.progress());
+        self.application.report(
+            self.number,
+            ThreadReport { is_running, tasks, restorations, endpoints, owner, may_have_deleted_rows },
+        );
         let mut offsets = self.application.dormant_offsets();
         for (id, (position, end)) in self.changelogs.offsets() {
             offsets.positions.insert(group_task(id), position);

@@ -16,17 +16,20 @@ impl StreamThread {
     /// # Errors
     /// When the error will come again, or there was no success for `task.timeout.ms`.
     pub(super) async fn recover(&mut self, fault: Fault) -> Result<(), RuntimeError> {
-        let (error, rejoins) = match fault {
-            Fault::Retry(error) => (error, false),
-            Fault::Rejoin(error) => (error, true),
+        let rejoins = matches!(fault, Fault::Rejoin(_));
+        // Opening a corrupt store again deletes it.
+        let is_corrupt = self.tasks.check_stores().is_err();
+        let error = match fault {
+            Fault::Retry(error) | Fault::Rejoin(error) => error.into(),
+            Fault::Fatal(error) if is_corrupt => error,
             Fault::Fatal(error) => return Err(error),
         };
         if self.has_timed_out() {
-            return Err(error.into());
+            return Err(error);
         }
         tracing::warn!(thread = self.number, %error, rejoins, "restarting active tasks from their committed offsets");
         self.application.metrics.retries.add(1);
-        self.drop_tasks(rejoins);
+        self.drop_tasks(rejoins || is_corrupt);
         if let Err(error) = self.collector.abort().await {
             tracing::info!(thread = self.number, %error, "failed to abort the transaction; a new producer will abort it");
             self.replace_producer().await?;

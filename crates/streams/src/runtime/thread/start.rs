@@ -128,8 +128,11 @@ impl StreamThread {
             let stores = self.application.subtopologies.get(&id.subtopology).map(|found| &found.source_changelogs);
             for (store, topic) in stores.into_iter().flatten() {
                 let tp = TopicPartition::new(topic.as_str(), id.partition);
-                self.changelogs.add(id, [(tp.clone(), store.clone(), 0)])?;
-                self.changelogs.restore_to(&tp, found.committed.get(&tp).map_or(0, |at| at.offset));
+                let end = found.committed.get(&tp).map_or(0, |at| at.offset);
+                // A store is ahead if the offsets of the group were reset.
+                let from = Some(live.task.store(store)?.offset()).filter(|offset| *offset <= end).unwrap_or(0);
+                self.changelogs.add(id, [(tp.clone(), store.clone(), from)])?;
+                self.changelogs.restore_to(&tp, end);
             }
         }
         Ok(())
@@ -171,15 +174,21 @@ impl StreamThread {
             return Ok(());
         }
         self.application.metrics.restored.add(records.len() as u64);
-        let partitions: BTreeSet<TopicPartition> = records.iter().map(ConsumerRecord::topic_partition).collect();
-        let (changelogs, tasks) = (&self.changelogs, &mut self.tasks);
+        let (changelogs, tasks, mut partitions) = (&self.changelogs, &mut self.tasks, BTreeSet::new());
         let apply = || {
-            records.into_iter().try_for_each(|record| {
-                match changelogs.target(&record.topic_partition(), record.offset) {
-                    Some((task, store)) => tasks.restore(task, store, record),
-                    None => Ok(()),
+            let mut records = records.into_iter().peekable();
+            while let Some(tp) = records.peek().map(ConsumerRecord::topic_partition) {
+                let run = std::iter::from_fn(|| {
+                    records.next_if(|next| next.partition == tp.partition && next.topic == tp.topic)
+                });
+                match changelogs.target(&tp) {
+                    Some((task, store, end)) if tasks.live.contains_key(&task) => {
+                        tasks.restore(task, store, run.filter(|record| record.offset < end))?;
+                    }
+                    Some(_) | None => run.for_each(drop),
                 }
-            })?;
+                partitions.insert(tp);
+            }
             tasks.count_memory()
         };
         task::blocking_here(apply).map_err(Fault::Fatal)?;

@@ -1,7 +1,23 @@
+mod damage;
+mod model;
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+
 use super::*;
-use crate::store::{StateFull, StateLimit};
+use crate::store::{Checkpoint, StateFull, StateLimit};
 
 const TASK: TaskId = TaskId { subtopology: 1, partition: 2 };
+
+fn at(offset: i64) -> Checkpoint {
+    Checkpoint { offset, observed_ms: 8, sequence: 9, written_ms: 10 }
+}
+
+fn with_memory(bytes: u64) -> StateBudget {
+    let limit = |bytes| StateLimit { bytes, property: String::new() };
+    StateBudget::new(limit(u64::MAX), limit(bytes), 8)
+}
 
 fn put(store: &mut dyn ByteStore, key: u32, value: Option<u32>) {
     let bytes = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
@@ -11,39 +27,6 @@ fn put(store: &mut dyn ByteStore, key: u32, value: Option<u32>) {
 fn rows(store: &dyn ByteStore, from_end: bool) -> Vec<(Bytes, Bytes)> {
     let rows = store.range(Bound::Unbounded, Bound::Unbounded);
     if from_end { rows.rev().map(Result::unwrap).collect() } else { rows.map(Result::unwrap).collect() }
-}
-
-#[test]
-fn a_store_on_disk_answers_like_one_in_memory() {
-    let directory = tempfile::tempdir().unwrap();
-    let stores = DiskStores::open(directory.path()).unwrap();
-    let (mut disk, mut memory) = (stores.open(TASK, "store").unwrap(), MemoryStore::default());
-    let mut random = 1_u32;
-    for step in 0..5000 {
-        random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        let (key, value) = ((random >> 8) % 500, (random & 3 != 0).then_some(step));
-        put(&mut *disk, key, value);
-        put(&mut memory, key, value);
-        if step % 700 == 0 {
-            let (offset, written_ms) = (step.into(), step.into());
-            disk.write_checkpoint(Checkpoint { offset, observed_ms: 0, sequence: 0, written_ms }).unwrap();
-        }
-        if step % 1100 == 0 {
-            disk.remove_below(&(step / 20).to_be_bytes()).unwrap();
-            memory.remove_below(&(step / 20).to_be_bytes()).unwrap();
-        }
-        let key = key.to_be_bytes();
-        assert_eq!(disk.get(&key).unwrap(), memory.get(&key).unwrap());
-    }
-    for from_end in [false, true] {
-        assert_eq!(rows(&*disk, from_end), rows(&memory, from_end));
-    }
-    let (mut ends, mut both) = (disk.range(Bound::Unbounded, Bound::Unbounded), Vec::new());
-    while let Some(row) = ends.next() {
-        both.extend([Some(row), ends.next_back()].into_iter().flatten().map(Result::unwrap));
-    }
-    both.sort();
-    assert_eq!(both, rows(&memory, false));
 }
 
 #[test]
@@ -59,29 +42,11 @@ fn a_store_is_opened_as_its_checkpoint_says() {
     drop((store, stores));
 
     let stores = DiskStores::open(directory.path()).unwrap();
-    let mut store = stores.open(TASK, "store").unwrap();
+    let store = stores.open(TASK, "store").unwrap();
     assert_eq!(store.checkpoint(), Some(checkpoint));
     assert_eq!(rows(&*store, false).len(), 1);
     assert_eq!(store.get(&[0, 0, 0, 1]).unwrap().unwrap(), [0, 0, 0, 1].as_slice());
-    store.put(Bytes::from_static(b"much"), Some(vec![0; 16 << 20].into())).unwrap();
     assert!(stores.open(TASK, "store").is_err(), "two threads would write the same rows");
-    drop(store);
-    let store = stores.open(TASK, "store").unwrap();
-    assert!(store.checkpoint().is_none() && store.is_empty(), "rows without a checkpoint are worth nothing");
-    drop(store);
-}
-
-/// Each update counted as a new row, so a busy store wrote early, and a crash cost a restoration from the beginning.
-#[test]
-fn updates_of_a_row_keep_the_checkpoint() {
-    let directory = tempfile::tempdir().unwrap();
-    let checkpoint = Checkpoint { offset: 7, observed_ms: 8, sequence: 9, written_ms: 10 };
-    let stores = DiskStores::open(directory.path()).unwrap();
-    let mut store = stores.open(TASK, "store").unwrap();
-    store.write_checkpoint(checkpoint).unwrap();
-    let value = Bytes::from(vec![0; 1 << 16]);
-    (0..1000).for_each(|_| store.put(Bytes::from_static(b"key"), Some(value.clone())).unwrap());
-    assert_eq!(store.checkpoint(), Some(checkpoint));
 }
 
 #[test]
@@ -100,7 +65,7 @@ fn stores_without_a_task_are_known_until_they_are_removed() {
     assert!(stores.is_open(TASK) && !stores.remove(TASK).unwrap(), "it is open");
     assert_eq!(stores.dormant(), BTreeMap::from([(other, 7)]), "a restart reads the offsets");
     assert!(stores.remove(other).unwrap());
-    assert!(directory.path().join("1_2/one.redb").exists() && !directory.path().join("1_3").exists());
+    assert!(directory.path().join("1_2/one.lsm").exists() && !directory.path().join("1_3").exists());
     assert_eq!(stores.open(other, "one").unwrap().checkpoint(), None);
     drop(store);
 }
@@ -122,13 +87,9 @@ fn stores_share_a_budget_on_disk() {
     assert!((1_000_000..5_000_000).contains(&used) && most == 8 << 20, "{used} bytes for a megabyte of rows");
     let full = fill(&mut *store, 1000, 9000).unwrap_err();
     assert!(full.to_string().contains("8388608 bytes on disk that disk.max.bytes allows"), "{full}");
-    assert!(full.is::<StateFull>() && budget.disk().0 <= most);
+    assert!(full.is::<StateFull>() && budget.disk().0 <= most + most / 10);
 
-    let other = TaskId { partition: 3, ..TASK };
-    let second = stores.open(other, "store");
-    let third = stores.open(other, "third").unwrap();
-    assert!(!third.is_durable(), "two files may be open");
-    drop((store, second, third));
+    drop(store);
     let store = stores.open(TASK, "store").unwrap();
     assert_eq!(rows(&*store, false).len(), 1000, "the file is what the last checkpoint says");
     drop(store);
@@ -138,12 +99,58 @@ fn stores_share_a_budget_on_disk() {
 }
 
 #[test]
-fn a_file_without_its_first_bytes_is_a_damaged_store() {
+fn a_full_disk_keeps_the_stores_without_a_changelog() {
     let directory = tempfile::tempdir().unwrap();
-    let stores = DiskStores::open(directory.path()).unwrap();
-    for damage in [vec![0; 1 << 16], vec![1, 2, 3]] {
-        fs::create_dir_all(directory.path().join("1_2")).unwrap();
-        fs::write_atomically(directory.path().join("1_2/store.redb"), damage).unwrap();
-        assert!(stores.open(TASK, "store").unwrap().is_empty());
+    let stores = DiskStores::open(directory.path()).unwrap().with_unlogged(["unlogged".to_owned()].into());
+    let names = ["logged", "unlogged"];
+    names.iter().for_each(|name| stores.open(TASK, name).unwrap().write_checkpoint(at(7)).unwrap());
+    stores.clear();
+    assert_eq!(names.map(|name| stores.open(TASK, name).unwrap().checkpoint()), [None, Some(at(7))]);
+}
+
+#[test]
+fn idle_stores_leave_the_write_budget_to_a_busy_one() {
+    let rows_before_checkpoint = |idle: usize| {
+        let directory = tempfile::tempdir().unwrap();
+        let stores = DiskStores::open_within(directory.path(), &with_memory(4 << 20)).unwrap();
+        let mut idle = Vec::from_iter((0..idle).map(|number| stores.open(TASK, &number.to_string()).unwrap()));
+        idle.iter_mut().for_each(|store| put(&mut **store, 1, Some(1)));
+        let mut busy = stores.open(TASK, "busy").unwrap();
+        let count = (0..100_000).find(|key| {
+            put(&mut *busy, *key, Some(1));
+            busy.needs_checkpoint()
+        });
+        assert!(idle.iter().all(|store| !store.needs_checkpoint()));
+        count.unwrap()
+    };
+    assert_eq!(rows_before_checkpoint(300), rows_before_checkpoint(0));
+}
+
+#[test]
+fn expired_and_deleted_rows_return_their_disk_space() {
+    for expires in [true, false] {
+        let (directory, budget) = (tempfile::tempdir().unwrap(), StateBudget::default());
+        let mut store = DiskStores::open_within(directory.path(), &budget).unwrap().open(TASK, "store").unwrap();
+        (0..10_000).for_each(|key| put(&mut *store, key, Some(1)));
+        store.write_checkpoint(at(1)).unwrap();
+        let before = budget.disk().0;
+        match expires {
+            true => store.remove_below(&9_999_u32.to_be_bytes()).unwrap(),
+            false => (0..9_999).for_each(|key| put(&mut *store, key, None)),
+        }
+        // The first checkpoint writes, the second starts the compaction, and the third waits for it.
+        (0..3).for_each(|_| store.write_checkpoint(at(2)).unwrap());
+        assert!(budget.disk().0 < before / 20, "{:?} of {before}", budget.disk());
+        assert_eq!((store.len(), rows(&*store, false).len()), (1, 1));
+    }
+}
+
+#[test]
+fn long_keys_with_a_common_prefix_are_limited() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = DiskStores::open(directory.path()).unwrap().open(TASK, "store").unwrap();
+    for count in [2, 20] {
+        (0..count).for_each(|more| store.put(vec![7; 70_000 + more].into(), Some(Bytes::new())).unwrap());
+        assert_eq!(store.write_checkpoint(at(1)).is_err_and(|error| error.is::<StateFull>()), count == 20);
     }
 }

@@ -1,0 +1,142 @@
+//! [`Compaction`]: merges the tables of a tree, and frees the space of deleted and expired rows.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use lsm_tree::compaction::filter::Context;
+use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Leveled, Verdict};
+use lsm_tree::{AbstractTree, AnyTree, Guard as _, SeqNo};
+use ottla_env::task::{self, Thread};
+use parking_lot::Mutex;
+
+use super::files::StoreFiles;
+use crate::BoxError;
+
+/// The number of checkpoints that are merged at once. More of them write fewer bytes, and make lookups slower.
+const MERGED_TABLES: u8 = 6;
+const TABLE_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
+/// A tree is rewritten when one of this many entries is expired or a tombstone.
+const GARBAGE_FRACTION: usize = 3;
+
+/// Runs on a thread that exists only while there is work.
+#[derive(Default)]
+pub(super) struct Compaction {
+    state: Arc<State>,
+    thread: Option<Thread>,
+}
+
+#[derive(Default)]
+struct State {
+    /// Entries below this key have expired.
+    floor: AssertUnwindSafe<Mutex<Vec<u8>>>,
+    has_new_floor: AtomicBool,
+    is_closing: AtomicBool,
+    error: AssertUnwindSafe<Mutex<Option<BoxError>>>,
+}
+
+impl Compaction {
+    pub(super) fn filter(&self) -> Arc<dyn Factory> {
+        Arc::clone(&self.state) as _
+    }
+
+    /// Allows the removal of the entries below a key. The floor must be durable, and no compaction may be running.
+    pub(super) fn set_floor(&self, floor: Vec<u8>) {
+        let mut current = self.state.floor.lock();
+        self.state.has_new_floor.fetch_or(floor > *current, Ordering::Relaxed);
+        *current = floor;
+    }
+
+    /// Waits for the running compaction, and returns its error.
+    pub(super) fn finish(&mut self) -> Result<(), BoxError> {
+        self.thread.take().map_or(Ok(()), Thread::join)?;
+        self.state.error.lock().take().map_or(Ok(()), Err)
+    }
+
+    /// Ends the running compaction after its current step.
+    pub(super) fn close(&mut self) {
+        self.state.is_closing.store(true, Ordering::Relaxed);
+        if let Err(error) = self.finish() {
+            tracing::warn!(%error, "the compaction of a state store failed");
+        }
+    }
+
+    /// Starts a compaction if one is due and a thread is available.
+    pub(super) fn start(&mut self, tree: &AnyTree, files: &Arc<StoreFiles>) -> Result<(), BoxError> {
+        self.finish()?;
+        let is_due = new_tables(tree) >= MERGED_TABLES.into()
+            || self.state.has_new_floor.load(Ordering::Relaxed)
+            || is_mostly_garbage(tree, 0);
+        if is_due && let Some(slot) = files.budget.stores.compactions.try_permit(1) {
+            let (state, tree, files) = (Arc::clone(&self.state), tree.clone(), Arc::clone(files));
+            let work = move || {
+                *state.error.lock() = state.run(&tree, &files).err();
+                drop(slot);
+            };
+            self.thread = task::thread("state compaction", work).ok();
+        }
+        Ok(())
+    }
+
+    /// Prepares for a write. Compacts on this thread if no other one was available for too long.
+    pub(super) fn catch_up(&mut self, tree: &AnyTree, files: &StoreFiles) -> Result<(), BoxError> {
+        self.finish()?;
+        if new_tables(tree) >= 2 * usize::from(MERGED_TABLES) { self.state.run(tree, files) } else { Ok(()) }
+    }
+}
+
+impl State {
+    fn run(&self, tree: &AnyTree, files: &StoreFiles) -> Result<(), BoxError> {
+        let outcome = self.compact(tree).map_err(|error| files.failed(error));
+        files.measure();
+        outcome
+    }
+
+    fn compact(&self, tree: &AnyTree) -> lsm_tree::Result<()> {
+        let mut expired = 0;
+        if self.has_new_floor.swap(false, Ordering::Relaxed) {
+            let below = ..self.floor.lock().clone();
+            tree.drop_range(below.clone())?;
+            // Earlier versions of the tree would keep the dropped files until the next merge.
+            tree.get_version_history_lock().maintenance(&tree.tree_config().path, SeqNo::MAX)?;
+            expired = tree.range(below, SeqNo::MAX, None).try_fold(0, |count, entry| entry.key().map(|_| count + 1))?;
+        }
+        if is_mostly_garbage(tree, expired) {
+            return tree.major_compact(TABLE_BYTES, SeqNo::MAX);
+        }
+        let strategy =
+            Arc::new(Leveled::default().with_l0_threshold(MERGED_TABLES).with_table_target_size(TABLE_BYTES));
+        let mut version = None;
+        while version != Some(tree.current_version().id()) && !self.is_closing.load(Ordering::Relaxed) {
+            version = Some(tree.current_version().id());
+            tree.compact(Arc::clone(&strategy) as _, SeqNo::MAX)?;
+        }
+        Ok(())
+    }
+}
+
+fn new_tables(tree: &AnyTree) -> usize {
+    tree.level_table_count(0).unwrap_or(0)
+}
+
+fn is_mostly_garbage(tree: &AnyTree, expired: usize) -> bool {
+    (expired + tree.tombstone_count() as usize) * GARBAGE_FRACTION > tree.approximate_len()
+}
+
+impl Factory for State {
+    fn name(&self) -> &str {
+        "expiration"
+    }
+
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        Box::new(Floor(self.floor.lock().clone()))
+    }
+}
+
+struct Floor(Vec<u8>);
+
+impl CompactionFilter for Floor {
+    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        Ok(if **item.key() < *self.0 { Verdict::Destroy } else { Verdict::Keep })
+    }
+}
