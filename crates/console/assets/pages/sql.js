@@ -126,7 +126,7 @@ function queries(signal) {
   repeat(signal, 10, async () => {
     const all = await api("/queries");
     list.replaceChildren(all.length ? table([
-      { name: "Query", value: (q) => q.query, cell: (q) => q.type === "PUSH" ? q.query : link(path("sql", q.query), q.query), class: "name" }, { name: "State", value: (q) => q.state, cell: (q) => state(q.state) },
+      { name: "Query", value: (q) => q.query, cell: (q) => q.type === "PUSH" ? q.query : link(path("sql", q.query), q.query), class: "name" }, { name: "State", value: (q) => q.state, cell: (q) => [state(q.state), q.restored_percent != null && ` restoring ${q.restored_percent}%`] },
       { name: "Writes", value: (q) => q.topics.join(", "), cell: (q) => q.topics.length ? q.topics.map((topic) => link(path("topics", topic), topic)) : "–", class: "name", wide: true },
       { name: "Statement", value: (q) => q.statement, cell: (q) => h("span", { class: "mono clip", title: q.statement }, q.statement), wide: true },
       ...(!["pause_query", "resume_query", "terminate_query"].some((name) => may(name)) ? [] : [{ name: "Actions", cell: (q) => q.type !== "PUSH" && h("div", { class: "buttons" }, q.state === "PAUSED" || q.state === "STOPPED" ? small(q, "Resume", "resume_query") : small(q, "Pause", "pause_query"), small(q, "Terminate", "terminate_query", { danger: true })) }]),
@@ -142,7 +142,8 @@ async function query(id) {
   const list = (title, names) => names?.length > 0 && h("p", {}, `${title}: ${names.join(", ")}`);
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, id, h("small", {}, (found.state ?? "").toLowerCase())), h("div", { class: "buttons" },
     found.state === "PAUSED" ? button("Resume", "resume_query", { query: id }) : button("Pause", "pause_query", { query: id }), button("Terminate", "terminate_query", { query: id }, { danger: true, type: id, done: () => document.dispatchEvent(new CustomEvent("go", { detail: "/sql" })) }))),
-  (found.errors ?? []).map((error) => failed(new Error(error.errorMessage))), skipped, h("pre", { class: "panel" }, found.statement), list("Reads", found.sources), list("Writes", found.sinks), found.group && h("p", {}, "Group: ", link(path("groups", found.group), found.group)),
+  (found.errors ?? []).map((error) => failed(new Error(error.errorMessage))), skipped,
+  found.restored_percent != null && h("p", { class: "notice warn" }, `The query is restoring its state: ${found.restored_percent}% done.`), h("pre", { class: "panel" }, found.statement), list("Reads", found.sources), list("Writes", found.sinks), found.group && h("p", {}, "Group: ", link(path("groups", found.group), found.group)),
   h("h2", {}, "Topology"), topology(found.topology ?? ""), h("details", {}, h("summary", {}, "Plan"), h("pre", {}, found.plan)));
 }
 

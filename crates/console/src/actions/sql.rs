@@ -303,6 +303,7 @@ async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
             "query": query["id"],
             "type": query["queryType"],
             "state": state,
+            "restored_percent": query["restoredPercent"],
             "sinks": query["sinks"],
             "topics": query["sinkKafkaTopics"],
             "statement": query["queryString"],
@@ -327,6 +328,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     Ok(json!({
         "query": query["id"],
         "state": query["state"],
+        "restored_percent": query["restoredPercent"],
         "statement": query["statementText"],
         "sources": query["sources"],
         "sinks": query["sinks"],

@@ -210,6 +210,9 @@ fn queries_that_end_their_node_wait_for_a_resume() {
         })
         .await;
         assert_eq!(started(&node), 4);
+        let state = node.server.data().with_file_name("data-sql");
+        let directories = || fs::read_dir(&state).unwrap().iter().filter(|entry| entry.is_dir).count();
+        assert_eq!(directories(), 2, "stopped queries keep their state");
         let shown = ksql(http, "SHOW QUERIES;").await.json();
         assert!(shown[0]["warnings"][0]["message"].as_str().unwrap().contains("RESUME"), "{shown}");
         let metrics = get(metrics_address(&node), "/metrics").await.body;
@@ -223,6 +226,7 @@ fn queries_that_end_their_node_wait_for_a_resume() {
         })
         .await;
         eventually("the log tells that it runs", async || started(&node) == 5).await;
+        eventually("the state of the terminated query is deleted", async || directories() == 1).await;
         node.server.kill().unwrap();
         node.server.start().await.unwrap();
         eventually("a later end counts anew", async || started(&node) == 6).await;

@@ -17,6 +17,7 @@ use super::members::{self, Members};
 use super::policy::Policy;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
 use super::session::OLD_GUARANTEES;
+use super::standby;
 use super::status::SqlStatus;
 use crate::time::Zone;
 
@@ -76,7 +77,7 @@ properties! {
     "ottla.sql.state.max.bytes": Long = none where AtLeast(0), Medium => state_max: StateMax as state_max,
         "The maximum size on disk of persistent query state, in bytes. Defaults to the entire disk, or to part of it when embedded in a node.";
     "ottla.sql.state.memory.max.bytes": Long = none where AtLeast(0), Medium => state_memory_max_bytes: u64 as memory_max,
-        "The maximum size in memory of persistent query state, in bytes.";
+        "The maximum size in memory of persistent query state, its caches and fetched records, in bytes. Defaults to half of the memory, or to three quarters without a state directory.";
     "ottla.sql.time.zone": String = none, Low => time_zone: Option<Zone> as time_zone,
         "Time zone of `TIMESTAMP_FORMAT`, `STRINGTOTIMESTAMP` and `TIMESTAMPTOSTRING` for times without a zone, such as `Europe/Berlin`. The default is UTC; ksqlDB uses the zone of its system.";
 }
@@ -160,7 +161,11 @@ impl SqlConfig {
     fn set_streams(&mut self, own: &str, value: &str) -> Result<(), ConfigError> {
         let is_old_guarantee = own == "processing.guarantee" && OLD_GUARANTEES.contains(&value);
         let value = if is_old_guarantee { "exactly_once_v2" } else { value };
-        match StreamsConfig::new("queries").set(own, value) {
+        let checked = match own {
+            standby::NAME => standby::check(value).map_err(ConfigError::Conflict),
+            _ => StreamsConfig::new("queries").set(own, value),
+        };
+        match checked {
             Ok(()) => {}
             Err(error) if own == "processing.guarantee" || matches!(error, ConfigError::Unknown { .. }) => {
                 return Err(error);
@@ -238,7 +243,7 @@ mod tests {
         assert_eq!(config.properties["ksql.streams.commit.interval.ms"], "100");
         assert_eq!(config.properties["ksql.streams.fetch.min.bytes"], "7");
         assert!(!config.properties.contains_key("ksql.extension.dir"));
-        assert!(!config.properties.contains_key("ksql.streams.num.standby.replicas"), "it belongs to the group");
+        assert_eq!(config.properties["ksql.streams.num.standby.replicas"], "1");
         assert!(config.set("ksql.streams.processing.guarantee", "exactly_once_v3").is_err());
         config.set("ksql.streams.processing.guarantee", "exactly_once").unwrap();
         assert_eq!(config.properties["ksql.streams.processing.guarantee"], "exactly_once_v2");

@@ -30,6 +30,11 @@ pub(super) fn write(engine: &Engine, out: &mut Exposition) {
     for (id, totals) in started() {
         failed.with(&of_query(id), totals.failed_threads);
     }
+    let help = "Changelog offsets that a persistent SQL query has yet to read to restore its state on this server.";
+    let mut remaining = out.metric("ottla_sql_query_restore_remaining_records", Kind::Gauge, help);
+    for (id, records) in engine.queries.remaining_restorations().iter().take(MAX_QUERIES) {
+        remaining.with(&of_query(id), *records);
+    }
 }
 
 fn write_figures(figures: &SqlFigures, out: &mut Exposition) {

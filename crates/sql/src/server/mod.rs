@@ -37,6 +37,7 @@ mod rest;
 mod running;
 mod schemas;
 mod session;
+mod standby;
 mod starts;
 mod state;
 mod status;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -119,6 +118,14 @@ impl Queries {
         all.iter().map(|(id, running)| (id.clone(), running.status(), totals(running))).collect()
     }
 
+    /// The number of changelog offsets that each started query has yet to restore.
+    pub(super) fn remaining_restorations(&self) -> Vec<(String, i64)> {
+        let remaining =
+            |streams: &KafkaStreams| streams.restorations().values().map(|(read, total)| total - read).sum();
+        let all = self.running.lock();
+        all.iter().filter_map(|(id, running)| Some((id.clone(), remaining(running.streams.as_ref().ok()?)))).collect()
+    }
+
     /// The states of all queries, in words of `SHOW QUERIES`.
     pub(crate) fn states(&self) -> Vec<&'static str> {
         self.running.lock().values().map(|running| running.status()).collect()
@@ -159,6 +166,12 @@ impl Queries {
                 Err(_) => all_run &= running.is_stopped,
             }
         }
+        for running in metastore.queries.keys().filter_map(|id| self.get(id)).collect::<Vec<_>>() {
+            let (group, settings) = (running.query.application(), self.settings_of(&running.query));
+            if !Box::pin(running.standby.apply(admin, group, &settings)).await {
+                return false;
+            }
+        }
         self.clean_up_ended(metastore, admin).await;
         all_run
     }
@@ -193,9 +206,8 @@ impl Queries {
         task::blocking_here(|| {
             let is_own = self.starts.check(if self.is_headless { 0 } else { metastore.end() }, cluster);
             if is_first {
-                let runs = |id: &String| metastore.since.get(id).is_some_and(|since| !self.starts.stops(*since));
-                let running = metastore.queries.iter().filter(|(id, _)| is_own && runs(id));
-                self.state.sweep(&running.map(|(id, query)| query.settings.application_id(id)).collect());
+                let existing = metastore.queries.iter().filter(|_| is_own);
+                self.state.sweep(&existing.map(|(id, query)| query.settings.application_id(id)).collect());
             }
         });
         true
@@ -306,7 +318,6 @@ impl Queries {
         config.application_server.clone_from(&self.address);
         config.state_budget = self.state.budget.clone();
         config.latest_offsets = begin::read(settings, time::wall_clock_ms());
-        let directory = config.state_dir.as_ref().map(|state| Path::new(state).join(&application));
         let failures = Arc::<Failures>::default();
         let noted = Arc::clone(&failures);
         let handlers = self.handlers(&config).on_uncaught_exception(move |error| {
@@ -314,7 +325,7 @@ impl Queries {
             response_to(error)
         });
         let streams = KafkaStreams::with_handlers(topology, config, handlers).map_err(|error| error.to_string())?;
-        Ok(Running { view, sources, repartitions, directory, failures, ..Running::new(query, since, Ok(streams)) })
+        Ok(Running { view, sources, repartitions, failures, ..Running::new(query, since, Ok(streams)) })
     }
 
     /// Ends a query. One that a statement has ended leaves no stores, no internal topics and no group.
@@ -324,12 +335,13 @@ impl Queries {
             return;
         }
         // A later query with the same id would take the stores for its own.
-        if let Some(directory) = &running.directory
+        let application = running.query.application();
+        if let Some(directory) = &self.state.directory_of(&application).filter(|path| fs::exists(path))
             && let Err(error) = task::blocking_here(|| fs::remove_dir_all(directory))
         {
             tracing::warn!(%error, directory = %directory.display(), "cannot delete the stores of a terminated query");
         }
-        let application = running.query.application();
+        Box::pin(running.standby.remove(admin, &application)).await;
         let schemas = self.schemas.as_deref().filter(|_| running.query.plan.uses_registry());
         if let Err(error) = clean_up(admin, schemas, &application).await {
             self.is_clean.store(false, Ordering::Relaxed);
@@ -380,9 +392,9 @@ pub(super) fn streams_config(client: &ClientConfig, settings: &Settings, applica
     config.client_tags.insert("ottla.group.reconnect.ms".to_owned(), "2000".to_owned());
     let of_server = settings.properties().iter().filter_map(|(name, value)| Some((name.strip_prefix(STREAMS)?, value)));
     let of_session = settings.properties().iter().filter(|(name, _)| !name.starts_with("ksql."));
-    // The topology knows where its sources begin.
+    // The topology knows where its sources begin, and the group has the number of standby replicas.
     let all = of_server.chain(of_session.map(|(name, value)| (name.as_str(), value)));
-    for (own, value) in all.filter(|(name, _)| *name != "auto.offset.reset") {
+    for (own, value) in all.filter(|(name, _)| !["auto.offset.reset", super::standby::NAME].contains(name)) {
         if let Err(error) = config.set(own, value) {
             tracing::warn!(%error, application, "ignored a query property");
         }

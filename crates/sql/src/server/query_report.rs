@@ -10,6 +10,8 @@ use super::running::Running;
 pub(super) struct QueryReport {
     pub(super) state: String,
     pub(super) error: Option<String>,
+    /// A problem that does not stop the query.
+    pub(super) warning: Option<String>,
     pub(super) tasks: Vec<TaskReport>,
 }
 
@@ -19,6 +21,8 @@ pub(super) struct TaskReport {
     pub(super) state: TaskState,
     /// The partition of the query's table that the task stores.
     pub(super) partition: Option<i32>,
+    /// The changelog offsets that a restoring task has read, and those that it has to read.
+    pub(super) restoration: Option<(i64, i64)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +36,7 @@ pub(super) enum TaskState {
 
 impl QueryReport {
     pub(super) fn of(running: &Running) -> Self {
+        let restorations = running.streams.as_ref().map(KafkaStreams::restorations).unwrap_or_default();
         let task = |task: TaskStatus| {
             let has_table = task.lags.keys().any(|input| running.sources.iter().any(|topic| **topic == *input.topic));
             let state = match task.phase {
@@ -40,9 +45,21 @@ impl QueryReport {
                 TaskPhase::Running => TaskState::Running,
                 TaskPhase::Standby => TaskState::Standby,
             };
-            TaskReport { id: task.id.to_string(), state, partition: has_table.then_some(task.id.partition) }
+            TaskReport {
+                id: task.id.to_string(),
+                state,
+                partition: has_table.then_some(task.id.partition),
+                restoration: restorations.get(&task.id).copied(),
+            }
         };
         let tasks = running.streams.iter().flat_map(KafkaStreams::tasks).map(task).collect();
-        Self { state: running.status().to_owned(), error: running.error(), tasks }
+        Self { state: running.status().to_owned(), error: running.error(), warning: running.standby.warning(), tasks }
     }
+}
+
+/// How much of their changelogs the restoring tasks have read; `None` if nothing is left.
+pub(super) fn restored_percent<'t>(tasks: impl IntoIterator<Item = &'t TaskReport>) -> Option<i64> {
+    let progress = tasks.into_iter().filter_map(|task| task.restoration);
+    let (read, total) = progress.fold((0.0, 0.0), |sum, (read, total)| (sum.0 + read as f64, sum.1 + total as f64));
+    (read < total).then(|| (100.0 * read / total) as i64)
 }

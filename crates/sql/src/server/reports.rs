@@ -16,7 +16,7 @@ use super::discovery;
 use super::engine::Engine;
 use super::fault::Fault;
 use super::others::Forwarded;
-use super::query_report::{QueryReport, TaskState};
+use super::query_report::{QueryReport, TaskState, restored_percent};
 use super::report_cache::{Entry, Servers};
 
 /// The member of `/clusterStatus?own` that has a server's [`QueryReport`]s.
@@ -60,6 +60,11 @@ impl Reports {
         counts.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 
+    /// The progress of a query's restoration on all servers.
+    pub(super) fn restored_percent(&self, id: &str) -> Option<i64> {
+        restored_percent(self.of(id).flat_map(|(_, query)| &query.tasks))
+    }
+
     /// Adds the server to a message, unless it is the only one.
     pub(super) fn located(&self, host: &str, message: &str) -> String {
         if self.servers.len() > 1 { format!("On {host}: {message}") } else { message.to_owned() }
@@ -70,10 +75,11 @@ impl Reports {
         self.of(id).filter_map(move |(host, query)| {
             let restoring = query.tasks.iter().filter(|task| task.state == TaskState::Restoring);
             let restoring = Vec::from_iter(restoring.map(|task| task.id.as_str())).join(", ");
+            let done = restored_percent(&query.tasks).map(|percent| format!(" ({percent}% done)"));
             let message = match &query.error {
                 Some(error) if query.state == "ERROR" => format!("{id} cannot continue: {error}"),
-                _ if restoring.is_empty() => return None,
-                _ => format!("{id} is restoring the state of the tasks {restoring}"),
+                _ if restoring.is_empty() => format!("{id}: {}", query.warning.as_ref()?),
+                _ => format!("{id} is restoring the state of the tasks {restoring}{}", done.unwrap_or_default()),
             };
             Some(self.located(host, &message))
         })
@@ -201,7 +207,7 @@ mod tests {
     #[test]
     fn every_server_counts_and_failures_and_restorations_are_named() {
         let servers = json!({
-            "a:1": { "Q": { "state": "RUNNING", "tasks": [{ "id": "0_1", "state": "RESTORING" }] } },
+            "a:1": { "Q": { "state": "RUNNING", "tasks": [{ "id": "0_1", "state": "RESTORING", "restoration": [1, 3] }] } },
             "b:1": { "Q": { "state": "ERROR", "error": "no space", "tasks": [] } },
             "c:1": {},
             "d:1": null,
@@ -210,7 +216,7 @@ mod tests {
         assert_eq!(reports.counts("Q"), [("ERROR", 1), ("RUNNING", 1), ("STARTING", 1), ("UNRESPONSIVE", 1)]);
         assert_eq!(
             Vec::from_iter(reports.warnings_of("Q")),
-            ["On a:1: Q is restoring the state of the tasks 0_1", "On b:1: Q cannot continue: no space"]
+            ["On a:1: Q is restoring the state of the tasks 0_1 (33% done)", "On b:1: Q cannot continue: no space"]
         );
     }
 }

@@ -1,6 +1,5 @@
 //! [`Running`]: a persistent query on this server.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,6 +9,7 @@ use ottla_streams::runtime::{KafkaStreams, RuntimeError, State};
 use parking_lot::Mutex;
 
 use super::metastore::PersistentQuery;
+use super::standby::StandbySetting;
 use crate::topology::View;
 
 /// Failures after which a query is in the state `ERROR`. Each one has ended a thread, and another one has begun where
@@ -51,9 +51,8 @@ pub(crate) struct Running {
     pub(crate) sources: Vec<String>,
     /// The repartition topics of the query.
     pub(super) repartitions: Vec<String>,
-    /// The stores of the query on disk.
-    pub(super) directory: Option<PathBuf>,
     pub(super) failures: Arc<Failures>,
+    pub(super) standby: StandbySetting,
 }
 
 impl Running {
@@ -67,8 +66,8 @@ impl Running {
             view: None,
             sources: Vec::new(),
             repartitions: Vec::new(),
-            directory: None,
             failures: Arc::default(),
+            standby: StandbySetting::default(),
         }
     }
 

@@ -35,6 +35,7 @@ const ALLOWED: &[(&str, Option<u64>)] = &[
     ("statestore.cache.max.bytes", Some(64 << 20)),
     ("commit.interval.ms", None),
     ("max.task.idle.ms", None),
+    (super::standby::NAME, None),
     ("num.stream.threads", Some(MAX_THREADS as u64)),
     ("poll.ms", None),
     ("processing.guarantee", None),
@@ -162,6 +163,9 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
     if plain(name) == GUARANTEE {
         let checked = StreamsConfig::new("queries").set(GUARANTEE, value);
         checked.map_err(|error| Fault::request(error.to_string()))?;
+    }
+    if plain(name) == super::standby::NAME {
+        super::standby::check(value).map_err(Fault::request)?;
     }
     match (most, value.trim().parse::<u64>()) {
         (Some(most), Ok(wanted)) if wanted > most => {

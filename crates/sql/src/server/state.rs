@@ -60,7 +60,12 @@ impl QueryState {
         self.directory.as_ref().map(|directory| directory.join(format!("{}starts", self.prefix)))
     }
 
-    /// Deletes the state of queries that do not run here. Their changelogs have it.
+    /// The directory with the stores of a query.
+    pub(super) fn directory_of(&self, application: &str) -> Option<PathBuf> {
+        self.directory.as_ref().map(|directory| directory.join(application))
+    }
+
+    /// Deletes the state of all queries but these.
     pub(super) fn sweep(&self, applications: &BTreeSet<String>) {
         let Some(directory) = &self.directory else { return };
         let entries = fs::read_dir(directory).unwrap_or_else(|error| {
@@ -76,13 +81,10 @@ impl QueryState {
         for entry in entries.iter().filter(is_left) {
             match fs::remove_dir_all(directory.join(&entry.name)) {
                 Ok(()) => {
-                    tracing::info!(
-                        application = entry.name,
-                        "deleted the state of a query that is not running on this server"
-                    )
+                    tracing::info!(application = entry.name, "deleted the state of a terminated query")
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot delete the state of a query that is not running on this server")
+                    tracing::warn!(%error, "cannot delete the state of a terminated query")
                 }
             }
         }

@@ -65,6 +65,23 @@ fn two_servers_share_a_table_and_answer_for_each_other() {
     });
 }
 
+#[test]
+fn the_number_of_standby_replicas_is_obeyed_or_reported() {
+    with_node(async |cluster| {
+        let standby = [("ksql.streams.num.standby.replicas", "1")];
+        let (first, second) = (cluster.sql(&standby).await, cluster.sql(&standby).await);
+        first.execute(STOCK).await;
+        let shown = async || second.execute("SHOW QUERIES EXTENDED;").await[0].to_string();
+        eventually("each partition has a standby task", async || shown().await.matches("STANDBY").count() == 4).await;
+        first.execute("SET 'num.standby.replicas' = '99'; CREATE TABLE other AS SELECT * FROM stock;").await;
+        eventually("the broker's limit is reported", async || shown().await.contains("replicas is not in effect"))
+            .await;
+        assert!(first.ksql("SET 'num.standby.replicas' = 'one';").await.is_err());
+        first.server.stop().await;
+        second.server.stop().await;
+    });
+}
+
 /// The first server announces an address where nobody answers.
 #[test]
 fn a_dead_server_delays_only_the_keys_that_it_has() {

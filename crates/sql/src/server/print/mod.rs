@@ -77,7 +77,8 @@ impl Engine {
             .set("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" })
             .map_err(Fault::server)?;
         let place = self.readers.enter()?;
-        let mut consumer = Consumer::with_cluster(config, self.admin.cluster().clone());
+        let mut consumer = Consumer::with_cluster(config, self.admin.cluster().clone())
+            .with_fetch_memory(self.queries.state.budget.input());
         consumer.assign((0..topic.partitions).map(|partition| TopicPartition::new(print.topic.as_str(), partition)));
         let formats = [true, false].map(|is_key| Formats::new(is_key, self.schemas.clone()));
         let (sender, pieces) = mpsc::channel(MAX_WAITING);

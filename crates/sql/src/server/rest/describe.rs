@@ -159,10 +159,12 @@ pub(super) fn running(reports: &Reports, actor: &Actor, state: &Metastore, id: &
         *count.entry(status).or_default() += 1;
     }
     let states = Vec::from_iter(reports.counts(id).iter().map(|(status, servers)| format!("{status}:{servers}")));
-    Some(json!({
+    let mut listed = json!({
         "queryString": query.text, "sinks": entry.sink.iter().collect::<Vec<_>>(), "sinkKafkaTopics": topics, "id": id, "statusCount": count,
         "queryType": "PERSISTENT", "state": states.join(","),
-    }))
+    });
+    reports.restored_percent(id).into_iter().for_each(|percent| listed["restoredPercent"] = percent.into());
+    Some(listed)
 }
 
 /// A push query in a list.
@@ -206,6 +208,7 @@ pub(super) fn query_description(engine: &Engine, reports: &Reports, query: &Pers
     description["queryErrors"] = errors.into();
     description["consumerGroupId"] = query.settings.application_id(id).into();
     description["tasksMetadata"] = tasks.into();
+    reports.restored_percent(id).into_iter().for_each(|percent| description["restoredPercent"] = percent.into());
     description["state"] = reports.counts(id).first().map(|(status, _)| *status).into();
     description["ksqlHostQueryStatus"] =
         reports.states(id).filter_map(|(host, status)| Some((host, known(status)?))).collect();
