@@ -18,6 +18,9 @@ const MAX_CONNECTIONS: usize = 512;
 /// Least connections to a server, however few file descriptors the process has.
 const MIN_CONNECTIONS: usize = 8;
 
+/// `memory.max.bytes` of a server that has its process to itself.
+static STANDALONE_MEMORY: AtomicUsize = AtomicUsize::new(usize::MAX);
+
 /// What a server may use, and what it uses. It is made before the server, so that others can watch it.
 #[derive(Debug)]
 pub struct Budget {
@@ -63,7 +66,13 @@ impl Budget {
     #[must_use]
     pub fn whole_process() -> Arc<Self> {
         let descriptors = usize::try_from(process::descriptor_limit()).unwrap_or(usize::MAX);
-        Self::make(None, descriptors / 4, usize::MAX)
+        Self::make(None, descriptors / 4, STANDALONE_MEMORY.load(Ordering::Relaxed))
+    }
+
+    /// Limits the memory of the budgets that [`Self::whole_process`] returns from now on.
+    #[doc(hidden)]
+    pub fn set_standalone_memory(bytes: usize) {
+        STANDALONE_MEMORY.store(bytes, Ordering::Relaxed);
     }
 
     fn make(share: Option<Share>, connections: usize, memory_bytes: usize) -> Arc<Self> {

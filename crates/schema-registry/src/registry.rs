@@ -67,7 +67,7 @@ pub async fn start_with_policy(
     let Options { listen, topic, replication_factor, compatibility_level, client } = options;
     let mut state = State::new(compatibility_level);
     state.policy = policy;
-    if listen.budget().share().is_some() {
+    if listen.budget().memory().most() < usize::MAX {
         state = state.with_budget(listen.budget());
     }
     let (journal, keeper) = journal(topic, replication_factor, state, client);

@@ -12,7 +12,7 @@ pub(crate) mod configuration;
 pub(crate) mod connect;
 mod directories;
 pub(crate) mod founding;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod mounts;
 mod second_cluster;
 mod secrets;

@@ -63,6 +63,7 @@ pub(super) async fn run(command: DelayCommand) -> anyhow::Result<ExitCode> {
 async fn start(topics: &[String], args: &ServiceArgs) -> anyhow::Result<Server> {
     let mut config = Config::default();
     config.set("client.id", "delay")?;
+    config.max_bytes = ottla_env::memory::scaled(config.max_bytes);
     args.apply("DELAY_SERVER_", |key, value| config.set(key, value))?;
     if !topics.is_empty() {
         config.topics = topics.join(",");

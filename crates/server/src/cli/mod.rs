@@ -50,6 +50,7 @@ mod scram_user;
 mod security;
 mod servers;
 mod service;
+mod service_memory;
 mod silence;
 #[cfg(feature = "sql")]
 mod sql;

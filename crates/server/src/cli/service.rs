@@ -14,6 +14,7 @@ use ottla_env::fs;
 use super::audit::forward;
 use super::connect::key_value;
 use super::interrupts::Interrupts;
+use super::service_memory;
 use crate::properties_file;
 
 /// The arguments of a server: its properties file, and flags.
@@ -88,6 +89,9 @@ pub(super) fn apply(
     mut set: impl FnMut(&str, &str) -> Result<(), ConfigError>,
 ) -> anyhow::Result<()> {
     let providers = Providers::of(settings)?;
+    let mut set = |name: &str, value: &str| {
+        if name == service_memory::MEMORY_MAX { service_memory::set(value) } else { set(name, value) }
+    };
     let warnings = settings.apply(|name, value| providers.set(name, value, &mut set))?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     Ok(())
@@ -100,6 +104,7 @@ pub(super) async fn run<S>(
     stop: impl AsyncFnOnce(S),
 ) -> anyhow::Result<ExitCode> {
     let interrupts = Interrupts::listen();
+    service_memory::fit();
     let server = starting.await?;
     tracing::info!("ready: listening on {}", urls(&server));
     interrupts.first().await;

@@ -27,7 +27,12 @@ async fn begin(args: &SqlServerArgs) -> anyhow::Result<SqlServer> {
     let mut config = SqlConfig::default();
     config.set("bootstrap.servers", "localhost:9092")?;
     config.set("client.id", "sql")?;
+    let state_limits = super::service_memory::fit_sql();
     args.service.apply("KSQL_", |key, value| config.set(key, value))?;
+    if let Some((on_disk, in_memory)) = state_limits.filter(|_| config.state_memory_max_bytes == u64::MAX) {
+        let has_directory = config.properties.get("ksql.streams.state.dir").is_some_and(|path| !path.is_empty());
+        config.state_memory_max_bytes = if has_directory { on_disk } else { in_memory };
+    }
     if let Some(file) = &args.queries_file {
         config.set("ksql.queries.file", file)?;
     }

@@ -8,7 +8,7 @@ use ottla_metadata::config::{BrokerConfig, Settings};
 
 const MIB: u64 = 1 << 20;
 /// The lowest value that all of the properties accept.
-const MIN_BUDGET: u64 = 16 * MIB;
+pub(crate) const MIN_BUDGET: u64 = 16 * MIB;
 /// Budgets without a property, which use [`memory::scaled`]: key indexes, the decompressed batches of all HTTP servers,
 /// and the schemas and large rows of SQL.
 const KEY_INDEXES: u64 = 96 * MIB;
@@ -93,7 +93,7 @@ pub(super) fn with_defaults(config: &BrokerConfig, defaults: &[(&str, u64)]) -> 
 }
 
 /// The memory that this process may use.
-pub(super) fn limit() -> Option<u64> {
+pub(crate) fn limit() -> Option<u64> {
     memory_limit(|path| fs::read_to_string(path).ok())
 }
 
@@ -114,7 +114,10 @@ fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
         // The last ancestor is the mount point, where a container without a cgroup namespace sees its own cgroup.
         for directory in Path::new(group).ancestors().map(|group| Path::new(mount).join(group)) {
             let values = files.iter().filter_map(|file| read(&directory.join(file))?.trim().parse().ok());
-            limit = values.fold(limit, u64::min);
+            // With cgroup v1, a container sees the limit of a parent only here.
+            let statistics = read(&directory.join("memory.stat")).unwrap_or_default();
+            let inherited = statistics.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+            limit = values.chain(inherited.and_then(|bytes| bytes.parse().ok())).fold(limit, u64::min);
         }
     }
     Some(limit)
@@ -165,6 +168,8 @@ mod tests {
         assert_eq!(limit("0::/a/b\n", &nested), Some(300));
         let version_1 = [("/sys/fs/cgroup/memory/memory.limit_in_bytes", "700\n")];
         assert_eq!(limit("3:cpu,cpuacct:/docker/1\n2:memory:/docker/1\n0::/\n", &version_1), Some(700));
+        let inherited = [("/sys/fs/cgroup/memory/memory.stat", "rss 1\nhierarchical_memory_limit 600\n")];
+        assert_eq!(limit("2:memory:/ecs/1\n", &inherited), Some(600));
         assert_eq!(memory_limit(|_| None), None);
     }
 }
