@@ -15,6 +15,7 @@ const TYPED_PYTHON: &[&str] = &[
     "bench/lookup_partitions.py",
     "bench/paused_leader.py",
     "bench/queues.py",
+    "bench/scaling.py",
     "bench/sql_scan.py",
     "compat/containers/compose_tests.py",
     "compat/containers/engine.py",

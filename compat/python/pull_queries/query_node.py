@@ -42,7 +42,9 @@ def post(url: str, body: Any) -> bytes:
 class Node:
     """Uses four ports from `port` on, or any free ones for 0. Stops when `stack` is closed."""
 
-    def __init__(self, binary: str, directory: Path, stack: ExitStack, port: int = 0) -> None:
+    def __init__(
+        self, binary: str, directory: Path, stack: ExitStack, port: int = 0, extra: dict[str, object] | None = None
+    ) -> None:
         self.binary, self.log = binary, directory / "server.log"
         addresses = []
         for index in range(4):
@@ -68,6 +70,7 @@ class Node:
             "transaction.state.log.min.isr": 1,
             "ottla.schema.registry.listener": registry,
             "ottla.sql.listener": sql,
+            **(extra or {}),
         }
         file = directory / "server.properties"
         file.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
