@@ -104,6 +104,15 @@ impl History {
         self.entries.iter().any(|entry| entry.fault == fault)
     }
 
+    /// Whether a request that a server of this role has sent may have arrived after another server took over its work.
+    pub(crate) fn may_have_delayed(&self, role: Role) -> bool {
+        use Fault::{Freeze, HungDisk, Isolation, OneWayCut, PeerIsolation};
+        self.entries.iter().any(|entry| {
+            matches!(entry.fault, Freeze | Isolation | PeerIsolation | OneWayCut | HungDisk)
+                && [Role::Node, role].contains(&entry.servers[0].role)
+        })
+    }
+
     /// The faults that a server has now.
     pub(crate) fn of(&self, server: &Server) -> Vec<Fault> {
         self.current().filter(|entry| entry.affects(server)).map(|entry| entry.fault).collect()

@@ -62,6 +62,11 @@ async fn targets(world: &World, fault: Fault, dice: &mut Dice) -> Vec<Arc<Server
     if let Some(node) = candidates.iter().find(|server| server.role == Role::Node && Some(server.id) == preferred) {
         target = Arc::clone(node);
     }
+    // Brokers have most of the disks.
+    if matches!(fault, Fault::FullDisk | Fault::HungDisk) && !is_broker(target.id) && !dice.one_in(3) {
+        candidates.retain(|server| is_broker(server.id));
+        target = dice.pick(&candidates);
+    }
     match fault {
         Fault::Outage | Fault::FailingStore => nodes,
         OneWayCut | Fault::StaleDns => {
@@ -110,6 +115,7 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
     let (deployment, server) = (&world.plan.deployment, &servers[0]);
     let (own, wait) = (&server.host, time::sleep(lasts));
     let dir = dice.pick(&[deployment.log_dirs, deployment.log_dirs, &[deployment.metadata_dir]].concat());
+    let dir = if is_broker(server.id) { dir } else { deployment.metadata_dir };
     match fault {
         Fault::Crash | Fault::PowerFailure | Fault::Outage | Fault::Restart | Fault::Replace | Fault::DamagedFile => {
             let _stopped: Vec<_> = servers.iter().map(Server::hold).collect();

@@ -23,7 +23,6 @@ use super::Workload;
 use crate::dice::Dice;
 use crate::laws::Law;
 use crate::laws::progress::Activity;
-use crate::plan::Fault;
 use crate::servers::Role;
 use crate::world::{World, seconds};
 
@@ -136,8 +135,7 @@ impl Connect {
             changes.into_iter().for_each(|change| upsert(&mut topic, shard, change));
         }
         // Without transactions, nothing fences a delayed Produce request of a task's previous owner.
-        let delays = [Fault::Freeze, Fault::Isolation, Fault::OneWayCut, Fault::HungDisk];
-        let may_be_late = !is_exactly_once && delays.iter().any(|fault| self.world.faults.lock().contains(*fault));
+        let may_be_late = !is_exactly_once && self.world.faults.lock().may_have_delayed(Role::Connect);
         let expected = if may_be_late { &topic } else { &source };
         self.connectors[1..].iter().try_for_each(|sink| self.database.check_target(sink.name, expected))
     }
