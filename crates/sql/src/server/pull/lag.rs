@@ -159,12 +159,7 @@ impl Writer<'_> {
     async fn catch_up(&self) -> Result<i64, Fault> {
         let sources = Vec::from_iter(self.query.plan.topics());
         let mut lag = self.stage(&sources).await?;
-        let internal = self
-            .engine
-            .queries
-            .get(&self.query.plan.id)
-            .map(|running| running.repartitions.clone())
-            .unwrap_or_default();
+        let internal = if lag == 0 { self.repartitions().await? } else { Vec::new() };
         // A record passes each repartition topic at most once, but not necessarily in this order.
         for _ in 0..internal.len() {
             if lag == 0 {
@@ -172,6 +167,20 @@ impl Writer<'_> {
             }
         }
         Ok(lag)
+    }
+
+    /// The query's repartition topics, which this server knows only after it has started the query.
+    async fn repartitions(&self) -> Result<Vec<String>, Fault> {
+        let began = Instant::now();
+        loop {
+            if let Some(running) = self.engine.queries.get(&self.query.plan.id) {
+                return Ok(running.repartitions.clone());
+            }
+            if began.elapsed() >= self.wait {
+                return Err(Fault::server("it has not started on this server"));
+            }
+            time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn stage(&self, topics: &[String]) -> Result<i64, Fault> {
