@@ -28,6 +28,7 @@ use ottla_protocol::writer::{EncodeError, Writer};
 use ottla_security::ClientSecurity;
 use parking_lot::Mutex;
 
+use crate::pending::is_access_api;
 use crate::raft::Endpoint;
 
 /// Time for connecting to the controller.
@@ -45,6 +46,9 @@ pub(crate) struct Forwarder {
     heartbeats: Slot,
     own_requests: Slot,
     client_requests: Slot,
+    /// These two kinds of client requests can wait for a stalled loader, and must not delay the others.
+    access_changes: Slot,
+    config_changes: Slot,
 }
 
 /// Sends a request at a version that both nodes support, and returns the response at the original version. The last
@@ -87,6 +91,8 @@ impl Forwarder {
             heartbeats: Mutex::new(None),
             own_requests: Mutex::new(None),
             client_requests: Mutex::new(None),
+            access_changes: Mutex::new(None),
+            config_changes: Mutex::new(None),
         }
     }
 
@@ -109,7 +115,12 @@ impl Forwarder {
             let connection = self.connect(slot, id, endpoint).await?;
             return forward_own(&connection, api, version, body, timeout).await;
         }
-        let connection = self.connect(&self.client_requests, id, endpoint).await?;
+        let slot = match ApiKey::from_code(api_key) {
+            Some(api) if is_access_api(api) => &self.access_changes,
+            Some(ApiKey::AlterConfigs | ApiKey::IncrementalAlterConfigs) => &self.config_changes,
+            _ => &self.client_requests,
+        };
+        let connection = self.connect(slot, id, endpoint).await?;
         forward_in_envelope(&connection, origin, groups, api_key, version, body, timeout).await
     }
 

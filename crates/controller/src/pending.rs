@@ -32,6 +32,19 @@ pub(crate) enum Until {
     Enforced,
 }
 
+/// Whether an API changes ACLs or credentials.
+pub(crate) fn is_access_api(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::CreateAcls
+            | ApiKey::DeleteAcls
+            | ApiKey::AlterUserScramCredentials
+            | ApiKey::CreateDelegationToken
+            | ApiKey::RenewDelegationToken
+            | ApiKey::ExpireDelegationToken
+    )
+}
+
 #[derive(Debug)]
 struct Response {
     /// The response is sent when every record below this offset is committed, or loaded.
@@ -55,20 +68,12 @@ impl Pending {
     /// A request without records may be the retry of such a change that is not published yet.
     pub(crate) fn changes_access(&self, api_key: i16, records: &[MetadataRecord]) -> bool {
         match ApiKey::from_code(api_key) {
-            Some(
-                ApiKey::CreateAcls
-                | ApiKey::DeleteAcls
-                | ApiKey::AlterUserScramCredentials
-                | ApiKey::CreateDelegationToken
-                | ApiKey::RenewDelegationToken
-                | ApiKey::ExpireDelegationToken,
-            ) => true,
             Some(ApiKey::AlterConfigs | ApiKey::IncrementalAlterConfigs) => {
                 let is_of_broker =
                     |record| matches!(record, &MetadataRecord::Config(ConfigRecord { resource_type: BROKER, .. }));
                 records.iter().any(is_of_broker) || records.is_empty() && !self.until_enforced.is_empty()
             }
-            _ => false,
+            api => api.is_some_and(is_access_api),
         }
     }
 
