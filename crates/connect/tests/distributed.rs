@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use ottla_connect::runtime::{Mode, Worker};
-use ottla_env::fs;
+use ottla_env::{fs, time};
 use serde_json::json;
 
-use crate::support::{Node, config, eventually, get, is_in_state, send, with_node};
+use crate::support::{Node, config, eventually, get, is_in_state, send, with_configured_node, with_node};
 
 async fn worker(node: &Node) -> Worker {
     worker_with_topic(node, "connect-configs").await
@@ -112,15 +112,6 @@ fn a_worker_with_different_or_deleted_topics_is_unhealthy_and_rejects_changes() 
 
 #[test]
 fn tasks_move_while_the_status_topic_cannot_be_read_to_its_end() {
-    assert_tasks_move_while_blocked("connect-status");
-}
-
-#[test]
-fn tasks_move_while_the_config_topic_cannot_be_read_to_its_end() {
-    assert_tasks_move_while_blocked("connect-configs");
-}
-
-fn assert_tasks_move_while_blocked(topic: &str) {
     with_node(|node| async move {
         node.create("t", 1).await;
         let (first, second) = (worker(&node).await, worker(&node).await);
@@ -141,7 +132,7 @@ fn assert_tasks_move_while_blocked(topic: &str) {
         let producer = Producer::connect(config).await.unwrap();
         producer.init_transactions().await.unwrap();
         producer.begin_transaction().unwrap();
-        let record = ProducerRecord { topic, key: Some(b"open"), ..ProducerRecord::default() };
+        let record = ProducerRecord { topic: "connect-status", key: Some(b"open"), ..ProducerRecord::default() };
         producer.send(record).await.unwrap().wait().await.unwrap();
 
         second.stop().await;
@@ -150,5 +141,47 @@ fn assert_tasks_move_while_blocked(topic: &str) {
         eventually("both tasks run", async || is_written("a") && is_written("b")).await;
         producer.abort_transaction().await.unwrap();
         first.stop().await;
+    });
+}
+
+#[test]
+fn a_worker_keeps_its_lease_in_a_rebalance_while_the_config_topic_is_offline() {
+    let disks = tempfile::tempdir().unwrap();
+    let dirs = ["a", "b"].map(|name| disks.path().join(name));
+    let list = dirs.each_ref().map(|dir| dir.display().to_string()).join(",");
+    let properties = [
+        ("log.dirs", list.as_str()),
+        ("replica.high.watermark.checkpoint.interval.ms", "50"),
+        ("offsets.topic.num.partitions", "1"),
+    ];
+    with_configured_node(&properties, |node| async move {
+        let admin = node.admin().await;
+        admin.group_offsets("workers").await.unwrap();
+        let properties = [
+            ("group.id", "workers"),
+            ("config.storage.topic", "configs"),
+            ("offset.storage.topic", "offsets"),
+            ("status.storage.topic", "statuses"),
+            ("heartbeat.interval.ms", "500"),
+            ("rebalance.timeout.ms", "6000"),
+        ];
+        let first = node.worker(Mode::Distributed, &properties).await;
+        let second = node.worker(Mode::Distributed, &properties).await;
+        assert!(fs::exists(dirs[0].join("__consumer_offsets-0")) && fs::exists(dirs[1].join("configs-0")));
+        let source = json!({ "connector.class": "FileStreamSource", "file": node.path("in"), "topic": "t" });
+        assert_eq!(send(first.address(), "PUT /connectors/a/config", &source).await.status, 201);
+        is_in_state(first.address(), "a", "RUNNING", 1).await;
+        fs::rename(&dirs[1], dirs[1].with_extension("gone")).unwrap();
+        let is_offline =
+            async || admin.describe_topics(&["configs".to_owned()]).await.unwrap()[0].partitions[0].leader < 0;
+        eventually("the config topic is offline", is_offline).await;
+
+        second.stop().await;
+        let began = time::Instant::now();
+        while began.elapsed().as_secs() < 10 {
+            let health = get(first.address(), "/health").await;
+            assert_eq!(health.status, 200, "{health:?}");
+            time::sleep(std::time::Duration::from_millis(100)).await;
+        }
     });
 }

@@ -16,7 +16,7 @@ mod protocol;
 mod requests;
 mod session;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +47,8 @@ pub(crate) struct Membership {
     assignment: watch::Sender<Assignment>,
     /// The units that run here, also those that end.
     running: watch::Receiver<BTreeSet<Unit>>,
+    /// When each unit of the group's last assignment may start.
+    starts: BTreeMap<Unit, time::Instant>,
     session: Arc<Session>,
     /// Whether the worker has an assignment, which may be empty.
     is_member: bool,
@@ -86,7 +88,17 @@ impl Membership {
     ) -> Self {
         let requests = Requests::new(cluster, &config, url);
         let session = Arc::new(Session::new(Arc::clone(&config), cluster, lease));
-        Self { config, journal, requests, assignment, running, session, is_member: false, role }
+        Self {
+            config,
+            journal,
+            requests,
+            assignment,
+            running,
+            starts: BTreeMap::new(),
+            session,
+            is_member: false,
+            role,
+        }
     }
 
     /// Takes part in the group until `stop` is true, and leaves it when no unit runs any more.
@@ -142,9 +154,7 @@ impl Membership {
             self.release().await;
         }
         let mut owned = self.running.borrow().clone();
-        if let Assignment::Some(assigned) = &*self.assignment.borrow() {
-            owned.extend(assigned.iter().cloned());
-        }
+        owned.extend(self.starts.keys().cloned());
         let joined = self.requests.join(member_id, &owned, self.journal.offset()).await?;
         self.session.set_member(&joined, joined.is_leader());
         if joined.is_shared() && !owned.is_empty() {
@@ -174,6 +184,7 @@ impl Membership {
 
     /// Ends all units: other workers get them.
     async fn release(&mut self) {
+        self.starts.clear();
         self.assign(&BTreeSet::new());
         let _ = self.running.wait_for(BTreeSet::is_empty).await;
     }
@@ -214,19 +225,17 @@ impl Membership {
     /// Applies an assignment, and sends heartbeats until the member must join again.
     async fn stay(&mut self, member: &Member) -> Result<(), Expired> {
         (self.is_member, self.requests.storage.is_accepted) = (true, true);
-        let delay = takeover_delay(&self.config);
-        let mut takeover_at = Some(time::Instant::now() + delay);
-        if !delay.is_zero() {
-            let kept = match &*self.assignment.borrow() {
-                Assignment::Some(assigned) => assigned & &member.units,
-                Assignment::All => BTreeSet::new(),
-            };
-            self.assign(&kept);
-        }
-        let mut state = self.journal.subscribe();
+        let takeover_at = time::Instant::now() + takeover_delay(&self.config);
+        let start = |unit: &Unit| (unit.clone(), self.starts.get(unit).copied().unwrap_or(takeover_at));
+        self.starts = member.units.iter().map(start).collect();
+        let (mut state, mut is_complete) = (self.journal.subscribe(), false);
         loop {
-            if takeover_at.take_if(|at| *at <= time::Instant::now()).is_some() {
-                self.assign(&member.units);
+            if !is_complete {
+                let now = time::Instant::now();
+                let due: BTreeSet<_> =
+                    self.starts.iter().filter(|(_, at)| **at <= now).map(|(unit, _)| unit.clone()).collect();
+                is_complete = due.len() == self.starts.len();
+                self.assign(&due);
             }
             let news = async {
                 loop {

@@ -43,10 +43,11 @@ pub(super) fn storage(bytes: &[u8]) -> Option<Storage> {
 }
 
 /// The leader's assignments. Only members with the group's internal topics get units. These are the topics of most
-/// previously accepted members, then those of most members, and then the leader's.
+/// previously accepted members, then those of most members, and then the leader's. Without `units`, each member
+/// keeps what it has.
 pub(super) fn assign(
     members: &[(String, Vec<u8>)],
-    units: &BTreeSet<Unit>,
+    units: Option<&BTreeSet<Unit>>,
     leader: &Storage,
 ) -> Vec<(String, Vec<u8>)> {
     let storages: Vec<_> = members.iter().map(|(_, metadata)| storage(metadata)).collect();
@@ -58,10 +59,10 @@ pub(super) fn assign(
     let accepted =
         members.iter().zip(&storages).filter(|(_, own)| own.as_ref().is_none_or(|own| own.topics == chosen.topics));
     let owned: BTreeMap<_, _> = accepted.map(|((id, metadata), _)| (id.clone(), decode(metadata).0)).collect();
-    let mut shares = if chosen.topics == leader.topics {
+    let mut shares = if let Some(units) = units.filter(|_| chosen.topics == leader.topics) {
         divide(units, &owned)
     } else {
-        // This leader does not know the group's connectors. It leaves, which starts another rebalance.
+        // This leader does not know the group's connectors. It leaves or rejoins, which starts another rebalance.
         owned.into_iter().map(|(id, units)| (id, Share { units, gives_up: false })).collect()
     };
     let assignment = |(id, _): &(String, _)| {
@@ -98,12 +99,16 @@ mod tests {
         let (right, wrong) = (topics("right", true), topics("wrong", false));
         let members = [("a", &none, &wrong), ("b", &units, &right), ("c", &none, &wrong)];
         let members = members.map(|(id, owned, storage)| (id.to_owned(), encode(owned, false, storage)));
-        for assignments in [assign(&members, &units, &right), assign(&members, &none, &wrong)] {
+        for assignments in [
+            assign(&members, Some(&units), &right),
+            assign(&members, Some(&none), &wrong),
+            assign(&members, None, &right),
+        ] {
             assert_eq!(assignments.iter().map(|(_, bytes)| decode(bytes).0.len()).collect::<Vec<_>>(), [0, 2, 0]);
             assert_eq!(storage(&assignments[0].1).as_ref(), Some(&right));
         }
         let earlier_release = [("a".to_owned(), br#"{"units":[]}"#.to_vec())];
-        assert_eq!(decode(&assign(&earlier_release, &units, &right)[0].1).0, units);
+        assert_eq!(decode(&assign(&earlier_release, Some(&units), &right)[0].1).0, units);
     }
 
     #[test]

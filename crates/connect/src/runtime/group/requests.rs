@@ -33,7 +33,7 @@ pub(super) struct Member {
     pub(super) generation: i32,
     /// The units to run.
     pub(super) units: BTreeSet<Unit>,
-    /// Whether some that run here end, so that other workers get them.
+    /// Whether the member joins again as soon as only these run here, so that the others can be assigned.
     pub(super) gives_up: bool,
     /// The units that this member has divided as the leader.
     pub(super) divided: Option<BTreeSet<Unit>>,
@@ -178,27 +178,34 @@ impl Requests {
         }
     }
 
+    /// Returns when the config topic has no leader.
+    async fn configs_offline(&self) {
+        loop {
+            time::sleep(self.session_timeout.min(self.rebalance_timeout / 4).max(END_CHECK_INTERVAL)).await;
+            let topics = self.admin.describe_topics(&self.storage.topics[..1]).await.unwrap_or_default();
+            if topics.iter().any(|topic| topic.partitions.iter().any(|partition| partition.leader < 0)) {
+                tracing::warn!("the config topic is offline; all workers keep their connectors and tasks");
+                return;
+            }
+        }
+    }
+
     /// Gets the units of this member. As the leader, divides all units of the cluster first.
     pub(super) async fn sync(&self, joined: &Joined, journal: &Journal) -> Result<Member, Error> {
-        let (mut shares, mut divided) = (Vec::new(), None);
+        let (mut shares, mut divided, mut is_provisional) = (Vec::new(), None, false);
         if let Some(members) = &joined.members {
-            // The members' leases would expire while the leader waits. In a shared group, nothing runs at this point.
-            let (read, timeout) = (self.read_configs(journal), self.session_timeout.min(self.rebalance_timeout / 4));
-            let read = if joined.is_shared() { Some(read.await) } else { time::timeout(timeout, read).await.ok() };
-            let is_current = read.transpose()?.is_some();
+            // The leader must not divide less than the members know. If no worker can read the topic, a change of the
+            // leader would not help, and waiting would let the leases expire. In a shared group, nothing runs now.
+            tokio::select! {
+                biased;
+                read = self.read_configs(journal) => read?,
+                () = Box::pin(self.configs_offline()), if !joined.is_shared() => is_provisional = true,
+            }
             let units: BTreeSet<Unit> = plan::units(&journal.state()).into_keys().collect();
             shares = if joined.is_shared() {
                 self.share(joined, members, &units, journal.offset())
-            } else if is_current {
-                protocol::assign(members, &units, &self.storage)
             } else {
-                tracing::warn!(
-                    ?timeout,
-                    "cannot read the config topic to its end; assigning the known connectors and tasks"
-                );
-                // The members may know more. The leader starts another rebalance when it has read about other units.
-                let running = members.iter().flat_map(|(_, metadata)| protocol::decode(metadata).0);
-                protocol::assign(members, &running.chain(units.iter().cloned()).collect(), &self.storage)
+                protocol::assign(members, (!is_provisional).then_some(&units), &self.storage)
             };
             divided = Some(units);
         }
@@ -222,6 +229,7 @@ impl Requests {
             self.read_configs(journal).await?;
         } else {
             (member.units, member.gives_up) = protocol::decode(&assignment);
+            member.gives_up |= is_provisional;
             let other = protocol::storage(&assignment).filter(|group| group.topics != self.storage.topics);
             member.refusal = other.map(|other| {
                 format!(
