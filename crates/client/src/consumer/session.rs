@@ -54,6 +54,8 @@ pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
     known: BTreeMap<TopicPartition, Wanted>,
+    /// The number of responses without a session.
+    sessionless: usize,
 }
 
 impl FetchSession {
@@ -61,7 +63,9 @@ impl FetchSession {
     pub(super) fn plan(&mut self, wanted: BTreeMap<TopicPartition, Wanted>) -> Plan {
         if self.epoch == INITIAL_EPOCH {
             self.known = wanted.clone();
-            let named = wanted.iter().map(|(tp, w)| (tp.clone(), *w)).collect();
+            let mut named = Vec::from_iter(wanted.iter().map(|(tp, w)| (tp.clone(), *w)));
+            // Only a session rotates the partitions. Without that, the first ones could fill every response.
+            named.rotate_left(self.sessionless % wanted.len().max(1));
             return Plan { session_id: 0, session_epoch: INITIAL_EPOCH, named, forgotten: Vec::new(), all: wanted };
         }
         let named = wanted.iter().filter(|(tp, w)| self.known.get(*tp) != Some(*w));
@@ -76,6 +80,7 @@ impl FetchSession {
     /// Applies the session id of a response without a top-level error. 0 means that the broker keeps no session.
     pub(super) fn answered(&mut self, session_id: i32) {
         self.id = session_id;
+        self.sessionless += usize::from(session_id == 0);
         self.epoch = match (session_id, self.epoch) {
             (0, _) => INITIAL_EPOCH,
             (_, i32::MAX) => 1,
@@ -105,6 +110,15 @@ mod tests {
 
     fn named(plan: &Plan) -> Vec<i32> {
         plan.named.iter().map(|(tp, _)| tp.partition).collect()
+    }
+
+    #[test]
+    fn without_a_session_each_partition_comes_first_in_turn() {
+        let mut session = FetchSession::default();
+        for first in [0, 1, 0] {
+            assert_eq!(session.plan(wanted(&[(0, 1, 0), (1, 1, 0)])).named[0].0.partition, first);
+            session.answered(0);
+        }
     }
 
     #[test]
@@ -146,7 +160,7 @@ mod tests {
 
     #[test]
     fn epochs_go_from_the_largest_to_one_not_to_zero() {
-        let mut session = FetchSession { id: 5, epoch: i32::MAX, known: BTreeMap::new() };
+        let mut session = FetchSession { id: 5, epoch: i32::MAX, ..FetchSession::default() };
         session.answered(5);
         assert_eq!(session.epoch, 1);
     }

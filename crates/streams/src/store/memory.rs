@@ -15,8 +15,8 @@ use ottla_env::collections::HashSet;
 use super::{ByteEntries, ByteStore, StoreSupplier};
 use crate::{BoxError, TaskId};
 
-/// The memory of a row in the hash table, beside its key and value, and that of a key in the sorted set.
-const ENTRY: usize = 100;
+/// What a row takes at most beside the bytes of its key and value: their allocations, and its places in table and tree.
+pub(super) const ENTRY: usize = 300;
 
 /// A key and its value in one allocation, so that a look-up misses the processor's cache once.
 #[derive(Debug)]
@@ -26,8 +26,8 @@ struct Row {
 }
 
 impl Row {
-    fn new(key: &[u8], value: &[u8], suffix: &[u8]) -> Self {
-        Self { bytes: [key, value, suffix].concat().into(), key_len: key.len() }
+    fn new(key: &[u8], value: &[u8]) -> Self {
+        Self { bytes: [key, value].concat().into(), key_len: key.len() }
     }
 
     fn key(&self) -> &[u8] {
@@ -69,12 +69,12 @@ struct Sizes {
 impl Sizes {
     fn add(&mut self, row: &Row) {
         self.rows += ENTRY + row.bytes.len();
-        self.keys += ENTRY + row.key_len;
+        self.keys += row.key_len;
     }
 
     fn subtract(&mut self, row: &Row) {
         self.rows -= ENTRY + row.bytes.len();
-        self.keys -= ENTRY + row.key_len;
+        self.keys -= row.key_len;
     }
 }
 
@@ -88,38 +88,6 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    pub(super) fn value(&self, key: &[u8]) -> Option<&[u8]> {
-        self.rows.get(key).map(Row::value)
-    }
-
-    pub(super) fn values(&self) -> impl Iterator<Item = &[u8]> {
-        self.rows.iter().map(Row::value)
-    }
-
-    /// Writes a value that consists of two parts.
-    pub(super) fn insert(&mut self, key: Bytes, value: &[u8], suffix: &[u8]) {
-        let row = Row::new(&key, value, suffix);
-        self.sizes.add(&row);
-        match (self.rows.replace(row), self.order.get_mut()) {
-            (Some(before), _) => self.sizes.subtract(&before),
-            (None, Some(order)) => _ = order.insert(key),
-            (None, None) => {}
-        }
-    }
-
-    /// All keys and values in order. Unlike a range, this does not keep the keys sorted afterward.
-    pub(super) fn sorted(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        // Most comparisons need only these bytes, which avoids a cache miss for each row.
-        let prefix = |row: &Row| {
-            let mut bytes = [0; 16];
-            bytes.iter_mut().zip(row.key()).for_each(|(to, from)| *to = *from);
-            u128::from_be_bytes(bytes)
-        };
-        let mut rows = Vec::from_iter(self.rows.iter().map(|row| (prefix(row), row)));
-        rows.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| a.1.key().cmp(b.1.key())));
-        rows.into_iter().map(|(_, row)| (row.key(), row.value()))
-    }
-
     fn remove(&mut self, key: &[u8]) {
         if let Some(row) = self.rows.take(key) {
             self.sizes.subtract(&row);
@@ -144,7 +112,13 @@ impl ByteStore for MemoryStore {
             }
             return Ok(());
         };
-        self.insert(key, &value, &[]);
+        let row = Row::new(&key, &value);
+        self.sizes.add(&row);
+        match (self.rows.replace(row), self.order.get_mut()) {
+            (Some(before), _) => self.sizes.subtract(&before),
+            (None, Some(order)) => _ = order.insert(key),
+            (None, None) => {}
+        }
         Ok(())
     }
 
@@ -225,7 +199,7 @@ mod tests {
                     let rows: Vec<_> = store.range(Bound::Unbounded, Bound::Unbounded).map(Result::unwrap).collect();
                     assert_eq!(rows, map.clone().into_iter().collect::<Vec<_>>());
                 }
-                assert_eq!(store.memory_bytes(), map.len() * (ENTRY + if is_sorted { ENTRY + 12 } else { 8 }));
+                assert_eq!(store.memory_bytes(), map.len() * (ENTRY + if is_sorted { 12 } else { 8 }));
             }
         }
     }
