@@ -27,7 +27,7 @@ pub(super) fn fit() {
 pub(super) fn fit_sql() -> Option<(u64, u64)> {
     let limit_bytes = limit()?;
     set_listener_memory(limit_bytes / 4);
-    Some((limit_bytes / 2, limit_bytes / 4 * 3))
+    Some((limit_bytes / 2, limit_bytes / 3 * 2))
 }
 
 /// Sets [`MEMORY_MAX`].

@@ -77,7 +77,7 @@ properties! {
     "ottla.sql.state.max.bytes": Long = none where AtLeast(0), Medium => state_max: StateMax as state_max,
         "The maximum size on disk of persistent query state, in bytes. Defaults to the entire disk, or to part of it when embedded in a node.";
     "ottla.sql.state.memory.max.bytes": Long = none where AtLeast(0), Medium => state_memory_max_bytes: u64 as memory_max,
-        "The maximum size in memory of persistent query state, its caches and fetched records, in bytes. Defaults to half of the memory, or to three quarters without a state directory.";
+        "The maximum size in memory of persistent query state and its caches, in bytes. Defaults to half of the memory, or to two thirds without a state directory.";
     "ottla.sql.time.zone": String = none, Low => time_zone: Option<Zone> as time_zone,
         "Time zone of `TIMESTAMP_FORMAT`, `STRINGTOTIMESTAMP` and `TIMESTAMPTOSTRING` for times without a zone, such as `Europe/Berlin`. The default is UTC; ksqlDB uses the zone of its system.";
 }

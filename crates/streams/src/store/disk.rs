@@ -9,6 +9,7 @@ mod shared;
 mod store;
 mod tree;
 mod verify;
+mod write_buffer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -139,6 +140,20 @@ impl DiskStores {
         stores.offsets.remove(store);
         stores.files.remove(store);
         Ok(())
+    }
+
+    /// Records the ID of the source topic from which a closed store is restored. Deletes the store if its offset
+    /// belongs to another topic.
+    pub(crate) fn set_source(&self, task: TaskId, store: &str, topic_id: &str) -> io::Result<()> {
+        let path = self.files(task, store, false).path(".source");
+        if fs::exists(&path) && fs::read(&path)? == topic_id.as_bytes() {
+            return Ok(());
+        }
+        if self.tasks.lock().get(&task).and_then(|stores| stores.offsets.get(store)).is_some_and(|offset| *offset > 0) {
+            self.remove_store(task, store)?;
+        }
+        fs::create_dir_all(self.directory.join(task.to_string()))?;
+        fs::write_atomically(path, topic_id)
     }
 
     /// Frees disk space: deletes the closed stores that can be restored, and the incomplete files of the others.

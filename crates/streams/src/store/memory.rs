@@ -15,8 +15,8 @@ use ottla_env::collections::HashSet;
 use super::{ByteEntries, ByteStore, StoreSupplier};
 use crate::{BoxError, TaskId};
 
-/// What a row takes at most beside the bytes of its key and value: their allocations, and its places in table and tree.
-pub(super) const ENTRY: usize = 300;
+/// The memory of a row in the hash table, beside its key and value, and that of a key in the sorted set.
+const ENTRY: usize = 100;
 
 /// A key and its value in one allocation, so that a look-up misses the processor's cache once.
 #[derive(Debug)]
@@ -69,12 +69,12 @@ struct Sizes {
 impl Sizes {
     fn add(&mut self, row: &Row) {
         self.rows += ENTRY + row.bytes.len();
-        self.keys += row.key_len;
+        self.keys += ENTRY + row.key_len;
     }
 
     fn subtract(&mut self, row: &Row) {
         self.rows -= ENTRY + row.bytes.len();
-        self.keys -= row.key_len;
+        self.keys -= ENTRY + row.key_len;
     }
 }
 
@@ -199,7 +199,7 @@ mod tests {
                     let rows: Vec<_> = store.range(Bound::Unbounded, Bound::Unbounded).map(Result::unwrap).collect();
                     assert_eq!(rows, map.clone().into_iter().collect::<Vec<_>>());
                 }
-                assert_eq!(store.memory_bytes(), map.len() * (ENTRY + if is_sorted { 12 } else { 8 }));
+                assert_eq!(store.memory_bytes(), map.len() * (ENTRY + if is_sorted { ENTRY + 12 } else { 8 }));
             }
         }
     }

@@ -28,7 +28,7 @@ fn config(cluster: &Cluster, directory: &Path, guarantee: &str) -> StreamsConfig
     ];
     let (mut config, limit) =
         (cluster.config("app", &properties), |bytes| StateLimit { bytes, property: String::new() });
-    config.state_budget = StateBudget::new(limit(u64::MAX), limit(1 << 20), 100);
+    config.state_budget = StateBudget::new(limit(u64::MAX), limit(256 << 10), 100);
     config
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_client::cluster::Topics;
 use ottla_client::streams_group::StatusCode;
 use ottla_client::{Error, ErrorCode, TopicPartition};
 use ottla_env::task;
@@ -15,7 +16,8 @@ use crate::runtime::group::task_ids;
 use crate::runtime::sources::Sources;
 use crate::runtime::stale::{self, SyncState};
 use crate::runtime::tasks::{LiveTask, TaskPhase};
-use crate::{Task, TaskId};
+use crate::store::StoreFailure;
+use crate::{StreamsError, Task, TaskId};
 
 impl StreamThread {
     pub(super) async fn follow_group(&mut self) -> Result<(), Fault> {
@@ -132,7 +134,12 @@ async fn open(application: &Application, id: TaskId) -> Result<(Task, SyncState)
         let (config, globals) = (Arc::clone(&application.task_config), Arc::clone(&application.globals));
         task::blocking_here(|| Task::new(&application.topology, id, config, globals, now_ms))
     };
-    let opened = new()?;
+    identify_sources(application, id).await?;
+    let opened = match new() {
+        // Some stores read their rows at once. Opening a corrupt one again deletes it.
+        Err(StreamsError::Start { cause, .. }) if cause.is::<StoreFailure>() => new(),
+        opened => opened,
+    }?;
     let stores = stale::logged_stores(application, &opened);
     let (stale, state) = Box::pin(stale::check(application, stores)).await?;
     let Some(disk) = application.disk.as_ref().filter(|_| !stale.is_empty()) else { return Ok((opened, state)) };
@@ -143,6 +150,20 @@ async fn open(application: &Application, id: TaskId) -> Result<(Task, SyncState)
     });
     removed.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
     Ok((new()?, state))
+}
+
+/// Deletes the stores whose changelog is a source topic that was deleted and created again.
+async fn identify_sources(application: &Application, id: TaskId) -> Result<(), Fault> {
+    let (Some(disk), Some(found)) = (&application.disk, application.subtopologies.get(&id.subtopology)) else {
+        return Ok(());
+    };
+    for (store, topic) in &found.source_changelogs {
+        application.cluster.refresh(Topics::Used, false).await?;
+        let view = application.cluster.topic(topic, false, application.cluster.config().default_api_timeout).await?;
+        let recorded = task::blocking_here(|| disk.set_source(id, store, &view.id.to_string()));
+        recorded.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
+    }
+    Ok(())
 }
 
 /// The source partitions of a task. Topics that are not joined may have fewer partitions than there are tasks.

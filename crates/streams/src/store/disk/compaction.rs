@@ -15,7 +15,11 @@ use crate::BoxError;
 
 /// The number of checkpoints that are merged at once. More of them write fewer bytes, and make lookups slower.
 const MERGED_TABLES: u8 = 6;
-const TABLE_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
+/// The same while the disk budget is scarce.
+const SCARCE_TABLES: u8 = 2;
+const MIN_TABLE_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
+/// Tables grow with the tree, because the time to choose a compaction is cubic in their number.
+const MAX_TABLES: u64 = if cfg!(test) { 16 } else { 256 };
 /// A tree is rewritten when one of this many entries is expired or a tombstone.
 const GARBAGE_FRACTION: usize = 3;
 
@@ -31,7 +35,8 @@ struct State {
     /// Entries below this key have expired.
     floor: AssertUnwindSafe<Mutex<Vec<u8>>>,
     has_new_floor: AtomicBool,
-    is_closing: AtomicBool,
+    is_running: AtomicBool,
+    is_closing: Arc<AtomicBool>,
     error: AssertUnwindSafe<Mutex<Option<BoxError>>>,
 }
 
@@ -40,7 +45,7 @@ impl Compaction {
         Arc::clone(&self.state) as _
     }
 
-    /// Allows the removal of the entries below a key. The floor must be durable, and no compaction may be running.
+    /// Allows the removal of the entries below a key. The floor must be durable.
     pub(super) fn set_floor(&self, floor: Vec<u8>) {
         let mut current = self.state.floor.lock();
         self.state.has_new_floor.fetch_or(floor > *current, Ordering::Relaxed);
@@ -53,16 +58,19 @@ impl Compaction {
         self.state.error.lock().take().map_or(Ok(()), Err)
     }
 
-    /// Ends the running compaction after its current step.
+    /// Aborts the running compaction. Its files are deleted when the tree is opened again.
     pub(super) fn close(&mut self) {
         self.state.is_closing.store(true, Ordering::Relaxed);
         if let Err(error) = self.finish() {
-            tracing::warn!(%error, "the compaction of a state store failed");
+            tracing::debug!(%error, "the compaction of a state store did not complete");
         }
     }
 
     /// Starts a compaction if one is due and a thread is available.
     pub(super) fn start(&mut self, tree: &AnyTree, files: &Arc<StoreFiles>) -> Result<(), BoxError> {
+        if self.thread.is_some() && self.state.is_running.load(Ordering::Acquire) {
+            return Ok(());
+        }
         self.finish()?;
         let is_due = new_tables(tree) >= MERGED_TABLES.into()
             || self.state.has_new_floor.load(Ordering::Relaxed)
@@ -72,27 +80,35 @@ impl Compaction {
             let work = move || {
                 *state.error.lock() = state.run(&tree, &files).err();
                 drop(slot);
+                state.is_running.store(false, Ordering::Release);
             };
+            self.state.is_running.store(true, Ordering::Release);
             self.thread = task::thread("state compaction", work).ok();
         }
         Ok(())
     }
 
-    /// Prepares for a write. Compacts on this thread if no other one was available for too long.
+    /// Delays a write until the tree is compacted, if it has too many new tables.
     pub(super) fn catch_up(&mut self, tree: &AnyTree, files: &StoreFiles) -> Result<(), BoxError> {
-        self.finish()?;
-        if new_tables(tree) >= 2 * usize::from(MERGED_TABLES) { self.state.run(tree, files) } else { Ok(()) }
+        let is_behind =
+            || new_tables(tree) >= if is_disk_scarce(files) { SCARCE_TABLES } else { 2 * MERGED_TABLES }.into();
+        if is_behind() || is_disk_scarce(files) {
+            self.finish()?;
+        }
+        if is_behind() { self.finish().and_then(|()| self.state.run(tree, files)) } else { Ok(()) }
     }
 }
 
 impl State {
     fn run(&self, tree: &AnyTree, files: &StoreFiles) -> Result<(), BoxError> {
-        let outcome = self.compact(tree).map_err(|error| files.failed(error));
+        let outcome = self
+            .compact(tree, if is_disk_scarce(files) { SCARCE_TABLES } else { MERGED_TABLES })
+            .map_err(|error| files.failed(error));
         files.measure();
         outcome
     }
 
-    fn compact(&self, tree: &AnyTree) -> lsm_tree::Result<()> {
+    fn compact(&self, tree: &AnyTree, merged_tables: u8) -> lsm_tree::Result<()> {
         let mut expired = 0;
         if self.has_new_floor.swap(false, Ordering::Relaxed) {
             let below = ..self.floor.lock().clone();
@@ -101,18 +117,25 @@ impl State {
             tree.get_version_history_lock().maintenance(&tree.tree_config().path, SeqNo::MAX)?;
             expired = tree.range(below, SeqNo::MAX, None).try_fold(0, |count, entry| entry.key().map(|_| count + 1))?;
         }
+        let table_bytes = (tree.disk_space() / MAX_TABLES).next_power_of_two().max(MIN_TABLE_BYTES);
         if is_mostly_garbage(tree, expired) {
-            return tree.major_compact(TABLE_BYTES, SeqNo::MAX);
+            return tree.major_compact(table_bytes, SeqNo::MAX);
         }
         let strategy =
-            Arc::new(Leveled::default().with_l0_threshold(MERGED_TABLES).with_table_target_size(TABLE_BYTES));
+            Arc::new(Leveled::default().with_l0_threshold(merged_tables).with_table_target_size(table_bytes));
         let mut version = None;
-        while version != Some(tree.current_version().id()) && !self.is_closing.load(Ordering::Relaxed) {
+        while version != Some(tree.current_version().id()) {
             version = Some(tree.current_version().id());
             tree.compact(Arc::clone(&strategy) as _, SeqNo::MAX)?;
         }
         Ok(())
     }
+}
+
+/// Whether old versions of rows could soon exhaust the disk budget.
+fn is_disk_scarce(files: &StoreFiles) -> bool {
+    let (used, limit) = files.budget.disk();
+    used > limit / 2
 }
 
 fn new_tables(tree: &AnyTree) -> usize {
@@ -129,14 +152,20 @@ impl Factory for State {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Floor(self.floor.lock().clone()))
+        Box::new(Filter { floor: self.floor.lock().clone(), is_closing: Arc::clone(&self.is_closing) })
     }
 }
 
-struct Floor(Vec<u8>);
+struct Filter {
+    floor: Vec<u8>,
+    is_closing: Arc<AtomicBool>,
+}
 
-impl CompactionFilter for Floor {
+impl CompactionFilter for Filter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        Ok(if **item.key() < *self.0 { Verdict::Destroy } else { Verdict::Keep })
+        if self.is_closing.load(Ordering::Relaxed) {
+            return Err(std::io::Error::other("the store is closing").into());
+        }
+        Ok(if **item.key() < *self.floor { Verdict::Destroy } else { Verdict::Keep })
     }
 }

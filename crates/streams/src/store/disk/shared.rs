@@ -109,10 +109,9 @@ impl WriteShare {
         self.is_large_beyond(self.shared.buffers.limit() / 2 * 3 + TURN_BYTES)
     }
 
-    /// Whether all buffers together exceed `limit`, and this one has at least the average size.
+    /// Whether all buffers together exceed `limit`, and this one has at least its equal part of that.
     fn is_large_beyond(&self, limit: usize) -> bool {
-        let used = self.shared.buffers.used();
-        used > limit && self.bytes.bytes() * self.shared.writers.used() >= used
+        self.shared.buffers.used() > limit && self.bytes.bytes() * self.shared.writers.used() > limit
     }
 }
 

@@ -19,9 +19,10 @@ use super::layout::Header;
 use super::merged::{Change, Merged};
 use super::shared::WriteShare;
 use super::tree::Tree;
+use super::write_buffer::WriteBuffer;
 use crate::BoxError;
 use crate::store::memory::is_empty;
-use crate::store::{ByteEntries, ByteStore, Checkpoint, MemoryStore};
+use crate::store::{ByteEntries, ByteStore, Checkpoint};
 
 /// Ends a value in the buffer and the overflow. A deleted row has an empty value there.
 const PRESENT: &[u8] = &[1];
@@ -31,7 +32,7 @@ const DELETED_AT_ONCE: usize = if cfg!(test) { 2 } else { 1000 };
 const UNUSED: Checkpoint = Checkpoint { offset: 0, observed_ms: -1, sequence: 0, written_ms: 0 };
 
 pub(super) struct DiskStore {
-    buffer: MemoryStore,
+    buffer: WriteBuffer,
     share: WriteShare,
     overflow: Option<Tree>,
     /// `None` until there is something to store.
@@ -56,7 +57,7 @@ impl DiskStore {
         rows.iter().for_each(|rows| rows.expire_below(&floor));
         in_use.offset = header.as_ref().map_or(0, |header| header.checkpoint.offset);
         Self {
-            buffer: MemoryStore::default(),
+            buffer: WriteBuffer::default(),
             share: WriteShare::new(&files.budget.stores),
             overflow: None,
             rows,
@@ -92,7 +93,7 @@ impl DiskStore {
     }
 
     fn clear_buffer(&mut self) {
-        (self.buffer, self.needs_maintenance) = (MemoryStore::default(), true);
+        (self.buffer, self.needs_maintenance) = (WriteBuffer::default(), true);
         self.share.set(0);
     }
 
@@ -144,9 +145,9 @@ impl ByteStore for DiskStore {
             }
         }
         match value {
-            Some(value) => self.buffer.insert(key, &value, PRESENT),
-            None if self.rows.is_none() && self.overflow.is_none() => self.buffer.put(key, None)?,
-            None => self.buffer.insert(key, &[], &[]),
+            Some(value) => self.buffer.insert(&key, &value, PRESENT)?,
+            None if self.rows.is_none() && self.overflow.is_none() => self.buffer.remove(&key),
+            None => self.buffer.insert(&key, &[], &[])?,
         }
         self.share.set(self.buffer.memory_bytes());
         if self.share.overflows() { self.write_overflow() } else { Ok(()) }
@@ -174,7 +175,7 @@ impl ByteStore for DiskStore {
             self.floor = Bytes::copy_from_slice(key);
             let first_key = self.first_key.get_mut();
             *first_key = self.floor.clone().max(first_key.clone());
-            self.buffer.remove_below(key)?;
+            self.buffer.remove_below(key);
             self.share.set(self.buffer.memory_bytes());
         }
         Ok(())
@@ -240,7 +241,7 @@ fn created<'t>(tree: &'t mut Option<Tree>, files: &Arc<StoreFiles>, suffix: &str
 
 /// The changes since the last checkpoint.
 fn changes<'a>(
-    buffer: &'a MemoryStore,
+    buffer: &'a WriteBuffer,
     overflow: Option<&'a Tree>,
     from: Bound<&[u8]>,
     to: Bound<&[u8]>,

@@ -85,13 +85,14 @@ fn stores_share_a_budget_on_disk() {
     fill(&mut *store, 0, 1000).unwrap();
     let (used, most) = budget.disk();
     assert!((1_000_000..5_000_000).contains(&used) && most == 8 << 20, "{used} bytes for a megabyte of rows");
+    (0..20).for_each(|_| fill(&mut *store, 0, 2000).expect("old versions do not exhaust the budget"));
     let full = fill(&mut *store, 1000, 9000).unwrap_err();
     assert!(full.to_string().contains("8388608 bytes on disk that disk.max.bytes allows"), "{full}");
     assert!(full.is::<StateFull>() && budget.disk().0 <= most + most / 10);
 
     drop(store);
     let store = stores.open(TASK, "store").unwrap();
-    assert_eq!(rows(&*store, false).len(), 1000, "the file is what the last checkpoint says");
+    assert_eq!(rows(&*store, false).len(), 2000, "the file is what the last checkpoint says");
     drop(store);
     stores.clear();
     assert_eq!((budget.disk().0, budget.memory().0), (0, 0));
@@ -106,6 +107,18 @@ fn a_full_disk_keeps_the_stores_without_a_changelog() {
     names.iter().for_each(|name| stores.open(TASK, name).unwrap().write_checkpoint(at(7)).unwrap());
     stores.clear();
     assert_eq!(names.map(|name| stores.open(TASK, name).unwrap().checkpoint()), [None, Some(at(7))]);
+}
+
+#[test]
+fn an_offset_in_a_source_topic_does_not_survive_its_recreation() {
+    let directory = tempfile::tempdir().unwrap();
+    for (topic_id, expected) in [("first", None), ("first", Some(at(7))), ("second", None)] {
+        let stores = DiskStores::open(directory.path()).unwrap();
+        stores.set_source(TASK, "store", topic_id).unwrap();
+        let mut store = stores.open(TASK, "store").unwrap();
+        assert_eq!(store.checkpoint(), expected);
+        store.write_checkpoint(at(7)).unwrap();
+    }
 }
 
 #[test]
@@ -138,9 +151,12 @@ fn expired_and_deleted_rows_return_their_disk_space() {
             true => store.remove_below(&9_999_u32.to_be_bytes()).unwrap(),
             false => (0..9_999).for_each(|key| put(&mut *store, key, None)),
         }
-        // The first checkpoint writes, the second starts the compaction, and the third waits for it.
-        (0..3).for_each(|_| store.write_checkpoint(at(2)).unwrap());
-        assert!(budget.disk().0 < before / 20, "{:?} of {before}", budget.disk());
+        let began = ottla_env::time::Instant::now();
+        while budget.disk().0 > before / 20 {
+            store.write_checkpoint(at(2)).unwrap();
+            assert!(began.elapsed().as_secs() < 60, "{:?} of {before}", budget.disk());
+            std::thread::yield_now();
+        }
         assert_eq!((store.len(), rows(&*store, false).len()), (1, 1));
     }
 }
