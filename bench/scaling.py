@@ -51,7 +51,7 @@ def state(binary: str, keys: int) -> None:
 
 
 def downloaded_bytes(node: Node) -> float:
-    url = node.log.read_text().split("console http://")[1].split()[0].strip(",")
+    url = node.log.read_text().split(", http://")[1].split()[0].strip(",")
     with OPENER.open(f"http://{url}/metrics") as response:
         return float(response.read().split(b"\nottla_remote_log_downloaded_bytes_total ")[1].split()[0])
 

@@ -61,7 +61,7 @@ pub(crate) struct RemoteLogReader {
 
 impl RemoteLogReader {
     /// Reads records that only remote storage has. Begins a read or joins an equal one, and waits for its result: for
-    /// ever while too many reads are queued.
+    /// ever while too many reads are queued, if the result must have a batch.
     pub(crate) async fn read(&self, fetch: &RemoteFetch) -> Outcome {
         let RemoteFetch { partition, offset, max_bytes, at_least_one_batch, is_committed, .. } = fetch;
         let key = Key {
@@ -71,7 +71,10 @@ impl RemoteLogReader {
             at_least_one_batch: *at_least_one_batch,
             is_committed: *is_committed,
         };
-        let Some(mut outcome) = self.begin_read(partition, key) else { return std::future::pending().await };
+        let Some(mut outcome) = self.begin_read(partition, key) else {
+            // Another partition of the response has records, or waits for them.
+            return if *at_least_one_batch { std::future::pending().await } else { Ok(RemoteRecords::default()) };
+        };
         let found = outcome.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone());
         self.manager.reads.by_key.lock().remove(&key);
         found.unwrap_or(Err(ErrorCode::KafkaStorageError))
