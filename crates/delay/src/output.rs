@@ -1,11 +1,12 @@
 //! [`Output`]: writes due records and their checkpoint in one transaction.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::producer::partition_of_key;
 use ottla_client::{
-    Cluster, Compression, ConsumerGroupMetadata, Error, ErrorCode, Producer, ProducerConfig, ProducerRecord,
-    TopicPartition,
+    Cluster, Compression, ConsumerGroupMetadata, Error, ErrorCode, OffsetAndMetadata, Producer, ProducerConfig,
+    ProducerRecord, TopicPartition,
 };
 use ottla_env::time;
 
@@ -30,6 +31,8 @@ pub(crate) struct Output {
     producer: Producer,
     names: Names,
     partition: TopicPartition,
+    /// The offsets from which the checkpoint was loaded. The first transaction fails unless they are current.
+    pub(crate) unconfirmed: Option<BTreeMap<TopicPartition, OffsetAndMetadata>>,
 }
 
 impl Output {
@@ -59,24 +62,32 @@ impl Output {
         };
         let producer = Producer::with_cluster(config, cluster.clone())?;
         producer.init_transactions().await?;
-        Ok(Self { producer, names: names.clone(), partition })
+        Ok(Self { producer, names: names.clone(), partition, unconfirmed: None })
     }
 
     /// Returns the rejection if a topic does not accept one of the records; nothing is committed then. After an error,
     /// only the stored checkpoint shows whether the transaction has committed.
-    pub(crate) async fn commit(&self, records: &[Due], checkpoint: &Checkpoint) -> Result<Option<Error>, Error> {
+    pub(crate) async fn commit(&mut self, records: &[Due], checkpoint: &Checkpoint) -> Result<Option<Error>, Error> {
         let Err(error) = self.transact(records, checkpoint).await else { return Ok(None) };
         let aborted = self.producer.abort_transaction().await;
         if !records.is_empty() && is_rejection(&error) { aborted.map(|()| Some(error)) } else { Err(error) }
     }
 
-    async fn transact(&self, records: &[Due], checkpoint: &Checkpoint) -> Result<(), Error> {
+    async fn transact(&mut self, records: &[Due], checkpoint: &Checkpoint) -> Result<(), Error> {
         let group_id = self.names.group.clone();
         let group = ConsumerGroupMetadata { group_id, generation: -1, member_id: String::new(), instance_id: None };
         let offsets = [(self.partition.clone(), checkpoint.encode())].into();
         self.producer.begin_transaction()?;
         // The target is last, so that other failures leave no aborted records for its `read_uncommitted` consumers.
-        self.producer.send_offsets_to_transaction(&offsets, &group).await?;
+        let to_read = self.unconfirmed.is_some().then(|| self.partition.clone());
+        let current =
+            self.producer.send_and_read_offsets(&offsets, &group, BTreeMap::new(), to_read.as_slice()).await?;
+        if self.unconfirmed.as_ref().is_some_and(|loaded| loaded.get(&self.partition) != current.get(&self.partition)) {
+            return Err(Error::IllegalState(
+                "a replaced group coordinator has returned an outdated checkpoint".to_owned(),
+            ));
+        }
+        self.unconfirmed = None;
         for due in records {
             match &due.route {
                 Route::DeadLetter(reason) => self.send_dead_letter(due, &due.record, reason).await?,

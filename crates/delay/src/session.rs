@@ -105,8 +105,9 @@ impl<'a> Session<'a> {
         let Assignment { admin, names, partition, .. } = assignment;
         let warning = inspect(admin, names).await?;
         let log = WaitingLog::new(admin, partition.clone())?;
-        let output = Output::take_over(admin.cluster(), names, partition.clone(), retained.compresses).await?;
-        let mut checkpoint = load_checkpoint(assignment).await?;
+        let mut output = Output::take_over(admin.cluster(), names, partition.clone(), retained.compresses).await?;
+        let mut checkpoint = load_checkpoint(assignment, &mut output).await?;
+        tracing::debug!(%partition, owner = checkpoint.owner, read = checkpoint.read, "loaded the checkpoint");
         let committed = checkpoint.counts;
         let (log_start, end) = (log.offset(OffsetSpec::Earliest).await?, log.offset(OffsetSpec::Latest).await?);
         if log_start > checkpoint.start {
@@ -418,7 +419,7 @@ async fn inspect(admin: &Admin, names: &Names) -> Result<Option<String>, Error> 
     Ok(topics::misconfiguration(names, &properties))
 }
 
-async fn load_checkpoint(assignment: &Assignment) -> Result<Checkpoint, Error> {
+async fn load_checkpoint(assignment: &Assignment, output: &mut Output) -> Result<Checkpoint, Error> {
     let Assignment { admin, names, partition, .. } = assignment;
     let (client, group_id) = (admin.cluster().config().clone(), Some(names.group.clone()));
     let config = ConsumerConfig { client, group_id, enable_auto_commit: false, ..ConsumerConfig::default() };
@@ -428,7 +429,7 @@ async fn load_checkpoint(assignment: &Assignment) -> Result<Checkpoint, Error> {
     if committed.is_empty() {
         committed = admin.group_offsets(&names.group).await?;
     }
-    Checkpoint::find(&committed, names, partition.partition)
+    Checkpoint::find(output.unconfirmed.insert(committed), names, partition.partition)
 }
 
 /// A deleted dead-letter topic must not let one invalid record block its partition.

@@ -274,14 +274,27 @@ impl Producer {
         group: &ConsumerGroupMetadata,
         topic_ids: BTreeMap<TopicPartition, Uuid>,
     ) -> Result<(), Error> {
+        self.send_and_read_offsets(offsets, group, topic_ids, &[]).await.map(drop)
+    }
+
+    /// As [`Self::send_offsets_by_topic_id`], and returns the committed offsets of `to_read`. They come from the
+    /// coordinator that has accepted the write, whereas a replaced coordinator can still answer a separate read.
+    #[doc(hidden)]
+    pub async fn send_and_read_offsets(
+        &self,
+        offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>,
+        group: &ConsumerGroupMetadata,
+        topic_ids: BTreeMap<TopicPartition, Uuid>,
+        to_read: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Error> {
         let transactions = self.transactions()?;
         transactions.check_open()?;
         if offsets.is_empty() {
-            return Ok(());
+            return Ok(BTreeMap::new());
         }
         let _turn = transactions.turn.acquire().await.ok();
         transactions.state.lock().started = true;
-        transactions.send_offsets(offsets, group, topic_ids).await.map_err(|e| transactions.refused(e))
+        transactions.send_offsets(offsets, group, topic_ids, to_read).await.map_err(|e| transactions.refused(e))
     }
 
     /// Flushes and commits the transaction.

@@ -19,7 +19,7 @@ use crate::cluster::Attempts;
 use crate::consumer::{ConsumerGroupMetadata, OffsetAndMetadata};
 use crate::coordinator::Coordinator;
 use crate::error::Error;
-use crate::offsets::{by_topic_id, check_recreated};
+use crate::offsets::{by_topic_id, check_recreated, fetch_committed};
 use crate::producer::accumulator::ProducerIdAndEpoch;
 
 /// The feature that decides over the protocol of transactions, and its level with KIP-890.
@@ -150,12 +150,14 @@ impl Transactions {
     }
 
     /// AddOffsetsToTxn if the cluster needs it, then TxnOffsetCommit to the coordinator of the group.
+    /// Returns the offsets that this coordinator has committed for the partitions `to_read`.
     pub(super) async fn send_offsets(
         &self,
         offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>,
         group: &ConsumerGroupMetadata,
         topic_ids: BTreeMap<TopicPartition, Uuid>,
-    ) -> Result<(), Error> {
+        to_read: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Error> {
         let producer = self.producer()?;
         if !self.is_version_2() {
             self.retrying("adding offsets to the transaction", || async {
@@ -174,8 +176,12 @@ impl Transactions {
         }
         let coordinator = Coordinator::new(self.coordinator.cluster().clone(), &group.group_id);
         *coordinator.topic_ids.lock() = topic_ids;
-        self.retrying("committing offsets in the transaction", || {
-            self.commit_offsets(&coordinator, producer, offsets, group)
+        self.retrying("committing offsets in the transaction", || async {
+            self.commit_offsets(&coordinator, producer, offsets, group).await?;
+            if to_read.is_empty() {
+                return Ok(BTreeMap::new());
+            }
+            Box::pin(fetch_committed(&coordinator, Some(to_read), false)).await
         })
         .await
     }
