@@ -400,6 +400,12 @@ impl Task {
         }
     }
 
+    /// Whether a punctuation on wall-clock time is due.
+    pub(crate) fn has_due_punctuation(&self, wall_clock_ms: i64) -> bool {
+        let mut schedules = self.state.schedules.iter();
+        schedules.any(|schedule| schedule.kind == PunctuationType::WallClockTime && schedule.next_ms <= wall_clock_ms)
+    }
+
     /// Size of the updates that tables hold back.
     #[must_use]
     pub fn cached_bytes(&self) -> usize {

@@ -28,6 +28,10 @@ impl FetchMemory {
         Self { pool, recent: BTreeMap::new() }
     }
 
+    pub(super) fn is_full(&self) -> bool {
+        self.pool.used() > self.pool.limit()
+    }
+
     /// Whether a consumer that has `buffered` bytes may fetch more.
     pub(super) fn allows_fetch(&self, buffered: usize) -> bool {
         buffered == 0 || buffered < self.pool.limit() / FRACTION && !self.pool.is_scarce()

@@ -203,7 +203,9 @@ impl Consumer {
     /// over the `group.instance.id`, every poll fails with `FENCED_INSTANCE_ID`.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let records = self.poll_up_to(self.config.max_poll_records, timeout).await?;
-        if records.len() == self.config.max_poll_records {
+        // Taking turns leaves a decoded batch in memory for each partition.
+        if records.len() == self.config.max_poll_records && self.memory.as_ref().is_none_or(|memory| !memory.is_full())
+        {
             self.buffer.rotate();
         }
         Ok(records)

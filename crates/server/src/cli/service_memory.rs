@@ -32,7 +32,8 @@ pub(super) fn fit_sql() -> Option<(u64, u64)> {
 
 /// Sets [`MEMORY_MAX`].
 pub(super) fn set(value: &str) -> Result<(), ConfigError> {
-    let invalid = || ConfigError::Conflict(format!("`{MEMORY_MAX}={value}`: expected at least {MIN_BUDGET}"));
+    let invalid =
+        || ConfigError::Conflict(format!("`{MEMORY_MAX}={value}`: expected a number of bytes, at least {MIN_BUDGET}"));
     value.trim().parse().ok().filter(|bytes| *bytes >= MIN_BUDGET).map(set_listener_memory).ok_or_else(invalid)
 }
 

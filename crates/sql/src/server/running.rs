@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ottla_env::time::Instant;
 use ottla_streams::runtime::{KafkaStreams, RuntimeError, State};
+use ottla_streams::store::StateFull;
 use parking_lot::Mutex;
 
 use super::metastore::PersistentQuery;
@@ -102,6 +103,9 @@ impl Running {
         match &self.streams {
             Err(error) => Some(error.clone()),
             Ok(streams) => streams.error().map(|error| match error {
+                RuntimeError::StateFull(StateFull::Disk(_)) => {
+                    format!("{error}. Free disk space, then RESUME {};", self.query.plan.id)
+                }
                 RuntimeError::StateFull(_) => {
                     let id = &self.query.plan.id;
                     format!("{error}. TERMINATE queries or raise the limit, then RESUME {id};")

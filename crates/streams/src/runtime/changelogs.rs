@@ -105,7 +105,7 @@ impl Changelogs {
     pub(crate) fn restore_to(&mut self, tp: &TopicPartition, end: i64) {
         if let Some(changelog) = self.partitions.get_mut(tp) {
             (changelog.end, changelog.began) = (Some(end), Instant::now());
-            tracing::info!(task = %changelog.task, store = changelog.store, changelog = %tp, end, "restoration started");
+            tracing::info!(task = %changelog.task, store = changelog.store, changelog = %tp, from = changelog.from, end, "restoration started");
             self.tell(tp);
         }
     }

@@ -113,7 +113,7 @@ impl LocalStreams {
         }
         let records = self.consumer.poll(timeout).await?;
         self.tasks.enqueue(records, &self.consumer);
-        self.tasks.count_input();
+        self.tasks.count_input(false);
         Ok(())
     }
 

@@ -18,7 +18,11 @@ use crate::store::{StateBudget, Taken, Unsent, resize};
 use crate::{InputRecord, OutputRecord, PunctuationType, StateStore, StreamsError, Task, TaskId};
 
 /// Records that tasks may write before the thread hands them to the producer.
-const MAX_OUTPUT: usize = 4000;
+pub(super) const MAX_OUTPUT: usize = 4000;
+/// The memory that a thread with a backlog needs beside its queues: decoded batches, output and producer batches.
+const BACKLOG_BYTES: usize = 8 << 20;
+/// The memory of a cached update and of the records for it, beyond what `statestore.cache.max.bytes` counts.
+const CACHED_UPDATE_BYTES: u64 = 800;
 /// How long tasks may process records before the thread looks after everything else.
 const SLICE: Duration = Duration::from_millis(20);
 
@@ -178,6 +182,14 @@ impl Tasks {
         all
     }
 
+    /// Whether [`Self::work`] has anything to do.
+    pub(crate) fn has_work(&mut self, lag: impl Fn(&TopicPartition) -> Option<i64>) -> bool {
+        let now_ms = time::wall_clock_ms();
+        self.in_phase(TaskPhase::Running)
+            .any(|(_, live)| live.task.outbox_len() > 0 || live.task.has_due_punctuation(now_ms))
+            || self.readiness(lag) == Readiness::Ready
+    }
+
     /// Processes records of all running tasks for a slice of time, and calls punctuations that are due. What the tasks
     /// wrote is in `work` also after an error.
     pub(crate) fn work(
@@ -215,14 +227,17 @@ impl Tasks {
             live.task.write_outbox(&mut work.output);
             self.is_dirty |= outcome? || !work.output.is_empty();
         }
-        Ok(())
+        self.bound_caches(work)?;
+        self.count_memory()
     }
 
     /// Lets the tasks with the largest caches hand on what these keep, until all are small enough.
     fn bound_caches(&mut self, work: &mut Work<'_>) -> Result<(), RuntimeError> {
         loop {
             let (bytes, _) = self.bytes();
-            if bytes <= self.max_cached && self.cached.resize_cache(bytes) {
+            let caches = self.live.values().flat_map(|live| live.task.stores()).flat_map(|store| &store.cache);
+            let overhead: u64 = caches.map(|cache| cache.len() as u64 * CACHED_UPDATE_BYTES).sum();
+            if bytes <= self.max_cached && self.cached.resize_cache(bytes + overhead) {
                 return Ok(());
             }
             let Some(live) = self.live.values_mut().max_by_key(|live| live.task.cached_bytes()) else { break };
@@ -256,6 +271,7 @@ impl Tasks {
             guarded(|| live.task.commit())?;
             live.task.write_outbox(&mut output);
         }
+        self.cached.set(0);
         self.check_stores()?;
         Ok(output)
     }
@@ -286,9 +302,10 @@ impl Tasks {
     }
 
     /// Counts the queued records in the memory for input. Returns whether that is used up.
-    pub(crate) fn count_input(&self) -> bool {
+    pub(crate) fn count_input(&self, has_backlog: bool) -> bool {
         let Some((pool, queued)) = &self.input else { return false };
-        resize(queued, self.live.values().map(|live| live.task.queued_bytes(|_| true)).sum());
+        let bytes: usize = self.live.values().map(|live| live.task.queued_bytes(|_| true)).sum();
+        resize(queued, bytes + if has_backlog { BACKLOG_BYTES.min(pool.limit() / 4) } else { 0 });
         pool.used() > pool.limit()
     }
 

@@ -54,6 +54,10 @@ impl RecordCache {
         self.updates.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.updates.len()
+    }
+
     /// Size of the updates.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes

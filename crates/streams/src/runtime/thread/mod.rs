@@ -36,7 +36,7 @@ use super::error::{Fault, RuntimeError};
 use super::group::group_task;
 use super::sources::Readiness;
 use super::stale::SyncTimes;
-use super::tasks::{TaskPhase, Tasks, Work};
+use super::tasks::{MAX_OUTPUT, TaskPhase, Tasks, Work};
 use crate::OutputRecord;
 use start::{Preparation, finished};
 use sync::StandbyEnds;
@@ -148,9 +148,10 @@ impl StreamThread {
         let has_started = self.start_tasks().await?;
         is_busy |= has_started;
         is_busy |= self.restore(Duration::ZERO).await?;
+        let lacks_memory = self.count_input();
         if !self.application.orders().is_paused {
-            is_busy |= self.fetch().await?;
-            is_busy |= self.process().await?;
+            is_busy |= self.fetch(lacks_memory).await?;
+            is_busy |= self.process(lacks_memory).await?;
         }
         self.commit_if_due().await?;
         self.checkpoint_if_due().await?;
@@ -196,9 +197,19 @@ impl StreamThread {
         self.apply_restored(restored)
     }
 
+    /// Returns whether the memory for input is used up. The thread then works on the records of one poll at a time.
+    fn count_input(&self) -> bool {
+        let mut sources = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.partitions());
+        let is_behind = !self.application.orders().is_paused && sources.any(|tp| lag(&self.consumer, tp) > Some(0));
+        self.tasks.count_input(is_behind || self.tasks.has(TaskPhase::Restoring))
+    }
+
     /// Fetches records if a task has too few to go on.
-    async fn fetch(&mut self) -> Result<bool, Fault> {
-        let limit = if self.tasks.count_input() { 0 } else { self.application.config.buffered_records_per_partition };
+    async fn fetch(&mut self, lacks_memory: bool) -> Result<bool, Fault> {
+        if lacks_memory && self.tasks.readiness(|tp| lag(&self.consumer, tp)) == Readiness::Ready {
+            return Ok(false);
+        }
+        let limit = if lacks_memory { 0 } else { self.application.config.buffered_records_per_partition };
         let lengths = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.lengths());
         let lengths: Vec<_> = lengths.map(|(tp, length)| (tp.clone(), length)).collect();
         if lengths.iter().all(|(_, length)| *length > 0) {
@@ -220,7 +231,7 @@ impl StreamThread {
             let records = self.consumer.poll(Duration::ZERO).await?;
             let Some(first) = records.first().map(ConsumerRecord::topic_partition) else { break };
             self.tasks.enqueue(records, &self.consumer);
-            if !read.insert(first) {
+            if !read.insert(first) || lacks_memory {
                 break;
             }
         }
@@ -228,8 +239,9 @@ impl StreamThread {
     }
 
     /// Processes records for a slice of time, and writes what the tasks have put out.
-    async fn process(&mut self) -> Result<bool, Fault> {
-        if !self.tasks.has(TaskPhase::Running) {
+    async fn process(&mut self, lacks_memory: bool) -> Result<bool, Fault> {
+        // Blocking hands the worker to another thread, and each thread keeps memory of its own in the allocator.
+        if !self.tasks.has_work(|tp| lag(&self.consumer, tp)) {
             return Ok(false);
         }
         let (consumer, tasks) = (&self.consumer, &mut self.tasks);
@@ -243,7 +255,11 @@ impl StreamThread {
         // Also after an error: the dead letter queue gets its record, unless the transaction is aborted.
         self.collector.write(&mut work.output).await?;
         self.output = work.output;
+        self.output.shrink_to(2 * MAX_OUTPUT);
         outcome.map_err(Fault::Fatal)?;
+        if lacks_memory {
+            self.collector.flush().await?;
+        }
         Ok(is_busy)
     }
 

@@ -98,11 +98,11 @@ impl StoreFiles {
         let cause = match error.into() {
             lsm_tree::Error::Io(cause) => cause,
             lsm_tree::Error::ChecksumMismatch { .. } => return self.corrupt("checksum mismatch"),
-            other => return self.corrupt(format!("a file is missing or invalid ({other:?})")),
+            _ => return self.corrupt("a file is missing or invalid"),
         };
         match cause.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
-                StateFull::Disk(cause.to_string()).into()
+                StateFull::Disk(format!("{}: {cause}", self.base.display())).into()
             }
             // A seek before the start of a truncated file is invalid input.
             ErrorKind::NotFound | ErrorKind::UnexpectedEof | ErrorKind::InvalidData | ErrorKind::InvalidInput => {
