@@ -10,6 +10,7 @@
 //!
 //! Exit codes are in [`exit`].
 
+mod allocator;
 mod cli;
 mod config_providers;
 mod exit;
@@ -27,9 +28,6 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser};
 use cli::kafka::Call;
-
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// An Apache Kafka-compatible streaming platform.
 #[derive(Debug, Parser)]

@@ -26,6 +26,7 @@ pub(super) fn fit() {
 #[cfg(feature = "sql")]
 pub(super) fn fit_sql() -> Option<(u64, u64)> {
     let limit_bytes = limit()?;
+    crate::allocator::fit_queries(limit_bytes);
     set_listener_memory(limit_bytes / 4);
     Some((limit_bytes / 2, limit_bytes / 3 * 2))
 }

@@ -66,6 +66,9 @@ fn plan(config: &BrokerConfig, limit: u64) -> Plan {
 /// Returns the configuration with the budgets that `limit` allows.
 pub(super) fn fit(config: BrokerConfig, limit: Option<u64>) -> anyhow::Result<BrokerConfig> {
     let Some(limit_bytes) = limit else { return Ok(config) };
+    if config.ottla_sql_listener.is_some() {
+        crate::allocator::fit_queries(limit_bytes);
+    }
     let Plan { percent, defaults, total } = plan(&config, limit_bytes);
     if total > limit_bytes / 4 * 3 {
         tracing::warn!(
