@@ -110,11 +110,8 @@ impl<'a> Session<'a> {
         tracing::debug!(%partition, owner = checkpoint.owner, read = checkpoint.read, "loaded the checkpoint");
         let committed = checkpoint.counts;
         let (log_start, end) = (log.offset(OffsetSpec::Earliest).await?, log.offset(OffsetSpec::Latest).await?);
-        if log_start > checkpoint.start {
-            let lost = log_start.abs_diff(checkpoint.start);
-            log_loss(partition, checkpoint.start, lost, "Retention or DeleteRecords removed offsets that were needed.");
-            checkpoint.counts = checkpoint.counts.plus(Counts { lost, ..Counts::default() });
-        }
+        let (first_needed, lost) = (checkpoint.start, log_start.max(checkpoint.start).abs_diff(checkpoint.start));
+        checkpoint.counts = checkpoint.counts.plus(Counts { lost, ..Counts::default() });
         if retained.identity == Some(log.identity) && retained.schedule.start() >= log_start {
             retained.schedule.remove_finished(&checkpoint.finished);
         } else {
@@ -147,6 +144,10 @@ impl<'a> Session<'a> {
             next_trim,
         };
         session.commit(&[]).await?;
+        // Only the commit confirms that the checkpoint was the current one.
+        if lost > 0 {
+            log_loss(partition, first_needed, lost, "Retention or DeleteRecords removed offsets that were needed.");
+        }
         Ok(session)
     }
 
