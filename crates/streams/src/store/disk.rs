@@ -143,7 +143,7 @@ impl DiskStores {
     }
 
     /// Records the ID of the source topic from which a closed store is restored. Deletes the store if its offset
-    /// belongs to another topic.
+    /// belongs to another topic. Earlier releases stored the offset 0, so their stores stay.
     pub(crate) fn set_source(&self, task: TaskId, store: &str, topic_id: &str) -> io::Result<()> {
         let path = self.files(task, store, false).path(".source");
         if fs::exists(&path) && fs::read(&path)? == topic_id.as_bytes() {

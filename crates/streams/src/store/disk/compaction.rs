@@ -58,12 +58,10 @@ impl Compaction {
         self.state.error.lock().take().map_or(Ok(()), Err)
     }
 
-    /// Aborts the running compaction. Its files are deleted when the tree is opened again.
-    pub(super) fn close(&mut self) {
+    /// Aborts the running compaction. Returns whether it may have left incomplete files.
+    pub(super) fn close(&mut self) -> bool {
         self.state.is_closing.store(true, Ordering::Relaxed);
-        if let Err(error) = self.finish() {
-            tracing::debug!(%error, "the compaction of a state store did not complete");
-        }
+        self.finish().is_err()
     }
 
     /// Starts a compaction if one is due and a thread is available.
@@ -72,7 +70,7 @@ impl Compaction {
             return Ok(());
         }
         self.finish()?;
-        let is_due = new_tables(tree) >= MERGED_TABLES.into()
+        let is_due = new_tables(tree) >= merged_tables(files).into()
             || self.state.has_new_floor.load(Ordering::Relaxed)
             || is_mostly_garbage(tree, 0);
         if is_due && let Some(slot) = files.budget.stores.compactions.try_permit(1) {
@@ -101,9 +99,7 @@ impl Compaction {
 
 impl State {
     fn run(&self, tree: &AnyTree, files: &StoreFiles) -> Result<(), BoxError> {
-        let outcome = self
-            .compact(tree, if is_disk_scarce(files) { SCARCE_TABLES } else { MERGED_TABLES })
-            .map_err(|error| files.failed(error));
+        let outcome = self.compact(tree, merged_tables(files)).map_err(|error| files.failed(error));
         files.measure();
         outcome
     }
@@ -136,6 +132,10 @@ impl State {
 fn is_disk_scarce(files: &StoreFiles) -> bool {
     let (used, limit) = files.budget.disk();
     used > limit / 2
+}
+
+fn merged_tables(files: &StoreFiles) -> u8 {
+    if is_disk_scarce(files) { SCARCE_TABLES } else { MERGED_TABLES }
 }
 
 fn new_tables(tree: &AnyTree) -> usize {

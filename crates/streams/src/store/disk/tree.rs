@@ -230,7 +230,11 @@ impl Tree {
 
 impl Drop for Tree {
     fn drop(&mut self) {
-        self.compaction.close();
+        let path = &self.tree.tree_config().path;
+        if self.compaction.close() && matches!(verify::tree(path), Ok(true)) {
+            // Opening a tree deletes the files that it does not use.
+            drop(Self::load(&self.files, path));
+        }
         // Cached descriptors would keep the disk space of a deleted store.
         for table in self.tree.current_version().iter_tables() {
             self.caches.descriptors.remove_for_table(&(self.tree.id(), table.id()).into());
