@@ -162,7 +162,7 @@ fn main_page(results: &Results) -> String {
     table(&mut text, &introduction, HEADER, Line::headline(results).filter_map(|(line, _)| line.with_rounds()));
     text.push_str(
         "\n![The table as a bar chart](summary.svg)\n\n\
-         [Other workloads](other-results.md), [key lookups](lookups.md), [queues](queues.md) and [cluster links](link.md) were measured with other builds.\n",
+         [Other workloads](other-results.md), [Streams and SQL](scaling.md), [key lookups](lookups.md), [queues](queues.md) and [cluster links](link.md) were measured with other builds.\n",
     );
     table(
         &mut text,
