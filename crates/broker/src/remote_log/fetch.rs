@@ -156,10 +156,7 @@ impl RemoteLogManager {
             tracing::warn!(topic = %partition.topic, partition = partition.index, offset, %cause, suppressed,
                 "could not read from remote storage");
         }
-        match cause {
-            _ if is_corrupt => ErrorCode::CorruptMessage,
-            _ => ErrorCode::KafkaStorageError,
-        }
+        if is_corrupt { ErrorCode::CorruptMessage } else { ErrorCode::KafkaStorageError }
     }
 
     /// Waits for one of `remote.log.reader.threads`.
