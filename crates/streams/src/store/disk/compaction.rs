@@ -93,6 +93,7 @@ impl Compaction {
         if is_behind() || is_disk_scarce(files) {
             self.finish()?;
         }
+        // Another store may have used up disk space since the first check, so a compaction can still be running.
         if is_behind() { self.finish().and_then(|()| self.state.run(tree, files)) } else { Ok(()) }
     }
 }

@@ -7,7 +7,7 @@ use ottla_env::memory::{Permit, Pool};
 use ottla_env::process;
 use parking_lot::Mutex;
 
-/// The memory limit from which the sizes are derived if there is none.
+/// The default memory size for buffer and cache limits. Applies if the budget is unlimited.
 const DEFAULT_MEMORY: usize = 256 << 20;
 /// Limits the duration of a checkpoint, and the part of the changelogs that is replayed after a crash.
 const MAX_BUFFERS: usize = 128 << 20;
