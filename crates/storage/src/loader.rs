@@ -462,6 +462,10 @@ fn load_end(
     }
     let end = end.max(plan.recovery_point);
     active.close_for_appends()?;
+    if active.size() == 0 {
+        // The segment may be new. A crash that kept only the next one would hide the lost offsets.
+        fs::sync_dir(plan.folder.path())?;
+    }
     segments.insert(Arc::new(create_segment(plan.folder, end, plan.config, plan.now_ms)?));
     Ok((end, rescanned))
 }

@@ -37,6 +37,7 @@ mod remote_keys;
 mod remote_part;
 mod repair;
 mod replace;
+mod restart;
 mod set_aside;
 mod space;
 #[cfg(test)]

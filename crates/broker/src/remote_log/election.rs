@@ -97,15 +97,14 @@ async fn complete(
             let leader_epochs = manager.storage.fetch_index(&segment, IndexType::LeaderEpoch).await?;
             let producer_snapshot = manager.storage.fetch_index(&segment, IndexType::ProducerSnapshot).await?;
             let restart = move |log: &Log| {
-                let (next_offset, known_end) = (segment.end_offset.saturating_add(1), log.log_end_offset());
+                let next_offset = segment.end_offset.saturating_add(1);
                 Reason::InRemoteStorage(next_offset).check(&log.path(), local)?;
-                log.start_after_remote_segment(&RemoteState {
+                log.lead_after_remote_segment(&RemoteState {
                     next_offset,
                     log_start_offset: log.log_start_offset(),
                     leader_epochs: &leader_epochs,
                     producer_snapshot: &producer_snapshot,
-                })?;
-                log.skip_lost_offsets(known_end)
+                })
             };
             lead(leading, replicas, restart).await?;
         }

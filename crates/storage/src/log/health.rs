@@ -1,17 +1,15 @@
 //! What a log knows about its own losses. The broker uses it to decide whether the replica may lead.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ottla_env::fs;
 use ottla_env::sync::Mutex;
-use ottla_env::{fs, time};
 
 use super::{Log, OpenOptions};
 use crate::error::StorageError;
 use crate::file_names::{LOG, TXN_INDEX, offset_file};
 use crate::inventory::files_of;
-use crate::loader::create_segment;
 use crate::manifest::Findings;
 use crate::segment::Segment;
 
@@ -110,31 +108,6 @@ impl Log {
 
     fn recovered_end(&self) -> Option<(i64, i64)> {
         self.health.unsynced_end.lock().filter(|(_, end)| *end == self.log_end_offset()).map(|(last, _)| last)
-    }
-
-    /// Records the offsets from the log end offset to `end` as lost, so that no new record gets one of them.
-    ///
-    /// # Errors
-    /// When files cannot be written.
-    pub fn skip_lost_offsets(&self, end: i64) -> Result<(), StorageError> {
-        let mut appender = self.appender.lock();
-        self.check_usable()?;
-        let (first, active) = (self.log_end_offset(), self.segments.read().active().cloned());
-        let Some(active) = active.filter(|_| first < end) else { return Ok(()) };
-        // With this checkpoint, a startup after a failure does the rest.
-        let checkpointed = self.folder.dir.recovery_points.set(self.topic(), self.partition(), Some(end));
-        let next = self.or_offline(checkpointed.and_then(|()| {
-            active.close_for_appends()?;
-            create_segment(&self.folder, end, &self.config(), time::wall_clock_ms())
-        }))?;
-        active.record_lost_range(first, end, "the records were lost before their copy to remote storage".to_owned());
-        let snapshot = appender.snapshot();
-        appender.pending_snapshots.push((end, snapshot));
-        self.segments.write().insert(Arc::new(next));
-        self.names_dirty.store(true, Ordering::Release);
-        self.log_end_offset.store(end, Ordering::Release);
-        drop(appender);
-        self.flush()
     }
 
     /// Lets the next read at `offset` verify its batches, because a reader has found one corrupt.

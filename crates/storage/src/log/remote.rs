@@ -84,6 +84,8 @@ pub(super) struct Kept {
     pub(super) log_start_offset: i64,
     pub(super) epochs: LeaderEpochCache,
     pub(super) producers: Option<ProducerState>,
+    /// The log end offset, if the offsets from the empty segment up to it are lost and must not be reused.
+    pub(super) lost_end: Option<i64>,
 }
 
 impl LogConfig {
@@ -247,6 +249,19 @@ impl Log {
     /// # Errors
     /// When the state is invalid, or files cannot be changed; the log directory is offline in the second case.
     pub fn start_after_remote_segment(&self, state: &RemoteState<'_>) -> Result<(), StorageError> {
+        self.restart_from_remote(state, None)
+    }
+
+    /// As [`Self::start_after_remote_segment`], but never lowers the log end offset, even if a crash interrupts it.
+    /// The offsets that remote storage lacks are recorded as lost.
+    #[doc(hidden)]
+    pub fn lead_after_remote_segment(&self, state: &RemoteState<'_>) -> Result<(), StorageError> {
+        let lost_end = Some(self.log_end_offset()).filter(|end| *end > state.next_offset);
+        self.restart_from_remote(state, lost_end)?;
+        lost_end.map_or(Ok(()), |_| self.flush())
+    }
+
+    fn restart_from_remote(&self, state: &RemoteState<'_>, lost_end: Option<i64>) -> Result<(), StorageError> {
         let corrupt = |reason: String| StorageError::Corrupt { path: self.path(), reason };
         let text = std::str::from_utf8(state.leader_epochs).map_err(|error| corrupt(error.to_string()))?;
         let mut epochs =
@@ -258,7 +273,7 @@ impl Log {
         let log_start_offset = state.log_start_offset.min(state.next_offset);
         self.restart_at(
             state.next_offset,
-            Kept { log_start_offset, epochs, producers: Some(producers) },
+            Kept { log_start_offset, epochs, producers: Some(producers), lost_end },
             Reason::Owner,
         )?;
         self.highest_copied.store(state.next_offset - 1, Ordering::Release);

@@ -11,9 +11,7 @@ use super::append::Appender;
 use super::remote::Kept;
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::leader_epoch_cache;
-use crate::loader::{Known, create_segment, load_producers};
-use crate::producer_snapshot;
+use crate::loader::{Known, load_producers};
 use crate::removal::{Doubt, Reason};
 use crate::retention::{self, Limits, SegmentFacts};
 use crate::segment::{Around, Bounds, Segment, Until};
@@ -115,7 +113,7 @@ impl Log {
 
     /// Runs the writes of a truncation that need disk space. No record is removed yet, so a full disk leaves the log
     /// in use, and the caller can retry. The caller holds `flushing` and `appender`.
-    fn before_removal<T>(&self, writes: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
+    pub(super) fn before_removal<T>(&self, writes: impl Fn() -> Result<T, StorageError>) -> Result<T, StorageError> {
         let flushed_offset = self.flushed_offset();
         let written = self.or_offline_unless_full(self.retry_with_reserve(|| (), writes));
         if written.is_err() {
@@ -202,85 +200,9 @@ impl Log {
         epochs.truncate_from_end(offset);
         self.restart_at(
             offset,
-            Kept { log_start_offset: self.log_start_offset().min(offset), epochs, producers: None },
+            Kept { log_start_offset: self.log_start_offset().min(offset), epochs, ..Kept::default() },
             reason,
         )
-    }
-
-    /// Replaces all segments by an empty one at `offset`.
-    pub(super) fn restart_at(&self, offset: i64, kept: Kept, reason: Reason) -> Result<(), StorageError> {
-        let _no_flush = self.flushing.lock();
-        let mut appender = self.appender.lock();
-        self.check_usable()?;
-        reason.check(&self.path(), self.local_log_start_offset()..self.log_end_offset())?;
-        self.remove_manifest()?;
-        self.interrupt_cleaning();
-        self.record_truncation(i64::MIN);
-        if let Err(error) = self.before_removal(|| self.checkpoint_restart(offset, &kept)) {
-            // The log keeps its records, so the files of the empty log must not stay.
-            self.epochs_dirty.store(true, Ordering::Release);
-            self.names_dirty.store(true, Ordering::Release);
-            if error.may_pass() {
-                self.or_offline(self.snapshots.remove_after(self.log_end_offset()))?;
-            }
-            return Err(error);
-        }
-        if let Err(error) = self.replace_segments(offset, &kept, reason) {
-            // The log may have no segment now, so it cannot continue after any error.
-            self.folder.dir.set_offline(&error.to_string());
-            return Err(error);
-        }
-        *self.epochs.write() = kept.epochs;
-        self.epochs_dirty.store(true, Ordering::Release);
-        self.write_epochs_now()?;
-        appender.pending_snapshots.clear();
-        appender.producers = kept.producers.unwrap_or_default();
-        self.update_first_unstable(&appender);
-        self.log_start_offset.store(kept.log_start_offset, Ordering::Release);
-        for at in [&self.high_watermark, &self.flushed_offset, &self.log_end_offset] {
-            at.store(offset, Ordering::Release);
-        }
-        self.highest_copied.fetch_min(offset - 1, Ordering::AcqRel);
-        self.record_truncation(i64::MIN);
-        self.keys.restart_at(offset);
-        self.notify_removal();
-        Ok(())
-    }
-
-    /// Writes the checkpoints of an empty log at `offset`. Lowers the recovery point first: if a crash leaves only some
-    /// segments, the missing ones must not count as synced.
-    fn checkpoint_restart(&self, offset: i64, kept: &Kept) -> Result<(), StorageError> {
-        self.flushed_offset.store(0, Ordering::Release);
-        self.folder.dir.recovery_points.lower(&self.topic, self.partition, 0)?;
-        if let Some(producers) = &kept.producers {
-            self.snapshots.write_synced(offset, &producer_snapshot::encode(producers), |_| true)?;
-        }
-        if kept.log_start_offset < offset {
-            self.mark_remote_part()?;
-            // The new segment does not show where the remote part begins, nor its epochs and producers. So all three
-            // are durable before it exists: the sync of the epochs' name also covers that of the producer snapshot.
-            self.folder.dir.log_starts.set(&self.topic, self.partition, Some(kept.log_start_offset))?;
-            fs::write_atomically(self.folder.file(leader_epoch_cache::FILE_NAME), kept.epochs.to_text())?;
-        } else {
-            self.folder.dir.log_starts.lower(&self.topic, self.partition, offset)?;
-        }
-        // The next records are not compacted, whatever their offsets.
-        self.folder.dir.cleaned.set(&self.topic, self.partition, None)
-    }
-
-    /// Syncs the names at the end, because a flush of the empty log would not, and everything below `offset` counts as
-    /// synced from then on.
-    fn replace_segments(&self, offset: i64, kept: &Kept, reason: Reason) -> Result<(), StorageError> {
-        let mut segments = self.segments.write();
-        let removed = segments.split_off(i64::MIN);
-        // The files are removed later, but the new segment needs their reserved space now.
-        removed.iter().try_for_each(|segment| segment.release_at_roll(self.config().reserve))?;
-        self.delete_segments(&removed, reason)?;
-        // Remove an old snapshot at `offset` too: if a crash brought it back, the loader would use it.
-        self.snapshots.remove_others(kept.producers.as_ref().map(|_| offset))?;
-        segments.insert(Arc::new(create_segment(&self.folder, offset, &self.config(), time::wall_clock_ms())?));
-        drop(segments);
-        self.sync_names()
     }
 
     /// Raises the log start offset durably for DeleteRecords, so that deleted records do not return after a crash.
@@ -502,7 +424,7 @@ impl Log {
 
     /// Makes the names of the segments durable.
     #[cfg_attr(debug_assertions, track_caller)]
-    fn sync_names(&self) -> Result<(), StorageError> {
+    pub(super) fn sync_names(&self) -> Result<(), StorageError> {
         if !self.folder.sync_new_names()? {
             fs::sync_dir(self.path())?;
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_env::sim::{Sim, crash, die_at_dir_sync, host};
 use ottla_env::{fs, random};
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
-use ottla_storage::{AppendOrigin, Log, LogConfig, LogManager, RemoteConfig, RemoteState, SegmentData};
+use ottla_storage::{AppendOrigin, Log, LogConfig, LogManager, ReadError, RemoteConfig, RemoteState, SegmentData};
 
 use crate::stories::{NOW, TOPIC, formatted, leave_space, process_of, record};
 
@@ -47,6 +47,61 @@ pub(crate) fn a_replica_starts_after_remote_segments() {
     }
     check(&replica, 1, next_offset);
     check_producer(&replica);
+}
+
+/// The only replica has lost its records, and crashes while it continues after its remote segments.
+#[test]
+fn a_crash_does_not_make_a_leader_reuse_lost_offsets() {
+    let interrupted = (1..=200).filter(|seed| Sim::new(*seed).run(async { leading_is_interrupted() }));
+    assert!((20..180).contains(&interrupted.count()), "the crashes cover all steps");
+}
+
+pub(crate) fn a_leader_continues_after_lost_offsets() {
+    leading_is_interrupted();
+}
+
+fn leading_is_interrupted() -> bool {
+    const END: i64 = 2 * RECORDS;
+    let (manager, leader, replica) = leader_and_empty_replica();
+    let (next_offset, copied) = copy(&leader);
+    let producer_snapshot = fs::read(&copied.producer_snapshot).expect("there");
+    let leader_epochs = copied.leader_epochs.as_bytes();
+    let state = RemoteState { next_offset, log_start_offset: 0, leader_epochs, producer_snapshot: &producer_snapshot };
+    for _ in 0..END {
+        replica.append_as_leader(&mut record(NOW, 30), 0, AppendOrigin::Client, NOW).expect("appended");
+    }
+    replica.flush().expect("flushed");
+    replica.checkpoint_recovery_point().expect("written");
+    let folder = replica.path();
+    drop((leader, replica, manager));
+    crash();
+    fs::read_dir(&folder).expect("listed").iter().filter(|file| file.name.ends_with(".log")).for_each(|file| {
+        fs::remove_file(folder.join(&file.name)).expect("removed");
+    });
+    fs::sync_dir(&folder).expect("synced");
+
+    let manager = process();
+    die_at_dir_sync(1 + random::below(14));
+    let started = manager.get(TOPIC.0, 0).expect("the log is there").lead_after_remote_segment(&state);
+    drop(manager);
+    crash();
+    let replica = process().get(TOPIC.0, 0).expect("the log is there");
+    assert_eq!(replica.log_end_offset(), END);
+    if fs::exists(folder.join(format!("{next_offset:020}.log"))) {
+        assert_eq!(replica.local_log_start_offset(), next_offset, "an old segment precedes the new one");
+    }
+    for lost in replica.local_log_start_offset().min(next_offset)..END {
+        let read = replica.read(lost, 1_000, END, true);
+        assert!(matches!(read, Err(ReadError::Damaged { .. })), "offset {lost}: {read:?}");
+    }
+    if started.is_err() {
+        replica.lead_after_remote_segment(&state).expect("it starts again");
+    }
+    assert_eq!(
+        (replica.log_start_offset(), replica.readable_end(END), replica.log_end_offset()),
+        (0, next_offset, END)
+    );
+    started.is_err()
 }
 
 /// The disk has space for none or some of the files that a start after remote segments writes. The replica then keeps
