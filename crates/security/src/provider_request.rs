@@ -65,6 +65,14 @@ impl ProviderRequest {
 
     /// Returns the body of a successful response. An error has the kind [`TRANSIENT`] if a retry may succeed.
     pub(crate) async fn send(&self) -> io::Result<String> {
+        match self.response().await? {
+            (200 | 201, body) => String::from_utf8(body).map_err(|_| self.error(false, "the response is not UTF-8")),
+            (status, body) => Err(self.refusal(status, &String::from_utf8_lossy(&body))),
+        }
+    }
+
+    /// Returns the status and the body of any response.
+    pub(crate) async fn response(&self) -> io::Result<(u16, Vec<u8>)> {
         let client = HttpClient::parse(&self.url, None, || Ok(self.tls.clone())).map_err(io::Error::other)?;
         let path = format!("/{}", client.base().strip_prefix('/').unwrap_or(client.base()));
         let request = Request::builder().method(&self.method).uri(path);
@@ -72,10 +80,7 @@ impl ProviderRequest {
         let request = request.body(Bytes::from(self.body.clone())).map_err(io::Error::other)?;
         let client = client.with_largest_answer(MAX_RESPONSE_BYTES).with_https_proxy(self.proxy.clone());
         match Box::pin(client.request(request, self.timeout)).await {
-            Ok((200 | 201, body)) => {
-                String::from_utf8(body).map_err(|_| self.error(false, "the response is not UTF-8"))
-            }
-            Ok((status, body)) => Err(self.refusal(status, &String::from_utf8_lossy(&body))),
+            Ok(response) => Ok(response),
             Err(error) => {
                 // TLS reports an untrusted certificate as invalid data.
                 let is_permanent =
@@ -86,7 +91,7 @@ impl ProviderRequest {
     }
 
     /// Reads the error of OAuth (RFC 6749, 5.2), Okta or AWS from a response.
-    fn refusal(&self, status: u16, body: &str) -> io::Error {
+    pub(crate) fn refusal(&self, status: u16, body: &str) -> io::Error {
         let json: Value = serde_json::from_str(body).unwrap_or_default();
         let names = ["error", "error_description", "errorCode", "errorSummary", "Code", "Message", "message"];
         let parts = names.map(|name| json.get(name).and_then(Value::as_str).or_else(|| xml_text(body, name)));

@@ -79,12 +79,23 @@ async fn exchange_token(request: &ProviderRequest) -> io::Result<String> {
     request.send().await
 }
 
+fn sts_request(url: &str, environment: &Environment) -> io::Result<ProviderRequest> {
+    let mut sts = request(url, environment)?;
+    sts.proxy = environment.https_proxy();
+    Ok(sts)
+}
+
+/// Whether a server rejects a request without a token as STS does. The root element of an S3 error is `Error`.
+pub(super) async fn has_sts(url: &str, role: &Role, environment: &Environment) -> io::Result<bool> {
+    let request = assume(sts_request(url, environment)?, role, Some(""));
+    let (status, body) = request.response().await?;
+    let body = String::from_utf8_lossy(&body);
+    let (is_sts, error) = (body.contains("<ErrorResponse"), request.refusal(status, &body));
+    if !is_sts && error.kind() == TRANSIENT { Err(error) } else { Ok(is_sts) }
+}
+
 pub(super) async fn fetch(plan: &Plan, environment: &Environment) -> Fetched<Loaded> {
-    let sts = || {
-        let mut sts = request(&plan.sts_url, environment)?;
-        sts.proxy = environment.https_proxy();
-        io::Result::Ok(sts)
-    };
+    let sts = || sts_request(&plan.sts_url, environment);
     let mut current = match &plan.source {
         Source::Keys(keys) => (keys.clone(), None),
         Source::WebIdentity { token_file, role } => {

@@ -102,11 +102,14 @@ impl SharedConfig {
     }
 
     /// As [`Self::plan`], with the STS endpoint for the current web identity token.
-    fn plan_for_token(&self, options: &Options) -> io::Result<Plan> {
+    async fn plan_for_token(&self, options: &Options) -> io::Result<Plan> {
         let plan = self.plan(options)?;
-        if !self.needs_amazon_sts(&plan.source)? {
+        if !self.needs_amazon_sts(&plan.source).await? {
             return Ok(plan);
         }
+        tracing::warn!(
+            "AWS_ENDPOINT_URL does not apply to the web identity token, which is sent to Amazon's STS; set AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL_STS"
+        );
         let mut config = self.clone();
         config.environment.0.remove("AWS_ENDPOINT_URL");
         config.plan(options)
@@ -125,7 +128,7 @@ impl SharedConfig {
     }
 
     /// Whether `AWS_ENDPOINT_URL` is meant only for S3, and must not receive the web identity token.
-    fn needs_amazon_sts(&self, source: &Source) -> io::Result<bool> {
+    async fn needs_amazon_sts(&self, source: &Source) -> io::Result<bool> {
         let url = self.variable("AWS_WEB_IDENTITY_TOKEN_FILE").and(self.variable("AWS_ENDPOINT_URL"));
         let (Source::WebIdentity { token_file, role }, Some(url), None) =
             (source, url, self.variable("AWS_ENDPOINT_URL_STS"))
@@ -146,7 +149,7 @@ impl SharedConfig {
         if token.is_empty() {
             return Err(io::Error::other(format!("{token_file} is empty")));
         }
-        Ok(has_only_amazon_audience(&token))
+        Ok(has_only_amazon_audience(&token) && !credentials::has_sts(url, role, &self.environment).await?)
     }
 }
 
@@ -189,11 +192,6 @@ impl CredentialChain {
                 "the AWS profile has no credentials; using the role of the container or instance"
             );
         }
-        if config.needs_amazon_sts(&plan.source).unwrap_or(false) {
-            tracing::warn!(
-                "AWS_ENDPOINT_URL does not apply to the web identity token, which is sent to Amazon's STS; set AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL_STS"
-            );
-        }
         Ok(Self {
             uses_machine_role: plan.uses_machine_role(),
             is_probing: AtomicBool::new(plan.source == Source::Instance),
@@ -213,7 +211,7 @@ impl CredentialChain {
             let (lookup, uses_machine_role) = (Arc::clone(&self.lookup), self.uses_machine_role);
             let fetch = async move {
                 let (config, options) = &*lookup;
-                let plan = config.plan_for_token(options)?;
+                let plan = config.plan_for_token(options).await?;
                 if plan.uses_machine_role() && !uses_machine_role {
                     return Err(io::Error::other("the AWS profile no longer has credentials"));
                 }
@@ -231,19 +229,47 @@ impl CredentialChain {
 mod tests {
     use base64::Engine as _;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+    use ottla_env::net::TcpListener;
+    use ottla_env::task;
 
     use super::*;
 
-    /// Only inspects the plan, which sends no request.
+    /// Starts a server that responds with an error, and returns its URL. It stops if it receives a token.
+    async fn start_gateway(status: u16, root: &'static str) -> String {
+        let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let url = format!("http://{}", socket.local_addr().unwrap());
+        task::spawn("gateway", async move {
+            while let Ok((stream, _)) = socket.accept().await {
+                let (mut request, mut buffer) = (String::new(), [0; 4096]);
+                while !request.contains(SESSION_NAME) {
+                    let count = stream.read(&mut buffer).await.unwrap();
+                    assert_ne!(count, 0);
+                    request.push_str(&String::from_utf8_lossy(&buffer[..count]));
+                }
+                assert!(!request.contains("WebIdentityToken"));
+                stream.write_all(format!("HTTP/1.1 {status} X\r\n\r\n<{root}/>").as_bytes()).await.unwrap();
+            }
+        });
+        url
+    }
+
+    /// Only inspects the plan, which contacts no server but the local gateways.
     #[test]
     fn a_web_identity_token_goes_to_the_service_that_it_is_meant_for() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("token").display().to_string();
-        let (all, gateway) = ("AWS_ENDPOINT_URL", "https://s3.example");
+        let runtime = task::Runtime::new(1).unwrap();
+        let urls = [(405, "html"), (400, "ErrorResponse"), (403, "Error"), (503, "html")]
+            .map(|(status, root)| runtime.block_on(start_gateway(status, root)));
+        let [gateway, with_sts, denying, unavailable] = urls.each_ref().map(String::as_str);
+        let all = "AWS_ENDPOINT_URL";
         let (role, amazon) = ("arn:aws:iam::111122223333:role/r", r#"["sts.amazonaws.com"]"#);
         for (variable, url, role, audience, goes_to_amazon) in [
             (all, "https://s3.eu-west-1.amazonaws.com", "r", "null", true),
             (all, gateway, role, amazon, true),
+            (all, with_sts, role, amazon, false),
+            (all, denying, role, amazon, true),
+            (all, unavailable, role, amazon, false),
             (all, gateway, role, r#""sts.amazonaws.com""#, true),
             (all, gateway, role, r#"["sts.amazonaws.com","store"]"#, false),
             (all, gateway, role, r#""store""#, false),
@@ -258,9 +284,10 @@ mod tests {
             let variables = [("AWS_WEB_IDENTITY_TOKEN_FILE", file.as_str()), ("AWS_ROLE_ARN", role), (variable, url)];
             let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
             let config = SharedConfig::new(variables.into(), None);
-            let plan = || config.plan_for_token(&Options::of_service(None, "eu-west-1"));
+            let plan = || runtime.block_on(config.plan_for_token(&Options::of_service(None, "eu-west-1")));
             let expected = if goes_to_amazon { "https://sts.eu-west-1.amazonaws.com" } else { url };
-            assert_eq!(plan().unwrap().sts_url, expected, "{variable} {role} {audience}");
+            let chosen = plan().ok().map(|plan| plan.sts_url);
+            assert_eq!(chosen.as_deref(), (url != unavailable).then_some(expected), "{variable} {role} {audience}");
             ottla_env::fs::write_atomically(&file, "").unwrap();
             assert!(plan().ok().is_none_or(|plan| plan.sts_url == expected), "an empty file changed the endpoint");
         }
