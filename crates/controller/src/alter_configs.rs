@@ -263,7 +263,7 @@ fn changes(
         change.check_broker(view)?;
     } else if kind == GROUP {
         check_group(view, name, old, new)?;
-        change.check_group()?;
+        change.check_group(view)?;
     } else if kind == CLIENT_METRICS {
         change.check_client_metrics()?;
     } else {
@@ -499,7 +499,11 @@ mod tests {
             (GROUP, "streams.rack.aware.assignment.tags", "a,,b", ErrorCode::InvalidConfig),
             (GROUP, "streams.rack.aware.assignment.tags", "a, a", ErrorCode::InvalidConfig),
             (GROUP, "errors.deadletterqueue.topic.name", "__a", ErrorCode::InvalidConfig),
-            (GROUP, "share.heartbeat.interval.ms", "45000", ErrorCode::None),
+            (GROUP, "share.heartbeat.interval.ms", "44999", ErrorCode::None),
+            (GROUP, "share.heartbeat.interval.ms", "45000", ErrorCode::InvalidConfig),
+            (GROUP, "share.session.timeout.ms", "60000", ErrorCode::None),
+            (GROUP, "share.heartbeat.interval.ms", "50000", ErrorCode::None),
+            (GROUP, "share.session.timeout.ms", "45000", ErrorCode::None),
             (CLIENT_METRICS, "interval.ms", "often", ErrorCode::InvalidConfig),
             (CLIENT_METRICS, "interval.ms", "99", ErrorCode::InvalidRequest),
             (CLIENT_METRICS, "metrics", "a,,b", ErrorCode::InvalidConfig),

@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_metadata::config::describe::describe_group;
 use ottla_metadata::config::dynamic::CORDONED_SINCE;
-use ottla_metadata::config::{check_client_metrics, client_metrics};
+use ottla_metadata::config::{Layers, check_client_metrics, client_metrics};
 use ottla_metadata::image::ConfigResourceType;
 use ottla_protocol::error_code::ErrorCode;
 
@@ -27,7 +28,7 @@ impl ConfigChange<'_> {
     }
 
     /// Checks a change of a group.
-    pub(crate) fn check_group(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_group(&self, view: &View<'_>) -> Result<(), Refusal> {
         const TAGS: &str = "streams.rack.aware.assignment.tags";
         const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
         let tags = self.checked_list(TAGS)?;
@@ -36,6 +37,20 @@ impl ConfigChange<'_> {
         }
         if self.set(DEAD_LETTERS).is_some_and(|topic| topic.starts_with("__")) {
             return Err(invalid(format!("{DEAD_LETTERS} must not start with '__'")));
+        }
+        ["consumer", "share", "streams"].into_iter().try_for_each(|kind| self.check_session(view, kind))
+    }
+
+    /// Checks that a new heartbeat interval is below the session timeout. Unlike in Kafka, the timeout may be lowered
+    /// before the interval; the coordinator shortens the interval meanwhile.
+    fn check_session(&self, view: &View<'_>, kind: &str) -> Result<(), Refusal> {
+        let (session, heartbeat) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));
+        let is_changed = self.set(&heartbeat).is_some();
+        let Some(broker) = view.options.config.as_deref().filter(|_| is_changed) else { return Ok(()) };
+        let configs = describe_group(&Layers::of_broker(broker, &view.image.configs), Some(self.new));
+        let ms = |name: &str| configs.iter().find(|c| c.row.name == name)?.value.as_ref()?.parse::<i64>().ok();
+        if ms(&session) <= ms(&heartbeat) {
+            return Err(invalid(format!("{session} must be greater than {heartbeat}")));
         }
         Ok(())
     }

@@ -37,7 +37,7 @@ rows! {
         "Session timeout of members.";
     "consumer.heartbeat.interval.ms": Int = "5000" where AtLeast(1), Medium, PerResource,
         yes("broker::consumer_groups::a_group_has_settings_within_the_bounds_of_the_broker"),
-        "Heartbeat interval of members. While it is not below the session timeout, a third of that timeout applies.";
+        "Heartbeat interval of members. It must be below the session timeout; if that is later lowered to this value or less, a third of the timeout applies.";
     "consumer.assignment.interval.ms": Int = "1000" where AtLeast(0), Medium, PerResource,
         yes("broker::consumer_groups::a_group_has_settings_within_the_bounds_of_the_broker"),
         "Minimum time between assignments.";
@@ -49,7 +49,7 @@ rows! {
         "Session timeout of members.";
     "share.heartbeat.interval.ms": Int = "5000" where AtLeast(1), Medium, PerResource,
         yes("broker::share_groups::a_group_has_settings_within_the_bounds_of_the_broker"),
-        "Heartbeat interval of members. While it is not below the session timeout, a third of that timeout applies.";
+        "Heartbeat interval of members. It must be below the session timeout; if that is later lowered to this value or less, a third of the timeout applies.";
     "share.assignment.interval.ms": Int = "1000" where AtLeast(0), Medium, PerResource,
         yes("broker::share_groups::a_group_has_settings_within_the_bounds_of_the_broker"),
         "Minimum time between assignments.";
@@ -79,7 +79,7 @@ rows! {
         "Session timeout of members.";
     "streams.heartbeat.interval.ms": Int = "5000" where AtLeast(1), Medium, PerResource,
         yes("broker::streams_groups::a_group_has_settings_within_the_bounds_of_the_broker"),
-        "Heartbeat interval of members. While it is not below the session timeout, a third of that timeout applies.";
+        "Heartbeat interval of members. It must be below the session timeout; if that is later lowered to this value or less, a third of the timeout applies.";
     "streams.initial.rebalance.delay.ms": Int = "3000" where AtLeast(0), Medium, PerResource,
         yes("broker::streams_groups::a_group_has_settings_within_the_bounds_of_the_broker"),
         "Delay before the first rebalance of a new group.";
