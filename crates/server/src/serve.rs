@@ -12,7 +12,7 @@ pub(crate) mod configuration;
 pub(crate) mod connect;
 #[cfg(test)]
 #[cfg(all(feature = "connect", feature = "rest-proxy", feature = "sql"))]
-mod default_tests;
+pub(crate) mod default_tests;
 mod directories;
 pub(crate) mod founding;
 pub(crate) mod memory;

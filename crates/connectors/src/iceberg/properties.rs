@@ -155,7 +155,7 @@ const S3_SECRET: ConfigKey = secret("iceberg.catalog.s3.secret-access-key", "The
 const S3_TOKEN: ConfigKey = secret("iceberg.catalog.s3.session-token", "The session token for temporary credentials.");
 const S3_PATH_STYLE: ConfigKey = switch(
     "iceberg.catalog.s3.path-style-access",
-    "Whether the bucket is specified in the path instead of the hostname.",
+    "Whether the bucket is specified in the path instead of the hostname. Defaults to the catalog's value, or to false.",
 );
 const S3_REGION: ConfigKey = text("iceberg.catalog.client.region", Medium, "The region.");
 const S3_ENCRYPTION: ConfigKey = key(
@@ -164,7 +164,7 @@ const S3_ENCRYPTION: ConfigKey = key(
     Some("none"),
     OneOf(&["none", "s3", "kms", "dsse-kms"]),
     Low,
-    "The type of server-side encryption.",
+    "The type of server-side encryption. Defaults to the catalog's value, or to none.",
 );
 const S3_KMS_KEY: ConfigKey = text("iceberg.catalog.s3.sse.key", Low, "The key for kms encryption.");
 const S3_CLASS: ConfigKey = text("iceberg.catalog.s3.write.storage-class", Low, "The storage class of new files.");
@@ -174,7 +174,7 @@ const S3_PART: ConfigKey = key(
     Some("26214400"),
     AtLeast(5 << 20),
     Low,
-    "The part size for multipart uploads.",
+    "The part size for multipart uploads. Defaults to the catalog's value, or to 25 MiB.",
 );
 
 /// All of them.

@@ -1,7 +1,8 @@
 //! Setting a property to its documented default changes nothing.
 //!
-//! The test compares each program's configuration with and without the property. Connectors and SQL statements keep
-//! their properties as text, so it also searches the source code for tests of whether a property is set.
+//! The test compares the configuration of each program, transformation and predicate with and without the property.
+//! For connectors and converters, it compares the results of the accessors of [`Config`]. Code can also read their
+//! properties and those of SQL statements as text, so it searches the source code for tests of whether one is set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -11,7 +12,11 @@ use std::sync::Arc;
 use ottla_client::config::SecurityConfig;
 use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig};
 use ottla_config::Row;
+use ottla_connect::connectors;
 use ottla_connect::runtime::WorkerConfig;
+use ottla_connect_api::config::Config;
+use ottla_connect_api::converters;
+use ottla_connect_api::transforms::{Class, PREDICATES, TRANSFORMATIONS};
 use ottla_console::ConsoleConfig;
 use ottla_delay::server::Config as DelayConfig;
 use ottla_http::HttpConfig;
@@ -38,8 +43,6 @@ const EXCEPTIONS: &[&str] = &[
     "transaction.timeout.ms",
     // The clients of remote log metadata inherit it from a listener.
     "security.protocol",
-    // Its empty default stands for null, and is not a value.
-    "schema.version",
     // A cluster link must not name any program.
     "sasl.kerberos.kinit.cmd",
 ];
@@ -50,6 +53,10 @@ const RECORDS: [&str; 9] =
 
 const NODE: &str = "process.roles=broker\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
     controller.quorum.bootstrap.servers=localhost:9093\nottla.sql.listener=127.0.0.1:8088";
+
+/// Values for the required properties of all transformations and predicates.
+const REQUIRED: &str = "spec=int8 field=f fields=f header=h headers=h operation=copy value.literal=v regex=r \
+    replacement=r target.type=unix name=n pattern=p topic.field=t schema.name=s";
 
 type Property<'a> = Option<(&'a str, &'a str)>;
 
@@ -89,8 +96,45 @@ fn setting_a_documented_default_changes_nothing() {
         }
         format!("{:?}", config.resolve())
     }));
+    changing.extend(TRANSFORMATIONS.iter().flat_map(differing_instances));
+    changing.extend(PREDICATES.iter().flat_map(differing_instances));
+    let of_converters = converters::ALL.iter().flat_map(|class| class.properties);
+    for row in connectors::ALL.iter().flat_map(|plugin| plugin.properties()).chain(of_converters) {
+        changing.extend(differing(&[*row], |property| {
+            let config = plugin_config(property);
+            format!("{:?}", (config.get(row), config.is_set(row), config.value(row), config.check(&[*row])))
+        }));
+    }
     changing.retain(|(name, _)| !EXCEPTIONS.contains(&name.as_str()));
     assert!(changing.is_empty(), "declare no default for these, or treat it as not set: {changing:#?}");
+}
+
+/// The properties of a plugin as the manual shows them. A plugin requires every property that declares no default, so
+/// an optional one declares a default even if no value is equivalent to omitting it.
+pub(crate) fn documented(class: &str, rows: &[Row]) -> Vec<Row> {
+    // As in Kafka, the default is null, and an empty string is a value.
+    let has_nulls = ["InsertField", "MaskField", "SetSchemaMetadata"].iter().any(|name| class.contains(name));
+    let default = |row: &Row| match row.default? {
+        "" => (!has_nulls).then_some(""),
+        // Any value overrides the default that the catalog supplies.
+        value => (!row.name.starts_with("iceberg.catalog.s3.")).then_some(value),
+    };
+    rows.iter().map(|row| Row { default: default(row), ..*row }).collect()
+}
+
+fn plugin_config<'a>(properties: impl IntoIterator<Item = (&'a str, &'a str)>) -> Config {
+    Config(properties.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+fn differing_instances<P: Debug + ?Sized + 'static>(class: &Class<P>) -> Vec<(String, String)> {
+    let rows = documented(class.name, class.properties);
+    differing(&rows, |property| {
+        let required = REQUIRED.split(' ').filter_map(|pair| pair.split_once('='));
+        let required = required.filter(|(name, _)| rows.iter().any(|row| row.name == *name && row.default.is_none()));
+        let instance = class.make(&plugin_config(required.chain(property)));
+        assert!(instance.is_ok(), "{} with {property:?}: {instance:?}", class.name);
+        format!("{instance:#?}")
+    })
 }
 
 /// The properties whose default changes the description of a configuration, with the first changed line.

@@ -21,6 +21,7 @@ use ottla_sql::server::SqlConfig;
 use ottla_streams::runtime::StreamsConfig;
 
 use super::{cell, page};
+use crate::serve::default_tests::documented;
 
 /// The link from a page in `docs/reference` to the rule for what is not served.
 const RULE: &str = "configuration.md#unsupported-properties";
@@ -276,7 +277,7 @@ fn parts() -> Page {
     let predicates = PREDICATES.iter().map(|class| (class.name, class.properties));
     let converters = converters::ALL.iter().map(|class| (class.name, class.properties));
     for (name, properties) in transformations.chain(predicates).chain(converters) {
-        page = page.table(&format!("`{name}`"), properties);
+        page = page.table(&format!("`{name}`"), &documented(name, properties));
     }
     page
 }
@@ -287,6 +288,6 @@ fn connector(plugin: &dyn Plugin) -> Page {
     let first = format!("Its class is `{}`.", plugin.class());
     let sentences = [first.as_str(), "It also accepts the [common connector properties](all.md)."];
     Page::new(&format!("connectors/{simple}.md"), simple, &sentences)
-        .table("", plugin.properties())
+        .table("", &documented(plugin.class(), plugin.properties()))
         .unserved(&[plugin.unserved()])
 }
