@@ -33,12 +33,12 @@ pub(crate) struct Connection {
 pub(crate) struct TokenUsers {
     status: Arc<Status>,
     /// The lock makes concurrent requests of a user share one connection.
-    connections: Mutex<Cache<Key, Connection>>,
+    connections: Mutex<Connections>,
 }
 
 impl TokenUsers {
     pub(crate) fn new(status: &Arc<Status>) -> Arc<Self> {
-        Arc::new(Self { status: Arc::clone(status), connections: Mutex::new(Cache::new(MAX_USERS, MAX_USERS)) })
+        Arc::new(Self { status: Arc::clone(status), connections: Mutex::new(Connections::new()) })
     }
 
     /// The connection of the user of a token. Later authentications use the user's token that expires last.
@@ -49,16 +49,12 @@ impl TokenUsers {
         };
         let key = (listener.clone(), identity.user.clone(), Arc::clone(groups));
         let connections = self.connections.lock();
-        let mut connection = connections.get(&key).map_or_else(|| self.open(listener), Ok)?;
+        let mut connection = connections.0.get(&key).map_or_else(|| self.open(listener), Ok)?;
         if identity.expires_ms >= connection.expires_ms {
             connection.security.set_bearer_token(token.clone());
             connection.expires_ms = identity.expires_ms;
         }
-        if connections.entry_count() >= MAX_USERS {
-            let now_ms = time::wall_clock_ms();
-            connections.retain(|_, other| other.expires_ms > now_ms);
-        }
-        connections.put(key, connection.clone(), 0);
+        connections.insert(key, connection.clone(), time::wall_clock_ms());
         Ok(connection)
     }
 
@@ -72,6 +68,23 @@ impl TokenUsers {
             .and_then(|()| patient(client))
             .map_err(|error| error.to_string())?;
         Ok(Connection { client, security, expires_ms: i64::MIN })
+    }
+}
+
+/// The connections of at most [`MAX_USERS`] users. An evicted user gets a new one with the next request.
+#[derive(Debug)]
+struct Connections(Cache<Key, Connection>);
+
+impl Connections {
+    fn new() -> Self {
+        Self(Cache::new(MAX_USERS, MAX_USERS))
+    }
+
+    fn insert(&self, key: Key, connection: Connection, now_ms: i64) {
+        if self.0.entry_count() >= MAX_USERS {
+            self.0.retain(|_, other| other.expires_ms > now_ms);
+        }
+        self.0.put(key, connection, 0);
     }
 }
 
@@ -96,5 +109,30 @@ impl Tokens for TokenUsers {
             }
         }
         Err(first_error.unwrap_or(TokenError::UnknownKey))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_are_limited_and_expired_ones_are_evicted_first() {
+        let (connections, client) = (Connections::new(), ClientConfig::default());
+        let key = |user: usize| -> Key { (String::new(), user.to_string(), Arc::default()) };
+        let has = |user| connections.0.get(&key(user)).is_some();
+        let connect = |user, expires_ms| {
+            let connection = Connection { client: client.clone(), security: Arc::default(), expires_ms };
+            connections.insert(key(user), connection, 100);
+        };
+        for user in 0..=MAX_USERS {
+            connect(user, if user == 7 { 100 } else { 200 });
+        }
+        assert_eq!(Vec::from_iter((0..=MAX_USERS).filter(|user| !has(*user))), [7]);
+        for user in MAX_USERS + 1..MAX_USERS + 100 {
+            connect(user, 200);
+            assert!(has(user));
+            assert_eq!(connections.0.entry_count(), MAX_USERS);
+        }
     }
 }

@@ -14,7 +14,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-use ottla_env::diagnostic::Diagnostics;
 use ottla_env::fs::{self, File};
 use ottla_env::process;
 use ottla_env::sync::Mutex;
@@ -53,12 +52,12 @@ pub(crate) struct OpenFiles {
     /// Every open file, and some that were closed or dropped since. Weak, because each file refers to the directory
     /// that holds this list.
     listed: Mutex<VecDeque<Weak<LogFile>>>,
-    diagnostics: Diagnostics,
+    has_exceeded_limit: AtomicBool,
 }
 
 impl OpenFiles {
     pub(crate) fn new(max: usize) -> Self {
-        Self { max: AtomicUsize::new(max), listed: Mutex::default(), diagnostics: Diagnostics::default() }
+        Self { max: AtomicUsize::new(max), listed: Mutex::default(), has_exceeded_limit: AtomicBool::new(false) }
     }
 
     /// Changes the limit, from the next opening on.
@@ -70,9 +69,7 @@ impl OpenFiles {
     fn opened(&self, file: &Arc<LogFile>) {
         self.list(file);
         let victims = self.victims(&mut self.listed.lock(), CLOSED_MAX);
-        if victims.iter().any(|victim| victim.is_unsynced())
-            && self.diagnostics.report("segment_files_exceed_limit", "", |first| first)
-        {
+        if victims.iter().any(|victim| victim.is_unsynced()) && !self.has_exceeded_limit.swap(true, Ordering::Relaxed) {
             tracing::warn!(event = "segment_files_exceed_limit", dir = %file.folder.dir.path().display(),
                 max_open = self.max.load(Ordering::Relaxed), descriptor_limit = process::descriptor_limit(),
                 "too many segments are open, so appends wait while segments are synced and closed; raise the file descriptor limit");

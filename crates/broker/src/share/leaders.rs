@@ -8,12 +8,11 @@ mod status;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_coordinator::share::api::{ShareOperation, SharePartition as Key, ShareRequest, ShareUpdate};
-use ottla_env::diagnostic::Diagnostics;
 use ottla_env::{task, time};
 use ottla_metadata::config::TopicConfig;
 use ottla_metadata::image::MetadataImage;
@@ -71,7 +70,7 @@ pub(crate) struct ShareLeader {
     changed: Arc<WatchList>,
     /// Records that have expired in this leader epoch.
     expired: AtomicI64,
-    diagnostics: Diagnostics,
+    has_invalid_header: AtomicBool,
     /// Acquisitions that have only skipped offsets, and whose progress has not been stored yet.
     unstored_skips: AtomicI64,
 }
@@ -136,7 +135,7 @@ impl ShareLeaders {
             next_timeout_ms: AtomicI64::new(i64::MAX),
             changed: Arc::default(),
             expired: AtomicI64::new(0),
-            diagnostics: Diagnostics::default(),
+            has_invalid_header: AtomicBool::new(false),
             unstored_skips: AtomicI64::new(0),
         });
         if let Some(before) = by_key.insert(key, Arc::clone(&leader)) {
@@ -305,7 +304,7 @@ impl ShareLeader {
 
     /// Logs the first invalid `ottla-expires-at` header since the share partition was loaded.
     pub(super) fn warn_of_invalid_header(&self, offset: i64) {
-        if self.diagnostics.report("invalid_expiry_header", "", |first| first) {
+        if !self.has_invalid_header.swap(true, Ordering::Relaxed) {
             tracing::warn!(group = %self.key.group, topic = %self.partition.topic, partition = self.partition.index, offset,
                 "ignoring an invalid ottla-expires-at header: expected Unix time or an RFC 3339 time");
         }
