@@ -9,6 +9,7 @@ mod consumer;
 mod consumer_group;
 mod consumer_protocol;
 mod lag;
+mod leaders;
 mod producer;
 mod producer_against_a_forgetful_broker;
 mod public_structs;

@@ -9,12 +9,11 @@ use ottla_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use ottla_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
-use ottla_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use ottla_protocol::{ErrorCode, Uuid};
 
 use super::split::within_limit;
 use super::{Admin, check_controller};
-use crate::cluster::{ClusterView, TopicView};
+use crate::cluster::{ClusterView, TopicView, fetch_view};
 use crate::connection::Boxed;
 use crate::error::{Error, check};
 
@@ -150,21 +149,8 @@ impl Admin {
     }
 
     async fn fetch_metadata(&self, names: Option<&[String]>) -> Result<ClusterView, Error> {
-        self.retrying("fetching metadata", || async {
-            let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
-            let request = MetadataRequest {
-                topics: names.map(|n| n.iter().map(String::as_str).map(topic).collect()),
-                allow_auto_topic_creation: false,
-                ..Default::default()
-            };
-            let response = self.ask_any(&request).await?;
-            let decoded = response.decode()?;
-            check(decoded.error_code, || "metadata".to_owned(), None)?;
-            let mut view = ClusterView::default();
-            view.merge(&decoded, true);
-            Ok(view)
-        })
-        .await
+        self.retrying("fetching metadata", || async { fetch_view(&self.cluster.any_broker().await?, names).await })
+            .await
     }
 
     /// Deletes topics by name.

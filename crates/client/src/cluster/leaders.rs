@@ -9,14 +9,19 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use ottla_env::time;
-use ottla_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 
-use super::{Cluster, ClusterView, Lane, PartitionView};
+use super::{Broker, Cluster, ClusterView, Lane, PartitionView, Topics, fetch_view};
 use crate::TopicPartition;
+use crate::connection::Identity;
 use crate::error::Error;
 
-/// The metadata that each broker has returned.
-type Answers = BTreeMap<i32, ClusterView>;
+/// What the brokers have answered so far.
+#[derive(Default)]
+struct Answers {
+    brokers: BTreeSet<i32>,
+    /// The state of each partition with the highest leader epoch, preferably as its leader reports it.
+    newest: BTreeMap<Arc<str>, BTreeMap<i32, PartitionView>>,
+}
 
 impl Cluster {
     /// Updates the leaders of topics from the metadata of all their replicas.
@@ -26,61 +31,89 @@ impl Cluster {
     /// When a topic does not exist, or may not be described.
     #[doc(hidden)]
     pub async fn confirm_leaders(&self, names: &[&str], timeout: Duration) -> Result<Vec<TopicPartition>, Error> {
-        let mut brokers = BTreeSet::new();
         for name in names {
-            let topic = self.topic(name, false, self.config().default_api_timeout).await?;
-            brokers.extend(topic.partitions.iter().flat_map(|partition| partition.replicas.iter().copied()));
+            self.topic(name, false, self.config().default_api_timeout).await?;
         }
-        let ask = |broker: i32| async move { Some((broker, self.metadata_of(broker, names).await.ok()?)) };
-        let (mut requests, mut answers) = (FuturesUnordered::from_iter(brokers.into_iter().map(ask)), Answers::new());
+        let mut answers = Answers::default();
         let collect = async {
-            while let Some(answer) = requests.next().await {
-                answers.extend(answer);
-                if newest(&answers).values().all(|p| p.isr.iter().all(|broker| answers.contains_key(broker)))
-                    && names.iter().all(|name| answers.values().any(|answer| has_partitions(answer, name)))
-                {
-                    return;
-                }
+            self.ask_replicas(names, &mut answers).await;
+            // All cached replicas may have left the cluster.
+            if answers.brokers.is_empty() && !names.is_empty() && self.refresh(Topics::Used, false).await.is_ok() {
+                self.ask_replicas(names, &mut answers).await;
             }
         };
-        let has_timed_out = time::timeout(timeout, collect).await.is_err();
-        let mut known = self.inner.known.lock();
-        known.stale |= has_timed_out;
-        for answer in answers.values() {
-            known.stale |= adopt_newer(&mut known.view, answer);
+        if time::timeout(timeout, Box::pin(collect)).await.is_err() || !answers.are_complete(names) {
+            self.mark_stale();
         }
-        Ok(unconfirmed(&known.view, names, &answers))
+        Ok(unconfirmed(&self.view(), names, &answers))
     }
 
-    async fn metadata_of(&self, broker: i32, names: &[&str]) -> Result<ClusterView, Error> {
-        let topics = names.iter().map(|name| MetadataRequestTopic { name: Some(name), ..Default::default() });
-        let request =
-            MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false, ..Default::default() };
-        let response = self.broker(Lane::General, broker).await?.send(&request).await?;
-        let mut view = ClusterView::default();
-        view.merge(&response.decode()?, true);
-        Ok(view)
+    /// Asks the cached replicas, and every other replica or address that an answer names.
+    async fn ask_replicas(&self, names: &[&str], answers: &mut Answers) {
+        let (mut requests, mut asked) = (FuturesUnordered::new(), Vec::new());
+        let mut latest = self.view();
+        while !answers.are_complete(names) {
+            for broker in replicas(&latest, names) {
+                if !asked.contains(&broker) {
+                    let identity = self.expected_in(&latest, &broker.address);
+                    asked.push(broker.clone());
+                    requests.push(self.metadata_of(broker, identity, names));
+                }
+            }
+            match requests.next().await {
+                Some(Ok((broker, answer))) => {
+                    answers.add(broker, &answer);
+                    self.adopt(&answer);
+                    latest = Arc::new(answer);
+                }
+                Some(Err(_)) => self.mark_stale(),
+                None => return,
+            }
+        }
+    }
+
+    async fn metadata_of(
+        &self,
+        broker: Broker,
+        identity: Option<Identity>,
+        names: &[&str],
+    ) -> Result<(i32, ClusterView), Error> {
+        let connection = self.links.get(Lane::General, &broker.address, identity).await?;
+        Ok((broker.id, fetch_view(&connection, Some(names)).await?))
+    }
+
+    fn adopt(&self, answer: &ClusterView) {
+        let mut known = self.inner.known.lock();
+        known.stale |= adopt_newer(&mut known.view, answer);
     }
 }
 
-fn has_partitions(view: &ClusterView, topic: &str) -> bool {
-    view.topic(topic).is_some_and(|topic| !topic.partitions.is_empty())
-}
-
-/// The state of each partition with the highest leader epoch, preferably as its leader reports it.
-fn newest(answers: &Answers) -> BTreeMap<(&str, i32), &PartitionView> {
-    let mut newest = BTreeMap::new();
-    for (broker, answer) in answers {
-        for topic in answer.topics.values() {
+impl Answers {
+    fn add(&mut self, broker: i32, answer: &ClusterView) {
+        self.brokers.insert(broker);
+        for topic in answer.topics.values().filter(|topic| !topic.partitions.is_empty()) {
+            let newest = self.newest.entry(Arc::clone(&topic.name)).or_default();
             for partition in &topic.partitions {
-                let best = newest.entry((&*topic.name, partition.partition)).or_insert(partition);
-                if (partition.leader_epoch, partition.leader == *broker) > (best.leader_epoch, false) {
-                    *best = partition;
+                let rank = (partition.leader_epoch, partition.leader == broker);
+                if newest.get(&partition.partition).is_none_or(|best| rank > (best.leader_epoch, false)) {
+                    newest.insert(partition.partition, partition.clone());
                 }
             }
         }
     }
-    newest
+
+    /// Whether all in-sync replicas of the topics have answered.
+    fn are_complete(&self, names: &[&str]) -> bool {
+        let mut in_sync = self.newest.values().flat_map(BTreeMap::values).flat_map(|partition| &partition.isr);
+        names.iter().all(|name| self.newest.contains_key(*name)) && in_sync.all(|broker| self.brokers.contains(broker))
+    }
+}
+
+/// The available brokers that have a replica of the topics.
+fn replicas(view: &ClusterView, names: &[&str]) -> Vec<Broker> {
+    let partitions = names.iter().filter_map(|name| view.topic(name)).flat_map(|topic| &topic.partitions);
+    let ids: BTreeSet<&i32> = partitions.flat_map(|partition| &partition.replicas).collect();
+    ids.into_iter().filter_map(|id| view.brokers.get(id)).cloned().collect()
 }
 
 /// Applies only newer leader epochs, because the broker that answered may itself have old metadata.
@@ -101,11 +134,12 @@ fn adopt_newer(view: &mut Arc<ClusterView>, answer: &ClusterView) -> bool {
 
 /// Any follower that is silent may be the successor, whereas one with older metadata is not.
 fn unconfirmed(view: &ClusterView, names: &[&str], answers: &Answers) -> Vec<TopicPartition> {
-    let (newest, mut found) = (newest(answers), Vec::new());
+    let mut found = Vec::new();
     for topic in names.iter().filter_map(|name| view.topic(name)) {
+        let newest = answers.newest.get(&topic.name);
         for cached in &topic.partitions {
-            let partition = newest.get(&(&*topic.name, cached.partition)).copied().unwrap_or(cached);
-            if partition.isr.iter().any(|broker| *broker != partition.leader && !answers.contains_key(broker)) {
+            let partition = newest.and_then(|newest| newest.get(&cached.partition)).unwrap_or(cached);
+            if partition.isr.iter().any(|broker| *broker != partition.leader && !answers.brokers.contains(broker)) {
                 found.push(TopicPartition::new(Arc::clone(&topic.name), partition.partition));
             }
         }
@@ -140,7 +174,11 @@ mod tests {
     #[test]
     fn a_leader_with_followers_cannot_confirm_itself() {
         let old = || view(4, &[1, 2, 3]);
-        let is_confirmed = |answers: Answers| unconfirmed(&old(), &["t"], &answers).is_empty();
+        let is_confirmed = |views: Vec<(i32, ClusterView)>| {
+            let mut answers = Answers::default();
+            views.iter().for_each(|(broker, view)| answers.add(*broker, view));
+            unconfirmed(&old(), &["t"], &answers).is_empty()
+        };
         assert!(!is_confirmed([].into()));
         assert!(!is_confirmed([(1, old())].into()));
         assert!(!is_confirmed([(1, old()), (3, old())].into()));

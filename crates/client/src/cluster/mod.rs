@@ -30,7 +30,7 @@ use tokio::sync::Semaphore;
 pub(crate) use attempts::Attempts;
 pub(crate) use controllers::{CONTROLLERS, is_controller};
 pub use links::Lane;
-pub(crate) use refresh::AutoCreate;
+pub(crate) use refresh::{AutoCreate, fetch_view};
 pub use view::{Broker, ClusterView, PartitionView, TopicView};
 
 use crate::backoff::Backoff;
@@ -221,7 +221,11 @@ impl Cluster {
 
     /// The broker that a connection to this address must reach; `None` unless exactly one broker advertises it.
     fn expected_at(&self, address: &Address) -> Option<Identity> {
-        let view = self.inner.config.metadata_cluster_check.then(|| self.view())?;
+        self.expected_in(&self.view(), address)
+    }
+
+    fn expected_in(&self, view: &ClusterView, address: &Address) -> Option<Identity> {
+        let view = self.inner.config.metadata_cluster_check.then_some(view)?;
         let mut owners = view.brokers.iter().filter(|(_, broker)| broker.address == *address);
         let (node_id, _) = owners.next().filter(|_| owners.next().is_none())?;
         Some(Identity { cluster_id: view.cluster_id.clone()?, node_id: *node_id })

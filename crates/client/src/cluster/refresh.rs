@@ -204,3 +204,20 @@ impl Cluster {
         Ok(Arc::clone(&known.view))
     }
 }
+
+/// The metadata that one broker has of the named topics, or of all topics. It creates no topic, and is not cached.
+pub(crate) async fn fetch_view<N: AsRef<str> + Sync>(
+    connection: &Connection,
+    names: Option<&[N]>,
+) -> Result<ClusterView, Error> {
+    let topics = names.map(|names| {
+        names.iter().map(|name| MetadataRequestTopic { name: Some(name.as_ref()), ..Default::default() }).collect()
+    });
+    let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
+    let response = connection.send(&request).await?;
+    let decoded = response.decode()?;
+    check(decoded.error_code, || "metadata".to_owned(), None)?;
+    let mut view = ClusterView::default();
+    view.merge(&decoded, true);
+    Ok(view)
+}

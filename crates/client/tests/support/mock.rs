@@ -26,6 +26,7 @@ use super::versions::versions;
 
 pub const TOPIC: &str = "t";
 pub const TOPIC_ID: Uuid = Uuid([7; 16]);
+/// No longer than the default of `request.timeout.ms`, after which a client would recover anyway.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The state of the cluster.
@@ -36,6 +37,8 @@ pub struct State {
     pub controller: i32,
     /// Leader and epoch of each partition.
     pub leaders: Vec<(i32, i32)>,
+    /// The replicas of every partition, which are all in sync.
+    pub replicas: Vec<i32>,
     /// Values of the records of partition 0, with their leader epoch.
     pub log: Vec<(String, i32)>,
     /// Offsets after them that compaction emptied.
@@ -157,6 +160,7 @@ impl Mock {
             listed: (1..=brokers as i32).collect(),
             controller: 1,
             leaders: vec![(1, 1)],
+            replicas: Vec::new(),
             log: Vec::new(),
             emptied: 0,
             fetch_records: usize::MAX,
@@ -283,6 +287,8 @@ impl Mock {
         let partition = |(index, (leader_id, leader_epoch)): (usize, &(i32, i32))| {
             m::metadata_response::MetadataResponsePartition {
                 partition_index: index as i32,
+                replica_nodes: self.with(|s| s.replicas.clone()),
+                isr_nodes: self.with(|s| s.replicas.clone()),
                 leader_id: *leader_id,
                 leader_epoch: *leader_epoch,
                 ..Default::default()
