@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_testkit::process::{Program, Server};
 
 use crate::kafka;
@@ -22,7 +23,7 @@ mod share_consumer;
 #[path = "../../../examples/transaction.rs"]
 mod transaction;
 
-const SILENCE: Duration = Duration::from_secs(2);
+const SILENCE: Duration = Duration::from_secs(5);
 
 /// Share groups and transactions need their internal topics on a single node.
 const PROPERTIES: &[(&str, &str)] = &[
@@ -37,6 +38,7 @@ const PROPERTIES: &[(&str, &str)] = &[
 async fn examples(program: Program) {
     let mut node = Node { server: Server::new(program, PROPERTIES).await.unwrap() };
     node.server.start().await.unwrap();
+    node.server.ready().await;
     let server = node.server.address().to_string();
     for topic in ["orders", "invoices", "queue"] {
         node.create(topic, &[]).await;
@@ -175,20 +177,32 @@ fn a_subscriber_that_starts_at_the_end_skips_no_record_of_a_recreated_topic() {
         .await;
         node.create("t", &[]).await;
         node.fill("t", 5, 1).await;
-        let first = consumer.poll(Duration::from_secs(30)).await.unwrap();
+        let first = consumer.poll(TEST_TIMEOUT).await.unwrap();
         assert_eq!(first.first().map(|record| record.offset), Some(0));
     });
 }
 
 #[test]
 fn a_commit_does_not_apply_to_a_recreated_topic() {
-    with_node(PROPERTIES, |node| async move {
+    commit_after_recreation(false);
+    commit_after_recreation(true);
+}
+
+fn commit_after_recreation(is_reassigned: bool) {
+    with_node(PROPERTIES, move |node| async move {
         node.create("t", &[]).await;
         node.fill("t", 2, 1).await;
         let properties = [("auto.offset.reset", "earliest"), ("allow.auto.create.topics", "false")];
         let (mut consumer, partition) = (node.consumer("g", &properties).await, [TopicPartition::new("t", 0)]);
         consumer.assign(partition.clone());
         consumer.recv().await.unwrap();
+        if is_reassigned {
+            // The topic ID also applies after a rebalance has taken the partition away and returned it.
+            consumer.assign([]);
+            consumer.assign(partition.clone());
+            consumer.seek(&partition[0], 1).unwrap();
+            consumer.recall_topic(&partition[0]);
+        }
         consumer.commit().await.unwrap();
         assert_eq!(consumer.committed(&partition).await.unwrap()[&partition[0]].offset, 1);
         node.admin().await.delete_topics(&["t".to_owned()]).await.unwrap();

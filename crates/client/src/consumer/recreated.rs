@@ -56,29 +56,35 @@ impl Consumer {
                 return false;
             }
         }
-        let identity = state.identity.insert(TopicIdentity { cluster_id, topic_id }).clone();
-        self.remember(tp, identity);
+        self.remember(tp, TopicIdentity { cluster_id, topic_id });
         true
     }
 
-    fn remember(&mut self, tp: &TopicPartition, identity: TopicIdentity) {
+    /// Sets the topic to which the position of an assigned partition belongs, both for fetches and for commits.
+    fn identify(&mut self, tp: &TopicPartition, identity: TopicIdentity) {
+        let Some(state) = self.assignment.get_mut(tp) else { return };
         if let Some(coordinator) = &self.coordinator {
             coordinator.topic_ids.lock().insert(tp.clone(), identity.topic_id);
         }
+        state.identity = Some(identity);
+    }
+
+    fn remember(&mut self, tp: &TopicPartition, identity: TopicIdentity) {
         let new = || TopicHistory { current: identity.clone(), partitions: BTreeSet::new(), previous: None };
         let history = self.histories.entry(Arc::clone(&tp.topic)).or_insert_with(new);
         if history.current.topic_id != identity.topic_id {
             *history = TopicHistory { previous: Some(history.current.clone()), ..new() };
         }
         history.partitions.insert(tp.partition);
+        self.identify(tp, identity);
     }
 
     /// For a partition without a committed offset: starts at the beginning, whatever the position is, if the topic was
     /// recreated since this consumer last read it.
     #[doc(hidden)]
     pub fn recall_topic(&mut self, tp: &TopicPartition) {
-        if let (Some(state), Some(history)) = (self.assignment.get_mut(tp), self.histories.get(&tp.topic)) {
-            state.identity = Some(history.last_read(tp).clone());
+        if let Some(identity) = self.histories.get(&tp.topic).map(|history| history.last_read(tp).clone()) {
+            self.identify(tp, identity);
         }
     }
 
@@ -150,9 +156,7 @@ impl Consumer {
     /// Declares the topic to which the offset of the last seek belongs.
     #[doc(hidden)]
     pub fn expect_topic(&mut self, tp: &TopicPartition, cluster_id: &str, topic_id: Uuid) {
-        if let Some(state) = self.assignment.get_mut(tp) {
-            state.identity = Some(TopicIdentity { cluster_id: Some(cluster_id.to_owned()), topic_id });
-        }
+        self.identify(tp, TopicIdentity { cluster_id: Some(cluster_id.to_owned()), topic_id });
     }
 }
 
