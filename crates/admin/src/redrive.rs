@@ -261,8 +261,9 @@ impl Redrive {
             let is_invalid = ["Invalid ", "Unknown header ", "No ottla-deliver-", "The delay "]
                 .iter()
                 .any(|start| letter.cause.starts_with(*start));
-            return (is_invalid && self.to.is_none())
-                .then_some("an invalid delay makes it a dead letter again; --to TARGET delivers it immediately");
+            return (is_invalid && self.to.is_none()).then_some(
+                "an invalid delay makes it a dead letter again; to deliver it now, set the option `to` to its target",
+            );
         }
         let is_unverified =
             letter.reference(record).is_some() && !has_content(record) && !originals.has_topic_id(letter);
@@ -323,11 +324,14 @@ impl Redrive {
         producer: &Producer,
     ) -> Result<(), AdminError> {
         let origin = letter.origin.as_ref().map(|(tp, _)| tp).filter(|_| self.to.is_none());
-        let unknown = || format!("{} has no source topic in its headers: specify a topic with --to", place(record));
+        let unknown =
+            || format!("{} has no source topic in its headers: specify a topic with the option `to`", place(record));
         let topic = self.to.as_deref().or(origin.map(|tp| &*tp.topic)).ok_or_else(|| AdminError::Invalid(unknown()))?;
         if topic == self.topic {
-            let reason =
-                format!("{} came from the dead-letter topic itself: specify another topic with --to", place(record));
+            let reason = format!(
+                "{} came from the dead-letter topic itself: specify another topic with the option `to`",
+                place(record)
+            );
             return Err(AdminError::Invalid(reason));
         }
         // With its old timestamp or expiration time, the record could expire immediately.

@@ -87,7 +87,7 @@ fn headers_do_not_choose_topics_in_a_cluster_with_acls() {
         }
         for words in ["dlq.sink", "dlq.shared", "dlq.shared --to copies"] {
             let ran = ottla(format!("redrive {words} --execute -b {}", node.server.address()).split(' '));
-            assert!(ran.code == Some(1) && ran.stderr.contains("--origin"), "{words}: {}", ran.stderr);
+            assert!(ran.code == Some(1) && ran.stderr.contains("the option `origin`"), "{words}: {}", ran.stderr);
         }
         for words in
             ["dlq.sink --origin orders", "dlq.sink --to copies --from-beginning", "dlq.shared --origin *", "dlq.orders"]

@@ -42,7 +42,9 @@ pub async fn of(admin: &Admin, action: &Action<'_>, member_of: &[String]) -> Res
     if groups.is_empty()
         && acls.iter().any(|acl| acl.principal.starts_with("Group:") && acl.principal != action.principal)
     {
-        reason.push_str("; the resource also has ACLs for groups, so list the user's groups with --member-of");
+        reason.push_str(
+            "; the resource also has ACLs for groups, so list the user's groups with `ottla acl explain --member-of`",
+        );
     }
     Ok(Explained { allowed, reason, acl: acl.map(ListedAcl::from) })
 }

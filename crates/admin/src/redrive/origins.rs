@@ -9,7 +9,7 @@ use ottla_protocol::ErrorCode;
 
 use crate::AdminError;
 
-/// The value of `--origin` that accepts every source topic.
+/// The value of `origin` that accepts every source topic.
 pub(super) const ALL: &str = "*";
 
 /// The source topics that a redrive may read and write.
@@ -32,7 +32,7 @@ impl<'t> Origins<'t> {
         match self {
             Self::Implied(implied) if *implied != Some(topic) => Err(AdminError::Invalid(format!(
                 "a record names the source topic {topic:?}, but anyone who can write to the dead-letter topic can \
-                 forge that header: specify the expected topic with --origin, or accept all with --origin '{ALL}'"
+                 forge that header: set the option `origin` to the expected topic, or to '{ALL}' to accept all"
             ))),
             _ => Ok(()),
         }

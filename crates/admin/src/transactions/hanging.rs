@@ -61,7 +61,7 @@ impl Hanging {
             }
             (Some(commit), _) | (None, Some(commit)) => Ok((commit, recorded)),
             (None, None) => Err(Invalid(format!(
-                "{tp}: transaction {id} {recorded}: use --commit to make all its records since offset {} visible, or --abort to discard them",
+                "{tp}: transaction {id} {recorded}: use `ottla txn finish` with --commit to make all its records since offset {} visible, or --abort to discard them",
                 producer.transaction_start.unwrap_or_default()
             ))),
         }
