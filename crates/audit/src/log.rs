@@ -430,7 +430,7 @@ impl Shared {
         }
         if let Some(error) = &self.progress.borrow().error {
             let message = format!("the audit log cannot be written, so a restart will lose recent events: {error}");
-            report.warnings.push(Warning { node: *node, message, until_ms: None });
+            report.warnings.push(Warning { node: *node, code: "log_unwritable".to_owned(), message, until_ms: None });
         }
         Some(report)
     }

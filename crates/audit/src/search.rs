@@ -105,6 +105,9 @@ impl Query {
 pub struct Warning {
     /// The node that is affected.
     pub node: i32,
+    /// A stable name for the reason, as in a diagnostic. It is empty if a node of an earlier release has sent it.
+    #[serde(default)]
+    pub code: String,
     /// The reason.
     pub message: String,
     /// Only events up to this time are affected.
@@ -128,7 +131,10 @@ impl Report {
     /// The result for a node that could not be searched.
     #[must_use]
     pub fn unavailable(node: i32, message: String) -> Self {
-        Self { unavailable: vec![Warning { node, message, until_ms: None }], ..Self::default() }
+        Self {
+            unavailable: vec![Warning { node, code: "node_unavailable".to_owned(), message, until_ms: None }],
+            ..Self::default()
+        }
     }
 
     /// Adds another result, and keeps the newest events.
@@ -183,38 +189,39 @@ struct Scan<'q> {
 }
 
 impl Scan<'_> {
-    fn warn(&mut self, message: String, until_ms: Option<i64>) {
+    fn warn(&mut self, code: &str, message: String, until_ms: Option<i64>) {
         let is_relevant = until_ms.zip(self.query.since_ms).is_none_or(|(until, since)| until >= since);
         let warnings = &mut self.report.warnings;
         if is_relevant && warnings.len() < MAX_WARNINGS && warnings.iter().all(|known| known.message != message) {
-            warnings.push(Warning { node: self.node, message, until_ms });
+            warnings.push(Warning { node: self.node, code: code.to_owned(), message, until_ms });
         }
     }
 
     fn read(&mut self, name: &str, lines: &[u8]) {
         for line in lines.rsplit(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
             let Ok(event) = serde_json::from_slice::<Event>(line) else {
-                self.warn(format!("{name} contains a damaged line"), self.oldest_ms);
+                self.warn("file_damaged", format!("{name} contains a damaged line"), self.oldest_ms);
                 continue;
             };
             self.oldest_ms = Some(event.time_ms);
             if event.kind == Kind::Gap {
                 let cause = event.error.as_deref().unwrap_or_default();
-                self.warn(format!("events may be missing: {cause}"), Some(event.time_ms));
+                self.warn("events_missing", format!("events may be missing: {cause}"), Some(event.time_ms));
             }
             if event.action.resource == OTHERS && event.outcome == Outcome::Unknown {
                 let message =
                     format!("an interrupted request of {} had more resources than were recorded", event.principal);
-                self.warn(message, Some(event.time_ms));
+                self.warn("events_merged", message, Some(event.time_ms));
             }
             if self.query.may_miss(&event) {
                 let message = format!("some events exceeded a limit, and were recorded under the name {OTHERS}");
-                self.warn(message, Some(event.time_ms));
+                self.warn("events_merged", message, Some(event.time_ms));
             }
             if self.query.matches(&event) {
                 self.found_bytes += line.len();
                 if self.found_bytes > MAX_FOUND {
                     self.warn(
+                        "result_truncated",
                         "the result reached its size limit, and omits older events".to_owned(),
                         Some(event.time_ms),
                     );
@@ -231,10 +238,10 @@ impl Scan<'_> {
     fn read_file(&mut self, segment: &Segment) {
         let name = segment.path.display().to_string();
         match fs::read(&segment.path) {
-            Err(error) => self.warn(format!("cannot read {name}: {error}"), self.oldest_ms),
+            Err(error) => self.warn("file_unreadable", format!("cannot read {name}: {error}"), self.oldest_ms),
             Ok(mut content) => {
                 if (content.len() as u64) < segment.bytes {
-                    self.warn(format!("{name} was truncated by another program"), self.oldest_ms);
+                    self.warn("file_damaged", format!("{name} was truncated by another program"), self.oldest_ms);
                 }
                 // Later lines were still in the queue when the search started.
                 content.truncate(usize::try_from(segment.bytes).unwrap_or(usize::MAX));
@@ -255,7 +262,7 @@ pub(crate) fn scan(query: &Query, node: i32, series: Series, segments: &[Segment
         scan.read_file(segment);
         let expected = segments[..at].last().map_or(0, |previous| previous.number + 1);
         if segment.number != expected && !scan.report.truncated {
-            scan.warn(format!("older {} have been deleted", series.description()), scan.oldest_ms);
+            scan.warn("events_deleted", format!("older {} have been deleted", series.description()), scan.oldest_ms);
         }
     }
     scan.report.events.reverse();

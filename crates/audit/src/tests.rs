@@ -102,6 +102,7 @@ fn denials_neither_displace_changes_nor_exceed_the_size_limit() {
         assert_eq!(outcomes(&report)[0], ("orders", Outcome::Success));
         assert_eq!(outcomes(&report).last(), Some(&("499", Outcome::Denied)));
         assert_eq!(report.warnings[0].message, "older logins, denials and rejected changes have been deleted");
+        assert_eq!(report.warnings[0].code, "events_deleted");
         assert_eq!(report.warnings[0].until_ms, Some(report.events[1].time_ms));
     });
 }
@@ -248,4 +249,10 @@ fn a_standalone_server_retries_until_its_events_are_sent() {
         let attempts = attempts.lock();
         assert!(attempts.len() == 2 && attempts[0] == attempts[1] && attempts[0].contains("orders"));
     });
+}
+
+#[test]
+fn a_warning_of_an_earlier_release_has_no_code() {
+    let warning: crate::Warning = serde_json::from_str(r#"{"node":1,"message":"lost","until_ms":null}"#).unwrap();
+    assert_eq!((&*warning.code, &*warning.message), ("", "lost"));
 }

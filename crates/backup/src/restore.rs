@@ -18,9 +18,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, bail, ensure};
 use ottla_client::admin::NewTopic;
 use ottla_client::{Admin, ErrorCode};
+use ottla_env::diagnostic::Diagnostic;
 use ottla_link::catalog::{self, AclPlan, Capacity, Note, NoteKind, confine_acls};
 use ottla_link::target::Target;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 
 use crate::pack::Chunk;
 use crate::point::Point;
@@ -78,7 +80,19 @@ pub struct Report {
     /// Partitions and first offsets of the transactions that were open at the restore point.
     pub aborted_transactions: Vec<String>,
     /// How the result differs from the source cluster.
-    pub warnings: Vec<String>,
+    #[serde(flatten, serialize_with = "serialize_warnings")]
+    pub warnings: Vec<Diagnostic>,
+}
+
+/// Writes the texts as `warnings`, and again with their codes as `diagnostics`.
+fn serialize_warnings<S: Serializer>(warnings: &[Diagnostic], serializer: S) -> Result<S::Ok, S::Error> {
+    let texts = Vec::from_iter(warnings.iter().map(|w| json!(w.to_string())));
+    let objects = warnings.iter().map(|w| json!({ "code": w.code, "subject": w.subject, "message": w.to_string() }));
+    serializer.collect_map([("warnings", texts), ("diagnostics", objects.collect())])
+}
+
+fn warnings_of(code: &'static str, notes: &[Note]) -> Vec<Diagnostic> {
+    notes.iter().map(|note| Diagnostic::warning(code, &note.subject, note.to_string())).collect()
 }
 
 /// A topic of a [`Report`].
@@ -137,9 +151,13 @@ impl Restore {
         let oldest = repository.numbers(Series::Points).await?.first().copied().unwrap_or(0);
         point.deleted.retain(|_, last| *last >= oldest);
         let mut report = Report { point: point.number, time_ms: point.time_ms, ..Report::default() };
-        report.warnings.extend(point.notes(NoteKind::Skipped).map(|note| format!("not in the backup: {note}")));
+        report.warnings.extend(
+            point
+                .notes(NoteKind::Skipped)
+                .map(|note| Diagnostic::warning("not_in_backup", "", format!("not in the backup: {note}"))),
+        );
         let scope = Scope::new(point, &options, &mut report.warnings)?;
-        report.warnings.extend(cluster_differences(&admin, &scope).await.iter().map(Note::to_string));
+        report.warnings.extend(warnings_of("cluster_differs", &cluster_differences(&admin, &scope).await));
         let mut restore = Self {
             target: Target::new(admin.cluster().clone(), &scope.owner()),
             repository,
@@ -202,7 +220,7 @@ impl Restore {
         }
         self.repository.release(hold).await;
         let mut seen = BTreeSet::new();
-        self.report.warnings.retain(|warning| seen.insert(warning.clone()));
+        self.report.warnings.retain(|warning| seen.insert(warning.to_string()));
         Ok(self.report)
     }
 
@@ -223,7 +241,11 @@ impl Restore {
                 itemize(&problems)
             );
         }
-        self.report.warnings.extend(problems.iter().map(|problem| format!("incomplete: {problem}")));
+        self.report.warnings.extend(
+            problems
+                .iter()
+                .map(|problem| Diagnostic::warning("backup_incomplete", "", format!("incomplete: {problem}"))),
+        );
         Ok(())
     }
 
@@ -264,7 +286,7 @@ impl Restore {
                 suspended_retention,
             });
         }
-        self.report.warnings.extend(notes.iter().map(Note::to_string));
+        self.report.warnings.extend(warnings_of("topic_differs", &notes));
         topics::create(&self.admin, &self.missing, true).await?;
         Ok(existing.into_keys().collect())
     }
@@ -280,7 +302,7 @@ impl Restore {
         let plan = AclPlan::read(&self.admin, &acls, &BTreeSet::new(), &[], &mut notes).await;
         self.acls = plan.context("cannot read the cluster's ACLs; --no-acls omits them")?;
         self.report.acls = self.acls.owned.len();
-        self.report.warnings.extend(notes.iter().map(Note::to_string));
+        self.report.warnings.extend(warnings_of("acls_differ", &notes));
         Ok(())
     }
 
@@ -331,4 +353,17 @@ async fn check_support(admin: &Admin) -> Result<()> {
         "a restore requires a cluster of Ottla 0.2 or later, because Apache Kafka cannot write records at given offsets"
     );
     Ok(checked?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_remain_strings_in_json() {
+        let warnings = vec![Diagnostic::warning("topic_omitted", "topic t", "omitted").with_remedy("select it")];
+        let report = json!(Report { warnings, ..Report::default() });
+        assert_eq!(report["warnings"], json!(["omitted; select it"]));
+        assert_eq!(report["diagnostics"][0]["code"], "topic_omitted");
+    }
 }

@@ -105,7 +105,8 @@ async fn copies_equal_their_source(steps: usize, loses_source: bool) {
     }
     let report = operator::restore_with_crash(&target, choice).await;
     ottla_backup::apply_retention(&backup, &target.admin().await, &operator::whole(choice), false).await.unwrap();
-    expected.check(&View::of(&target).await, &report.warnings, "the restore");
+    let warnings = Vec::from_iter(report.warnings.iter().map(ToString::to_string));
+    expected.check(&View::of(&target).await, &warnings, "the restore");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_client::admin::{ConfigChange, ConfigResource, ITERATIONS_MIN, NewTopic, ScramMechanism, Secret};
 use ottla_client::{Admin, Error, ErrorCode};
 use ottla_env::backoff::Backoff;
+use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time::{self, Instant};
 
 use super::{Change, Declared, Plan, State, Step, Topic};
@@ -34,7 +35,7 @@ pub async fn prepare(admin: &Admin, declared: &Declared, rotated: &[String], wil
         }
         if !is_stale || began.elapsed() > LAG_TIMEOUT {
             let warning = "some changes were not validated, because this user is not authorized to make them";
-            plan.warnings.extend(is_unchecked.then(|| warning.to_owned()));
+            plan.warnings.extend(is_unchecked.then(|| Diagnostic::warning("not_validated", "", warning)));
             return Ok(plan);
         }
         time::sleep(pause.advance()).await;

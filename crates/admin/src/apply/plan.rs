@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::acl::{AclBinding, CLUSTER_NAME, Operation, ResourceType};
+use ottla_env::diagnostic::Diagnostic;
 use ottla_metadata::acl_ruling::{Action, Ruling};
 use ottla_metadata::config::extensions::DELETE_PROTECTION;
 use ottla_metadata::config::topic;
@@ -20,7 +21,7 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Why the plan must not be executed, each with its file and line.
     pub errors: Vec<String>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
     pub undeclared_topics: Vec<String>,
 }
 
@@ -62,15 +63,19 @@ impl Plan {
         }
         for (name, (wanted, origin)) in &declared.users {
             plan.add("user", name, origin, user_changes(name, wanted, state, rotated.contains(name)));
-            let mut warnings = BTreeSet::from_iter(wanted.acls.iter().filter_map(acl_warning));
-            if !wanted.has_password && state.sha_256_users.contains(name) {
-                warnings.insert(format!("{name} keeps a SCRAM-SHA-256 password, which `ottla user remove` removes"));
+            for warning in BTreeSet::from_iter(wanted.acls.iter().filter_map(acl_warning)) {
+                plan.warnings.push(Diagnostic::warning("suspicious_acl", name, format!("{origin}: {warning}")));
             }
-            plan.warnings.extend(warnings.iter().map(|warning| format!("{origin}: {warning}")));
+            if !wanted.has_password && state.sha_256_users.contains(name) {
+                let message =
+                    format!("{origin}: {name} keeps a SCRAM-SHA-256 password, which `ottla user remove` removes");
+                plan.warnings.push(Diagnostic::warning("password_kept", name, message));
+            }
         }
         let warning =
             "running reassignments are unknown, and can distort replica counts; that needs Describe on the cluster";
-        plan.warnings.extend(state.has_unknown_moves.then(|| warning.to_owned()));
+        plan.warnings
+            .extend(state.has_unknown_moves.then(|| Diagnostic::warning("reassignments_unknown", "", warning)));
         plan.steps.sort_by_key(|step| step.change.phase());
         plan.errors.extend(lockout(&plan.steps, state));
         plan
@@ -142,7 +147,7 @@ fn user_changes(name: &str, wanted: &User, state: &State, is_rotated: bool) -> C
     let password = match (current.has_password, wanted.has_password) {
         (true, false) => (Change::RemovePassword, revocation),
         (false, true) if !is_rotated && state.sha_256_users.contains(name) => {
-            return Err("has a SCRAM-SHA-256 password, which is replaced only with --rotate-password".to_owned());
+            return Err("has a SCRAM-SHA-256 password, which only `ottla apply --rotate-password` replaces".to_owned());
         }
         (has_password, true) if is_rotated || !has_password => (Change::SetPassword, None),
         _ => return Ok(changes),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use ottla_client::admin::{ConfigResource, ConfigSource};
 use ottla_client::{Admin, TopicPartition};
+use ottla_env::diagnostic::Diagnostic;
 use ottla_link::catalog::{self, Group, GroupOffset, Note, NoteKind};
 
 use super::select::Scope;
@@ -12,7 +13,7 @@ use crate::itemize;
 
 /// The groups with offsets or properties to set. Fails if one has members, which would start at `auto.offset.reset`
 /// instead.
-pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<String>) -> Result<Vec<Group>> {
+pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Diagnostic>) -> Result<Vec<Group>> {
     if scope.groups.is_empty() {
         return Ok(Vec::new());
     }
@@ -29,8 +30,8 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
         let state = states.get(group.id.as_str());
         let kept = remove_existing(admin, &mut group, state.is_some() || is_partial, warnings).await;
         if kept.with_context(|| format!("cannot read group {}; --no-groups omits all groups", group.id))? {
-            warnings
-                .push(format!("group {}: keeps the offsets that it already has, instead of the saved ones", group.id));
+            let text = "keeps the offsets that it already has, instead of the saved ones";
+            warnings.push(warning("offsets_kept", &group, text));
         }
 
         match state {
@@ -38,7 +39,7 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
             None | Some(&("Empty" | "Dead")) => pending.push(group),
             // Its members are reading the original topic.
             Some(_) if group.offsets.iter().all(is_renamed) => {
-                warnings.push(format!("group {}: is omitted, because it has members", group.id))
+                warnings.push(warning("group_omitted", &group, "is omitted, because it has members"))
             }
             Some(_) => active.push(group.id),
         }
@@ -51,12 +52,16 @@ pub(super) async fn pending(admin: &Admin, scope: &Scope, warnings: &mut Vec<Str
     Ok(pending)
 }
 
+fn warning(code: &'static str, group: &Group, text: &str) -> Diagnostic {
+    Diagnostic::warning(code, format!("group {}", group.id), format!("group {}: {text}", group.id))
+}
+
 /// Removes the offsets and properties that the group has in the cluster. Returns whether such an offset differs.
 async fn remove_existing(
     admin: &Admin,
     group: &mut Group,
     may_exist: bool,
-    warnings: &mut Vec<String>,
+    warnings: &mut Vec<Diagnostic>,
 ) -> Result<bool> {
     let committed: BTreeMap<TopicPartition, i64> = if !may_exist || group.offsets.is_empty() {
         BTreeMap::new()
@@ -79,10 +84,8 @@ async fn remove_existing(
         // An interrupted restore leaves a part of the saved properties.
         let has_others = own.iter().any(|(name, value)| group.configs.get(name) != Some(value));
         if has_others {
-            warnings.push(format!(
-                "group {}: keeps the properties that it already has, instead of the saved ones",
-                group.id
-            ));
+            let text = "keeps the properties that it already has, instead of the saved ones";
+            warnings.push(warning("properties_kept", group, text));
         }
         if has_others || own == group.configs {
             group.configs.clear();
@@ -92,13 +95,13 @@ async fn remove_existing(
 }
 
 /// Commits the pending offsets, and returns the number of their groups.
-pub(super) async fn commit(admin: &Admin, scope: &Scope, warnings: &mut Vec<String>) -> Result<usize> {
+pub(super) async fn commit(admin: &Admin, scope: &Scope, warnings: &mut Vec<Diagnostic>) -> Result<usize> {
     let ends = scope.logs().map(|(partition, log)| (partition, log.end())).collect();
     let (groups, mut notes) = (pending(admin, scope, warnings).await?, Vec::new());
     catalog::apply_groups(admin, &groups, &ends, &mut notes).await;
     let has_failed = notes.iter().any(|note| note.kind == NoteKind::Failed);
+    warnings.extend(super::warnings_of("group_differs", &notes));
     let notes: Vec<String> = notes.iter().map(Note::to_string).collect();
     ensure!(!has_failed, "cannot commit group offsets; --no-groups omits them:{}", itemize(&notes));
-    warnings.extend(notes);
     Ok(groups.len())
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, anyhow, ensure};
 use ottla_client::TopicPartition;
+use ottla_env::diagnostic::Diagnostic;
 use ottla_link::catalog::{Acl, Group, Note, NoteKind};
 
 use super::RestoreOptions;
@@ -25,7 +26,7 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub(super) fn new(point: Point, options: &RestoreOptions, warnings: &mut Vec<String>) -> Result<Self> {
+    pub(super) fn new(point: Point, options: &RestoreOptions, warnings: &mut Vec<Diagnostic>) -> Result<Self> {
         let is_whole = options.topics.is_empty();
         let pairs = if is_whole { whole_cluster(&point, options, warnings)? } else { options.topics.clone() };
         let advice =
@@ -40,10 +41,14 @@ impl Scope {
         for (source, name) in pairs {
             let saved = point.topics.get(&source).ok_or_else(|| absent(&point, &source))?;
             if let Some(last) = point.deleted.get(&source).filter(|_| !is_whole) {
-                warnings
-                    .push(format!("topic {source} was recreated; --point {last} selects the topic that it replaced"));
+                let remedy = format!("--point {last} selects the topic that it replaced");
+                warnings.push(warning("topic_replaced", &source, "was recreated").with_remedy(remedy));
             }
-            warnings.extend(saved.warning());
+            warnings.extend(
+                saved
+                    .warning()
+                    .map(|text| Diagnostic::warning("compacted_during_backup", format!("topic {source}"), text)),
+            );
             ensure!(topics.insert(name.clone(), saved.clone()).is_none(), "topic {name} is specified twice");
             ensure!(names.insert(source.clone(), name).is_none(), "topic {source} is specified twice");
         }
@@ -58,10 +63,9 @@ impl Scope {
             .filter(|group| !group.offsets.is_empty())
             .filter_map(|group| group.id.strip_prefix(DELAY_GROUP_PREFIX))
         {
-            warnings.push(format!(
-                "topic {topic} has delayed records: unless delivery is paused, those that are due are delivered \
-                 immediately; in a new cluster, it is paused until `ottla delay resume {topic}`"
-            ));
+            let text = "has delayed records: unless delivery is paused, those that are due are delivered immediately";
+            let remedy = format!("in a new cluster, it is paused until `ottla delay resume {topic}`");
+            warnings.push(warning("delayed_records", topic, text).with_remedy(remedy));
         }
         let saved_acls = point.acls.iter().flatten().filter(|_| options.acls);
         let acls = match is_whole {
@@ -102,7 +106,15 @@ impl Scope {
     }
 }
 
-fn whole_cluster(point: &Point, options: &RestoreOptions, warnings: &mut Vec<String>) -> Result<Vec<(String, String)>> {
+fn warning(code: &'static str, topic: &str, text: &str) -> Diagnostic {
+    Diagnostic::warning(code, format!("topic {topic}"), format!("topic {topic} {text}"))
+}
+
+fn whole_cluster(
+    point: &Point,
+    options: &RestoreOptions,
+    warnings: &mut Vec<Diagnostic>,
+) -> Result<Vec<(String, String)>> {
     if let Some(unknown) = options.excluded.iter().find(|name| !point.topics.contains_key(*name)) {
         return Err(absent(point, unknown));
     }
@@ -110,13 +122,15 @@ fn whole_cluster(point: &Point, options: &RestoreOptions, warnings: &mut Vec<Str
         let what = if point.topics.contains_key(name) { "recreated" } else { "deleted" };
         format!("topic {name} had been {what}; --point {last} --topic {name} selects its earlier records")
     });
-    warnings.extend(crate::abridge(&Vec::from_iter(gone)));
+    let gone = crate::abridge(&Vec::from_iter(gone));
+    warnings.extend(gone.into_iter().map(|text| Diagnostic::warning("topic_deleted", "", text)));
     let mut pairs = Vec::new();
     for name in point.topics.keys().filter(|name| !options.excluded.contains(name)) {
         match started_by(name) {
-            Some(what) => warnings.push(format!(
-                "topic {name} is omitted, because it would start {what}; restore it with --topic when you are ready"
-            )),
+            Some(what) => warnings.push(
+                warning("topic_omitted", name, &format!("is omitted, because it would start {what}"))
+                    .with_remedy("restore it with --topic when you are ready"),
+            ),
             None if *name == point.schemas_topic && !options.schemas => {}
             None => pairs.push((name.clone(), name.clone())),
         }
@@ -193,7 +207,7 @@ mod tests {
         let mut warnings = Vec::new();
         let whole = Scope::new(point.clone(), &options(&[]), &mut warnings).unwrap();
         assert_eq!(Vec::from_iter(whole.topics.keys()), ["connect-offsets", "connection-configs", "orders"]);
-        assert_eq!(warnings.iter().filter(|warning| warning.contains("is omitted")).count(), 2);
+        assert_eq!(warnings.iter().filter(|warning| warning.code == "topic_omitted").count(), 2);
         assert!(Scope::new(point, &options(&[("connect-configs", "connect-configs")]), &mut warnings).is_ok());
     }
 }

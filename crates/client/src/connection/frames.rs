@@ -10,6 +10,8 @@ const READ_BYTES: usize = 16 << 10;
 const GROW_BYTES: usize = 1 << 20;
 /// Bytes of the length prefix of a frame.
 const PREFIX_BYTES: usize = 4;
+/// The content type and major version with which a TLS alert begins.
+const TLS_ALERT: [u8; 2] = [21, 3];
 /// Space for more bytes than the last frame had: a read that fills the buffer would be followed by one that finds
 /// nothing.
 const SPARE_BYTES: usize = 256;
@@ -97,6 +99,9 @@ impl FrameReader {
         let announced = i32::from_be_bytes(*prefix);
         match usize::try_from(announced) {
             Ok(len) if len >= 4 && len <= self.max_frame_bytes => Ok(Some(PREFIX_BYTES + len)),
+            _ if prefix.starts_with(&TLS_ALERT) => {
+                Err("the listener requires TLS: set `security.protocol` to SSL or SASL_SSL".to_owned())
+            }
             _ => Err(format!(
                 "a response declares {announced} bytes, expected 4 to {}: is this a Kafka listener, and does \
                  `security.protocol` match it?",

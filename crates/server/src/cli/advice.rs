@@ -6,11 +6,9 @@ use ottla_protocol::ErrorCode;
 
 /// Returns the hint for the first cause that has one.
 pub(crate) fn for_error(error: &anyhow::Error) -> Option<String> {
-    // The Kafka client and the HTTP client report a TLS alert only as a malformed response.
-    let text = format!("{error:#}");
-    if text.contains("a response declares 352518912 bytes") || text.contains("invalid HTTP version") {
-        let hint = "the server may require TLS: use --profile (see `ottla profile list`) or --command-config, with \
-                    security.protocol for brokers and https:// in service URLs";
+    // The HTTP library reports a TLS alert only as a malformed response.
+    if format!("{error:#}").contains("invalid HTTP version") {
+        let hint = "the server may require TLS: use https:// in its URL, or --profile (see `ottla profile list`)";
         return Some(hint.to_owned());
     }
     error.chain().find_map(|e| e.downcast_ref::<Error>()).and_then(for_client_error)
@@ -65,7 +63,7 @@ ConnectionError::Connect { source, .. } if source.kind() == std::io::ErrorKind::
              not use the Kafka protocol".to_owned()
         }
         ConnectionError::Lost { .. } => {
-            "the server closed the connection: it may require TLS or SASL, be shutting down, or not be a Kafka broker; check its log"
+            "the server closed the connection: it may require TLS or SASL (use --profile or --command-config), be shutting down, or not be a Kafka broker; check its log"
                 .to_owned()
         }
         ConnectionError::Timeout { .. } => "the broker is overloaded or unresponsive; check its log".to_owned(),
@@ -81,17 +79,15 @@ ConnectionError::Connect { source, .. } if source.kind() == std::io::ErrorKind::
     })
 }
 
+/// Where one code has several causes, the wording of Apache Kafka distinguishes them.
 fn for_code(code: ErrorCode, message: &str) -> Option<&'static str> {
     Some(match code {
         ErrorCode::UnknownTopicOrPartition => {
             "list topics and their partition counts with `ottla topic list`, or create a topic with `ottla topic create`"
         }
         ErrorCode::TopicAlreadyExists => "add --if-not-exists to ignore existing topics",
-        ErrorCode::InvalidTopicException if message.contains("ignores case") => {
-            "choose a name that differs in more than case"
-        }
         ErrorCode::InvalidTopicException if message.contains("collides with") => {
-            "dots and underscores collide in metric names; choose another name"
+            "choose a name that differs in more than letter case, dots and underscores"
         }
         ErrorCode::InvalidTopicException => {
             "a name must consist of 1 to 249 letters, digits, dots, underscores and dashes"

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use crate::cli::connect::ConnectArgs;
 use crate::exit;
-use crate::output::{Format, OutputArgs, note, visible};
+use crate::output::{Format, OutputArgs, diagnostic, note, visible};
 
 /// The maximum number of errors that are printed.
 const MAX_ERRORS: usize = 50;
@@ -81,7 +81,7 @@ pub(super) async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
     }
     let admin = args.connect.admin().await?;
     let plan = apply::prepare(&admin, declared, &args.rotate_password, args.execute).await?;
-    plan.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+    plan.warnings.iter().for_each(diagnostic);
     refuse(&plan.errors)?;
     if args.output.format == Format::Table {
         print_plan(&plan);

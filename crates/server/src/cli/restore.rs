@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use ottla_backup::{Choice, Report, Repository, Restore, RestoreOptions};
 use ottla_client::Admin;
+use ottla_env::diagnostic::Diagnostic;
 use ottla_tools::date_time::Utc;
 
 use super::backup::{BackupArgs, PointArgs, report};
@@ -107,7 +108,7 @@ pub(super) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         return show(&args, restore.report(), &[]);
     }
     let shown = restore.report().warnings.clone();
-    report("warning", &shown, exit::DONE);
+    shown.iter().for_each(output::diagnostic);
     let verb = if resumed { "resuming" } else { "starting" };
     output::note(&format!(
         "verified {}; {verb} the restore of restore point {point} ({})",
@@ -130,7 +131,7 @@ pub(super) async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn show(args: &RestoreArgs, result: &Report, shown_warnings: &[String]) -> anyhow::Result<ExitCode> {
+fn show(args: &RestoreArgs, result: &Report, shown_warnings: &[Diagnostic]) -> anyhow::Result<ExitCode> {
     args.backup.output.show(result, || {
         let verb = if args.dry_run { "would restore" } else { "restored" };
         let mut parts =
@@ -150,8 +151,7 @@ fn show(args: &RestoreArgs, result: &Report, shown_warnings: &[String]) -> anyho
         vec![table]
     })?;
     report("aborted an open transaction", &result.aborted_transactions, exit::DONE);
-    let warnings = Vec::from_iter(result.warnings.iter().filter(|text| !shown_warnings.contains(text)).cloned());
-    report("warning", &warnings, exit::DONE);
+    result.warnings.iter().filter(|warning| !shown_warnings.contains(warning)).for_each(output::diagnostic);
     if !args.dry_run && result.topics.iter().any(|topic| !topic.suspended_retention.is_empty()) {
         output::note(&format!(
             "retention and compaction are suspended, so the topics grow without limit; to set the saved values, repeat \

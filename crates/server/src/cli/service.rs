@@ -9,7 +9,9 @@ use ottla_client::config::ConfigError;
 use ottla_client::config::providers::Providers;
 use ottla_config::Settings;
 use ottla_config::settings::Origin;
-use ottla_env::fs;
+use ottla_env::diagnostic::Diagnostic;
+use ottla_env::{fs, log_diagnostic};
+use ottla_metadata::config::warning::{CONFIGURATION_REMARK, UNKNOWN_PROPERTY};
 
 use super::audit::forward;
 use super::connect::key_value;
@@ -92,8 +94,16 @@ pub(super) fn apply(
     let mut set = |name: &str, value: &str| {
         if name == service_memory::MEMORY_MAX { service_memory::set(value) } else { set(name, value) }
     };
-    let warnings = settings.apply(|name, value| providers.set(name, value, &mut set))?;
-    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let remarks = settings.apply(|name, value| match (providers.set(name, value, &mut set), settings.get(name)) {
+        (Err(error @ ConfigError::Unknown { .. }), Some(setting)) if setting.origin != Origin::Flag => {
+            log_diagnostic!(&Diagnostic::warning(UNKNOWN_PROPERTY, name, format!("{}: {error}", setting.origin)));
+            Ok(())
+        }
+        (outcome, _) => outcome,
+    })?;
+    for remark in remarks {
+        log_diagnostic!(&Diagnostic::warning(CONFIGURATION_REMARK, "", remark));
+    }
     Ok(())
 }
 

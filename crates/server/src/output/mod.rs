@@ -13,7 +13,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use ottla_client::admin::Listing;
-use ottla_env::diagnostic::Diagnostics;
+use ottla_env::diagnostic::{Diagnostic, Diagnostics};
 use ottla_security::Secret;
 use rustix::fs::{Mode, OFlags};
 use rustix::{process, termios};
@@ -125,9 +125,14 @@ pub(crate) fn check_listing<T>(listing: &Listing<T>) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Prints a diagnostic on stderr.
+pub(crate) fn diagnostic(diagnostic: &Diagnostic) {
+    note(&format!("{}: {diagnostic}", diagnostic.severity.name()));
+}
+
 /// A collection that prints the first occurrence of each diagnostic.
 pub(crate) fn diagnostics() -> Diagnostics {
-    Diagnostics::on_first(|first| note(&format!("{}: {first}", first.severity.name())))
+    Diagnostics::on_first(diagnostic)
 }
 
 /// Whether the command was typed at an interactive shell. Only such a shell gives each command its own process group.
