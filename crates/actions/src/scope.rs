@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use ottla_client::admin::acl::Operation;
 use ottla_client::{Admin, Error};
+use ottla_env::diagnostic::Diagnostics;
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use ottla_records::{Decoder, Records};
 
@@ -17,6 +18,7 @@ use crate::servers::{Asking, Neighbour, Servers};
 pub struct Scope {
     client: Client,
     is_read_only: bool,
+    diagnostics: Diagnostics,
 }
 
 #[derive(Debug)]
@@ -37,7 +39,11 @@ impl Scope {
     /// The same with records that are decoded by the schemas of a registry.
     #[must_use]
     pub fn with_records(records: Records, servers: Servers) -> Self {
-        Self { client: Client::Own(records, Box::new(servers)), is_read_only: false }
+        Self {
+            client: Client::Own(records, Box::new(servers)),
+            is_read_only: false,
+            diagnostics: Diagnostics::default(),
+        }
     }
 
     /// The same scope with read-only access. Passwords of connectors are hidden.
@@ -49,7 +55,14 @@ impl Scope {
     /// The scope of a request to a server.
     #[doc(hidden)]
     pub fn hosted(host: Arc<dyn Host>, is_read_only: bool) -> Self {
-        Self { client: Client::Hosted(host), is_read_only }
+        Self { client: Client::Hosted(host), is_read_only, diagnostics: Diagnostics::default() }
+    }
+
+    /// The warnings for which the result of an action has no field. The front end must show them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn diagnostics(&self) -> &Diagnostics {
+        &self.diagnostics
     }
 
     /// The server that runs the action; `None` for the command line and MCP.

@@ -38,6 +38,7 @@ export async function api(path, options) {
   let value;
   try { value = parse(body); } catch { throw new ApiError(body.trim() || response.statusText, response.status); }
   if (!response.ok) throw new ApiError(value.error ?? response.statusText, response.status, value.field);
+  if (response.headers.has("Ottla-Warning")) options?.warn?.(response.headers.get("Ottla-Warning"));
   return value;
 }
 

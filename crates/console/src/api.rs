@@ -16,6 +16,7 @@ use ottla_actions::{Fault, Host as _};
 use ottla_audit::{Kind, Outcome};
 use ottla_http::{
     ApiError as _, Auditor, Incoming, Query, Reply, Request, header, header_text, json, read_body, stream,
+    with_warnings,
 };
 use serde_json::{Value, json};
 
@@ -160,7 +161,11 @@ async fn act(
             reply.extensions_mut().insert(effect);
             return Ok(reply);
         }
-        _ => action.call(Arc::new(context.scope()), arguments).await?,
+        _ => {
+            let scope = Arc::new(context.scope());
+            let answer = action.call(Arc::clone(&scope), arguments).await?;
+            return Ok(with_warnings(json(StatusCode::OK, &answer), scope.diagnostics()));
+        }
     };
     Ok(json(StatusCode::OK, &answer))
 }

@@ -52,6 +52,7 @@ mod tls;
 mod url;
 mod user_file;
 mod users;
+mod warnings;
 mod websocket;
 
 pub use allowed_urls::{AllowedUrls, Target, is_own_machine};
@@ -88,4 +89,6 @@ pub use server::{Handler, HttpServer};
 pub use url::{Query, segments};
 pub use user_file::UserFile;
 pub use users::Authentication;
+#[doc(hidden)]
+pub use warnings::with_warnings;
 pub use websocket::{Message, websocket};

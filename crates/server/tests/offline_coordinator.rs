@@ -7,7 +7,8 @@ use ottla_client::{OffsetAndMetadata, TopicPartition};
 use serde_json::json;
 
 use crate::mcp::Client;
-use crate::support::service::rest_group_status;
+use crate::support::http::{address, get};
+use crate::support::service::{Service, rest_group_status};
 use crate::support::{eventually, ottla, with_node};
 use crate::transactions::{second_broker, transactional};
 
@@ -89,6 +90,8 @@ fn every_list_reports_an_offline_coordinator() {
         })
         .await;
         expect_offline().await;
+        let doctor = run("doctor -b SERVER");
+        assert!(doctor.stdout.contains("group coordinator is unavailable"), "{}", doctor.stdout);
 
         add_acl("other describe group:a_ --prefixed");
         add_acl("other describe transactional-id:a_ --prefixed");
@@ -106,8 +109,9 @@ fn every_list_reports_an_offline_coordinator() {
 }
 
 #[test]
-fn a_backup_without_describe_on_the_internal_topic_succeeds_with_a_warning() {
+fn lists_without_describe_on_the_internal_topic_succeed_with_a_warning() {
     let properties = [
+        ("ottla.http.listener", "127.0.0.1:0"),
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("allow.everyone.if.no.acl.found", "true"),
     ];
@@ -121,6 +125,21 @@ fn a_backup_without_describe_on_the_internal_topic_succeeds_with_a_warning() {
         admin.alter_group_offsets("a", &offsets).await.unwrap();
         assert_eq!(completeness().await, Completeness::Complete);
 
+        let server = node.server.address().to_string();
+        let (_proxy, proxy) =
+            Service::start(&format!("rest-proxy -b {server} --set listeners=http://127.0.0.1:0")).await;
+        let groups = format!("/v3/clusters/{}/consumer-groups", admin.describe_cluster().await.unwrap().cluster_id);
+        let console = address(&node).unwrap();
+        let expect_header = async |is_expected: bool| {
+            for (http, path) in [(proxy, &*groups), (console, "/api/groups"), (console, "/api/transactions")] {
+                let answer = get(http, path).await;
+                let has_header = answer.head.to_lowercase().contains("ottla-warning: the list of");
+                assert_eq!((answer.status, has_header), (200, is_expected), "{path}: {answer:?}");
+            }
+        };
+        expect_header(false).await;
+
+        assert_eq!(run("acl add other describe __transaction_state").code, Some(0));
         assert_eq!(run("acl add other describe __consumer_offsets").code, Some(0));
         assert_eq!(run("acl add other describe group:a_ --prefixed").code, Some(0));
         let unverified = Completeness::Unverified { has_outage: false };
@@ -129,6 +148,11 @@ fn a_backup_without_describe_on_the_internal_topic_succeeds_with_a_warning() {
             let ran = run(command);
             assert!(ran.code == Some(0) && ran.stderr.contains("lacks Describe"), "{command}: {}", ran.stderr);
         }
+        assert!(run("top --once --interval 1").stdout.contains("may be incomplete"));
+        assert!(run("doctor").stdout.contains("group coordinators: "));
+        expect_header(true).await;
+        let listed = Client::start(&server, &[]).call("list_transactions", json!({}));
+        assert!(listed.to_string().contains("lacks Describe"), "{listed}");
         let ran = run("kafka-consumer-groups --list");
         assert_eq!((&*ran.stdout, &*ran.stderr), ("a\n", ""));
     });

@@ -142,7 +142,7 @@ pub(super) const ACTIONS: &[Action] = &[
 async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let admin = scope.admin()?;
     if arguments.number(LIMIT.name()).is_none() {
-        return Ok(json!(report::groups(&admin, |_| true).await?));
+        return Ok(json!(report::group_listing(&admin, |_| true).await?.reported(scope.diagnostics())?));
     }
     let page = GroupPage {
         contains: arguments.text(CONTAINS.name()),

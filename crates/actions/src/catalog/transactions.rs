@@ -59,7 +59,7 @@ pub(super) const ACTIONS: &[Action] = &[
 
 async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
     let admin = scope.admin()?;
-    let transactions = admin.list_transactions().await?;
+    let transactions = admin.transaction_listing().await?.reported(scope.diagnostics())?;
     let mut listed = Vec::with_capacity(transactions.len());
     for (i, transaction) in transactions.iter().enumerate() {
         let described = match i < MAX_DESCRIBED {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_balance::mismatch::{AUTHORIZER_OPTIONS, HIDDEN};
-use ottla_client::admin::QuorumState;
+use ottla_client::admin::{Coordinators, QuorumState};
 use ottla_client::cluster::{Broker, TopicView};
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_env::{task, time};
@@ -69,6 +69,7 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
         }
     }
     Box::pin(policies::read(admin, &mut collected)).await;
+    Box::pin(hidden_coordinators(admin, &mut collected)).await;
     queues::read(admin, &mut collected).await;
     transactions::read(admin, listed.unwrap_or_default(), &mut collected).await;
     for name in AUTHORIZER_OPTIONS {
@@ -77,6 +78,25 @@ pub async fn cluster(admin: &Admin) -> Result<Collected, Error> {
         }
     }
     Ok(collected)
+}
+
+/// Checks the group coordinators for a user who cannot see their partitions among the topics.
+async fn hidden_coordinators(admin: &Admin, collected: &mut Collected) {
+    const WHAT: &str = "group coordinators";
+    const TIMEOUT: Duration = Duration::from_secs(5);
+    let check = async {
+        if collected.note(WHAT, Coordinators::GROUPS.are_hidden(admin).await) == Some(true)
+            && let Some(listing) = collected.note(WHAT, admin.group_listing().await)
+        {
+            match listing.check() {
+                Err(outage) => collected.facts.group_outage = Some(outage.to_string()),
+                Ok(()) => collected.not_checked.extend(listing.warning.map(|cause| format!("{WHAT}: {cause}"))),
+            }
+        }
+    };
+    if time::timeout(TIMEOUT, check).await.is_err() {
+        collected.not_checked.push(format!("{WHAT}: a broker did not respond in time"));
+    }
 }
 
 /// A broker that is cut off from the others reports them as failed. If the broker of `admin` reaches no active

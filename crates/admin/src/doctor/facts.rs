@@ -20,6 +20,8 @@ pub struct Facts {
     pub topics: Vec<Topic>,
     /// The waiting topics of delayed delivery, each with the time at which it was described.
     pub delays: Vec<(ottla_delay::status::Status, i64)>,
+    /// Why groups are unavailable, if `topics` lacks their internal topic because the user may not describe it.
+    pub group_outage: Option<String>,
     /// Why dead letters are dropped, by share group.
     pub dead_letter_problems: BTreeMap<String, String>,
     /// The partition and first offset of each hanging transaction.

@@ -13,8 +13,7 @@ const TRANSACTIONS: &str = Coordinators::TRANSACTIONS.topic;
 /// Fails unless the user may describe the coordinators and every transactional ID. It tries an ID for each pattern that
 /// has an ACL, and one that only a wildcard matches.
 pub(super) async fn check(admin: &Admin) -> Result<(), Error> {
-    let described = admin.describe_topics(&[TRANSACTIONS.to_owned()]).await?;
-    if described.iter().any(|topic| topic.error == ErrorCode::TopicAuthorizationFailed) {
+    if Coordinators::TRANSACTIONS.are_hidden(admin).await? {
         let cause = format!("this user lacks Describe on {TRANSACTIONS}, which shows whether a coordinator is offline");
         return Err(incomplete(ErrorCode::TopicAuthorizationFailed, &cause));
     }

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use ottla_env::diagnostic::Diagnostics;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 
@@ -52,6 +53,15 @@ impl<T> Listing<T> {
         self.check().map(|()| self.items)
     }
 
+    /// As [`Self::checked`], and reports a list that could not be verified.
+    pub fn reported(self, diagnostics: &Diagnostics) -> Result<Vec<T>, Error> {
+        self.check()?;
+        if let Some(warning) = &self.warning {
+            diagnostics.report("list_incomplete", "", |first| first.with_message(warning.to_string()));
+        }
+        Ok(self.items)
+    }
+
     /// The warning, unless the list is merely unverified and the cluster looks healthy.
     pub fn outage(&self) -> Option<&Error> {
         self.warning.as_ref().filter(|_| self.completeness != Completeness::Unverified { has_outage: false })
@@ -79,6 +89,12 @@ impl Coordinators {
         operation: "listing transactions",
         key_type: TRANSACTION,
     };
+
+    /// Whether the user lacks Describe on the internal topic, whose leaders show which coordinators are offline.
+    pub async fn are_hidden(self, admin: &Admin) -> Result<bool, Error> {
+        let described = admin.describe_topics(&[self.topic.to_owned()]).await?;
+        Ok(described.iter().any(|topic| topic.error == ErrorCode::TopicAuthorizationFailed))
+    }
 
     /// Reads the list of each available broker. Returns the brokers, and their items in order.
     pub(super) async fn ask<T: Ord, F: Future<Output = Result<Vec<T>, Error>>>(

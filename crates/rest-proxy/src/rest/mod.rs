@@ -8,9 +8,10 @@ mod media;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ottla_http::header::HeaderValue;
+use ottla_env::diagnostic::Diagnostics;
 use ottla_http::{
     Api, Auditor, Bearer, Body, Caller, Groups, Handler, Incoming, Method, Query, Reply, Request, preflight, respond,
+    with_warnings,
 };
 use ottla_metrics::Exposition;
 
@@ -40,6 +41,8 @@ pub(crate) struct Call<'r> {
     pub(crate) accepted: Accepted,
     pub(crate) links: Links,
     pub(crate) body: Body,
+    /// They become headers of a successful response.
+    pub(crate) diagnostics: &'r Diagnostics,
 }
 
 impl Api for Rest {
@@ -78,16 +81,15 @@ impl Api for Rest {
         let query = Query::parse(request.uri().query())?;
         let links = Links::of(&request, &proxy.config);
         let body = body::read(request.into_body(), &proxy.requests).await?;
-        let call = Call { proxy, method, path, query, format, accepted, links, body };
-        let scope = key_scope(&call).and_then(|scope| HeaderValue::from_str(&scope).ok());
+        let diagnostics = &Diagnostics::default();
+        let call = Call { proxy, method, path, query, format, accepted, links, body, diagnostics };
+        if let Some(scope) = key_scope(&call) {
+            diagnostics.report("key_scope", "", |first| first.with_message(scope));
+        }
         let pending = auditor.begin(audit::action(&call)).await;
         let result = if is_v3 { Box::pin(v3::answer(call)).await } else { Box::pin(v2::answer(call)).await };
         auditor.finish(pending, &result).await;
-        let mut reply = result?.reply(media);
-        if let Some(scope) = scope {
-            reply.headers_mut().insert("ottla-warning", scope);
-        }
-        Ok(reply)
+        Ok(with_warnings(result?.reply(media), diagnostics))
     }
 }
 

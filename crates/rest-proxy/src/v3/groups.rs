@@ -22,7 +22,7 @@ pub(super) async fn answer(call: &Call<'_>, here: &Resources<'_>, path: &[&str])
         return Err(Fault::no_method());
     }
     let [id, rest @ ..] = path else {
-        let listed = call.proxy.admin.list_groups().await?;
+        let listed = call.proxy.admin.group_listing().await?.reported(call.diagnostics)?;
         let listed = listed.into_iter().filter(|group| ["consumer", ""].contains(&group.protocol_type.as_str()));
         let shown = listed.map(|group| async move { shown(call, here, &group.id, Some(&group)).await });
         let shown: Vec<_> = stream::iter(shown).buffered(AT_ONCE).collect().await;

@@ -217,7 +217,9 @@ pub(crate) async fn run<N: Noun>(listed: Listed<N>) -> anyhow::Result<ExitCode> 
     }
     let verb = if arguments.flag("create_only") { "Created" } else { "Configured" };
     let worker = neighbours.connect.as_ref().map(|worker| worker.url().to_owned()).unwrap_or_default();
-    let found = action.call(Arc::new(Scope::new(lazy(kafka)?, neighbours)), arguments).await?;
+    let scope = Arc::new(Scope::new(lazy(kafka)?, neighbours));
+    let found = action.call(Arc::clone(&scope), arguments).await?;
+    scope.diagnostics().list().iter().for_each(crate::output::diagnostic);
     if action.name == "check_connector_config" {
         output.show(&found, || checked(&found))?;
         return Ok(if found["errors"] == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE });

@@ -73,7 +73,7 @@ pub(super) async fn run(args: TopArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-const MISSING_GROUPS: &str = "the list of groups may be incomplete, because a broker is unavailable";
+const MISSING_GROUPS: &str = "the list of groups may be incomplete: a coordinator is unavailable, or hidden by ACLs";
 
 fn tables(report: &Report) -> Vec<Table> {
     let table = |view: View| grid::table(report, view, view.first_sort(), false, "").titled(view.title());

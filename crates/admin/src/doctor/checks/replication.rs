@@ -47,6 +47,13 @@ fn health(facts: &Facts) -> Vec<Finding> {
                 .remedy("start the brokers listed by this command", describe),
         );
     }
+    if let Some(outage) = &facts.group_outage {
+        findings.push(
+            Finding::serious("offline", vec!["groups".to_owned()], "a group coordinator is unavailable".to_owned())
+                .because(format!("Its groups cannot rebalance or commit offsets, and {outage}."))
+                .remedy("start the brokers listed by this command", describe),
+        );
+    }
     if !below.is_empty() {
         let seen = format!("{} below min.insync.replicas", count(below.len(), "partition"));
         findings.push(

@@ -214,6 +214,7 @@ mod tests {
                 lag_ms: Some(3000),
             }],
             groups_left_out: 0,
+            hides_coordinators: false,
         }
     }
 

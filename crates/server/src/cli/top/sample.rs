@@ -37,16 +37,18 @@ pub(super) struct Sample {
     pub(super) groups: Vec<Group>,
     /// Groups without offsets.
     pub(super) groups_left_out: usize,
+    /// Whether the user may not describe the topic of the group coordinators.
+    pub(super) hides_coordinators: bool,
 }
 
 impl Sample {
-    /// Whether a group coordinator did not answer. Any broker may be one if the user cannot see their topic.
+    /// Whether a group coordinator did not answer, or the user cannot tell.
     pub(super) fn may_lack_groups(&self) -> bool {
-        let answers = |id: i32| self.nodes.iter().any(|node| node.id == id && node.answer_ms.is_some());
+        let answers = |id: i32| self.nodes.iter().any(|node| node.id == id && node.has_listed_groups);
         let of_groups = self.partitions.iter().filter(|(tp, _)| &*tp.topic == Coordinators::GROUPS.topic);
         let coordinators: Vec<i32> = of_groups.map(|(_, partition)| partition.leader).collect();
         match coordinators.is_empty() {
-            true => self.nodes.iter().any(|node| node.answer_ms.is_none()),
+            true => self.hides_coordinators || self.nodes.iter().any(|node| !node.has_listed_groups),
             false => !coordinators.into_iter().all(answers),
         }
     }
@@ -61,6 +63,8 @@ pub(super) struct Node {
     pub(super) is_fenced: bool,
     /// Time of a small request with its response; `None` without a response.
     pub(super) answer_ms: Option<f64>,
+    /// Whether ListGroups succeeded.
+    pub(super) has_listed_groups: bool,
     /// `None` if its HTTP address is not set, or cannot be reached from here.
     pub(super) figures: Option<NodeFigures>,
 }
@@ -103,13 +107,15 @@ pub(super) struct Sampler {
     admin: Admin,
     lags: LagReader,
     is_local: bool,
+    hides_coordinators: bool,
 }
 
 impl Sampler {
     pub(super) async fn new(admin: Admin) -> Self {
         let is_local = node_http::is_local(&admin.cluster().config().bootstrap_servers).await;
         let lags = LagReader::new(admin.cluster(), IsolationLevel::ReadCommitted, LAG_BYTES);
-        Self { admin, lags, is_local }
+        let hides_coordinators = Coordinators::GROUPS.are_hidden(&admin).await.unwrap_or(true);
+        Self { admin, lags, is_local, hides_coordinators }
     }
 
     /// Takes a sample.
@@ -124,6 +130,7 @@ impl Sampler {
         // A cluster may forbid the question, or have ZooKeeper.
         let lost_majority = report::quorum(admin).await.ok().and_then(Result::err);
         let mut sample = Sample { at_ms: time::monotonic_ms(), lost_majority, ..Sample::default() };
+        sample.hides_coordinators = self.hides_coordinators;
         let lost = sample.lost_majority.as_ref();
         let all = view.topics.values().flat_map(|t| t.partitions.iter().map(|p| (Arc::clone(&t.name), p)));
         sample.partitions =
@@ -219,8 +226,9 @@ impl Sampler {
         let dirs = self.admin.describe_log_dirs(broker.id).await.unwrap_or_default();
         let replicas = dirs.into_iter().flat_map(|dir| dir.replicas).filter(|(_, replica)| !replica.is_future);
         let sizes = replicas.map(|(partition, replica)| (partition, u64::try_from(replica.size_bytes).unwrap_or(0)));
-        let groups = self.admin.list_groups_of(broker.id).await.unwrap_or_default();
-        Look { node, sizes: sizes.collect(), groups }
+        let groups = self.admin.list_groups_of(broker.id).await;
+        node.has_listed_groups = groups.is_ok();
+        Look { node, sizes: sizes.collect(), groups: groups.unwrap_or_default() }
     }
 }
 
@@ -233,5 +241,18 @@ fn partition(p: &PartitionView, lost: Option<&LostMajority>) -> Partition {
         replicas: p.replicas.clone(),
         in_sync: p.isr.iter().copied().filter(runs).collect(),
         end: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_may_be_missing_if_only_their_request_fails() {
+        for has_listed_groups in [true, false] {
+            let nodes = vec![Node { answer_ms: Some(1.0), has_listed_groups, ..Node::default() }];
+            assert_eq!(Sample { nodes, ..Sample::default() }.may_lack_groups(), !has_listed_groups);
+        }
     }
 }

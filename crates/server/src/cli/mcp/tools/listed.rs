@@ -40,8 +40,11 @@ pub(super) async fn call(action: &'static Action, context: &Context, arguments: 
     // Assistants keep what they see, so they never get the secrets of a connector.
     let scope = Arc::new(if context.writes && action.name != "describe_connector" { scope } else { scope.read_only() });
     let work = async {
-        let found = action.call(scope, arguments.clone()).await?;
-        Ok::<_, anyhow::Error>(answer(action, found, &arguments))
+        let found = action.call(Arc::clone(&scope), arguments.clone()).await?;
+        let warnings = scope.diagnostics().list();
+        Ok::<_, anyhow::Error>(
+            warnings.iter().map(ToString::to_string).fold(answer(action, found, &arguments), Answer::note),
+        )
     };
     finished(work, action.effect == Effect::Reads).await
 }
