@@ -184,8 +184,8 @@ mod tests {
 
     #[test]
     fn an_address_is_shown_without_its_login() {
-        let server = Neighbour::new("https://ada:secret@registry:8081/api/").unwrap();
-        assert_eq!((server.url(), server.wants_name()), ("https://registry:8081/api", false));
+        let server = Neighbour::new("http://ada:secret@registry:8081/api/").unwrap();
+        assert_eq!((server.url(), server.wants_name()), ("http://registry:8081/api", false));
         assert!(!format!("{server:?}").contains("secret") && Neighbour::new("registry").is_err());
         let own = Neighbour::within("http://a:1".to_owned(), "http://node:pw@b:2".to_owned());
         assert!(own.wants_name() && !format!("{own:?}").contains("pw"));

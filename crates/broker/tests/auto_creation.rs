@@ -4,8 +4,8 @@
 use crate::support;
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_metadata::CommittedBatch;
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin};
@@ -20,8 +20,6 @@ use ottla_protocol::writer::Writer;
 use ottla_protocol::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 use support::{Client, TOPIC, decode, topic, with_controller};
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A controller that answers CreateTopics with one error code, and records the topics of each request.
 struct Creator {
@@ -60,7 +58,7 @@ fn request<'a>(names: &[&'a str]) -> MetadataRequest<'a> {
 
 /// Name, error code and leader of the first partition of each topic.
 async fn topics(client: &Client) -> Vec<(String, ErrorCode, Option<i32>)> {
-    let (_, answer) = time::timeout(PATIENCE, client.receive()).await.expect("Metadata has a response");
+    let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("Metadata has a response");
     let response: MetadataResponse<'_> = decode(&answer, 8, false);
     let topics = response.topics.iter().map(|topic| {
         let leader = topic.partitions.first().map(|partition| partition.leader_id);
@@ -76,12 +74,7 @@ fn the_response_waits_for_the_leader_of_a_new_topic() {
     with_controller(Arc::clone(&controller) as _, &[1], &[], |rig| async move {
         let client = rig.connect().await;
         client.send(8, 1, &request(&["new"])).await;
-        let requested = async {
-            while controller.requests.lock().is_empty() {
-                time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        time::timeout(PATIENCE, requested).await.expect("CreateTopics reaches the controller");
+        eventually("CreateTopics reaches the controller", async || !controller.requests.lock().is_empty()).await;
         let records = topic("new", Uuid([3; 16])).into();
         rig.loader.load_batches([CommittedBatch { last_offset: 12, epoch: 1, records }]).unwrap();
         assert_eq!(topics(&client).await, [("new".to_owned(), ErrorCode::None, Some(1))]);

@@ -3,9 +3,7 @@
 
 use crate::support;
 
-use std::time::Duration;
-
-use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_protocol::messages::fetch_request::FetchRequest;
 use ottla_protocol::messages::produce_response::ProduceResponse;
@@ -21,12 +19,7 @@ fn long_fetch() -> FetchRequest<'static> {
 /// Waits until `count` fetches wait for records of the partition.
 async fn waiting(rig: &Rig, count: usize) {
     let partition = rig.broker.replicas.find(TOPIC, 0).unwrap();
-    let there = async {
-        while partition.readable().len() != count {
-            time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    time::timeout(TEST_TIMEOUT, there).await.unwrap_or_else(|_| panic!("{} fetches wait", partition.readable().len()));
+    eventually("the number of waiting fetches", async || partition.readable().len() == count).await;
 }
 
 /// A client whose fetches wait for ten minutes. It has sent more than the broker handles at a time.

@@ -3,9 +3,7 @@
 
 use crate::support;
 
-use std::time::Duration;
-
-use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use support::{Rig, batch, fetch, fetched, produce, with_broker};
 
@@ -46,9 +44,7 @@ fn a_cold_fetch_waits_for_min_bytes() {
         (waiting.max_wait_ms, waiting.min_bytes) = (600_000, i32::try_from(one).unwrap() + 1);
         let partition = rig.broker.replicas.find("t", 0).unwrap();
         let more = async {
-            while partition.readable().is_empty() {
-                time::sleep(Duration::from_millis(1)).await;
-            }
+            eventually("the fetch waits", async || !partition.readable().is_empty()).await;
             producer.send(9, 1, &produce(1, 1000, &batch("1"))).await;
             producer.receive().await;
         };

@@ -6,6 +6,7 @@ use crate::support;
 
 use std::time::Duration;
 
+use ottla_env::polling::{Polling, TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_metadata::CommittedBatch;
 use ottla_metadata::records::{ConfigRecord, FeatureLevelRecord, PartitionChangeRecord, PartitionRecord, TopicRecord};
@@ -16,7 +17,7 @@ use ottla_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHe
 use ottla_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use ottla_protocol::messages::join_group_response::JoinGroupResponse;
 use ottla_protocol::{ErrorCode, Uuid};
-use support::{Client, Rig, TOPIC, TOPIC_ID, decode, with_broker};
+use support::{Client, Rig, TOPIC, TOPIC_ID, decode, simulate_broker, with_broker};
 
 const OFFSETS_ID: Uuid = Uuid([8; 16]);
 const GROUP_CONFIG: i8 = 32;
@@ -62,7 +63,7 @@ async fn heartbeat(client: &Client, member_id: &str, member_epoch: i32) -> Answe
     }
     loop {
         client.send(1, 1, &request).await;
-        let (_, answer) = time::timeout(Duration::from_secs(10), client.receive()).await.expect("a response");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("a response");
         let response: ConsumerGroupHeartbeatResponse<'_> = decode(&answer, 1, true);
         let code = ErrorCode::from_code(response.error_code).unwrap();
         if code == ErrorCode::CoordinatorLoadInProgress {
@@ -88,18 +89,14 @@ async fn describe(client: &Client) -> (String, i32, String, usize) {
 }
 
 async fn becomes_empty(client: &Client) {
-    let deadline = time::Instant::now() + Duration::from_secs(10);
-    while describe(client).await.0 != "Empty" {
-        assert!(time::Instant::now() < deadline, "the session of the member ends");
-        time::sleep(Duration::from_millis(5)).await;
-    }
+    support::BEFORE_EXPIRY.until("the sessions end", async || describe(client).await.0 == "Empty").await;
 }
 
 /// A coordinator that was cut off led again when the end of a member's old connection reached it. It removed the
 /// member, which still sent its heartbeats to the coordinator between.
 #[test]
 fn a_connection_from_before_an_election_ends_no_session() {
-    with_broker(&[1], &["ottla.group.reconnect.ms=0"], |rig| async move {
+    simulate_broker(&[1], &["ottla.group.reconnect.ms=0"], |rig| async move {
         prepare(&rig);
         let (earlier, later, watcher) = (rig.connect().await, rig.connect().await, rig.connect().await);
         let joined = heartbeat(&earlier, "earlier", 0).await;
@@ -111,11 +108,9 @@ fn a_connection_from_before_an_election_ends_no_session() {
         }
         heartbeat(&later, "later", 0).await;
         drop((earlier, later));
-        let deadline = time::Instant::now() + Duration::from_secs(20);
-        while describe(&watcher).await.3 == 2 {
-            assert!(time::Instant::now() < deadline, "the session of the later member ends");
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        Polling::millis(20, 20_000)
+            .until("the session of the later member ends", async || describe(&watcher).await.3 != 2)
+            .await;
         assert_eq!(heartbeat(&watcher, "earlier", joined.epoch).await.code, ErrorCode::None);
     });
 }
@@ -124,7 +119,7 @@ fn a_connection_from_before_an_election_ends_no_session() {
 fn members_get_the_timeouts_of_the_broker() {
     let flags = ["group.consumer.session.timeout.ms=1000", "group.consumer.min.session.timeout.ms=1000"];
     let beats = ["group.consumer.heartbeat.interval.ms=70", "group.consumer.min.heartbeat.interval.ms=70"];
-    with_broker(&[1], &[flags, beats].concat(), |rig| async move {
+    simulate_broker(&[1], &[flags, beats].concat(), |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         let joined = heartbeat(&client, "a", 0).await;
@@ -146,7 +141,7 @@ fn a_group_has_settings_within_the_bounds_of_the_broker() {
         "group.consumer.max.assignment.interval.ms=15000",
         "group.consumer.assignment.interval.ms=15000",
     ];
-    with_broker(&[1], &flags, |rig| async move {
+    simulate_broker(&[1], &flags, |rig| async move {
         prepare(&rig);
         let set = |offset: i64, name: &str, value: &str| {
             let (name, value) = (name.to_owned(), Some(value.to_owned()));
@@ -222,9 +217,7 @@ fn the_migration_policy_decides_whether_a_classic_group_takes_consumer_members()
         with_broker(&[1], &flags.each_ref().map(String::as_str), |rig| async move {
             prepare(&rig);
             let client = rig.connect().await;
-            while classic_join(&client).await.0 != ErrorCode::None {
-                time::sleep(Duration::from_millis(5)).await;
-            }
+            eventually("the classic member joins", async || classic_join(&client).await.0 == ErrorCode::None).await;
             assert_eq!(heartbeat(&client, "a", 0).await.code, expected, "{policy}");
         });
     }

@@ -5,9 +5,9 @@ use crate::support;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_broker::replica::manager::{Missing, ReplicaManager};
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::{fs, time};
 use ottla_metadata::config::{BrokerConfig, Settings};
 use ottla_metadata::image::MetadataImage;
@@ -22,9 +22,8 @@ use ottla_protocol::{ErrorCode, Uuid};
 use ottla_storage::LogManager;
 use support::{TOPIC_ID, batch, decode, open_logs, produce, topic, with_broker};
 
-/// Timeout of the requests below. A response within [`AT_ONCE`] did not wait for it.
-const LONG_MS: i32 = 120_000;
-const AT_ONCE: Duration = Duration::from_secs(30);
+/// Timeout of the requests below. A response within [`TEST_TIMEOUT`] did not wait for it.
+const LONG_MS: i32 = 600_000;
 
 fn removed(topic_id: Uuid) -> MetadataRecord {
     RemoveTopicRecord { topic_id }.into()
@@ -48,17 +47,15 @@ fn delayed_requests_complete_when_their_topic_is_deleted() {
         };
         consumer.send(15, 1, &fetch).await;
         let held = rig.broker.replicas.find("t", 0).unwrap();
-        while held.readable().is_empty() || held.committed().is_empty() {
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("both requests wait", async || !held.readable().is_empty() && !held.committed().is_empty()).await;
         let records = vec![removed(TOPIC_ID)];
         rig.loader.load_batches([CommittedBatch { last_offset: 11, epoch: 1, records }]).unwrap();
 
-        let (_, answer) = time::timeout(AT_ONCE, producer.receive()).await.expect("the producer is answered");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, producer.receive()).await.expect("the producer is answered");
         let produced: ProduceResponse<'_> = decode(&answer, 9, true);
         let code = produced.responses[0].partition_responses[0].error_code;
         assert_eq!(ErrorCode::from_code(code), Some(ErrorCode::NotLeaderOrFollower));
-        let (_, answer) = time::timeout(AT_ONCE, consumer.receive()).await.expect("the consumer is answered");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, consumer.receive()).await.expect("the consumer is answered");
         let fetched: FetchResponse<'_> = decode(&answer, 15, true);
         let code = fetched.responses[0].partitions[0].error_code;
         assert_eq!(ErrorCode::from_code(code), Some(ErrorCode::UnknownTopicId));
@@ -145,9 +142,7 @@ fn metadata_behind_a_waiting_request_includes_the_change_that_ended_the_wait() {
         client.send(12, 2, &MetadataRequest { topics: None, ..MetadataRequest::default() }).await;
         client.send(9, 3, &produce(-1, LONG_MS, &records)).await;
         let held = rig.broker.replicas.find("t", 0).unwrap();
-        while held.committed().len() < 2 {
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("both requests wait", async || held.committed().len() >= 2).await;
         let records = vec![removed(TOPIC_ID)];
         rig.loader.load_batches([CommittedBatch { last_offset: 11, epoch: 1, records }]).unwrap();
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ottla_broker::replica::manager::Missing;
 use ottla_env::fs::{self, File};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time::{self, Instant};
 use ottla_metadata::records::RemoveTopicRecord;
 use ottla_metadata::{CommittedBatch, MetadataRecord};
@@ -161,7 +162,7 @@ fn partitions_created_on_a_full_disk_come_online_once_there_is_space() {
         fs::remove_file(filler).unwrap();
         let began = Instant::now();
         while found("kept") != Ok(true) {
-            assert!(began.elapsed() < Duration::from_secs(30), "the broker retries: {:?}", found("kept"));
+            assert!(began.elapsed() < TEST_TIMEOUT, "the broker retries: {:?}", found("kept"));
             time::sleep(Duration::from_millis(10)).await;
         }
         assert_eq!(found("gone"), Err(Missing::UnknownTopic));
@@ -179,7 +180,7 @@ fn a_flush_by_another_thread_completes_waiting_producers() {
         log.set_config(Arc::new(LogConfig { flush_messages: 1, ..LogConfig::default() }));
         let filler = fill(dir.path());
         // There is room for it in the last block, but none for the leader epochs, which a flush writes, too.
-        client.send(9, 1, &produce(-1, 20_000, &batch("waits"))).await;
+        client.send(9, 1, &produce(-1, 600_000, &batch("waits"))).await;
         while log.log_end_offset() < 2 {
             time::sleep(Duration::from_millis(1)).await;
         }
@@ -188,7 +189,7 @@ fn a_flush_by_another_thread_completes_waiting_producers() {
         time::sleep(Duration::from_millis(20)).await;
         fs::remove_file(filler).unwrap();
         log.flush().unwrap();
-        let (_, answer) = time::timeout(Duration::from_secs(10), client.receive()).await.expect("an answer");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("an answer");
         let response: ProduceResponse<'_> = decode(&answer, 9, true);
         let partition = &response.responses[0].partition_responses[0];
         assert_eq!((partition.error_code, partition.base_offset), (0, 1));

@@ -5,10 +5,9 @@ use crate::support;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_env::net::{TcpListener, TcpStream};
-use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::polling::eventually;
 use ottla_env::{task, time};
 use ottla_metadata::CommittedBatch;
 use ottla_metadata::records::{BrokerEndpoint, PartitionChangeRecord, RegisterBrokerRecord};
@@ -201,12 +200,8 @@ fn offsets_do_not_follow_the_marker_of_their_transaction() {
             let ((asked, is_asked), (answer, may_answer)) = (oneshot::channel(), oneshot::channel());
             coordinator(&rig, [Act::Wait(asked, may_answer)]).await;
             let (client, other) = (rig.connect().await, rig.connect().await);
-            let serving = async {
-                while write_marker(&other).await != ErrorCode::None {
-                    time::sleep(Duration::from_millis(5)).await;
-                }
-            };
-            time::timeout(TEST_TIMEOUT, serving).await.expect("the group coordinator serves");
+            eventually("the group coordinator has loaded", async || write_marker(&other).await == ErrorCode::None)
+                .await;
             let ending = async {
                 is_asked.await.unwrap();
                 assert_eq!(write_marker(&other).await, ErrorCode::None);

@@ -6,26 +6,23 @@ use crate::support;
 use std::time::Duration;
 
 use ottla_broker::replica::manager::Missing;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::produce_response::ProduceResponse;
-use support::{batch, decode, produce, with_broker};
-
-const PATIENCE: Duration = Duration::from_secs(30);
+use support::{batch, decode, produce, simulate_broker, with_broker};
 
 /// A producer that waits for a follower gets an error when the directory fails.
 #[test]
 fn a_failed_directory_completes_delayed_requests() {
     with_broker(&[1, 2], &[], |rig| async move {
         let client = rig.connect().await;
-        client.send(9, 1, &produce(-1, 120_000, &batch("one"))).await;
+        client.send(9, 1, &produce(-1, 600_000, &batch("one"))).await;
         let held = rig.broker.replicas.find("t", 0).unwrap();
-        while held.committed().is_empty() {
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the request waits", async || !held.committed().is_empty()).await;
         rig.broker.replicas.logs().log_dirs()[0].set_offline("pulled out");
         for _ in 0..2 {
-            let (_, answer) = time::timeout(PATIENCE, client.receive()).await.expect("it is answered");
+            let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("it is answered");
             let produced: ProduceResponse<'_> = decode(&answer, 9, true);
             let code = produced.responses[0].partition_responses[0].error_code;
             assert_eq!(ErrorCode::from_code(code), Some(ErrorCode::KafkaStorageError));
@@ -39,10 +36,10 @@ fn a_failed_directory_completes_delayed_requests() {
 /// The controller does not respond.
 #[test]
 fn a_broker_stops_if_it_cannot_report_a_failed_directory() {
-    with_broker(&[1], &["log.dir.failure.timeout.ms=300"], |mut rig| async move {
+    simulate_broker(&[1], &["log.dir.failure.timeout.ms=300"], |mut rig| async move {
         assert!(time::timeout(Duration::from_millis(500), rig.running.gave_up()).await.is_err(), "nothing has failed");
         rig.broker.replicas.logs().log_dirs()[0].set_offline("pulled out");
-        let cause = time::timeout(PATIENCE, rig.running.gave_up()).await.expect("it gives up");
+        let cause = time::timeout(Duration::from_secs(10), rig.running.gave_up()).await.expect("it gives up");
         assert!(cause.contains("log.dir.failure.timeout.ms (300 ms)"), "{cause}");
     });
 }

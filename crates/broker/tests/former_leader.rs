@@ -5,9 +5,9 @@
 use crate::support;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_broker::replica::partition::Partition;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_metadata::CommittedBatch;
 use ottla_metadata::records::PartitionChangeRecord;
@@ -17,11 +17,9 @@ use support::{Client, Rig, TOPIC, TOPIC_ID, batch, decode, produce, with_broker}
 
 /// Appends a record with acks=all, and elects the other broker.
 async fn append_and_lose(rig: &Rig, client: &Client) -> Arc<Partition> {
-    client.send(9, 1, &produce(-1, 20_000, &batch("one"))).await;
+    client.send(9, 1, &produce(-1, 600_000, &batch("one"))).await;
     let partition = rig.broker.replicas.find(TOPIC, 0).unwrap();
-    while partition.log().log_end_offset() < 1 {
-        time::sleep(Duration::from_millis(1)).await;
-    }
+    eventually("the record is appended", async || partition.log().log_end_offset() >= 1).await;
     let elected =
         PartitionChangeRecord { partition_id: 0, topic_id: TOPIC_ID, leader: 2, ..PartitionChangeRecord::default() };
     rig.loader.load_batches([CommittedBatch { last_offset: 11, epoch: 1, records: vec![elected.into()] }]).unwrap();
@@ -29,7 +27,7 @@ async fn append_and_lose(rig: &Rig, client: &Client) -> Arc<Partition> {
 }
 
 async fn result(client: &Client) -> Option<ErrorCode> {
-    let (_, answer) = time::timeout(Duration::from_secs(10), client.receive()).await.expect("a response");
+    let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("a response");
     let produced: ProduceResponse<'_> = decode(&answer, 9, true);
     ErrorCode::from_code(produced.responses[0].partition_responses[0].error_code)
 }

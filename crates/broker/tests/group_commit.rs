@@ -6,8 +6,8 @@
 use crate::support;
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::produce_response::ProduceResponse;
@@ -31,11 +31,11 @@ fn one_flush_acknowledges_many_requests() {
             let record = batch("one");
             let mut requests = Vec::new();
             for id in 0..REQUESTS {
-                requests.extend(encode(9, id, &produce(acks, 20_000, &record)));
+                requests.extend(encode(9, id, &produce(acks, 600_000, &record)));
             }
             client.stream.write_all(&requests).await.unwrap();
             for id in 0..REQUESTS {
-                let received = time::timeout(Duration::from_secs(20), client.receive()).await;
+                let received = time::timeout(TEST_TIMEOUT, client.receive()).await;
                 let (answered, answer) = received.expect("an answer");
                 let flushed = log.flushed_offset();
                 let response: ProduceResponse<'_> = decode(&answer, 9, true);

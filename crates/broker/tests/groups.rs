@@ -172,10 +172,7 @@ fn a_delayed_join_does_not_block_later_requests() {
         assert_eq!(code, ErrorCode::MemberIdRequired);
         other.send(9, 7, &join(&other_id)).await;
         other.send(7, 8, &commit(TOPIC, 3)).await;
-        let deadline = time::Instant::now() + TEST_TIMEOUT;
-        while fetched(&member).await.1 != 3 {
-            assert!(time::Instant::now() < deadline, "the commit after the join is handled");
-        }
+        eventually("the commit after the join is handled", async || fetched(&member).await.1 == 3).await;
         let beat = HeartbeatRequest { group_id: "g", generation_id: 1, member_id: &member_id, ..Default::default() };
         member.send(3, 1, &beat).await;
         let (_, answer) = member.receive().await;
@@ -286,10 +283,7 @@ fn offsets_of_a_deleted_topic_are_deleted() {
         let client = rig.connect().await;
         assert_eq!(committed(&client, TOPIC, 5).await, ErrorCode::None);
         load(&rig, 30, vec![RemoveTopicRecord { topic_id: TOPIC_ID }.into()]);
-        let deadline = time::Instant::now() + TEST_TIMEOUT;
-        while fetched(&client).await.1 != -1 {
-            assert!(time::Instant::now() < deadline, "the offset is still there");
-        }
+        eventually("the offset is deleted", async || fetched(&client).await.1 == -1).await;
     });
 }
 
@@ -373,12 +367,7 @@ fn abandoned_groups_do_not_displace_the_lag_of_a_group_with_members() {
         stable(&client).await;
         let (_stopping, stopped) = tokio::sync::watch::channel(false);
         ottla_env::task::spawn("lag", ottla_broker::metrics::lag::run(rig.broker.clone(), |_| None, stopped));
-        let measured = async {
-            while rig.broker.group_lags.current().groups.is_empty() {
-                time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        time::timeout(TEST_TIMEOUT, measured).await.expect("the lag is measured");
+        eventually("the lag is measured", async || !rig.broker.group_lags.current().groups.is_empty()).await;
         let lags = rig.broker.group_lags.current();
         let live = lags.groups.iter().find(|group| &*group.group == "g").unwrap();
         assert_eq!((live.partitions.len(), lags.omitted), (1_000, 1_001));

@@ -6,10 +6,12 @@ use crate::support;
 use std::time::Duration;
 
 use ottla_broker::network::reaper::{STALL_MS, TimeLimits};
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_protocol::messages::produce_response::ProduceResponse;
 use support::{Client, Rig, batch, decode, encode, fetch, produce, with_broker};
 
+/// Shorter than the deadline of a frame, which would also close the connection.
 const PATIENCE: Duration = Duration::from_secs(20);
 const VALUE: usize = 250_000;
 /// Half of the frame, and the time that all of it may take at 16 bytes per millisecond.
@@ -20,19 +22,17 @@ const FRAME_MS: i64 = (VALUE as i64 + 1_000) / 16;
 async fn half_way(rig: &Rig) -> (Client, Vec<u8>) {
     let client = rig.connect().await;
     let mut waiting = fetch(-1, -1, 0);
-    (waiting.max_wait_ms, waiting.min_bytes) = (120_000, 1);
+    (waiting.max_wait_ms, waiting.min_bytes) = (600_000, 1);
     client.send(15, 1, &waiting).await;
     let partition = rig.broker.replicas.find("t", 0).unwrap();
     let record = batch(&"x".repeat(VALUE));
     let mut frame = encode(9, 2, &produce(1, 1000, &record));
     let rest = frame.split_off(HALF);
     client.stream.write_all(&frame).await.unwrap();
-    let there = async {
-        while partition.readable().is_empty() || rig.broker.server.memory.used() < HALF {
-            time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    time::timeout(PATIENCE, there).await.expect("the fetch waits, half of the frame is read");
+    eventually("the fetch waits, and half of the frame is read", async || {
+        !partition.readable().is_empty() && rig.broker.server.memory.used() >= HALF
+    })
+    .await;
     (client, rest)
 }
 
@@ -42,7 +42,7 @@ fn the_other_half_in_time_is_served() {
         let (client, rest) = half_way(&rig).await;
         rig.broker.server.connections.reap(time::monotonic_ms() + STALL_MS, TimeLimits::new(-1, false));
         client.stream.write_all(&rest).await.unwrap();
-        let (id, _) = time::timeout(PATIENCE, client.receive()).await.expect("the append ends the fetch's wait");
+        let (id, _) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("the append ends the fetch's wait");
         assert_eq!(id, 1);
         let (_, answer) = client.receive().await;
         let produced: ProduceResponse<'_> = decode(&answer, 9, true);
@@ -56,14 +56,12 @@ fn a_frame_that_is_never_finished_is_cut() {
         let (client, _rest) = half_way(&rig).await;
         rig.broker.server.connections.reap(time::monotonic_ms() + STALL_MS + FRAME_MS + 1, TimeLimits::new(-1, false));
         let closed = time::timeout(PATIENCE, client.is_closed()).await;
-        assert!(closed.expect("at once, though the fetch would wait for two minutes"));
+        assert!(closed.expect("at once, though the fetch would wait for ten minutes"));
         let partition = rig.broker.replicas.find("t", 0).unwrap();
-        let gone = async {
-            while !partition.readable().is_empty() || !rig.broker.server.connections.is_empty() {
-                time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        time::timeout(PATIENCE, gone).await.expect("the fetch has gone with it");
+        eventually("the fetch ends with its connection", async || {
+            partition.readable().is_empty() && rig.broker.server.connections.is_empty()
+        })
+        .await;
         assert_eq!(rig.broker.server.memory.used(), 0, "and so has the memory");
         assert_eq!(partition.log().log_end_offset(), 0);
     });

@@ -6,11 +6,12 @@ use crate::support;
 
 use std::time::Duration;
 
+use ottla_env::polling::Polling;
 use ottla_env::time;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
 use ottla_protocol::messages::api_versions_response::ApiVersionsResponse;
 use ottla_protocol::messages::metadata_request::MetadataRequest;
-use support::{Rig, batch, decode, encode, produce, with_broker};
+use support::{Rig, batch, decode, encode, produce, simulate_broker, with_broker};
 
 async fn closes(rig: &Rig, bytes: &[u8], what: &str) {
     let bystander = rig.connect().await;
@@ -24,7 +25,7 @@ async fn closes(rig: &Rig, bytes: &[u8], what: &str) {
 
 #[test]
 fn invalid_requests_close_the_connection() {
-    with_broker(&[1], &[], |rig| async move {
+    simulate_broker(&[1], &[], |rig| async move {
         closes(&rig, b"GET / HTTP/1.1\r\n\r\n", "an HTTP request").await;
         closes(&rig, &(-1i32).to_be_bytes(), "a negative size").await;
         closes(&rig, &[0, 0, 0, 2, 0, 18], "a frame shorter than a header").await;
@@ -39,12 +40,9 @@ fn invalid_requests_close_the_connection() {
         short[..4].copy_from_slice(&size.to_be_bytes());
         closes(&rig, &short, "records that end early").await;
         assert!(rig.broker.server.counters.refused_requests.get() >= 6);
-        let freed = async {
-            while rig.broker.server.memory.used() > 0 {
-                time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        assert!(time::timeout(Duration::from_secs(10), freed).await.is_ok(), "something of them is still held");
+        Polling::millis(1, 10_000)
+            .until("the memory of the requests is released", async || rig.broker.server.memory.used() == 0)
+            .await;
     });
 }
 

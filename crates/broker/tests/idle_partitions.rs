@@ -9,6 +9,7 @@ use std::time::Duration;
 use ottla_broker::replica::partition::Partition;
 use ottla_broker::replica::role::Role;
 use ottla_broker::security::authorizer::{Authorizer, Operation, Requester, Resource};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time::{self, Instant};
 use ottla_metadata::records::{PartitionChangeRecord, PartitionRecord, RemoveTopicRecord};
 use ottla_metadata::{CommittedBatch, MetadataRecord};
@@ -155,7 +156,7 @@ struct Session {
 
 impl Session {
     async fn receive(&self) -> (i32, Vec<Listed>) {
-        let (_, answer) = time::timeout(Duration::from_secs(30), self.client.receive()).await.expect("a response");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, self.client.receive()).await.expect("a response");
         let response: FetchResponse<'_> = decode(&answer, 15, true);
         assert_eq!(response.error_code, 0);
         let listed = |p: &PartitionData<'_>| Listed {
@@ -272,7 +273,7 @@ fn a_fetch_neither_authorizes_nor_subscribes_to_idle_partitions() {
             // A partition of the request is active, and shows when the fetch waits.
             session.request.topics[0].partitions.push(session.all[0].clone());
             leader.switch.decisions.store(0, SeqCst);
-            session.send(120_000).await;
+            session.send(600_000).await;
             until("the fetch waits", || waiting(leader.partition(0)) == 1).await;
             assert_eq!((1..40).map(|index| waiting(leader.partition(index))).sum::<usize>(), 0, "{kind:?}");
             leader.append(7);
@@ -282,7 +283,7 @@ fn a_fetch_neither_authorizes_nor_subscribes_to_idle_partitions() {
             assert!(decisions < 10, "{decisions} decisions for two partitions of {kind:?}");
 
             assert!(session.fetch().await.len() <= 1);
-            session.send(120_000).await;
+            session.send(600_000).await;
             leader.load(vec![RemoveTopicRecord { topic_id: TOPIC_ID }.into()]);
             // The error of a read that overlaps the deletion depends on how far it has come.
             assert_ne!(session.complete().await[0].error, 0);

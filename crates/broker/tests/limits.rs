@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_broker::security::authorizer::{Authorizer, Operation, Requester, Resource};
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time;
 use ottla_metadata::records::{PartitionRecord, TopicRecord};
 use ottla_metadata::{CommittedBatch, MetadataRecord};
@@ -66,19 +67,14 @@ fn queue_bounds() {
         let request = encode(9, 1, &produce(1, 1000, &record));
         let (head, tail) = request.split_at(200_000);
         old.stream.write_all(head).await.unwrap();
-        let held = async {
-            while rig.broker.server.memory.used() < 200_000 {
-                time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        time::timeout(Duration::from_secs(10), held).await.expect("the first half is held");
+        eventually("the first half is held", async || rig.broker.server.memory.used() >= 200_000).await;
         young.stream.write_all(&request).await.unwrap();
         let early = time::timeout(Duration::from_millis(100), young.receive()).await;
         assert!(early.is_err(), "no memory for the younger frame");
         assert!(rig.broker.server.memory.used() <= 300_000);
         old.stream.write_all(tail).await.unwrap();
         for client in [old, young] {
-            let (_, answer) = time::timeout(Duration::from_secs(10), client.receive()).await.expect("an answer");
+            let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("an answer");
             let produced: ProduceResponse<'_> = decode(&answer, 9, true);
             assert_eq!(produced.responses[0].partition_responses[0].error_code, 0);
         }

@@ -15,7 +15,7 @@ use ottla_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest
 use ottla_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnRequest;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
 use ottla_protocol::messages::end_txn_request::EndTxnRequest;
-use support::{Client, Rig, with_broker};
+use support::{Client, Rig, simulate_broker};
 
 /// Groups in the partitions 1 and 0 of the offsets topic.
 const MOVED: &str = "a";
@@ -35,7 +35,7 @@ async fn adds_offsets(rig: &Rig, client_software_name: &str, group_id: &str) -> 
 
 #[test]
 fn the_connection_of_a_producer_that_sends_no_offsets_is_closed() {
-    with_broker(&[1, 2], &[], |rig| async move {
+    simulate_broker(&[1, 2], &[], |rig| async move {
         rig.loader.add_publisher(rig.broker.failover_publisher());
         let topic_id = Uuid([77; 16]);
         let partition = |partition_id, leader| {

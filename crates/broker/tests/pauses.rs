@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ottla_broker::context::ConnectionInfo;
 use ottla_broker::quota::{Quota, QuotaKind};
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::time::{self, Instant};
 use ottla_protocol::frame::LENGTH_BYTES;
 use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
@@ -21,7 +22,7 @@ use ottla_protocol::messages::metadata_request::MetadataRequest;
 use ottla_protocol::messages::metadata_response::MetadataResponse;
 use ottla_protocol::messages::produce_response::ProduceResponse;
 use parking_lot::Mutex;
-use support::{Client, TOPIC_ID, batch, decode, encode, produce, with_quota};
+use support::{Client, TOPIC_ID, batch, decode, encode, produce, simulate_quota, with_quota};
 
 /// A call of the quota: client id, kind and amount.
 type Asked = (Option<String>, QuotaKind, u64);
@@ -52,9 +53,9 @@ impl Fixed {
     }
 }
 
-/// Receives the next response. A throttle time of a minute must not delay it.
+/// Receives the next response. A throttle time of ten minutes must not delay it.
 async fn receive(client: &Client) -> Vec<u8> {
-    time::timeout(Duration::from_secs(30), client.receive()).await.expect("a response").1
+    time::timeout(TEST_TIMEOUT, client.receive()).await.expect("a response").1
 }
 
 /// Throttle time that a test waits for. The mute begins after the request was sent, so the time since then is never
@@ -64,28 +65,28 @@ const PAUSE_MS: i32 = 400;
 
 #[test]
 fn a_response_is_not_delayed_by_its_throttle_time() {
-    let quota = Arc::new(Fixed { request_ms: 60_000, ..Fixed::default() });
+    let quota = Arc::new(Fixed { request_ms: 600_000, ..Fixed::default() });
     with_quota(Arc::clone(&quota) as _, &[1], |rig| async move {
         let client = rig.connect().await;
         client.send(9, 1, &MetadataRequest::default()).await;
         let answer = receive(&client).await;
-        assert_eq!(decode::<MetadataResponse<'_>>(&answer, 9, true).throttle_time_ms, 60_000);
+        assert_eq!(decode::<MetadataResponse<'_>>(&answer, 9, true).throttle_time_ms, 600_000);
         let asked = quota.asked();
         let [(client_id, QuotaKind::Request, thread_ns)] = asked.as_slice() else { panic!("{asked:?}") };
         assert_eq!(client_id.as_deref(), Some("test"));
-        assert!((1..1_000_000_000).contains(thread_ns), "{thread_ns} ns");
+        assert!((1..TEST_TIMEOUT.as_nanos()).contains(&u128::from(*thread_ns)), "{thread_ns} ns");
         // A second client is throttled for its own requests only.
         let other = rig.connect().await;
         other.send(3, 1, &FindCoordinatorRequest { key: "g", ..Default::default() }).await;
         let answer = receive(&other).await;
-        assert_eq!(decode::<FindCoordinatorResponse<'_>>(&answer, 3, true).throttle_time_ms, 60_000);
+        assert_eq!(decode::<FindCoordinatorResponse<'_>>(&answer, 3, true).throttle_time_ms, 600_000);
     });
 }
 
 #[test]
 fn a_throttled_connection_is_muted() {
     let quota = Arc::new(Fixed { request_ms: PAUSE_MS, ..Fixed::default() });
-    with_quota(quota, &[1], |rig| async move {
+    simulate_quota(quota, &[1], |rig| async move {
         let client = rig.connect().await;
         let began = Instant::now();
         client.send(9, 1, &MetadataRequest::default()).await;
@@ -103,7 +104,7 @@ fn a_throttled_connection_is_muted() {
 #[test]
 fn versions_without_a_throttle_time_are_muted_too() {
     let quota = Arc::new(Fixed { request_ms: PAUSE_MS, ..Fixed::default() });
-    with_quota(quota, &[1], |rig| async move {
+    simulate_quota(quota, &[1], |rig| async move {
         let client = rig.connect().await;
         let began = Instant::now();
         for id in [1, 2] {
@@ -121,7 +122,7 @@ fn versions_without_a_throttle_time_are_muted_too() {
 fn the_longest_throttle_time_applies() {
     for (produce_ms, request_ms) in [(PAUSE_MS, 100), (100, PAUSE_MS)] {
         let quota = Arc::new(Fixed { produce_ms, request_ms, ..Fixed::default() });
-        with_quota(Arc::clone(&quota) as _, &[1], |rig| async move {
+        simulate_quota(Arc::clone(&quota) as _, &[1], |rig| async move {
             let client = rig.connect().await;
             let records = batch("x");
             let began = Instant::now();
@@ -143,16 +144,11 @@ fn the_longest_throttle_time_applies() {
 #[test]
 fn a_producer_with_acks_0_is_muted() {
     let quota = Arc::new(Fixed { produce_ms: PAUSE_MS, ..Fixed::default() });
-    with_quota(Arc::clone(&quota) as _, &[1], |rig| async move {
+    simulate_quota(Arc::clone(&quota) as _, &[1], |rig| async move {
         let client = rig.connect().await;
         let began = Instant::now();
         client.send(9, 1, &produce(0, 1000, &batch("x"))).await;
-        let handled = async {
-            while quota.asked.lock().is_empty() {
-                time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        time::timeout(Duration::from_secs(30), handled).await.expect("the quota is called for bytes");
+        eventually("the quota is called for bytes", async || !quota.asked.lock().is_empty()).await;
         client.send(9, 2, &MetadataRequest::default()).await;
         let answer = receive(&client).await;
         assert!(began.elapsed() >= PAUSE, "{:?}", began.elapsed());

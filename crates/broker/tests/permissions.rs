@@ -5,10 +5,10 @@
 use crate::support;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_broker::dispatch::APIS;
 use ottla_broker::security::authorizer::{Authorizer, Operation, Permission, Requester, Resource};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::api::ApiKey;
@@ -395,7 +395,7 @@ fn every_api_checks_the_permissions_of_its_row() {
                 let before = refusals(&rig, row.key);
                 client.stream.write_all(&request).await.unwrap();
                 let mut size = [0; 4];
-                let response = time::timeout(Duration::from_secs(20), client.stream.read_exact(&mut size)).await;
+                let response = time::timeout(TEST_TIMEOUT, client.stream.read_exact(&mut size)).await;
                 if !matches!(response, Ok(Ok(_))) {
                     wrong.push(format!("{name} has no response"));
                     continue;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ottla_broker::remote_log::status::{self, RemoteLogStatus};
 use ottla_env::fs;
-use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::polling::{Polling, eventually};
 use ottla_env::time::{self, Instant};
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
@@ -187,13 +187,8 @@ fn the_leader_says_how_large_its_log_is_and_why_copies_fail() {
         let client = host.connect().await;
         cluster.store.faults.lock().failing_copies = usize::MAX;
         host.append(0..30);
-        let deadline = Instant::now() + TEST_TIMEOUT;
-        let failure = loop {
-            assert!(Instant::now() < deadline, "the failure is told");
-            if let Some(failure) = status(&client, true).await.and_then(|status| status.failure) {
-                break failure;
-            }
-        };
+        let failure =
+            Polling::DEFAULT.find("the failure is reported", async || status(&client, true).await?.failure).await;
         assert_eq!((&*failure.storage, failure.since_ms > 0), ("remote storage", true));
         assert!(failure.cause.ends_with("as the test wants"), "{failure:?}");
         assert_eq!(status(&client, false).await, None, "other clients get the response of Apache Kafka");
@@ -202,28 +197,27 @@ fn the_leader_says_how_large_its_log_is_and_why_copies_fail() {
         let size_bytes = host.partition().log().size_bytes();
         host.delete_local_segments();
         assert!(host.partition().log().size_bytes() < size_bytes);
-        while status(&client, true).await != Some(RemoteLogStatus { size_bytes, failure: None }) {
-            assert!(Instant::now() < deadline, "{:?}, not {size_bytes}", status(&client, true).await);
-        }
+        eventually("the size includes remote segments", async || {
+            status(&client, true).await == Some(RemoteLogStatus { size_bytes, failure: None })
+        })
+        .await;
     });
 }
 
 /// Waits until DescribeLogDirs lists exactly these problems.
 async fn has_problems(host: &Host, expected: &str) {
     const TAG: u32 = 10_001;
-    let (client, deadline) = (host.connect().await, Instant::now() + TEST_TIMEOUT);
+    let client = host.connect().await;
     let mut request = DescribeLogDirsRequest::default();
     assert!(request.unknown_tagged_fields.push(TAG, &[]));
-    loop {
+    eventually(&format!("the problems {expected:?}"), async || {
         client.send(5, 1, &request).await;
         let (_, answer) = client.receive().await;
         let response: DescribeLogDirsResponse<'_> = decode(&answer, 5, true);
         let found = String::from_utf8_lossy(response.unknown_tagged_fields.get(TAG).unwrap());
-        if found == expected {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{found}");
-    }
+        found == expected
+    })
+    .await;
 }
 
 #[test]
@@ -269,7 +263,7 @@ fn copies_keep_to_their_quota() {
         "remote.log.manager.copy.quota.window.num=1",
         "remote.log.manager.copy.quota.window.size.seconds=1",
     ];
-    with_tiered(&flags, &[], |cluster| async move {
+    simulate_tiered(&flags, &[], |cluster| async move {
         let began = Instant::now();
         cluster.host(1).append(0..40);
         cluster.all_copied(1).await;
@@ -285,7 +279,7 @@ fn remote_reads_keep_to_their_quota() {
         "remote.log.manager.fetch.quota.window.num=1",
         "remote.log.manager.fetch.quota.window.size.seconds=1",
     ];
-    with_tiered(&flags, &[], |cluster| async move {
+    simulate_tiered(&flags, &[], |cluster| async move {
         let host = cluster.remote_only(0..40).await;
         let began = Instant::now();
         assert_eq!(host.read_from(0, 500).await, numbers(0..40));

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use crate::support::{Rig, TOPIC, TOPIC_ID, batch, broker_here, simulated, with_broker};
+use crate::support::{Rig, TOPIC, TOPIC_ID, batch, broker_here, simulate_broker, simulated, with_broker};
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use ottla_env::net::{TcpListener, TcpStream};
+use ottla_env::polling::eventually;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use ottla_metadata::records::{
@@ -216,7 +217,7 @@ fn fetchers_share_the_partitions_of_a_leader() {
 
 #[test]
 fn a_silent_leader_is_asked_again_after_the_socket_timeout() {
-    with_broker(&[1, 2], &["replica.socket.timeout.ms=50", "replica.fetch.wait.max.ms=10"], |rig| async move {
+    simulate_broker(&[1, 2], &["replica.socket.timeout.ms=50", "replica.fetch.wait.max.ms=10"], |rig| async move {
         let mut leader = Leader::start(None).await;
         elect(&rig, &leader, 1);
         assert_eq!(leader.next().await, leader.next().await);
@@ -345,11 +346,7 @@ fn with_flush_messages_a_separate_fetcher_reports_only_synced_offsets() {
             let _ = log.dir().writes.run("test", move || task::wait(released.changed()).is_ok()).now_or_never();
         }
         fetch.respond(SESSION, vec![first_record(1), first_record(2)]);
-        let began = Instant::now();
-        while log_of(&rig, 2).log_end_offset() == 0 {
-            assert!(began.elapsed() < PATIENCE, "the second append must not wait for the first sync");
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the second append, during the first sync", async || log_of(&rig, 2).log_end_offset() > 0).await;
         assert!(time::timeout(Duration::from_millis(50), leader.pending()).await.is_err(), "no fetch before the syncs");
         drop(release);
         assert_eq!(leader.pending().await.offsets, [(1, 0, 1), (2, 0, 1)]);

@@ -4,8 +4,7 @@
 
 use crate::support;
 
-use std::time::Duration;
-
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time;
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use ottla_protocol::messages::fetch_response::FetchResponse;
@@ -37,10 +36,10 @@ fn a_delayed_fetch_does_not_block_the_append_that_completes_it() {
         let client = rig.connect().await;
         let record = batch("one");
         // One write has both requests. The fetch waits for the record of the produce request after it.
-        client.send(11, 1, &fetch(0, 30_000)).await;
+        client.send(11, 1, &fetch(0, 600_000)).await;
         client.send(9, 2, &produce(1, 1000, &record)).await;
         client.send(8, 3, &MetadataRequest::default()).await;
-        let (id, answer) = time::timeout(Duration::from_secs(10), client.receive()).await.expect("woken by the append");
+        let (id, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("woken by the append");
         assert_eq!(id, 1);
         let fetched: FetchResponse<'_> = decode(&answer, 11, false);
         let data = &fetched.responses[0].partitions[0];

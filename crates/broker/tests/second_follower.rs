@@ -7,6 +7,7 @@ use crate::support;
 use std::time::Duration;
 
 use ottla_broker::replica::partition::AppendRefused;
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time;
 use ottla_metadata::CommittedBatch;
 use ottla_metadata::records::PartitionChangeRecord;
@@ -20,7 +21,7 @@ fn acks_all_waits_for_the_followers_fetch() {
     with_broker(&[1, 2], &[], |rig| async move {
         let (producer, follower, consumer) = (rig.connect().await, rig.connect().await, rig.connect().await);
         let record = batch("one");
-        producer.send(9, 1, &produce(-1, 20_000, &record)).await;
+        producer.send(9, 1, &produce(-1, 600_000, &record)).await;
         let early = time::timeout(Duration::from_millis(50), producer.receive()).await;
         assert!(early.is_err(), "not acknowledged while the follower lacks it");
         assert_eq!(fetched(&consumer, &fetch(-1, -1, 0)).await, (0, 0, 0, 0), "nor shown to consumers");
@@ -28,7 +29,7 @@ fn acks_all_waits_for_the_followers_fetch() {
         assert_eq!(fetched(&follower, &fetch(2, 102, 0)).await, (0, 0, 0, record.len()), "the follower gets it");
         assert_eq!(fetched(&follower, &fetch(2, 102, 1)).await, (0, 0, 1, 0), "and says so by its next fetch");
 
-        let (_, answer) = time::timeout(Duration::from_secs(10), producer.receive()).await.expect("acknowledged");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, producer.receive()).await.expect("acknowledged");
         let produced: ProduceResponse<'_> = decode(&answer, 9, true);
         let partition = &produced.responses[0].partition_responses[0];
         assert_eq!((partition.error_code, partition.base_offset), (0, 0));

@@ -9,17 +9,17 @@ use crate::support;
 
 use std::time::Duration;
 
-use ottla_env::time::{self, Instant};
+use ottla_env::polling::{Polling, TEST_TIMEOUT, eventually};
+use ottla_env::time;
 use ottla_metadata::records::{ConfigRecord, FeatureLevelRecord, PartitionChangeRecord};
 use ottla_metadata::{CommittedBatch, MetadataRecord};
 use ottla_protocol::messages as m;
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_protocol::{ErrorCode, Uuid};
 use ottla_storage::AppendOrigin;
-use support::{Client, Rig, TOPIC, TOPIC_ID, decode, produce, topic, with_broker, with_written_logs};
+use support::{Client, Rig, TOPIC, TOPIC_ID, decode, produce, simulate_broker, topic, with_broker, with_written_logs};
 
 const GROUP_CONFIG: i8 = 32;
-const PATIENCE: Duration = Duration::from_secs(10);
 const STATES: &str = "__share_group_state";
 /// Leader epoch of the topic's partition before an election.
 const FIRST_LEADER_EPOCH: i32 = 5;
@@ -57,7 +57,7 @@ async fn heartbeat(client: &Client, member_id: &str, member_epoch: i32) -> (Erro
     request.subscribed_topic_names = (member_epoch == 0).then(|| vec![TOPIC]);
     loop {
         client.send(1, 1, &request).await;
-        let (_, answer) = time::timeout(PATIENCE, client.receive()).await.expect("a response");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("a response");
         let response: m::share_group_heartbeat_response::ShareGroupHeartbeatResponse<'_> = decode(&answer, 1, true);
         let code = ErrorCode::from_code(response.error_code).unwrap();
         if code == ErrorCode::CoordinatorLoadInProgress {
@@ -79,11 +79,7 @@ async fn describe(client: &Client) -> (String, usize) {
 }
 
 async fn becomes_empty(client: &Client) {
-    let deadline = Instant::now() + PATIENCE;
-    while describe(client).await.0 != "Empty" {
-        assert!(Instant::now() < deadline, "the sessions of the members end");
-        time::sleep(Duration::from_millis(5)).await;
-    }
+    support::BEFORE_EXPIRY.until("the sessions end", async || describe(client).await.0 == "Empty").await;
 }
 
 /// Sets the start offset of the group.
@@ -93,18 +89,14 @@ async fn alter_offset(client: &Client, start_offset: i64) {
     let topic =
         a::AlterShareGroupOffsetsRequestTopic { topic_name: TOPIC, partitions: vec![partition], ..Default::default() };
     let request = a::AlterShareGroupOffsetsRequest { group_id: "g", topics: vec![topic], ..Default::default() };
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    let altered = async || {
         client.send(0, 1, &request).await;
         let (_, answer) = client.receive().await;
         let response: m::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse<'_> =
             decode(&answer, 0, true);
-        if response.error_code == 0 {
-            return assert_eq!(response.responses[0].partitions[0].error_code, 0);
-        }
-        assert!(Instant::now() < deadline, "{response:?}");
-        time::sleep(Duration::from_millis(5)).await;
-    }
+        (response.error_code == 0).then(|| response.responses[0].partitions[0].error_code)
+    };
+    assert_eq!(Polling::DEFAULT.find("the coordinator accepts the request", altered).await, 0);
 }
 
 /// Writes a batch of records.
@@ -155,7 +147,7 @@ async fn fetch_within(
         ..Default::default()
     };
     client.send(2, 1, &request).await;
-    let (_, answer) = time::timeout(PATIENCE, client.receive()).await.expect("a response");
+    let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("a response");
     let response: m::share_fetch_response::ShareFetchResponse<'_> = decode(&answer, 2, true);
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     let acquired = partitions.flat_map(|partition| {
@@ -168,15 +160,13 @@ async fn fetch_within(
 
 /// Fetches until there are records. Returns them and the next session epoch.
 async fn next_records(client: &Client, member: &str, mut epoch: i32) -> (Vec<(i64, i64, i16)>, i32) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    let next = async || {
         let (code, _, acquired) = fetch(client, member, epoch, &[]).await;
+        assert!(code.is_none(), "{code}");
         epoch += 1;
-        if !acquired.is_empty() {
-            return (acquired, epoch);
-        }
-        assert!(code.is_none() && Instant::now() < deadline, "{code}");
-    }
+        (!acquired.is_empty()).then_some((acquired, epoch))
+    };
+    support::BEFORE_EXPIRY.find("records are acquired", next).await
 }
 
 #[test]
@@ -189,14 +179,13 @@ fn members_get_the_settings_of_the_broker() {
         "group.share.assignment.interval.ms=0",
         "group.share.max.size=2",
     ];
-    with_broker(&[1], &flags, |rig| async move {
+    simulate_broker(&[1], &flags, |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         assert_eq!(heartbeat(&client, "a", 0).await, (ErrorCode::None, 2, 70, Some(0)));
-        let deadline = Instant::now() + PATIENCE;
-        while heartbeat(&client, "a", 2).await.3 != Some(1) {
-            assert!(Instant::now() < deadline, "the partition gets its state and is assigned");
-        }
+        support::BEFORE_EXPIRY
+            .until("the partition is assigned", async || heartbeat(&client, "a", 2).await.3 == Some(1))
+            .await;
         assert_eq!(heartbeat(&client, "b", 0).await, (ErrorCode::None, 4, 70, Some(1)), "assigned at once");
         assert_eq!(heartbeat(&client, "c", 0).await.0, ErrorCode::GroupMaxSizeReached);
         assert_eq!(describe(&client).await, ("Stable".into(), 2));
@@ -215,7 +204,7 @@ fn a_group_has_settings_within_the_bounds_of_the_broker() {
         "group.share.max.assignment.interval.ms=15000",
         "group.share.assignment.interval.ms=15000",
     ];
-    with_broker(&[1], &flags, |rig| async move {
+    simulate_broker(&[1], &flags, |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         set(&rig, 30, "share.heartbeat.interval.ms", "100000");
@@ -242,7 +231,7 @@ fn locks_and_deliveries_have_the_limits_of_the_broker() {
         "group.share.partition.max.record.locks=100",
         "group.share.max.share.sessions=2",
     ];
-    with_broker(&[1], &flags, |rig| async move {
+    simulate_broker(&[1], &flags, |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         alter_offset(&client, 0).await;
@@ -255,16 +244,17 @@ fn locks_and_deliveries_have_the_limits_of_the_broker() {
         assert_eq!(fetch(&client, "c", 0, &[]).await.0, ErrorCode::ShareSessionLimitReached);
         // The records that the first fetches did not wait for come with the next, again after their locks, and never a
         // third time.
-        let (mut epoch, mut most, deadline) = (1, 0, Instant::now() + PATIENCE);
-        while most < 2 {
+        let (mut epoch, mut most) = (1, 0);
+        let redelivered = async || {
             let (_, _, acquired) = fetch(&client, "a", epoch, &[]).await;
             epoch += 1;
             for (first, last, deliveries) in acquired {
                 assert!(last < 120, "{first} to {last}: 100 locks, and the rest of a batch");
                 most = most.max(deliveries);
             }
-            assert!(Instant::now() < deadline, "the locks time out");
-        }
+            most >= 2
+        };
+        support::BEFORE_EXPIRY.until("the locks time out", redelivered).await;
         let (acquired, _) = next_records(&client, "b", 1).await;
         assert_eq!(acquired[0].0, 120, "after two deliveries the first records are archived: {acquired:?}");
     });
@@ -339,11 +329,7 @@ fn a_new_leader_goes_on_where_the_group_began() {
         write(&client, 3).await;
         alter_offset(&client, -1).await;
         fetch(&client, "a", 0, &[]).await;
-        let deadline = Instant::now() + PATIENCE;
-        while described_offset(&client).await.0 != 3 {
-            assert!(Instant::now() < deadline, "the start offset is stored");
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the start offset is stored", async || described_offset(&client).await.0 == 3).await;
         write(&client, 2).await;
         elect_again(&rig);
         let (acquired, _) = next_records(&client, "b", 0).await;
@@ -521,7 +507,7 @@ fn aborted_records_are_not_delivered_to_a_group_that_reads_committed_ones() {
 /// The end of the connection wakes the broker, which looks for closed ones by itself only every 30 s.
 #[test]
 fn records_of_a_closed_connection_go_to_another_member() {
-    with_broker(&[1], &[], |rig| async move {
+    simulate_broker(&[1], &[], |rig| async move {
         prepare(&rig);
         let (client, other) = (rig.connect().await, rig.connect().await);
         alter_offset(&client, 0).await;
@@ -567,17 +553,13 @@ fn the_share_coordinator_deletes_records_before_its_snapshots() {
             assert_eq!(write_state(&client, offset, None).await, ErrorCode::None);
         }
         let log = rig.broker.replicas.find(STATES, 0).unwrap().log();
-        let deadline = Instant::now() + PATIENCE;
-        while log.log_start_offset() < 20 {
-            assert!(Instant::now() < deadline, "{}", log.log_start_offset());
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("old records are deleted", async || log.log_start_offset() >= 20).await;
     });
 }
 
 #[test]
 fn a_write_without_the_follower_times_out() {
-    with_broker(&[1], &["share.coordinator.write.timeout.ms=200"], |rig| async move {
+    simulate_broker(&[1], &["share.coordinator.write.timeout.ms=200"], |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         alter_offset(&client, 0).await;
@@ -587,7 +569,7 @@ fn a_write_without_the_follower_times_out() {
         let change =
             PartitionChangeRecord { partition_id: 0, topic_id, replicas, isr, directories, ..Default::default() };
         load(&rig, 40, vec![change.into()]);
-        let code = time::timeout(PATIENCE, write_state(&client, 1, None)).await.expect("a response");
+        let code = time::timeout(TEST_TIMEOUT, write_state(&client, 1, None)).await.expect("a response");
         assert_eq!(code, ErrorCode::CoordinatorNotAvailable);
     });
 }

@@ -7,7 +7,8 @@ use crate::support;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::time::{self, Instant};
+use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::time;
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin};
 use ottla_metadata::records::{ConfigRecord, FeatureLevelRecord};
 use ottla_metadata::{CommittedBatch, MetadataRecord};
@@ -19,10 +20,9 @@ use ottla_protocol::reader::Reader;
 use ottla_protocol::writer::Writer;
 use ottla_protocol::{ErrorCode, Uuid};
 use parking_lot::Mutex;
-use support::{Client, Rig, TOPIC, decode, topic, with_broker, with_controller};
+use support::{Client, Rig, TOPIC, decode, simulate_broker, topic, with_broker, with_controller};
 
 const GROUP_CONFIG: i8 = 32;
-const PATIENCE: Duration = Duration::from_secs(10);
 /// The status of a group that gets its assignment later.
 const ASSIGNMENT_DELAYED: i8 = 5;
 const MISSING_INTERNAL_TOPICS: i8 = 3;
@@ -89,7 +89,7 @@ async fn heartbeat(client: &Client, member_id: &str, member_epoch: i32, changelo
     };
     loop {
         client.send(1, 1, &request).await;
-        let (_, answer) = time::timeout(PATIENCE, client.receive()).await.expect("a response");
+        let (_, answer) = time::timeout(TEST_TIMEOUT, client.receive()).await.expect("a response");
         let response: m::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse<'_> = decode(&answer, 1, true);
         let error = ErrorCode::from_code(response.error_code).unwrap();
         if error == ErrorCode::CoordinatorLoadInProgress {
@@ -126,11 +126,7 @@ async fn describe(client: &Client) -> (String, usize, i32) {
 }
 
 async fn becomes_empty(client: &Client) {
-    let deadline = Instant::now() + PATIENCE;
-    while describe(client).await.0 != "Empty" {
-        assert!(Instant::now() < deadline, "the sessions of the members end");
-        time::sleep(Duration::from_millis(5)).await;
-    }
+    support::BEFORE_EXPIRY.until("the sessions end", async || describe(client).await.0 == "Empty").await;
 }
 
 fn statuses(answer: &Answer) -> Vec<i8> {
@@ -152,7 +148,7 @@ fn members_get_the_settings_of_the_broker() {
         "group.streams.rack.aware.assignment.tags=zone",
         "group.streams.max.size=2",
     ];
-    with_broker(&[1], &flags, |rig| async move {
+    simulate_broker(&[1], &flags, |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         let a = heartbeat(&client, "a", 0, "changelog").await;
@@ -181,7 +177,7 @@ fn a_group_has_settings_within_the_bounds_of_the_broker() {
         "group.streams.min.task.offset.interval.ms=500",
         "group.streams.max.standby.replicas=0",
     ];
-    with_broker(&[1], &flags, |rig| async move {
+    simulate_broker(&[1], &flags, |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         set(&rig, 21, &[("streams.heartbeat.interval.ms", "1"), ("streams.initial.rebalance.delay.ms", "0")]);
@@ -206,25 +202,23 @@ fn a_group_has_settings_within_the_bounds_of_the_broker() {
 
 #[test]
 fn the_first_rebalance_waits_for_further_members() {
-    with_broker(&[1], &["group.streams.initial.rebalance.delay.ms=300"], |rig| async move {
+    simulate_broker(&[1], &["group.streams.initial.rebalance.delay.ms=300"], |rig| async move {
         prepare(&rig);
         let client = rig.connect().await;
         let mut a = heartbeat(&client, "a", 0, "changelog").await;
         assert_eq!((statuses(&a), a.tasks), (vec![ASSIGNMENT_DELAYED], Some((0, 0))));
-        let deadline = Instant::now() + PATIENCE;
-        while a.tasks != Some((1, 0)) {
-            assert!(Instant::now() < deadline, "the task is assigned after the delay");
-            time::sleep(Duration::from_millis(5)).await;
+        let assigned = async || {
             a = heartbeat(&client, "a", a.epoch, "changelog").await;
-        }
+            a.tasks == Some((1, 0))
+        };
+        support::BEFORE_EXPIRY.until("the task is assigned after the delay", assigned).await;
         assert_eq!(describe(&client).await, ("Stable".into(), 1, 1));
     });
 }
 
 #[test]
-#[ignore = "deep: waits for a heartbeat that does not come"]
 fn a_client_that_has_gone_leaves_its_group_before_the_session_is_over() {
-    with_broker(
+    simulate_broker(
         &[1],
         &["group.streams.initial.rebalance.delay.ms=0", "ottla.group.reconnect.ms=2000"],
         |rig| async move {

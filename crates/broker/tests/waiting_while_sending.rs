@@ -4,16 +4,14 @@
 use crate::support;
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time;
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use support::{BETWEEN, encode, slow_client, with_controller};
 use tokio::sync::Semaphore;
-
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A controller that completes CreateTopics in steps, which the test observes.
 #[derive(Debug)]
@@ -38,7 +36,7 @@ impl ControllerChannel for Slow {
 }
 
 async fn reached(step: &Semaphore, what: &str) {
-    time::timeout(PATIENCE, step.acquire()).await.expect(what).unwrap().forget();
+    time::timeout(TEST_TIMEOUT, step.acquire()).await.expect(what).unwrap().forget();
 }
 
 #[test]

@@ -10,6 +10,7 @@ use std::time::Duration;
 use ottla_client::ConnectionError;
 use ottla_client::connection::{Address, Connection, ConnectionOptions, ExclusiveConnection};
 use ottla_env::net::TcpListener;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::task::{self, Runtime};
 use ottla_env::time;
 use ottla_protocol::frame::{self, RequestHead};
@@ -62,10 +63,9 @@ impl Peer {
 }
 
 fn options() -> ConnectionOptions {
-    let timeout = Duration::from_secs(5);
     ConnectionOptions {
-        request_timeout: timeout,
-        setup_timeout: timeout,
+        request_timeout: TEST_TIMEOUT,
+        setup_timeout: TEST_TIMEOUT,
         max_response_bytes: 4096,
         ..Default::default()
     }
@@ -98,7 +98,7 @@ async fn converse<S, C>(
     let connection = connecting.await.expect("the task ends").expect("the handshake succeeds");
     let script = task::spawn("script", script(peer));
     client(connection).await;
-    time::timeout(Duration::from_secs(20), script).await.expect("the script ends").expect("the script holds");
+    time::timeout(TEST_TIMEOUT, script).await.expect("the script ends").expect("the script holds");
 }
 
 fn request() -> HeartbeatRequest<'static> {
@@ -135,7 +135,7 @@ fn requests_go_out_without_waiting_and_answers_find_theirs() {
         peer.answer_heartbeat(second, 2).await;
     };
     run(options(), script, |connection| async move {
-        let timeout = Duration::from_secs(5);
+        let timeout = TEST_TIMEOUT;
         let first = connection.start(4, &request()).expect("there is room");
         let second = connection.start(4, &request()).expect("there is room");
         assert_eq!(connection.in_flight(), 2);
@@ -156,7 +156,7 @@ fn no_more_requests_are_in_flight_than_allowed() {
     run(one, script, |connection| async move {
         let first = connection.start(4, &request()).expect("there is room for one");
         assert!(matches!(connection.start(4, &request()), Err(ConnectionError::Busy { limit: 1, .. })));
-        first.wait(Duration::from_secs(5)).await.expect("answered");
+        first.wait(TEST_TIMEOUT).await.expect("answered");
     });
 }
 
@@ -227,7 +227,7 @@ fn when_the_peer_hangs_up_everything_in_flight_learns_it() {
     run(options(), script, |connection| async move {
         let pending: Vec<_> = (0..2).map(|_| connection.start(4, &request()).expect("there is room")).collect();
         for one in pending {
-            let failed = one.wait(Duration::from_secs(5)).await.expect_err("the peer is gone");
+            let failed = one.wait(TEST_TIMEOUT).await.expect_err("the peer is gone");
             assert!(matches!(failed, ConnectionError::Lost { .. }), "{failed}");
         }
     });
@@ -239,12 +239,10 @@ fn a_connection_that_nobody_uses_is_closed() {
         assert_eq!(peer.0.read(&mut [0; 1]).await.unwrap_or(0), 0);
     };
     let idle = ConnectionOptions { max_idle: Duration::from_millis(50), ..options() };
-    run(idle, script, |connection| async move {
+    crate::support::simulated(converse(idle, script, |connection| async move {
         let connection = Arc::new(connection);
-        while connection.is_open() {
-            time::sleep(Duration::from_millis(5)).await;
-        }
-    });
+        eventually("the idle connection closes", async || !connection.is_open()).await;
+    }));
 }
 
 /// A replica fetcher appends record batches as they came: they must not be copied out of the response.
@@ -264,7 +262,7 @@ fn record_batches_of_a_fetch_response_share_its_memory() {
     };
     run(options(), script, |connection| async move {
         let request = FetchRequest { max_wait_ms: 1, ..Default::default() };
-        let response = connection.request(&request, Duration::from_secs(5)).await.expect("a response");
+        let response = connection.request(&request, TEST_TIMEOUT).await.expect("a response");
         let decoded = response.decode().expect("a FetchResponse");
         let borrowed = decoded.responses[0].partitions[0].records.bytes();
         let shared = response.share(borrowed);

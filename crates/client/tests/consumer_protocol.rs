@@ -207,7 +207,8 @@ fn a_consumer_commits_and_leaves_when_it_closes() {
 
 #[test]
 fn a_consumer_that_does_not_poll_leaves_the_group_and_comes_back() {
-    run(1, |mock| async move {
+    crate::support::simulated(async {
+        let mock = Mock::start(1).await;
         let mut consumer = member(&mock, &[("max.poll.interval.ms", "50")]).await;
         let changes = changes(&mut consumer);
         mock.until("it leaves", |s| s.heartbeats.last().is_some_and(|h| h.epoch == -1)).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_client::cluster::Lane;
 use ottla_client::{Error, Producer, ProducerConfig, ProducerRecord};
+use ottla_env::polling::eventually;
 use ottla_env::{task, time};
 use ottla_protocol::api::ApiKey;
 
@@ -36,9 +37,10 @@ fn with_acks_0_a_closed_connection_leads_to_the_new_leader() {
         let _ = producer.send(ProducerRecord::new(TOPIC, b"lost")).await.expect("room");
         // A refresh may open the connection again between two looks; then its view has the new leader.
         let cluster = producer.cluster();
-        while cluster.ready(Lane::General, 1).is_some() && cluster.view().leader(TOPIC, 0) != Some((2, 2)) {
-            time::sleep(Duration::from_millis(1)).await;
-        }
+        eventually("the producer notices the closed connection", async || {
+            cluster.ready(Lane::General, 1).is_none() || cluster.view().leader(TOPIC, 0) == Some((2, 2))
+        })
+        .await;
         let _ = producer.send(ProducerRecord::new(TOPIC, b"second")).await.expect("room");
         mock.until("the record at the new leader", |s| s.produced.contains(&(2, "second".to_owned()))).await;
     });

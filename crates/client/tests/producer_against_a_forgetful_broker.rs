@@ -10,10 +10,10 @@ use crate::support;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_client::{Delivery, Producer, ProducerConfig, ProducerRecord};
 use ottla_env::net::TcpListener;
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task::{self, Runtime};
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
@@ -33,7 +33,6 @@ use parking_lot::Mutex;
 use support::Peer;
 
 const TOPIC: &str = "t";
-const PATIENCE: Duration = Duration::from_secs(20);
 /// The APIs of the broker with their last version.
 const SPEAKS: [(ApiKey, i16); 4] =
     [(ApiKey::Produce, 9), (ApiKey::Metadata, 9), (ApiKey::ApiVersions, 3), (ApiKey::InitProducerId, 4)];
@@ -241,7 +240,7 @@ fn run<F: Future<Output = ()>>(scenario: impl FnOnce(Broker, Producer) -> F) {
     Runtime::new(2).unwrap().block_on(async {
         let broker = Broker::start().await;
         let producer = broker.producer().await;
-        time::timeout(PATIENCE, scenario(broker, producer)).await.expect("it comes to an end");
+        time::timeout(TEST_TIMEOUT, scenario(broker, producer)).await.expect("it comes to an end");
     });
 }
 

@@ -13,6 +13,7 @@ use ottla_env::{task, time};
 use crate::support::mock::Mock;
 use crate::support::simulated;
 
+/// Shorter than the timeouts of the client, after which the waiting handle would give way.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The time ends during an attempt: the server refused the first one, and accepts a later one without a response.

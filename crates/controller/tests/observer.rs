@@ -59,11 +59,9 @@ fn an_observer_follows_the_log_and_is_woken_by_what_is_new() {
         node.register_broker(-1).await;
         let (error, high_watermark, next, _) = fetched(&node.ask(ApiKey::Fetch, VERSION, fetch(0, 0, 0)).await);
         assert_eq!((error, next), (0, Some(high_watermark)), "a lone voter's log is committed to its end");
-        let waiting = node.ask(ApiKey::Fetch, VERSION, fetch(high_watermark, 1, 30_000));
-        let creating = async {
-            time::sleep(Duration::from_millis(50)).await;
-            node.create_topic("orders", 1, &[]).await
-        };
+        let mut waiting = std::pin::pin!(node.ask(ApiKey::Fetch, VERSION, fetch(high_watermark, 1, 30_000)));
+        assert!(time::timeout(Duration::from_millis(50), &mut waiting).await.is_err(), "there is no new record");
+        let creating = node.create_topic("orders", 1, &[]);
         let (answer, created) = tokio::join!(waiting, creating);
         let (error, _, next, _) = fetched(&answer);
         assert_eq!((error, created), (0, 0));

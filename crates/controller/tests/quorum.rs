@@ -5,13 +5,12 @@ use crate::support;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_controller::format::QuorumKind;
 use ottla_controller::raft::{Endpoint, ReplicaKey, Voter, VoterSet};
 use ottla_controller::{ControllerListener, ControllerOptions, QuorumController, QuorumOptions};
 use ottla_env::net::TcpListener;
-use ottla_env::polling::{Polling, eventually};
+use ottla_env::polling::{Polling, TEST_TIMEOUT, eventually};
 use ottla_env::task::JoinHandle;
 use ottla_env::time;
 use ottla_metadata::{ControllerChannel, MetadataLoader};
@@ -136,12 +135,8 @@ fn a_leader_whose_publishers_hang_resigns() {
             paused.push((&member.node.controller, member.node.controller.pause_publishing().await));
         }
         first.stop().await;
-        let elected = async {
-            while !paused.iter().any(|(controller, _)| controller.status().is_leader) {
-                time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        time::timeout(Duration::from_secs(30), elected).await.expect("another voter leads");
+        eventually("another voter leads", async || paused.iter().any(|(controller, _)| controller.status().is_leader))
+            .await;
         paused.retain(|(controller, _)| controller.status().is_leader);
         wait_for_active(&members).await;
         assert!(paused.iter().all(|(controller, _)| !controller.is_active()));
@@ -216,7 +211,7 @@ fn a_node_without_the_controller_role_follows_and_forwards() {
         assert_eq!(controller.node.create_topic("orders", 1, &[]).await, 0);
         let bootstrap = |quorum: &mut QuorumOptions| quorum.bootstrap_servers = vec![("127.0.0.1".into(), port)];
         let observer = Member::start_node(2, &second, false, None, bootstrap);
-        let caught_up = time::timeout(Duration::from_secs(60), observer.node.controller.caught_up()).await;
+        let caught_up = time::timeout(TEST_TIMEOUT, observer.node.controller.caught_up()).await;
         assert_eq!(caught_up.ok(), Some(true));
         assert!(observer.node.loader.current().topics.by_name("orders").is_some(), "it has caught up with the log");
         assert_eq!(observer.node.create_topic("payments", 1, &[]).await, 0);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_controller::raft::VoterSet;
-use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::task::StopSignal;
 use ottla_env::{task, time};
 use ottla_metadata::delta::MetadataDelta;
@@ -51,12 +51,7 @@ fn the_controller_goes_on_while_files_are_made() {
             task::spawn("create", async move { node.create_topic(name, 1, &[]).await })
         };
         let slow = create("slow");
-        let begun = async {
-            while !publisher.begun.load(Ordering::SeqCst) {
-                time::sleep(Duration::from_millis(1)).await;
-            }
-        };
-        time::timeout(TEST_TIMEOUT, begun).await.expect("it is published");
+        eventually("publishing begins", async || publisher.begun.load(Ordering::SeqCst)).await;
 
         for _ in 0..3 {
             time::timeout(TEST_TIMEOUT, node.heartbeat(epoch, false)).await.expect("heartbeats are answered meanwhile");
@@ -87,9 +82,7 @@ fn a_stop_waits_for_what_is_being_published() {
         node.loader.add_publisher(Arc::clone(&publisher) as _);
         let creating = Arc::clone(&node);
         task::spawn("create", async move { creating.create_topic("slow", 1, &[]).await });
-        while !publisher.begun.load(Ordering::SeqCst) {
-            time::sleep(Duration::from_millis(1)).await;
-        }
+        eventually("publishing begins", async || publisher.begun.load(Ordering::SeqCst)).await;
         let early = time::timeout(Duration::from_millis(100), node.controller.stop()).await;
         assert!(early.is_err(), "files are still being made");
         publisher.done.stop();

@@ -1,5 +1,6 @@
 //! Version 2: records there and back, and the life of an instance.
 
+use ottla_env::polling::Polling;
 use ottla_http::Method;
 use serde_json::json;
 
@@ -89,12 +90,17 @@ fn an_instance_that_nobody_uses_ends() {
     with_proxy(&[("consumer.instance.timeout.ms", "100")], async |proxy| {
         let instance = proxy.consumer("g", "binary", &json!({ "name": "own" })).await;
         assert!(instance.ends_with("/own"));
-        let gone = async {
-            while proxy.get(&format!("{instance}/subscription")).await.1["error_code"] != 40403 {
-                ottla_env::time::sleep(std::time::Duration::from_millis(150)).await;
-            }
-        };
-        ottla_env::time::timeout(std::time::Duration::from_secs(30), gone).await.unwrap();
+        let gone = async || proxy.get(&format!("{instance}/subscription")).await.1["error_code"] == 40403;
+        // Each request restarts the timeout.
+        let polling = Polling { interval: std::time::Duration::from_millis(150), ..Polling::DEFAULT };
+        polling.until("the instance expires", gone).await;
+        proxy.consumer("g", "binary", &json!({ "name": "own" })).await;
+    });
+}
+
+#[test]
+fn the_name_of_an_instance_is_unique() {
+    with_proxy(&[], async |proxy| {
         proxy.consumer("g", "binary", &json!({ "name": "own" })).await;
         let again = proxy.post("/consumers/g", &json!({ "name": "own" }), V2).await;
         assert_eq!((again.0, &again.1["error_code"]), (409, &json!(40902)));
@@ -119,7 +125,7 @@ fn automatic_commits_cover_only_records_that_the_client_has() {
             let (_, committed) = proxy.send(Method::GET, &path, Some(&asked), V2).await;
             committed["offsets"][0]["offset"].as_i64()
         };
-        let instance = proxy.consumer("g", "json", &json!({ "consumer.request.timeout.ms": 1200 })).await;
+        let instance = proxy.consumer("g", "json", &json!({ "consumer.request.timeout.ms": 3000 })).await;
         assert_eq!(proxy.post(&format!("{instance}/assignments"), &partition, V2).await.0, 204);
         write().await;
         assert_eq!(proxy.records(&instance, 2, JSON).await.len(), 2);

@@ -1,8 +1,6 @@
 //! Records with schemas: each language, the ways to name a schema, and data that does not fit.
 
-use std::time::Duration;
-
-use ottla_env::time;
+use ottla_env::polling::eventually;
 use ottla_http::{Call, Method};
 use serde_json::{Value, json};
 
@@ -69,12 +67,7 @@ fn a_deleted_schema_is_not_used_for_new_records() {
         }
         let other = json!({ "schema": r#""int""# }).to_string();
         assert_eq!(registry(Method::POST, "/subjects/t-value/versions", Some(&other)).await, 200);
-        let renewed = async {
-            while ids().await != json!([3, 2]) {
-                time::sleep(Duration::from_millis(100)).await;
-            }
-        };
-        time::timeout(Duration::from_secs(30), renewed).await.unwrap();
+        eventually("the schema is registered again", async || ids().await == json!([3, 2])).await;
         assert_eq!(registry(Method::GET, "/schemas/ids/3", None).await, 200);
     });
 }

@@ -3,9 +3,9 @@
 
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_env::fs::File;
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task;
 use ottla_env::time::timeout;
 use ottla_security::Transport;
@@ -76,10 +76,7 @@ fn a_reader_in_bulk_gets_the_last_byte() {
             while received.len() < LEN {
                 let missing = LEN - received.len();
                 let readable = server.readable_in_bulk(missing);
-                timeout(Duration::from_secs(10), readable)
-                    .await
-                    .expect("the bytes that are missing wake the reader")
-                    .unwrap();
+                timeout(TEST_TIMEOUT, readable).await.expect("the bytes that are missing wake the reader").unwrap();
                 match server.try_read_vec(&mut received, missing) {
                     Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock, "{error}"),
                     Ok(read) => assert!(read > 0, "closed after {} bytes", received.len()),
@@ -97,7 +94,7 @@ fn the_end_is_noticed_behind_unread_bytes() {
         let (server, client) = pair(&SERVER, &[CLIENT]).await;
         client.write_all(b"unread").await.unwrap();
         drop(client);
-        timeout(Duration::from_secs(10), server.peer_closed()).await.expect("noticed").unwrap();
+        timeout(TEST_TIMEOUT, server.peer_closed()).await.expect("noticed").unwrap();
         assert_eq!(receive(&server, 6).await, b"unread");
     });
 }

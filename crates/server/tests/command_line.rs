@@ -3,13 +3,12 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use ottla_admin::doctor::collect::{Collected, transactions};
 use ottla_admin::doctor::facts::Facts;
 use ottla_client::ProducerRecord;
+use ottla_env::net;
 use ottla_env::task::{self, Runtime};
-use ottla_env::{net, time};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::support::{Node, Ran, binary, eventually, ottla, with_node};
@@ -131,12 +130,14 @@ fn a_second_interrupt_ends_produce_at_once() {
     with_node(&[], |mut node| async move {
         node.create("t", &[]).await;
         let address = node.server.address().to_string();
-        let mut produce = Running::start(&["produce", "t", "-v", "-b", &address]);
-        produce.line("1");
+        // The first batch is sent only when the second record does not fit into it. That record then lingers.
+        let batching = "-X batch.size=1000 -X linger.ms=600000 -X delivery.timeout.ms=900000";
+        let command = format!("produce t -v -b {address} {batching}");
+        let mut produce = Running::start(&command.split(' ').collect::<Vec<_>>());
+        produce.line(&"1".repeat(600));
+        produce.line(&"2".repeat(600));
         produce.says("t-0 offset 0").await;
         node.server.kill().unwrap();
-        produce.line("2");
-        time::sleep(Duration::from_millis(100)).await;
         produce.interrupt();
         // The second one in the same moment is from `timeout` or a process group.
         produce.interrupt();

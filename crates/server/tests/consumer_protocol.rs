@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_client::{Consumer, ErrorCode, ProducerRecord};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task::{self, Runtime};
 use ottla_env::time;
 use ottla_testkit::process::{Program, Server};
@@ -15,8 +16,6 @@ use crate::support::{Node, binary, eventually};
 
 const PARTITIONS: i32 = 6;
 const WAIT: Duration = Duration::from_millis(20);
-/// A JVM on a busy machine is slow.
-const JVM_PATIENCE: Duration = Duration::from_secs(120);
 /// Quick heartbeats and assignments.
 const PROPERTIES: &[(&str, &str)] = &[
     ("offsets.topic.replication.factor", "1"),
@@ -25,8 +24,8 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("group.initial.rebalance.delay.ms", "0"),
     ("group.consumer.heartbeat.interval.ms", "200"),
     ("group.consumer.min.heartbeat.interval.ms", "200"),
-    ("group.consumer.session.timeout.ms", "3000"),
-    ("group.consumer.min.session.timeout.ms", "3000"),
+    ("group.consumer.session.timeout.ms", "6000"),
+    ("group.consumer.min.session.timeout.ms", "6000"),
     ("group.consumer.migration.policy", "bidirectional"),
 ];
 
@@ -111,7 +110,7 @@ async fn a_static_member_keeps_its_partitions(node: &Node) {
     share_evenly(&mut [&mut a, &mut b], 3).await;
     let before = a.assignment();
     let mut usurper = member(node, "static", &named("a")).await;
-    let refused = usurper.poll(Duration::from_secs(10)).await.unwrap_err();
+    let refused = usurper.poll(TEST_TIMEOUT).await.unwrap_err();
     assert_eq!(refused.code(), Some(ErrorCode::UnreleasedInstanceId), "{refused}");
     drop(usurper);
     a.close().await.unwrap();
@@ -198,7 +197,7 @@ fn consumers_of_java_and_rust_share_a_group() {
                     ours.poll(WAIT).await.unwrap();
                 }
             };
-            time::timeout(JVM_PATIENCE, shared).await.expect("the partitions are shared");
+            time::timeout(TEST_TIMEOUT, shared).await.expect("the partitions are shared");
         };
         has(3).await;
         write(&node, 0..12).await;

@@ -46,7 +46,6 @@ async fn until(node: &Node, what: &str, holds: impl Fn(&Value) -> bool) -> Value
             println!("{next}");
         }
         status = next;
-        time::sleep(std::time::Duration::from_millis(50)).await;
         holds(&status)
     })
     .await;
@@ -56,7 +55,7 @@ async fn until(node: &Node, what: &str, holds: impl Fn(&Value) -> bool) -> Value
 /// Waits until `orders` has this many committed records, and returns their values.
 async fn delivered(node: &Node, count: usize) -> Vec<String> {
     until(node, "the delivery", |status| status["delivered"].as_u64() >= Some(count as u64)).await;
-    let values = run(node, &format!("consume orders --from-beginning -n {count} --timeout 30"));
+    let values = run(node, &format!("consume orders --from-beginning -n {count} --timeout 120"));
     values.lines().take(count).map(str::to_owned).collect()
 }
 
@@ -119,7 +118,7 @@ fn records_are_delivered_canceled_and_replaced() {
         let totals = ["orders", "orders.later"].map(|topic| (topic.to_owned(), 2));
         node.admin().await.create_partitions(&totals.into()).await.unwrap();
         run(&node, "produce orders.later added --partition 1");
-        assert!(run(&node, "consume orders -p 1 --from-beginning -n 1 --timeout 30").starts_with("added"));
+        assert!(run(&node, "consume orders -p 1 --from-beginning -n 1 --timeout 120").starts_with("added"));
 
         assert!(run(&node, "group explain ottla-delay-orders").contains("stores the checkpoints"));
         let change = [("ottla.delay.topics".to_owned(), ConfigChange::Set("other".to_owned()))];

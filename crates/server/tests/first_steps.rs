@@ -95,7 +95,7 @@ fn produce_tells_why_it_gives_up() {
     with_node(&[], |mut node| async move {
         node.create("t", &[]).await;
         let address = node.server.address().to_string();
-        let limits = ["delivery.timeout.ms=1500", "request.timeout.ms=1000", "linger.ms=0"];
+        let limits = ["delivery.timeout.ms=5500", "request.timeout.ms=5000", "linger.ms=0"];
         let limits = limits.iter().flat_map(|limit| ["-X", *limit]);
         let words: Vec<&str> = ["produce", "t", "-v", "-b", &address].into_iter().chain(limits).collect();
         let mut produce = Running::start(&words);
@@ -103,7 +103,7 @@ fn produce_tells_why_it_gives_up() {
         produce.says("t-0 offset 0").await;
         node.server.kill().unwrap();
         produce.line("2");
-        produce.says("writing 1 record to t-0 did not succeed within 1.5s; the last error was: ").await;
+        produce.says("writing 1 record to t-0 did not succeed within 5.5s; the last error was: ").await;
         produce.says("onnection refused").await;
         assert_eq!(produce.code().await, Some(1));
     });

@@ -126,8 +126,8 @@ fn a_login_of_the_command_shows_the_last_rebalance() {
         }
         let mut consumer = Consumer::connect(config).await.unwrap();
         consumer.subscribe(["t"]).unwrap();
-        let _ = time::timeout(Duration::from_secs(1), consumer.recv()).await;
         eventually("the command shows the last rebalance", async || {
+            let _ = consumer.poll(Duration::from_millis(100)).await;
             run("alice", "group explain g").contains("the group last rebalanced")
         })
         .await;

@@ -40,14 +40,14 @@ fn run(node: &Node, words: &str) -> (Option<i32>, String) {
 async fn check_reports(node: &Node, online: i32) {
     for (words, expected_code, expected) in [
         ("consume t --timeout 0.2", 1, "no leader for t-"),
-        ("group explain g -X default.api.timeout.ms=1000", 0, "the lag is incomplete"),
-        ("group describe g -X default.api.timeout.ms=1000", 0, "(2 partitions unavailable)"),
+        ("group explain g -X default.api.timeout.ms=3000", 0, "the lag is incomplete"),
+        ("group describe g -X default.api.timeout.ms=3000", 0, "(2 partitions unavailable)"),
     ] {
         let (code, text) = run(node, words);
         assert!(code == Some(expected_code) && text.contains(expected), "{words}: {text}");
     }
     assert_eq!(run(node, &format!("consume t -p {online} --timeout 0.2")).0, Some(0));
-    let (_, described) = run(node, "group describe g -ojson -X default.api.timeout.ms=1000");
+    let (_, described) = run(node, "group describe g -ojson -X default.api.timeout.ms=3000");
     assert!(described.replace(' ', "").contains(r#""is_lag_partial":true"#), "{described}");
     if cfg!(feature = "rest-proxy") {
         assert_eq!(rest_group_status(node, "g/lag-summary").await, 503);

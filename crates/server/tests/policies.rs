@@ -37,7 +37,7 @@ fn only_exempt_users_and_restores_bypass_a_policy() {
         succeeds(server, "admin", "topic create by-admin");
         let refusal = "policy all requires retention.ms<=60000, but the value is 604800000";
         assert_fails(&run(server, "alice", "topic create __mine"), refusal);
-        assert_fails(&run(server, "alice", "produce automatic x -X max.block.ms=500"), "automatic");
+        assert_fails(&run(server, "alice", "produce automatic x -X max.block.ms=3000"), "automatic");
         eventually("the broker logs the rule", async || server.log().contains(refusal)).await;
         succeeds(server, "alice", "topic create short --config retention.ms=60000");
         assert_fails(&run(server, "alice", "topic alter short --unset retention.ms"), refusal);

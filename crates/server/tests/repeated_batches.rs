@@ -2,9 +2,8 @@
 //! batches, and answers OUT_OF_ORDER_SEQUENCE_NUMBER.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::time::Duration;
-
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task::Runtime;
 use ottla_env::time;
 use ottla_protocol::message::Records;
@@ -18,7 +17,6 @@ use crate::support::{Node, binary};
 
 const TOPIC: &str = "t";
 const BATCHES: i32 = 8;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Sends the batch with this sequence.
 async fn send(connection: &Connection, topic_id: Uuid, sequence: i32) -> ErrorCode {
@@ -30,7 +28,7 @@ async fn send(connection: &Connection, topic_id: Uuid, sequence: i32) -> ErrorCo
     let data = PartitionProduceData { records: Records::Bytes(&batch), ..PartitionProduceData::default() };
     let topic = TopicProduceData { name: TOPIC, topic_id, partition_data: vec![data], ..TopicProduceData::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data: vec![topic], ..ProduceRequest::default() };
-    let response = connection.request(&request, TIMEOUT).await.unwrap();
+    let response = connection.request(&request, TEST_TIMEOUT).await.unwrap();
     ErrorCode::from_code(response.decode().unwrap().responses[0].partition_responses[0].error_code).unwrap()
 }
 

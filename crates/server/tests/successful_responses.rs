@@ -1,9 +1,8 @@
 //! Details of successful responses that the protocol does not define. The expected values are those of Kafka 4.4.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::time::Duration;
-
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_protocol::messages::alter_client_quotas_request::{AlterClientQuotasRequest, EntityData, EntryData};
 use ottla_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use ottla_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
@@ -44,7 +43,7 @@ fn error_messages_of_topics_and_features() {
 
         let update = FeatureUpdateKey { feature: "group.version", max_version_level: 1, ..Default::default() };
         let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-        let response = connection.send_at(1, &request, Duration::from_secs(30)).await.unwrap();
+        let response = connection.send_at(1, &request, TEST_TIMEOUT).await.unwrap();
         let updated = response.decode().unwrap();
         assert_eq!((updated.error_message, updated.results[0].error_message), (None, Some("NONE")));
     });

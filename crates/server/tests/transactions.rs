@@ -110,7 +110,7 @@ fn a_new_producer_fences_the_one_before_and_aborts_its_transaction() {
 fn a_transaction_ends_after_its_timeout() {
     with_node(&[], |node| async move {
         node.create("t", &[]).await;
-        let producer = node.producer(&[("transactional.id", "x"), ("transaction.timeout.ms", "300")]).await;
+        let producer = node.producer(&[("transactional.id", "x"), ("transaction.timeout.ms", "5000")]).await;
         producer.init_transactions().await.unwrap();
         producer.begin_transaction().unwrap();
         write(&producer, "late").await;

@@ -5,8 +5,8 @@ use crate::support;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
+use ottla_env::polling::Polling;
 use ottla_env::{fs, task, time};
 use ottla_protocol::Uuid;
 use ottla_protocol::record_batch::BatchOptions;
@@ -424,11 +424,7 @@ fn obsolete_future_logs_are_removed() {
     assert_eq!(manager.futures().iter().map(|f| f.log_end_offset()).collect::<Vec<_>>(), [24]);
     assert!(!fs::exists(&shorter), "renamed for removal");
     manager.start().expect("started");
-    let deadline = time::monotonic_ms() + 60_000;
-    while fs::exists(&half_made) {
-        assert!(time::monotonic_ms() < deadline, "it is removed");
-        time::sleep_thread(Duration::from_millis(10));
-    }
+    Polling::DEFAULT.until_blocking("the incomplete copy is removed", || !fs::exists(&half_made));
     manager.stop(1).expect("stopped");
     assert!(!LogManager::can_move(&"t".repeat(249), 0));
 }

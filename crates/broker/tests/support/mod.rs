@@ -17,6 +17,7 @@ use ottla_broker::security::authorizer::{AllowAll, Authorizer};
 use ottla_broker::server_context::Parts;
 use ottla_broker::{Broker, ServerContext};
 use ottla_env::net::{TcpListener, TcpStream};
+use ottla_env::polling::Polling;
 use ottla_env::task::Runtime;
 use ottla_metadata::config::listeners::Listener;
 use ottla_metadata::config::{BrokerConfig, Settings};
@@ -42,6 +43,9 @@ use ottla_storage::{LogManager, LogManagerOptions};
 pub const TOPIC: &str = "t";
 /// Its id.
 pub const TOPIC_ID: Uuid = Uuid([7; 16]);
+
+/// Gives up before a session or a record lock could expire by its default timeout.
+pub const BEFORE_EXPIRY: Polling = Polling::millis(5, 10_000);
 
 /// A controller that never responds.
 pub struct NobodyHome;
@@ -112,6 +116,21 @@ pub fn with_quota<F: Future<Output = ()>>(quota: Arc<dyn Quota>, replicas: &[i32
         let rig = Rig::start(dir, guards, Arc::new(NobodyHome), replicas, &[]).await;
         scenario(rig).await;
     });
+}
+
+/// As [`with_broker`], in simulated time.
+pub fn simulate_broker<F: Future<Output = ()>>(replicas: &[i32], flags: &[&str], scenario: impl FnOnce(Rig) -> F) {
+    simulated(async { scenario(broker_here(replicas, flags).await).await });
+}
+
+/// As [`with_quota`], in simulated time.
+pub fn simulate_quota<F: Future<Output = ()>>(
+    quota: Arc<dyn Quota>,
+    replicas: &[i32],
+    scenario: impl FnOnce(Rig) -> F,
+) {
+    let guards = Guards { quota, ..Guards::default() };
+    simulated(async { scenario(Rig::start(temp_dir(), guards, Arc::new(NobodyHome), replicas, &[]).await).await });
 }
 
 /// Runs a scenario that depends on durations in simulated time. A release build has only real time.

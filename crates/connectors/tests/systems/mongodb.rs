@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
+use ottla_env::fs;
 use ottla_env::net::{TcpListener, TcpStream};
-use ottla_env::{fs, time};
+use ottla_env::polling::eventually;
 
 /// Servers that keep what they have acknowledged. Dropping them ends the processes.
 pub(crate) struct MongoDb {
@@ -154,9 +154,10 @@ impl MongoDb {
             member.child = Some(child.unwrap());
         }
         for member in &self.members {
-            while TcpStream::connect(([127, 0, 0, 1], member.port).into()).await.is_err() {
-                time::sleep(Duration::from_millis(20)).await;
-            }
+            eventually("the server listens", async || {
+                TcpStream::connect(([127, 0, 0, 1], member.port).into()).await.is_ok()
+            })
+            .await;
         }
     }
 

@@ -2,10 +2,10 @@
 
 use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
+use ottla_env::fs;
 use ottla_env::net::{TcpListener, TcpStream};
-use ottla_env::{fs, time};
+use ottla_env::polling::eventually;
 
 /// Where Debian has the broker.
 const PROGRAM: &str = "/usr/sbin/mosquitto";
@@ -80,9 +80,8 @@ impl Mosquitto {
         let config = self.directory.path().join("broker.conf");
         let child = Command::new(PROGRAM).arg("-c").arg(config).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         self.child = Some(child.unwrap());
-        while TcpStream::connect(([127, 0, 0, 1], self.port).into()).await.is_err() {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("the server listens", async || TcpStream::connect(([127, 0, 0, 1], self.port).into()).await.is_ok())
+            .await;
     }
 
     /// The properties with which a connector reaches the broker.

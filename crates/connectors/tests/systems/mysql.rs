@@ -3,10 +3,10 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
+use ottla_env::fs;
 use ottla_env::net::{TcpListener, TcpStream};
-use ottla_env::{fs, time};
+use ottla_env::polling::eventually;
 
 const PASSWORD: &str = "sharp & short";
 
@@ -126,9 +126,8 @@ impl Mysql {
             .spawn()
             .unwrap();
         let server = Self { make, child, port, directory };
-        while TcpStream::connect(([127, 0, 0, 1], port).into()).await.is_err() {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("the server listens", async || TcpStream::connect(([127, 0, 0, 1], port).into()).await.is_ok())
+            .await;
         Some(server)
     }
 

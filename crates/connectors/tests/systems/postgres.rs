@@ -5,10 +5,10 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
+use ottla_env::fs;
 use ottla_env::net::TcpListener;
-use ottla_env::{fs, time};
+use ottla_env::polling::eventually;
 
 /// Where Debian has the versions of PostgreSQL.
 const INSTALLED: &str = "/usr/lib/postgresql";
@@ -103,9 +103,7 @@ impl Postgres {
         let port = port.to_string();
         let mut asking = Command::new(programs.join("pg_isready"));
         asking.args(["-q", "-h", "127.0.0.1", "-p", &port]);
-        while !asking.status().unwrap().success() {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("the server is ready", async || asking.status().unwrap().success()).await;
         Some(server)
     }
 

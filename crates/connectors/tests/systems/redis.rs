@@ -1,10 +1,10 @@
 //! A Redis server with TLS and a user, in a directory and on a port of its own.
 
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
+use ottla_env::fs;
 use ottla_env::net::TcpListener;
-use ottla_env::{fs, time};
+use ottla_env::polling::eventually;
 
 const USER: &str = "shop";
 const PASSWORD: &str = "sharp&short";
@@ -38,9 +38,7 @@ impl Redis {
     pub(crate) async fn replica(&self) -> Self {
         let settings = format!("replicaof 127.0.0.1 {}\nmasteruser {USER}\nmasterauth {PASSWORD}", self.port);
         let replica = Self::with(self.identity(), settings).await;
-        while !replica.run(&["ROLE"]).contains(&"connected".to_owned()) {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("the replica is connected", async || replica.run(&["ROLE"]).contains(&"connected".to_owned())).await;
         replica
     }
 
@@ -110,9 +108,7 @@ impl Redis {
             .spawn();
         self.child = Some(child.unwrap());
         // It reads its file before it answers.
-        while self.client(&["PING"]).is_none() {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("the server responds", async || self.client(&["PING"]).is_some()).await;
     }
 
     /// The properties with which a connector reaches the server.
@@ -186,19 +182,17 @@ impl RedisCluster {
             ports.push(port);
         }
         let cluster = Self { nodes, ports: ports.clone(), _directory: directory };
-        while ports.iter().any(|port| cluster.client(*port, &["PING"]).is_none()) {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("all nodes respond", async || ports.iter().all(|port| cluster.client(*port, &["PING"]).is_some()))
+            .await;
         let addresses: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let mut create = Command::new("redis-cli");
         let created = create.args(["--cluster", "create"]).args(addresses).arg("--cluster-yes").output().unwrap();
         assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stdout));
-        while ports.iter().any(|port| {
+        let is_ready = |port: &u16| {
             let info = cluster.client(*port, &["CLUSTER", "INFO"]).unwrap_or_default();
-            !info.iter().any(|line| line.trim_end() == "cluster_state:ok")
-        }) {
-            time::sleep(Duration::from_millis(20)).await;
-        }
+            info.iter().any(|line| line.trim_end() == "cluster_state:ok")
+        };
+        eventually("the cluster is ready", async || ports.iter().all(is_ready)).await;
         Some(cluster)
     }
 

@@ -137,7 +137,7 @@ mod tests {
             for _ in 0..10 {
                 let mut client = std::net::TcpStream::connect(address).unwrap();
                 client.write_all(b"x").unwrap();
-                arrivals.recv_timeout(Duration::from_secs(30)).expect("a worker serves the connection");
+                arrivals.recv_timeout(crate::polling::TEST_TIMEOUT).expect("a worker serves the connection");
                 clients.push(client);
             }
             drop(clients);

@@ -147,6 +147,6 @@ fn abort_on_drop_ends_the_task() {
         assert_eq!(spawn("finishes", async { 7 }).abort_on_drop().await, Ok(7));
         let (mut sender, receiver) = tokio::sync::oneshot::channel::<()>();
         drop(spawn("waits", receiver).abort_on_drop());
-        assert!(crate::time::timeout(Duration::from_secs(30), sender.closed()).await.is_ok());
+        assert!(crate::time::timeout(crate::polling::TEST_TIMEOUT, sender.closed()).await.is_ok());
     });
 }

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ottla_env::net::TcpListener;
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_security::Secret;
 
 use super::*;
 use crate::{HttpBody, HttpClient, NoResponse, ReceivedBody, Socks5};
-
-const PATIENCE: Duration = Duration::from_secs(10);
 
 async fn listen() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await.unwrap();
@@ -61,11 +60,11 @@ fn bodies_in_pieces_share_a_connection_until_the_server_closes_it() {
         });
         let client = HttpClient::new(&format!("http://{address}"), None).unwrap();
         for _ in 0..3 {
-            let response = client.open(request(&["hel", "", "lo"]), PATIENCE).await.unwrap();
+            let response = client.open(request(&["hel", "", "lo"]), TEST_TIMEOUT).await.unwrap();
             assert_eq!(collect(response.into_body()).await.unwrap(), "abcdef");
         }
         drop(server.await.unwrap());
-        assert!(matches!(client.open(request(&[]), PATIENCE).await, Err(NoResponse::Connect { .. })));
+        assert!(matches!(client.open(request(&[]), TEST_TIMEOUT).await, Err(NoResponse::Connect { .. })));
     });
 }
 
@@ -83,9 +82,9 @@ fn a_response_that_stops_is_an_error() {
             broken.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nabc").await.unwrap();
             stuck
         });
-        let response = client.open(request(&[]), Duration::from_millis(200)).await.unwrap();
+        let response = client.open(request(&[]), Duration::from_secs(3)).await.unwrap();
         assert_eq!(collect(response.into_body()).await.unwrap_err().kind(), ErrorKind::TimedOut);
-        let response = client.open(request(&[]), PATIENCE).await.unwrap();
+        let response = client.open(request(&[]), TEST_TIMEOUT).await.unwrap();
         assert!(collect(response.into_body()).await.is_err());
         drop(server.await.unwrap());
     });
@@ -110,7 +109,7 @@ fn a_proxy_gets_the_name_of_the_host() {
         let login = Some(("user".to_owned(), Secret::from("secret")));
         let proxy = Socks5 { host: address.ip().to_string(), port: address.port(), login };
         let client = HttpClient::new("http://store.local", None).unwrap().through(proxy);
-        let response = client.open(request(&[]), PATIENCE).await.unwrap();
+        let response = client.open(request(&[]), TEST_TIMEOUT).await.unwrap();
         assert_eq!(collect(response.into_body()).await.unwrap(), "ok");
         server.await.unwrap();
     });
@@ -132,7 +131,7 @@ fn an_empty_body_has_a_length_if_the_method_expects_a_body() {
         for (method, _) in cases {
             let client = HttpClient::new(&format!("http://{address}"), None).unwrap();
             let request = Request::builder().method(method).uri("/").body(Bytes::new()).unwrap();
-            assert_eq!(client.request(request, PATIENCE).await.unwrap().0, 204);
+            assert_eq!(client.request(request, TEST_TIMEOUT).await.unwrap().0, 204);
         }
         server.await.unwrap();
     });

@@ -4,9 +4,8 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::polling::{TEST_TIMEOUT, eventually};
 use ottla_env::task::Runtime;
 use ottla_env::time;
 use tokio::sync::{mpsc, oneshot};
@@ -86,9 +85,7 @@ fn a_start_that_fails_is_tried_again() {
         let config = move || Some(Arc::clone(&counted));
         let server = OnDemand::listen::<Refused>(listen, config, std::future::ready(())).await.unwrap();
         let address = server.urls().strip_prefix("http://").unwrap().parse().unwrap();
-        while starts.load(Ordering::Relaxed) < 3 {
-            time::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("the third start", async || starts.load(Ordering::Relaxed) >= 3).await;
         exchange(address, b"POST /x HTTP/1.1\r\ncontent-length: 5\r\n\r\nhello", b"hello").await;
         server.stop().await;
     });

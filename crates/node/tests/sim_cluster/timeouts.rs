@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use ottla_client::admin::{ConfigChange, ConfigResource};
+use ottla_env::net::TcpListener;
 use ottla_env::sim::{Sim, host, seeds};
 use ottla_env::time;
 
-use crate::cluster::{Cluster, DEFAULT_TIMEOUTS, NODES, Voters, admin};
+use crate::cluster::{Cluster, DEFAULT_TIMEOUTS, NODES, Voters, admin, parse, start_node};
 use crate::config::{create, index, lose_the_isr, partition, quorum_leader, until, with_cluster};
 use crate::{nodes, succession};
 
@@ -142,4 +143,57 @@ fn a_whole_cluster_is_ready_within_two_seconds_after_a_crash() {
             assert!(took_ms <= 2_000, "{took_ms} ms");
         });
     }
+}
+
+/// The default heartbeat interval is longer than this session.
+#[test]
+fn frequent_heartbeats_keep_a_short_session() {
+    with_cluster("broker.session.timeout.ms=1000\nbroker.heartbeat.interval.ms=50\n", async |_, _| {
+        until(async || nodes::known_brokers(1).await.len() == NODES).await;
+        for _ in 0..50 {
+            time::sleep(Duration::from_millis(50)).await;
+            assert_eq!(nodes::known_brokers(1).await.len(), NODES);
+        }
+    });
+}
+
+/// Starts one of two voters. Returns the listener of the other one, whose part the test plays.
+async fn second_voter(property: &str) -> TcpListener {
+    let listener = TcpListener::bind(([0, 0, 0, 0], 9093).into()).await.expect("the port is free");
+    let config = parse(&format!(
+        "process.roles=controller\nnode.id=1\ncontroller.quorum.voters=1@controller:9093,2@{}:9093\n\
+         listeners=CONTROLLER://controller:9093\n{property}\n",
+        host("main").address()
+    ));
+    start_node("controller", config);
+    listener
+}
+
+/// The default is 2,000 ms.
+#[test]
+fn a_silent_voter_is_given_up() {
+    Sim::new(1).untraced().run(async {
+        let silent = second_voter("controller.quorum.request.timeout.ms=300").await;
+        until(async || {
+            let (stream, _) = silent.accept().await.expect("a connection");
+            let accepted = time::Instant::now();
+            while let Ok(1..) = stream.read(&mut [0; 1024]).await {}
+            (290..1_000).contains(&accepted.elapsed().as_millis())
+        })
+        .await;
+    });
+}
+
+/// The default is 20 ms.
+#[test]
+fn a_failed_request_to_a_voter_is_repeated_after_the_backoff() {
+    Sim::new(1).untraced().run(async {
+        let closing = second_voter("controller.quorum.retry.backoff.ms=700").await;
+        let mut last = None;
+        until(async || {
+            drop(closing.accept().await.expect("a connection"));
+            last.replace(time::Instant::now()).is_some_and(|last| (650..2_000).contains(&last.elapsed().as_millis()))
+        })
+        .await;
+    });
 }

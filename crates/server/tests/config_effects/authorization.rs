@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_client::admin::acl::{AclBinding, AclFilter, Operation, PatternType, PermissionType, ResourceType};
 use ottla_client::{ErrorCode, ProducerRecord};
 use ottla_env::net::{TcpListener, TcpStream};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task::Runtime;
 use ottla_env::time;
 use ottla_testkit::process::{Program, Server};
@@ -101,7 +102,7 @@ fn early_start_listeners_serve_before_the_metadata_is_loaded() {
             // The node opens its early listeners before it asks for votes a second time.
             let first = silent.accept().await.unwrap();
             let second = silent.accept().await.unwrap();
-            let patience = if expected { Duration::from_secs(30) } else { Duration::from_millis(500) };
+            let patience = if expected { TEST_TIMEOUT } else { Duration::from_millis(500) };
             assert_eq!(answers(server.controller_address(), patience).await, expected, "{early}");
             drop((first, second));
             server.kill().unwrap();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_env::fs;
 use ottla_env::net::TcpStream;
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task::Runtime;
 use ottla_env::time;
 use ottla_protocol::frame;
@@ -42,7 +43,7 @@ fn network_threads() {
     });
 }
 
-/// Whether the broker closes a connection within ten seconds.
+/// Whether the broker closes a connection before the deadline of an incomplete request would.
 async fn closes(stream: &TcpStream) -> bool {
     let closed = async { matches!(stream.read(&mut [0; 1]).await, Ok(0) | Err(_)) };
     time::timeout(Duration::from_secs(20), closed).await == Ok(true)
@@ -54,6 +55,7 @@ pub(crate) const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1,
 async fn start(properties: &[(&str, &str)]) -> Node {
     let mut server = Server::new(Program::Ottla(binary()), properties).await.unwrap();
     server.start().await.unwrap();
+    server.ready().await;
     Node { server }
 }
 
@@ -134,7 +136,7 @@ pub(crate) async fn last_waits(node: &Node, count: usize) -> bool {
     let last = open.pop().unwrap();
     let waits = time::timeout(Duration::from_secs(1), last.read(&mut [0; 1])).await.is_err();
     drop(open);
-    waits && matches!(time::timeout(Duration::from_secs(20), last.read(&mut [0; 1])).await, Ok(Ok(1)))
+    waits && matches!(time::timeout(TEST_TIMEOUT, last.read(&mut [0; 1])).await, Ok(Ok(1)))
 }
 
 /// As in Kafka: above `max.connections` a connection waits, above `max.connections.per.ip` it is closed.

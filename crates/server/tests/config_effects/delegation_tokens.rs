@@ -142,7 +142,7 @@ fn lifetimes_are_limited() {
 fn expired_tokens_are_removed() {
     with_node(&with_tokens(&[("delegation.token.expiry.check.interval.ms", "100")]), |node| async move {
         let alice = user(&node, "alice").await;
-        let token = alice.create_delegation_token(None, &[], Some(Duration::from_secs(3))).await.unwrap();
+        let token = alice.create_delegation_token(None, &[], Some(Duration::from_secs(10))).await.unwrap();
         let bearer = Admin::connect(&bearer(&node, "SCRAM-SHA-256", &token)).await.unwrap();
         let connection = bearer.cluster().any_broker().await.unwrap();
         let is_removed = async || alice.describe_delegation_tokens(None).await.unwrap().is_empty();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use ottla_client::admin::{ConfigChange, ConfigResource};
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_client::{OffsetAndMetadata, TopicPartition};
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::time::{self, Instant};
 use ottla_protocol::ErrorCode;
 use ottla_protocol::message::Message;
@@ -57,7 +58,7 @@ fn share_state_topic() {
             coordinator_keys: vec![&key],
             ..FindCoordinatorRequest::default()
         };
-        connection.request(&request, Duration::from_secs(10)).await.unwrap();
+        connection.request(&request, TEST_TIMEOUT).await.unwrap();
         let name = "__share_group_state".to_owned();
         let described = node.admin().await.describe_topics(std::slice::from_ref(&name)).await.unwrap();
         assert_eq!((described[0].partitions.len(), described[0].partitions[0].replicas.len()), (3, 1));

@@ -1,17 +1,13 @@
 //! The quorum, its log, and the life of a broker as the controller sees it.
 
-use std::net::Ipv4Addr;
-
 use ottla_client::admin::{ConfigChange, ConfigResource};
-use ottla_env::net::TcpListener;
 use ottla_env::task::Runtime;
-use ottla_env::time::Instant;
 use ottla_protocol::messages::describe_quorum_request::{
     DescribeQuorumRequest, PartitionData as AskedPartition, TopicData as AskedTopic,
 };
 use ottla_testkit::process::{ProcessError, Program, Server};
 
-use crate::support::{Node, PATIENCE, binary, eventually, names, ottla, with_node};
+use crate::support::{Node, PATIENCE, binary, eventually, names, with_node};
 
 /// What a node says of its quorum.
 #[derive(Debug, PartialEq, Eq)]
@@ -66,63 +62,6 @@ fn a_quorum_is_static_or_dynamic() {
     });
 }
 
-/// How long a node keeps a connection on which the other side says nothing.
-async fn kept_ms(listener: &TcpListener) -> i64 {
-    let (stream, _) = listener.accept().await.unwrap();
-    let accepted = Instant::now();
-    while stream.readable().await.is_ok() {
-        match stream.try_read(&mut [0; 1024]) {
-            Ok(0) => break,
-            Ok(_) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
-            Err(_) => break,
-        }
-    }
-    i64::try_from(accepted.elapsed().as_millis()).unwrap()
-}
-
-/// Starts a node whose quorum waits for a second voter, and runs a scenario meanwhile.
-async fn beside_voter(voter: &TcpListener, property: (&str, &str), scenario: impl Future<Output = ()>) {
-    let voters = format!("1@127.0.0.1:{{controller_port}},2@{}", voter.local_addr().unwrap());
-    let properties = [("controller.quorum.voters", voters.as_str()), property];
-    let mut server = Server::new(Program::Ottla(binary()), &properties).await.unwrap();
-    let file = server.properties_file().display().to_string();
-    assert_eq!(ottla(["storage", "format", "-t", "a cluster", "-c", &file]).code, Some(0));
-    let running = async {
-        let _ = server.start().await;
-        std::future::pending::<()>().await;
-    };
-    tokio::select! {
-        () = scenario => {}
-        () = running => {}
-    }
-}
-
-/// The default is 2,000 ms.
-#[test]
-fn a_silent_voter_is_given_up() {
-    Runtime::new(2).unwrap().block_on(async {
-        let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0).into()).await.unwrap();
-        let given_up = eventually("a request times out", async || (290..1_000).contains(&kept_ms(&silent).await));
-        beside_voter(&silent, ("controller.quorum.request.timeout.ms", "300"), given_up).await;
-    });
-}
-
-/// Nobody answers the requests for votes.
-#[test]
-fn a_failed_request_to_a_voter_is_repeated_after_the_backoff() {
-    Runtime::new(2).unwrap().block_on(async {
-        let closing = TcpListener::bind((Ipv4Addr::LOCALHOST, 0).into()).await.unwrap();
-        let mut last = Instant::now();
-        let repeated = eventually("a request is repeated", async || {
-            drop(closing.accept().await.unwrap());
-            let pause_ms = std::mem::replace(&mut last, Instant::now()).elapsed().as_millis();
-            (650..2_000).contains(&pause_ms)
-        });
-        beside_voter(&closing, ("controller.quorum.retry.backoff.ms", "700"), repeated).await;
-    });
-}
-
 /// Snapshots of the metadata, but for the one of bootstrap records with which a directory is formatted.
 fn snapshots(node: &Node) -> usize {
     let all = names(&node.server.data().join("__cluster_metadata-0"), ".checkpoint");
@@ -155,13 +94,6 @@ fn a_silent_broker_is_fenced() {
     let seldom = [("broker.session.timeout.ms", "300"), ("broker.heartbeat.interval.ms", "600000")];
     with_node(&seldom, |node| async move {
         eventually("its session ends", async || is_fenced(&node).await).await;
-    });
-    let often = [("broker.session.timeout.ms", "1000"), ("broker.heartbeat.interval.ms", "50")];
-    with_node(&often, |node| async move {
-        let began = Instant::now();
-        while began.elapsed().as_millis() < 2500 {
-            assert!(!is_fenced(&node).await, "its heartbeats keep the session");
-        }
     });
 }
 

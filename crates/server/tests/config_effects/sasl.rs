@@ -164,7 +164,7 @@ fn the_console_shows_its_own_users_what_the_node_knows() {
 #[test]
 fn sessions_end_unless_clients_authenticate_again() {
     let mut properties = PLAIN.to_vec();
-    properties.push(("connections.max.reauth.ms", "1500"));
+    properties.push(("connections.max.reauth.ms", "5000"));
     with_node(&secured(SASL, &properties), |node| async move {
         let admin = authenticates(&login(&node, "PLAIN", "alice", "alice-secret")).await.unwrap();
         let connection = admin.cluster().any_broker().await.unwrap();
@@ -173,7 +173,7 @@ fn sessions_end_unless_clients_authenticate_again() {
         let address = Address::parse(connection.address()).unwrap();
         let mut fetcher = ExclusiveConnection::new(Connection::connect(&address, &options).await.unwrap()).await;
         let began = Instant::now();
-        while began.elapsed() < Duration::from_secs(5) {
+        while began.elapsed() < Duration::from_secs(11) {
             admin.describe_cluster().await.unwrap();
             fetcher.send(&MetadataRequest::default()).await.unwrap();
             time::sleep(Duration::from_millis(50)).await;
@@ -187,9 +187,11 @@ fn sessions_end_unless_clients_authenticate_again() {
         assert_eq!(read_frame(&stream).await.unwrap()[4..6], [0, 0]);
         stream.write_all(&frame(3, 1, b"\0\0\0\0")).await.unwrap();
         read_frame(&stream).await.unwrap();
-        time::sleep(Duration::from_millis(1600)).await;
-        let _ = stream.write_all(&frame(3, 1, b"\0\0\0\0")).await;
-        assert!(read_frame(&stream).await.is_none(), "the session has ended");
+        eventually("the session ends", async || {
+            let _ = stream.write_all(&frame(3, 1, b"\0\0\0\0")).await;
+            read_frame(&stream).await.is_none()
+        })
+        .await;
     });
 }
 

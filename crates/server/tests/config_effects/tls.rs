@@ -30,7 +30,8 @@ const SSL: &str = "CLIENTS:SSL,CONTROLLER:PLAINTEXT";
 
 pub(crate) fn client(node: &Node, properties: &[(&str, &str)]) -> ClientConfig {
     let mut config = node.client();
-    config.set("default.api.timeout.ms", "5000").unwrap();
+    // Some rejected clients retry for this long.
+    config.set("default.api.timeout.ms", "15000").unwrap();
     properties.iter().for_each(|(name, value)| config.set(name, value).unwrap());
     config
 }

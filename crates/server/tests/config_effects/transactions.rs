@@ -1,7 +1,5 @@
 //! Transactional ids and their topic.
 
-use std::time::Duration;
-
 use ottla_client::admin::{ConfigChange, ConfigResource};
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_protocol::ErrorCode;
@@ -48,7 +46,7 @@ async fn listed(node: &Node) -> Vec<String> {
     let address = Address::parse(&node.server.address().to_string()).unwrap();
     let connection = Connection::connect(&address, &ConnectionOptions::default()).await.unwrap();
     let request = ListTransactionsRequest { duration_filter: -1, ..ListTransactionsRequest::default() };
-    let response = connection.request(&request, Duration::from_secs(10)).await.unwrap();
+    let response = connection.request(&request, PATIENCE).await.unwrap();
     response.decode().unwrap().transaction_states.iter().map(|t| t.transactional_id.to_owned()).collect()
 }
 

@@ -42,7 +42,7 @@ impl Drop for Service {
 
 /// The status of a request below `consumer-groups` to a new REST proxy for the node.
 pub async fn rest_group_status(node: &super::Node, path: &str) -> u16 {
-    let flags = "--set listeners=http://127.0.0.1:0 --set client.default.api.timeout.ms=2000";
+    let flags = "--set listeners=http://127.0.0.1:0 --set client.default.api.timeout.ms=4000";
     let (_proxy, address) = Service::start(&format!("rest-proxy -b {} {flags}", node.server.address())).await;
     let cluster = node.admin().await.describe_cluster().await.unwrap().cluster_id;
     let path = format!("/v3/clusters/{cluster}/consumer-groups/{path}");

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{task, time};
+use ottla_env::polling::Polling;
+use ottla_env::task;
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions, set_base_offset};
 use ottla_storage::{AppendOrigin, CleanerConfig, CleanupPolicy, LogConfig};
 
@@ -32,9 +33,8 @@ fn retention_deletes_segments_during_a_compaction() {
     let manager = Arc::clone(store.manager());
     let pass =
         task::thread("pass", move || assert_eq!(manager.clean_once(NOW).cleaned, None, "it ends early")).unwrap();
-    while store.files(".log.cleaned").is_empty() {
-        time::sleep_thread(Duration::from_millis(1));
-    }
+    Polling { interval: Duration::from_millis(1), ..Polling::DEFAULT }
+        .until_blocking("the compaction begins", || !store.files(".log.cleaned").is_empty());
     assert!(store.log().delete_old_segments(NOW).unwrap() > 3);
     let start = store.log().log_start_offset();
     assert!((15..=20).contains(&start));

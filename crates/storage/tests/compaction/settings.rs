@@ -3,6 +3,7 @@
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::{task, time};
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_storage::{AppendOrigin, CleanerConfig, LogConfig};
@@ -86,7 +87,7 @@ fn a_shutdown_interrupts_a_throttled_compaction() {
     let pass = task::thread("pass", move || sender.send(manager.clean_once(NOW).cleaned).unwrap()).unwrap();
     assert!(result.recv_timeout(Duration::from_millis(100)).is_err(), "the compaction is not throttled");
     store.close();
-    assert_eq!(result.recv_timeout(Duration::from_secs(30)), Ok(None));
+    assert_eq!(result.recv_timeout(TEST_TIMEOUT), Ok(None));
     pass.join().unwrap();
 }
 

@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Offsets, Plugin as _, SinkRecord, SinkTask as _};
 use ottla_connect_api::data::{Data, Field, Logical, Record, Schema, Type, Value};
 use ottla_env::fs;
+use ottla_env::polling::eventually;
 use ottla_env::task::Runtime;
-use ottla_env::time;
 use ottla_object_store::ObjectStoreConfig;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::RowAccessor as _;
@@ -145,7 +144,7 @@ fn scheduled_ends_wait_for_a_commit() {
         let mut task = task(root, &schedule);
         assert!(!task.wants_commit(), "there is no file");
         task.put(numbers(5..6)).await.unwrap();
-        time::sleep(Duration::from_millis(5)).await;
+        eventually("the rotation is due", async || task.wants_commit()).await;
         task.put(numbers(6..7)).await.unwrap();
         let id = ("t".to_owned(), 0);
         assert_eq!((names(root), task.offsets()), (vec![], Some([(id.clone(), 5)].into())));

@@ -37,10 +37,10 @@ rows! {
         yes("node::sim_cluster::a_silent_leader_is_replaced_after_the_fetch_timeout"),
         "Time without a successful fetch after which a voter starts an election, or a leader resigns. If it is not set, `ottla.failover.timeout.ms` applies.";
     "controller.quorum.request.timeout.ms": Int = "2000" where AtLeast(0), Medium, ReadOnly,
-        yes("server::config_effects::a_silent_voter_is_given_up"),
+        yes("node::sim_cluster::a_silent_voter_is_given_up"),
         "Timeout for requests to other voters.";
     "controller.quorum.retry.backoff.ms": Int = "20" where AtLeast(0), Low, ReadOnly,
-        yes("server::config_effects::a_failed_request_to_a_voter_is_repeated_after_the_backoff"),
+        yes("node::sim_cluster::a_failed_request_to_a_voter_is_repeated_after_the_backoff"),
         "Backoff before a failed request to another voter is retried.";
     "controller.quorum.append.linger.ms": Int = "25" where AtLeast(0), Medium, ReadOnly,
         Unneeded("records that arrive during a write are batched into the next write"),
@@ -61,7 +61,7 @@ rows! {
         Warn,
         "Controller events that take longer than this are always logged.";
     "broker.heartbeat.interval.ms": Int = "2000" where Any, Medium, ReadOnly,
-        yes("server::config_effects::a_silent_broker_is_fenced"),
+        yes("node::sim_cluster::frequent_heartbeats_keep_a_short_session"),
         "Interval between broker heartbeats to the controller.";
     "broker.session.timeout.ms": Int = "9000" where Any, Medium, ReadOnly,
         yes("server::config_effects::a_silent_broker_is_fenced"),
