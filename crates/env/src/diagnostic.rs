@@ -206,6 +206,38 @@ impl Diagnostics {
         self.0.entries.lock().list.clone()
     }
 
+    /// Whether nothing has been reported.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.entries.lock().list.is_empty()
+    }
+
+    /// Like [`Self::list`], but with the first `limit(code)` subjects of each code, and one entry with the total of
+    /// its others. `describe` adds the message to that entry, which has the remedy of the first omitted subject.
+    pub fn folded(
+        &self,
+        limit: impl Fn(&str) -> usize,
+        describe: impl Fn(Diagnostic) -> Diagnostic,
+    ) -> Vec<Diagnostic> {
+        let mut folded = Vec::<Diagnostic>::new();
+        for next in self.list() {
+            let limit = limit(&next.code);
+            let mut same = Vec::from_iter(folded.iter_mut().filter(|earlier| earlier.code == next.code));
+            if same.len() < limit {
+                folded.push(next);
+            } else if let Some(others) = same.get_mut(limit) {
+                others.count = others.count.saturating_add(next.count);
+            } else {
+                folded.push(describe(Diagnostic {
+                    subject: OTHER_SUBJECTS.to_owned(),
+                    message: String::new(),
+                    ..next
+                }));
+            }
+        }
+        folded
+    }
+
     /// The number of occurrences of a code, over all subjects.
     #[must_use]
     pub fn count(&self, code: &str) -> u64 {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_config::secrets::Secrets;
 use ottla_connect_api::warnings::diagnostics;
 use ottla_env::backoff::Backoff;
-use ottla_env::diagnostic::{Diagnostic, OTHER_SUBJECTS};
+use ottla_env::diagnostic::Diagnostics;
 use ottla_env::time;
 
 use crate::runtime::context::Context;
@@ -33,42 +33,34 @@ pub(super) async fn watch(context: &Context, unit: &Unit, secrets: &Secrets) -> 
 
 /// Updates the status of the current task, and returns whether it has changed.
 pub(super) fn publish(context: &Context, unit: &Unit, secrets: &Secrets) -> bool {
-    context.journal.set_own_diagnostics(unit, summarize(&diagnostics().list(), secrets))
+    context.journal.set_own_diagnostics(unit, summarize(&diagnostics(), secrets))
 }
 
 /// The first subjects of each code, and one entry with the total of its others.
-fn summarize(all: &[Diagnostic], secrets: &Secrets) -> Vec<Reported> {
+fn summarize(all: &Diagnostics, secrets: &Secrets) -> Vec<Reported> {
     let shown = |text: &str| {
         let mut text = secrets.redact(text);
         text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
         text
     };
-    let mut summary: Vec<Reported> = Vec::new();
-    for diagnostic in all {
-        let named = if WITH_RECORD_DATA.contains(&&*diagnostic.code) { 0 } else { MAX_SUBJECTS };
-        let is_same = |entry: &Reported| entry.code == diagnostic.code;
-        if let Some(others) = summary.iter_mut().filter(|entry| is_same(entry)).nth(named) {
-            others.count = others.count.saturating_add(diagnostic.count);
-            continue;
-        }
-        let (subject, message) = match summary.iter().filter(|entry| is_same(entry)).count() < named {
-            true => (diagnostic.subject.as_str(), diagnostic.message.as_str()),
-            false => (OTHER_SUBJECTS, "the worker's log names the affected fields or tables"),
-        };
-        summary.push(Reported {
-            code: diagnostic.code.to_string(),
-            severity: diagnostic.severity.name().to_owned(),
-            subject: shown(subject),
-            count: diagnostic.count,
-            message: shown(message),
-            remedy: diagnostic.remedy.as_deref().map(shown),
-        });
-    }
-    summary
+    let folded = all.folded(
+        |code| if WITH_RECORD_DATA.contains(&code) { 0 } else { MAX_SUBJECTS },
+        |others| others.with_message("the worker's log names the affected fields or tables"),
+    );
+    Vec::from_iter(folded.iter().map(|diagnostic| Reported {
+        code: diagnostic.code.to_string(),
+        severity: diagnostic.severity.name().to_owned(),
+        subject: shown(&diagnostic.subject),
+        count: diagnostic.count,
+        message: shown(&diagnostic.message),
+        remedy: diagnostic.remedy.as_deref().map(shown),
+    }))
 }
 
 #[cfg(test)]
 mod tests {
+    use ottla_env::diagnostic::OTHER_SUBJECTS;
+
     use super::*;
 
     #[test]
@@ -76,9 +68,13 @@ mod tests {
         let mut secrets = Secrets::default();
         secrets.add("password", "swordfish");
         let long = "swordfish é".repeat(MAX_TEXT_BYTES);
-        let mut all = vec![Diagnostic::warning("frequent", &long, &long).with_count(2); 50];
-        all.push(Diagnostic::warning("rare", "a", "b"));
-        all.extend(["alice", "bob"].map(|key| Diagnostic::warning("json_property_dropped", key, key)));
+        let all = Diagnostics::default();
+        for number in 0..50 {
+            all.report_many("frequent", &format!("{number} {long}"), 2, |first| first.with_message(&long));
+        }
+        for (code, subject) in [("rare", "a"), ("json_property_dropped", "alice"), ("json_property_dropped", "bob")] {
+            all.report(code, subject, |first| first.with_message(subject));
+        }
         let summary = summarize(&all, &secrets);
         let last = Vec::from_iter(summary[MAX_SUBJECTS..].iter().map(|entry| (&*entry.subject, entry.count)));
         assert_eq!(last, [(OTHER_SUBJECTS, 80), ("a", 1), (OTHER_SUBJECTS, 2)]);
