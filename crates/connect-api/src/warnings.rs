@@ -15,7 +15,7 @@ pub fn diagnostics() -> Diagnostics {
 }
 
 /// The constant parts of a diagnostic.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Warning {
     /// A stable name in snake case.
     pub code: &'static str,

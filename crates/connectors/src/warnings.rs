@@ -156,3 +156,57 @@ pub(crate) const TRUNCATE_SKIPPED: Warning = Warning {
     message: "consumers keep the rows of a truncated table",
     remedy: "set skipped.operations=none to emit truncate events",
 };
+
+// Database changes that produce no records.
+pub(crate) const CHANGES_LOST: Warning = Warning {
+    code: "changes_missing",
+    message: "the records may lack changes of captured tables",
+    remedy: "see the worker's log for the cause, and copy the tables again",
+};
+pub(crate) const COLUMN_FILLED: Warning = Warning {
+    code: "column_added",
+    message: "existing rows produce no records for a new column",
+    remedy: "take a snapshot of the table",
+};
+pub(crate) const PARTITION_DROPPED: Warning = Warning {
+    code: "deletes_missing",
+    message: "consumers keep the rows of a dropped or truncated partition",
+    remedy: "delete them from the copies",
+};
+pub(crate) const ALTER_IGNORE: Warning = Warning {
+    code: "deletes_missing",
+    message: "consumers keep any rows that ALTER IGNORE TABLE has deleted",
+    remedy: "delete them from the copies",
+};
+pub(crate) const TABLE_DROPPED: Warning = Warning {
+    code: "table_removed",
+    message: "consumers keep the rows of a dropped table",
+    remedy: "delete its copies",
+};
+pub(crate) const TABLE_REPLACED: Warning = Warning {
+    code: "table_replaced",
+    message: "renaming or replacing a table produces no records",
+    remedy: "copy it again if its rows differ",
+};
+pub(crate) const TABLE_REMOVED: Warning = Warning {
+    code: "table_removed",
+    message: "consumers keep the rows of a table that was dropped, renamed or removed from the publication",
+    remedy: "delete its copies, or capture it again and take a snapshot",
+};
+pub(crate) const TABLE_REPUBLISHED: Warning = Warning {
+    code: "table_republished",
+    message: "changes are missing for any time in which the table was not in the publication",
+    remedy: "if there were any, empty its copies and take a snapshot",
+};
+pub(crate) const TABLE_ADDED: Warning = Warning {
+    code: "table_added",
+    message: "existing rows of a renamed or newly published table produce no records",
+    remedy: "take a snapshot if it had any",
+};
+pub(crate) const TABLE_UNPUBLISHED: Warning = Warning {
+    code: "table_unpublished",
+    message: "changes of a captured table are not published",
+    remedy: "add it to the publication, after SET LOGGED if it is unlogged, and take a snapshot",
+};
+pub(crate) const NEW_TABLE_UNPUBLISHED: Warning =
+    Warning { message: "changes of a new table are not published", ..TABLE_UNPUBLISHED };

@@ -13,7 +13,7 @@ pub(super) fn skipped_truncate(table: &TableId) {
 
 /// Reports a new column that the database fills in existing rows without logging them.
 pub(super) fn filled_column(table: &TableId, column: &str) {
-    tracing::warn!(%table, column, "existing rows produce no records for a new column; take a snapshot of the table");
+    warnings::COLUMN_FILLED.report_and_log(&format!("{table}.{column}"));
 }
 
 /// Reports that the deletes since an interrupted snapshot cannot be read.
@@ -22,4 +22,5 @@ pub(super) fn missed_deletes(cause: &str) {
         cause,
         "consumers may keep rows that were deleted after an earlier snapshot; empty the copies and take a new snapshot"
     );
+    warnings::CHANGES_LOST.report("");
 }

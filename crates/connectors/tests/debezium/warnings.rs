@@ -38,7 +38,7 @@ pub(crate) fn collect() {
 }
 
 pub(super) fn has_warned(table: &str, phrase: &str) -> bool {
-    has_warning(&[&format!("table={table} "), phrase])
+    has_warning(&[&format!("table={table} "), phrase]) || has_warning(&[&format!("subject={table:?} "), phrase])
 }
 
 pub(crate) fn has_warning(parts: &[&str]) -> bool {

@@ -2,6 +2,7 @@
 
 use ottla_connect_api::connector::{SinkRecord, SourceTask};
 use ottla_connectors::jdbc::JdbcSource;
+use ottla_env::diagnostic::Diagnostics;
 
 use super::sink::{Target, put};
 use crate::tasks::{poll, source};
@@ -32,6 +33,13 @@ pub(super) async fn copies_special_times(target: &Target<'_>) {
         put(&mut sink, read(&mut *task, 5).await).await.unwrap();
         target.has(5, "times NATURAL JOIN copy");
     }
+}
+
+pub(super) async fn reports_an_omitted_time_column(target: &Target<'_>) {
+    let mut task = reader(target, &[("mode", "bulk"), ("query", "SELECT 1 AS id, '10:00+02'::timetz AS zoned")]);
+    let diagnostics = Diagnostics::default();
+    diagnostics.scope(read(&mut *task, 1)).await;
+    assert!(diagnostics.list().iter().any(|entry| entry.code == "column_omitted" && entry.subject == "query.zoned"));
 }
 
 /// Reads more rows than the drivers buffer, from the table `wide`. São Paulo had no midnight on this date.

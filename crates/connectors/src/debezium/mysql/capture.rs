@@ -23,6 +23,7 @@ use super::settings::Settings;
 use super::tracker::Tracker;
 use super::{cascades, restore, snapshot};
 use crate::database::mysql::is_passing;
+use crate::warnings;
 
 /// The server does not send the log: it has removed a part, or another replica has the same number.
 const NOT_SENT: u16 = 1236;
@@ -153,6 +154,7 @@ fn lost_position(cause: String, settings: &Settings, output: &Output, progress: 
         return Halt::data(format!("{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}"));
     }
     tracing::warn!("{cause}; taking a new snapshot; {SNAPSHOT_LOSS}");
+    warnings::CHANGES_LOST.report("");
     progress.wants_snapshot = true;
     Halt::Server(std::io::Error::new(std::io::ErrorKind::NotFound, cause).into())
 }

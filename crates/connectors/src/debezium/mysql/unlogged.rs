@@ -14,6 +14,7 @@ use super::server::Server;
 use super::settings::{Settings, is_system};
 use super::statement::reached_by;
 use super::tables::Tables;
+use crate::warnings;
 
 /// The most targets in [`Unlogged`]. A forgotten target is looked up again.
 const MAX_HARMLESS: usize = if cfg!(test) { 3 } else { 1_000 };
@@ -99,7 +100,7 @@ pub(super) fn warn_of_ddl(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Re
         _ => Vec::new(),
     };
     for id in crate::selection::try_filter(replaced, |id| settings.captures(id))? {
-        tracing::warn!(table = %id, "renaming or replacing a table produces no records; copy it again if its rows differ");
+        warnings::TABLE_REPLACED.report_and_log(&id.to_string());
     }
     match ddl {
         Ddl::Alter { id, alterations } if settings.captures(id)? => {
@@ -114,7 +115,7 @@ pub(super) fn warn_of_ddl(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Re
         Ddl::Drop(_) | Ddl::DropDatabase(_) => {
             for (id, _) in tables.iter().filter(|(id, _)| ddl.touches(id)) {
                 if settings.captures(id)? {
-                    tracing::warn!(table = %id, "consumers keep the rows of a dropped table");
+                    warnings::TABLE_DROPPED.report_and_log(&id.to_string());
                 }
             }
         }

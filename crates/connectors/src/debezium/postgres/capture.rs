@@ -27,6 +27,7 @@ use super::settings::{Flush, Settings};
 use super::slot::Kept;
 use super::{inventory, partitions, publication, restore, slot, snapshot, watermark};
 use crate::database::DatabaseError;
+use crate::warnings;
 
 /// The longest time for which the server may be silent.
 const MAX_PATIENCE: Duration = Duration::from_secs(3_600);
@@ -245,10 +246,12 @@ fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) 
 fn after_gap(settings: &Settings, cause: &str) -> Result<bool, DatabaseError> {
     if settings.snapshot == SnapshotMode::WhenNeeded {
         tracing::warn!("{cause}; taking a new snapshot; {SNAPSHOT_LOSS}");
+        warnings::CHANGES_LOST.report("");
         return Ok(true);
     }
     if settings.trusts_slot || settings.drops_slot {
         tracing::warn!("{cause}; changes in the gap are lost");
+        warnings::CHANGES_LOST.report("");
         return Ok(false);
     }
     Err(DatabaseError::lasting(format!(

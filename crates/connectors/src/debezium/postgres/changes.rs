@@ -28,6 +28,7 @@ use super::table::{Declaration, Table};
 use super::types::Types;
 use super::watermark::{self, Streamed};
 use super::{inventory, key, partitions, restore, snapshot};
+use crate::warnings;
 
 /// A captured table as the stream last described it.
 #[derive(Debug)]
@@ -285,7 +286,7 @@ impl<'c> Changes<'c> {
                 .get(&relation.id)
                 .is_some_and(|known| known.as_ref().is_none_or(|known| known.table.id != id))
             {
-                tracing::warn!(table = %id, "{}", inventory::REPLACED);
+                warnings::TABLE_REPLACED.report_and_log(&id.to_string());
             }
             // An enumeration may have got more texts.
             self.types.forget_changeable();

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_connect_api::warnings::Warning;
 use postgres_protocol::escape::escape_literal;
 use serde_json::json;
 
@@ -15,19 +16,12 @@ use super::halt::Halt;
 use super::position::Position;
 use super::session::{Session, text};
 use super::settings::Settings;
+use crate::warnings;
 
 /// The time between two comparisons.
 pub(super) const INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum size in an offset. A larger inventory is stored without its tables.
 const MAX_STORED_BYTES: usize = 16 << 10;
-
-pub(super) const REPLACED: &str = "renaming or replacing a table produces no records; copy it again if its rows differ";
-const REMOVED: &str = "consumers keep the rows of a table that was dropped, renamed or removed from the publication; \
-                       delete its copies, or capture it again and take a snapshot";
-const REPUBLISHED: &str = "changes are missing for any time in which the table was not in the publication; \
-                           if there were any, empty its copies and take a snapshot";
-const ADDED: &str =
-    "existing rows of a renamed or newly published table produce no records; take a snapshot if it had any";
 
 /// By schema and name: the OIDs of a table and of its entry in the publication (0 with FOR ALL TABLES).
 type Tables = BTreeMap<String, BTreeMap<String, (u32, u32)>>;
@@ -77,19 +71,21 @@ impl Inventory {
     }
 
     /// The tables that have changed since, each with its warning. `None` if some have, but their names are unknown.
-    fn changes(&self, now: &Tables) -> Option<Vec<(TableId, &'static str)>> {
+    fn changes(&self, now: &Tables) -> Option<Vec<(TableId, Warning)>> {
         let Some(before) = &self.tables else { return (checksum(now, self.newest) == self.checksum).then(Vec::new) };
         let mut now: BTreeMap<_, _> = entries(now).collect();
         let mut changes = Vec::new();
         for (id, (oid, entry)) in entries(before) {
             match now.remove(&id) {
-                None => changes.push((id, REMOVED)),
-                Some((other, _)) if other != oid => changes.push((id, REPLACED)),
-                Some((_, other)) if other != entry => changes.push((id, REPUBLISHED)),
+                None => changes.push((id, warnings::TABLE_REMOVED)),
+                Some((other, _)) if other != oid => changes.push((id, warnings::TABLE_REPLACED)),
+                Some((_, other)) if other != entry => changes.push((id, warnings::TABLE_REPUBLISHED)),
                 Some(_) => {}
             }
         }
-        changes.extend(now.into_iter().filter(|(_, oids)| !is_new(*oids, self.newest)).map(|(id, _)| (id, ADDED)));
+        changes.extend(
+            now.into_iter().filter(|(_, oids)| !is_new(*oids, self.newest)).map(|(id, _)| (id, warnings::TABLE_ADDED)),
+        );
         Some(changes)
     }
 }
@@ -129,7 +125,7 @@ async fn read(session: &mut Session, settings: &Settings, before: Option<&Invent
         {
             tables.entry(id.schema).or_default().insert(id.table, (oid, entry));
         } else if entry.is_empty() && before.is_some_and(|before| oid > before.newest) && settings.captures(&id)? {
-            tracing::warn!(table = %id, "changes of a new table are not published; add it to the publication and take a snapshot");
+            warnings::NEW_TABLE_UNPUBLISHED.report_and_log(&id.to_string());
         }
     }
     Ok((tables, newest))
@@ -145,10 +141,11 @@ pub(super) async fn update(session: &mut Session, settings: &Settings, position:
             "tables were dropped, renamed or replaced, or the publication or the filters changed, while the task was \
              stopped; compare the captured tables with their copies"
         );
+        warnings::CHANGES_LOST.report("");
     }
     for (id, warning) in changes.into_iter().flatten() {
         if settings.captures(&id)? {
-            tracing::warn!(table = %id, "{warning}");
+            warning.report_and_log(&id.to_string());
         }
     }
     position.inventory = Some(Arc::new(Inventory::new(tables, newest)));
@@ -166,7 +163,7 @@ mod tests {
         };
         let running = Inventory::new(tables(2_000), 2_000);
         let dropped = TableId { schema: "public".to_owned(), table: "t2000".to_owned() };
-        assert_eq!(running.changes(&tables(1_999)), Some(vec![(dropped, REMOVED)]));
+        assert_eq!(running.changes(&tables(1_999)), Some(vec![(dropped, warnings::TABLE_REMOVED)]));
         assert!(running.stored.len() <= MAX_STORED_BYTES);
         let restarted = Inventory::parse(&running.stored).unwrap();
         assert_eq!(restarted.changes(&tables(2_001)), Some(Vec::new()));

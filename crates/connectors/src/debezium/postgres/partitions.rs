@@ -11,6 +11,7 @@ use super::publication::captured;
 use super::session::{Row, Session, text};
 use super::settings::Settings;
 use crate::database::DatabaseError;
+use crate::warnings;
 
 fn table(row: &Row, place: usize) -> Option<TableId> {
     Some(TableId { schema: text(row, place)?.to_owned(), table: text(row, place + 1)?.to_owned() })
@@ -96,7 +97,7 @@ pub(super) async fn check(session: &mut Session, settings: &Settings) -> Result<
     for id in captured.difference(&published) {
         let relatives = relatives.get(id).map_or(&[][..], Vec::as_slice);
         if relatives.is_empty() {
-            tracing::warn!(table = %id, publication, "changes of a captured table are not published; add it to the publication, after SET LOGGED if it is unlogged");
+            warnings::TABLE_UNPUBLISHED.report_and_log(&id.to_string());
         }
         let Some((other, is_partition)) = relatives.iter().find(|(other, _)| !captured.contains(other)) else {
             continue;

@@ -14,6 +14,7 @@ use futures_util::StreamExt as _;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record};
+use ottla_connect_api::warnings::diagnostics;
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::task::{self, AbortOnDrop};
 use ottla_env::time;
@@ -136,7 +137,7 @@ impl JdbcSourceTask {
             let reader = self.idle.swap_remove(place);
             self.health.begin_wait(unanswered(&reader));
             let query = query(settings, offsets, self.database.take(), reader);
-            self.starting = Some(task::spawn("jdbc-query", query).abort_on_drop());
+            self.starting = Some(task::spawn("jdbc-query", diagnostics().scope(query)).abort_on_drop());
         }
         let Some(starting) = &mut self.starting else { return Ok(false) };
         let started = starting.await;

@@ -16,6 +16,7 @@ use super::super::table::Table;
 use super::super::unlogged::{Unlogged, warn_of_ddl};
 use super::super::zone::convert_defaults;
 use super::Changes;
+use crate::warnings;
 
 const AS_STATEMENT: &str = "was logged as a statement, without its rows. Use binlog_format=ROW in all sessions, \
     or add the table to table.exclude.list";
@@ -123,7 +124,7 @@ impl Changes<'_> {
         let (ids, cause) = match ddl {
             Statement::TruncatePartition(id) if self.settings.common.skips(Operation::Truncate) => {
                 if self.settings.captures(&id)? {
-                    tracing::warn!(table = %id, "consumers keep the rows of a dropped or truncated partition");
+                    warnings::PARTITION_DROPPED.report_and_log(&id.to_string());
                 }
                 return Ok(());
             }
@@ -132,7 +133,7 @@ impl Changes<'_> {
             }
             Statement::Exchange(ids) => (ids, "moved a partition or tablespace, whose rows are not logged"),
             Statement::AlterIgnore(id) if self.settings.captures(&id)? => {
-                tracing::warn!(table = %id, "consumers keep any rows that ALTER IGNORE TABLE has deleted");
+                warnings::ALTER_IGNORE.report_and_log(&id.to_string());
                 return Ok(());
             }
             Statement::Fill(id) => (vec![id], AS_STATEMENT),
@@ -189,6 +190,7 @@ impl Changes<'_> {
         // An event before the stored offset was already skipped.
         if !self.settings.fails_on_loss || self.records.catch_up.is_some() || self.tracker.rows_done().is_none() {
             tracing::warn!(cause, file, position, "records no longer match a table; copy it again with a snapshot");
+            warnings::CHANGES_LOST.report("");
             return Ok(());
         }
         self.records.output.need_user();
