@@ -119,7 +119,7 @@ impl Conversions {
     }
 
     pub(crate) fn column<'c>(&'c self, table: &'c str, column: &'c str) -> Destination<'c> {
-        Destination { conversions: self, table, column }
+        Destination { conversions: self, table, column, is_key: false }
     }
 }
 
@@ -129,6 +129,8 @@ pub(crate) struct Destination<'c> {
     conversions: &'c Conversions,
     table: &'c str,
     column: &'c str,
+    /// Whether the value selects the row to change, so that any change to it can overwrite another row.
+    pub(crate) is_key: bool,
 }
 
 impl Destination<'_> {
@@ -153,9 +155,18 @@ impl Destination<'_> {
         self.warn(warnings::DIGITS_DROPPED);
     }
 
+    /// Reports a change that is rejected only in a key, where it counts as `loss`.
+    pub(crate) fn adjust(self, warning: Warning, loss: Loss) -> Result<(), DataError> {
+        if self.is_key && !self.conversions.allows(loss) {
+            return self.lose(format_args!("the column cannot store the key exactly: {}", warning.remedy));
+        }
+        self.warn(warning);
+        Ok(())
+    }
+
     /// Whether fractional seconds and floating-point values may be rounded. Reports it if so.
     pub(crate) fn accepts_rounding(self) -> bool {
-        let is_allowed = self.conversions.allows(Loss::Rounding);
+        let is_allowed = self.conversions.allows(if self.is_key { Loss::Key } else { Loss::Rounding });
         if is_allowed {
             self.warn(warnings::VALUE_ROUNDED);
         }

@@ -33,7 +33,7 @@ fn data(fields: &[(&str, &str, Json)]) -> Data {
             }
             "Time" => json!({ "type": "int32", "name": logical }),
             "Timestamp" => json!({ "type": "int64", "name": logical }),
-            "MicroTime" | "MicroTimestamp" | "MicroDuration" => {
+            "MicroTime" | "MicroTimestamp" | "NanoTimestamp" | "MicroDuration" => {
                 json!({ "type": "int64", "name": format!("io.debezium.time.{kind}") })
             }
             "IsoDate" | "ZonedTimestamp" => json!({ "type": "string", "name": format!("io.debezium.time.{kind}") }),
@@ -298,8 +298,10 @@ fn postgresql_stores_exact_values() {
             put(&mut sink, vec![row("shown", id, "int64", json!(1))]).await.unwrap();
         }
         target.has(4, "d");
+        rejects_inexact_keys(&target).await;
         checks_an_alter_that_blocks_the_write(&target).await;
         super::source::copies_special_times(&target).await;
+        super::source::reports_an_omitted_time_column(&target).await;
         super::source::reads_dates_once(&target).await;
     });
 }
@@ -338,6 +340,32 @@ async fn stores_exact_values(make: Make) {
     keeps_similar_keys_apart(&target).await;
     checks_views_and_tables_without_transactions(&target).await;
     super::source::reads_dates_once(&target).await;
+}
+
+/// In each case, the column would store the second key as the first.
+async fn rejects_inexact_keys(target: &Target<'_>) {
+    for (table, column, kind, keys) in [
+        ("k1", "timestamp(0)", "Timestamp", json!([AT, AT + 100])),
+        ("k2", "int", "double", json!([1.0, 1.1])),
+        ("k3", "timestamp", "string", json!(["2026-10-25T02:30:00Z", "2026-10-25T02:30:00+02:00"])),
+        ("k4", "timestamp", "NanoTimestamp", json!([AT * 1_000_000, AT * 1_000_000 + 1])),
+        ("k5", "time", "string", json!(["10:00:00.000001", "10:00:00.000001001"])),
+    ] {
+        (target.run)(&format!("CREATE TABLE {table} (id {column} PRIMARY KEY, v int)"));
+        let upsert = |index: usize| {
+            vec![record(table, data(&[("id", kind, keys[index].clone())]), data(&[("v", "int64", json!(index))]))]
+        };
+        // Digits beyond microseconds are accepted by default.
+        let (rejecting, accepting) = if ["k4", "k5"].contains(&table) { ("false", "auto") } else { ("auto", "true") };
+        let mut sink = target.sink(&[(LOSSY.0, rejecting)]);
+        put(&mut sink, upsert(0)).await.unwrap();
+        names(put(&mut sink, upsert(1)).await, &[table, "column id", LOSSY.0]);
+        target.has(1, &format!("{table} WHERE v = 0"));
+        put(&mut target.sink(&[(LOSSY.0, accepting)]), upsert(1)).await.unwrap();
+        target.has(0, &format!("{table} WHERE v = 0"));
+        (target.run)(&format!("DELETE FROM {table}"));
+        put(&mut target.sink(&[("insert.mode", "insert"), ("delete.enabled", "false")]), upsert(1)).await.unwrap();
+    }
 }
 
 async fn checks_an_alter_that_blocks_the_write(target: &Target<'_>) {

@@ -6,7 +6,7 @@ use ottla_connect_api::data::{Decimal, Schema, Type};
 use super::super::clock::Clock;
 use super::super::dialect::Dialect;
 use super::super::value::{Cell, DAY_US, parse_timestamp, timestamp_us};
-use crate::database::conversions::Destination;
+use crate::database::conversions::{Destination, Loss};
 use crate::database::precision::{Precision, rounded, time_unit};
 use crate::warnings;
 
@@ -106,11 +106,11 @@ impl ColumnType {
             && declared.contains("without time zone")
             && has_offset(text)
         {
-            to.warn(warnings::OFFSET_DROPPED);
+            to.adjust(warnings::OFFSET_DROPPED, Loss::Key)?;
         }
         let is_exact = self.keeps(cell, clock);
         if !is_exact && self.nearly_keeps(cell) {
-            to.round();
+            to.adjust(warnings::DIGITS_DROPPED, Loss::Rounding)?;
         } else if !(is_exact || (self.only_rounds(cell) && to.accepts_rounding())) {
             let remedy = match self.kind {
                 Kind::SqliteNumeric | Kind::SqliteReal => "declare the column as TEXT",
@@ -156,7 +156,10 @@ impl ColumnType {
                         self.declared
                     ))
                 };
-                Some(self.decode_time(name, *number, unit, to).ok_or_else(error)?)
+                if (i128::from(*number) * unit) % 1_000 != 0 {
+                    to.adjust(warnings::DIGITS_DROPPED, Loss::Rounding)?;
+                }
+                Some(self.decode_time(name, *number, unit).ok_or_else(error)?)
             }
             // MySQL does not parse the suffix Z.
             (Kind::Timestamp(_) | Kind::Time(_), Cell::Text(text)) if self.is_mysql => match name {
@@ -187,11 +190,8 @@ impl ColumnType {
     }
 
     /// These times have no time zone. They become strings, so that `db.timezone` does not shift them.
-    fn decode_time(&self, name: &str, number: i64, unit: i128, to: Destination<'_>) -> Option<Cell> {
+    fn decode_time(&self, name: &str, number: i64, unit: i128) -> Option<Cell> {
         let nanos = i128::from(number) * unit;
-        if nanos % 1_000 != 0 {
-            to.round();
-        }
         let infinite = timestamp_us(number).filter(|us| [i64::MAX, i64::MIN].contains(us));
         let us = infinite.or_else(|| i64::try_from(nanos.div_euclid(1_000)).ok());
         Some(match self.kind {

@@ -77,9 +77,11 @@ impl Statement {
     /// The statement with a record's values. Fails if a column would change one.
     pub(super) fn bind(&self, settings: &Settings, record: &SinkRecord) -> Result<Write, DataError> {
         let mut cells = Vec::with_capacity(self.types.len());
-        for (target, kind) in self.columns() {
+        let selects_rows = settings.insert_mode != InsertMode::Insert || settings.deletes;
+        for (index, (target, kind)) in self.columns().enumerate() {
             let named = |cause| DataError(format!("table {}, column {}: {cause}", self.name, target.name));
-            let to = settings.conversions.column(&self.name, &target.name);
+            let mut to = settings.conversions.column(&self.name, &target.name);
+            to.is_key = selects_rows && index < self.layout.keys.len();
             let mut cell = target.cell(record, to).map_err(named)?;
             kind.convert(&mut cell, &target.schema, &settings.access.credentials.clock, to).map_err(named)?;
             cells.push(cell);
