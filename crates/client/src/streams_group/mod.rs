@@ -249,7 +249,7 @@ impl Member {
         let shared = Arc::clone(&self.shared);
         producer.require_lease(Box::new(move || {
             let state = shared.state.lock();
-            shared.check_membership(&state).map_err(|error| state.failure.clone().unwrap_or(error))?;
+            shared.check_membership(&state)?;
             Ok(Instant::now() < state.lease_expiry)
         }));
     }
@@ -375,12 +375,14 @@ impl Shared {
         Ok(Committer { generation: state.epoch, member_id, instance_id })
     }
 
+    /// Fails if this client is not a member, with the error of the heartbeat that ended the membership, if any.
     fn check_membership(&self, state: &State) -> Result<(), Error> {
         let (code, why) = match state.phase {
             Phase::Member => return Ok(()),
             Phase::Out | Phase::Joining => (ErrorCode::UnknownMemberId, "this client is not a member of the group"),
             Phase::Fenced => (ErrorCode::FencedInstanceId, "another member uses this group.instance.id"),
         };
-        Err(Error::broker(format!("group {}", self.options.group_id), code.code(), Some(why)))
+        let ended = || Error::broker(format!("group {}", self.options.group_id), code.code(), Some(why));
+        Err(state.failure.clone().unwrap_or_else(ended))
     }
 }
