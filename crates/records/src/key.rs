@@ -84,7 +84,10 @@ impl Records {
                 Some(_) => "specify the key in hex with a 0x prefix, or use `ottla consume --where`",
                 None => "no schema registry is configured (--schema-registry)",
             };
-            found.gaps.extend(cause.map(|cause| IllegalState(format!("{cause}: {advice}"))));
+            found.gaps.extend(match cause {
+                Ok(cause) => cause.map(|cause| IllegalState(format!("{cause}: {advice}"))),
+                Err(error) => Some(error),
+            });
         }
         Ok(found)
     }
@@ -98,7 +101,7 @@ impl Records {
         // A Java long may look like a key with a schema ID.
         let is_long = |key: &[u8]| key.len() == size_of::<i64>();
         let has_schema = key.schema.is_some() && key.problem.is_none();
-        (has_schema || self.keys.unsearched_schema(topic, &is_long).await.is_some()).then(|| {
+        (has_schema || self.keys.may_have_unsearched_schema(topic, &is_long).await).then(|| {
             let searched =
                 if has_schema { format!("the schemas of {topic}-key") } else { "keys without a schema".into() };
             format!("Only {searched} were searched, so the key may have other records.")

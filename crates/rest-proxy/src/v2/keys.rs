@@ -125,8 +125,10 @@ async fn hint(call: &Call<'_>, topic: &str, schemas: Option<&KeySchemas>, is_lis
     };
     // A Java long may look like a key with a schema id, which must not turn an empty list into an error.
     let is_searched = |key: &[u8]| schemas.map_or(is_list && key.len() == size_of::<i64>(), |all| all.has(key));
-    let cause = call.proxy.keys.unsearched_schema(topic, &is_searched).await?;
-    Some(Fault::no_key(format!("Key not found, but {cause}: {advice}.")))
+    match call.proxy.keys.unsearched_schema(topic, &is_searched).await {
+        Ok(cause) => cause.map(|cause| Fault::no_key(format!("Key not found, but {cause}: {advice}."))),
+        Err(error) => Some(error.into()),
+    }
 }
 
 /// Refuses a response that would need too much memory.

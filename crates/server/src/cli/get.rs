@@ -162,9 +162,10 @@ pub(super) async fn run(args: GetArgs) -> anyhow::Result<ExitCode> {
     stdout.write_all(&out)?;
     stdout.flush()?;
     let is_text = matches!((args.key_form, args.prefix), (KeyForm::Text | KeyForm::Json, _) | (KeyForm::Shown, true));
+    let unchecked = |error| Some(format!("the topic may have keys with a schema, which were not searched ({error})"));
     if is_text
         && (args.prefix || result.records.iter().any(Vec::is_empty))
-        && let Some(cause) = records.keys().unsearched_schema(&args.topic, &|_| false).await
+        && let Some(cause) = records.keys().unsearched_schema(&args.topic, &|_| false).await.unwrap_or_else(unchecked)
     {
         let advice = match args.prefix {
             true => "--prefix compares bytes; use `ottla consume --where`",

@@ -17,7 +17,7 @@ use crate::{Task, TaskId};
 const RETENTION: &str = "delete.retention.ms";
 const DEFAULT_RETENTION_MS: u64 = 24 * 60 * 60 * 1000;
 const MAX_ROUNDING_MS: i64 = 60 * 60 * 1000;
-/// How long an empty store waits for the configuration of its changelog.
+/// How long an empty store waits for the configuration of an empty changelog.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time in the checkpoint of a store that may have missed a tombstone.
 const NEVER: i64 = 0;
@@ -54,7 +54,11 @@ pub(super) async fn check(
         let described = match checkpoint {
             Some(_) => described.await?,
             // The topic may be so new that some brokers do not know it.
-            None => time::timeout(DESCRIBE_TIMEOUT, described).await.ok().and_then(Result::ok).flatten(),
+            None => match time::timeout(DESCRIBE_TIMEOUT, described).await {
+                Ok(Ok(described)) => described,
+                _ if state_topic::offset(&admin, &changelog, OffsetSpec::Latest).await? == 0 => None,
+                _ => retention_ms(&admin, &changelog.topic).await?,
+            },
         };
         let retention_ms = described.or(configured).unwrap_or(DEFAULT_RETENTION_MS);
         state.retention_ms = state.retention_ms.min(retention_ms);

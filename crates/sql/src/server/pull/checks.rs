@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use ottla_client::admin::ConfigResource;
+use ottla_client::Error;
+use ottla_client::admin::{ConfigEntry, ConfigResource};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time::Instant;
 
@@ -16,14 +17,17 @@ impl Engine {
     /// Whether the latest JSON value of the first partition with records has a field that `KEY` refers to.
     /// Also returns the warning about an open transaction.
     pub(super) async fn explain_miss(&self, topic: &str) -> Result<(bool, Vec<Diagnostic>), Fault> {
-        if let Some(known) = self.topic_checks.misses.get(topic, Instant::now()) {
+        let arrived = Instant::now();
+        if let Some(known) = self.topic_checks.misses.get(topic, arrived) {
             return Ok(known);
         }
         let _place = self.readers.enter_briefly().await?;
         // Another lookup may have made the check during the wait.
-        if let Some(known) = self.topic_checks.misses.get(topic, Instant::now()) {
+        if let Some(known) = self.topic_checks.misses.get(topic, arrived) {
             return Ok(known);
         }
+        // The age of the outcome includes the time that the check takes.
+        let began = Instant::now();
         let mut snapshot = Snapshot::take(self.admin.cluster(), topic, self.budget.memory()).await?;
         snapshot.cursors.truncate(1);
         // The first record of an empty topic may have the field, so this outcome is not cached.
@@ -31,29 +35,37 @@ impl Engine {
         // The last offset may be a transaction marker.
         cursor.offsets.start = cursor.offsets.start.max(cursor.offsets.end - 2);
         let found = (sample(&snapshot, 2, &Progress::default()).await?.has_key_field(), snapshot.warnings());
-        self.topic_checks.misses.put(topic, found.clone(), Instant::now());
+        self.topic_checks.misses.put(topic, found.clone(), began);
         Ok(found)
     }
 
-    /// A topic whose configuration the server may not read counts as not compacted.
-    async fn is_compacted(&self, topic: &str) -> bool {
-        if let Some(known) = self.topic_checks.is_compacted.get(topic, Instant::now()) {
-            return known;
-        }
+    /// The configuration of a topic, which is empty if the server may not read it.
+    async fn topic_config(&self, topic: &str) -> Result<Vec<ConfigEntry>, Error> {
         let resource = ConfigResource::Topic(topic.to_owned());
-        let entries = Box::pin(self.admin.describe_configs(&resource)).await.unwrap_or_default();
+        let entries = Box::pin(self.admin.describe_configs(&resource)).await;
+        entries.or_else(|error| if error.is_retriable() { Err(error) } else { Ok(Vec::new()) })
+    }
+
+    /// `None` if the brokers do not respond.
+    async fn is_compacted(&self, topic: &str) -> Option<bool> {
+        if let Some(known) = self.topic_checks.is_compacted.get(topic, Instant::now()) {
+            return Some(known);
+        }
+        let entries = self.topic_config(topic).await.ok()?;
         let policy =
             entries.iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value.as_deref());
         let is_compacted = policy.is_some_and(|policy| policy.contains("compact"));
         self.topic_checks.is_compacted.put(topic, is_compacted, Instant::now());
-        is_compacted
+        Some(is_compacted)
     }
 
     /// Warns if compaction may have removed the tombstone of a row that a scan of this duration had already read.
     pub(super) async fn tombstone_warning(&self, topic: &str, elapsed: Duration) -> Option<Diagnostic> {
         const DEFAULT_RETENTION_MS: u128 = 86_400_000;
-        let resource = ConfigResource::Topic(topic.to_owned());
-        let entries = Box::pin(self.admin.describe_configs(&resource)).await.unwrap_or_default();
+        let Ok(entries) = self.topic_config(topic).await else {
+            let message = "The result may contain deleted rows: the brokers did not report delete.retention.ms in time";
+            return Some(Diagnostic::warning(DELETED_ROWS, topic, message));
+        };
         let value =
             |name: &str| entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
         let retention_ms = value("delete.retention.ms").and_then(|ms| ms.parse().ok()).unwrap_or(DEFAULT_RETENTION_MS);
@@ -69,12 +81,17 @@ impl Engine {
     /// Warns if a query reads only the latest records of a topic that is not compacted, or all records of one that is.
     pub(super) async fn compaction_warning(&self, topic: &str, reads_latest: bool) -> Option<Diagnostic> {
         let (code, message, remedy) = match (reads_latest, self.is_compacted(topic).await) {
-            (true, false) => (
+            (true, Some(false) | None) => (
                 "latest_records_only",
                 "Only the latest record of each key is read",
                 "Add ORDER BY ROWOFFSET to read all records",
             ),
-            (false, true) => (
+            (false, None) => (
+                "superseded_records",
+                "The brokers did not report in time whether the topic is compacted, so it may contain superseded records",
+                "CREATE TABLE omits them",
+            ),
+            (false, Some(true)) => (
                 "superseded_records",
                 "The topic is compacted, and may still contain superseded records",
                 "CREATE TABLE omits them",

@@ -63,20 +63,19 @@ impl Encodings {
         Ok(reader.search(topic, &bytes, &query).await?.complete()?)
     }
 
-    /// Describes a recent key of the topic that has another encoding.
-    async fn other(&self, reader: &KeyReader, topic: &str) -> Option<String> {
-        let is_searched = |key: &[u8]| match self {
+    /// Whether a key that starts with these bytes has one of the encodings.
+    fn include(&self, key: &[u8]) -> bool {
+        match self {
             // A Java long may look like a key with a schema ID.
             Self::Text => key.len() == size_of::<i64>(),
             Self::Subject(_, versions) => versions.has(key) && !versions.is_later_message(key),
-        };
-        reader.unsearched_schema(topic, &is_searched).await
+        }
     }
 
     /// Fails if missing keys probably have another encoding.
     pub(super) async fn check(&self, reader: &KeyReader, topic: &str, missing: Missing) -> Result<(), Fault> {
         if matches!((self, missing), (_, Missing::All) | (Self::Subject(..), Missing::Some))
-            && let Some(cause) = self.other(reader, topic).await
+            && let Some(cause) = reader.unsearched_schema(topic, &|key| self.include(key)).await?
         {
             return Err(Fault::statement(format!(
                 "A key was not found, but {cause}. SQL uses only the subject {topic}-key, and in Protobuf its first message"
@@ -91,7 +90,9 @@ impl Encodings {
         let outside = || format!("Keys with a schema outside the subject {topic}-key were not searched.");
         let scope = match (self, missing) {
             (Self::Subject(..), _) => outside(),
-            (Self::Text, Missing::None) => self.other(reader, topic).await.map(|_| outside())?,
+            (Self::Text, Missing::None) => {
+                reader.may_have_unsearched_schema(topic, &|key| self.include(key)).await.then(outside)?
+            }
             (Self::Text, _) => "Keys were compared as text and as integers.".to_owned(),
         };
         let effect = if missing == Missing::None { "A key may have newer records" } else { "A key was not found" };
