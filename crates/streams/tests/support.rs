@@ -21,7 +21,7 @@ const QUICK_GROUPS: [(&str, &str); 9] = [
     ("group.streams.min.heartbeat.interval.ms", "50"),
     ("group.streams.heartbeat.interval.ms", "50"),
     ("group.streams.min.session.timeout.ms", "1000"),
-    ("group.streams.session.timeout.ms", "2000"),
+    ("group.streams.session.timeout.ms", "15000"),
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100"),
     ("offsets.topic.num.partitions", "1"),
     ("transaction.state.log.num.partitions", "1"),

@@ -1,13 +1,11 @@
 //! Two instances, of which one is killed: with `exactly_once_v2` no count is lost or written twice.
 
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use ottla_env::task::Runtime;
-use ottla_env::time;
 use ottla_streams::runtime::{Handlers, TaskPhase};
 
-use crate::support::{Cluster, eventually, with_node};
+use crate::support::{Cluster, PATIENCE, eventually, with_node};
 
 /// Tells the second process where the cluster is.
 const BOOTSTRAP: &str = "STREAMS_TEST_BOOTSTRAP";
@@ -73,13 +71,12 @@ fn a_killed_instance_loses_and_doubles_nothing() {
             WORDS.iter().all(|word| counts.get(*word).is_some_and(|counts| counts.last() == Some(&(total as i64))))
         })
         .await;
-        // Nothing comes later.
-        time::sleep(Duration::from_millis(300)).await;
+        eventually("nothing is left", async || streams.lag() == Some(0)).await;
+        streams.close(PATIENCE).await.unwrap();
         let counts = cluster.counts("counts").await;
         let expected: Vec<i64> = (1..=total as i64).collect();
         for word in WORDS {
             assert_eq!(counts[word], expected, "{word}");
         }
-        streams.close(Duration::from_secs(30)).await.unwrap();
     });
 }

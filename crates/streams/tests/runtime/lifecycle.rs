@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::time::Duration;
 
 use ottla_env::time;
 use ottla_streams::StreamsBuilder;
@@ -38,7 +37,14 @@ fn a_restarted_application_goes_on_counting_and_a_paused_one_waits() {
         assert!(restored.load(Ordering::Relaxed), "the listener hears of the restoration");
         streams.pause();
         cluster.produce("lines", [("b", "be")]).await;
-        time::sleep(Duration::from_millis(200)).await;
+        let (builder, read) = (StreamsBuilder::new(), Arc::new(AtomicU32::new(0)));
+        let counted = Arc::clone(&read);
+        let _ = builder.stream::<String, String>("lines").peek(move |_, _| {
+            counted.fetch_add(1, Ordering::Relaxed);
+        });
+        let other = run(builder.build().unwrap(), cluster.config("other", &[]), Handlers::default()).await;
+        eventually("another application has read both lines", async || read.load(Ordering::Relaxed) >= 2).await;
+        other.close(PATIENCE).await.unwrap();
         assert_eq!(cluster.counts("counts").await["be"], [1, 2]);
         streams.resume();
         eventually("the count goes on", async || cluster.counts("counts").await["be"] == [1, 2, 3]).await;
@@ -99,7 +105,11 @@ fn an_application_waits_for_its_topics_and_stops_with_all_instances() {
             streams
         };
         let (first, second) = (start(), start());
-        time::sleep(Duration::from_millis(300)).await;
+        let admin = cluster.admin().await;
+        eventually("both have joined", async || {
+            admin.describe_streams_group("two-instances").await.is_ok_and(|group| group.members.len() == 2)
+        })
+        .await;
         assert_eq!(first.state(), State::Rebalancing);
         cluster.create("lines", 2).await;
         for streams in [&first, &second] {

@@ -151,12 +151,10 @@ fn expired_and_deleted_rows_return_their_disk_space() {
             true => store.remove_below(&9_999_u32.to_be_bytes()).unwrap(),
             false => (0..9_999).for_each(|key| put(&mut *store, key, None)),
         }
-        let began = ottla_env::time::Instant::now();
-        while budget.disk().0 > before / 20 {
+        ottla_env::polling::Polling::DEFAULT.until_blocking("the space is freed", || {
             store.write_checkpoint(at(2)).unwrap();
-            assert!(began.elapsed().as_secs() < 60, "{:?} of {before}", budget.disk());
-            std::thread::yield_now();
-        }
+            budget.disk().0 <= before / 20
+        });
         assert_eq!((store.len(), rows(&*store, false).len()), (1, 1));
     }
 }
