@@ -31,9 +31,10 @@ const ALIASES: [(&[&str], SqlType); 6] = [
 /// `DECIMAL` and `NUMERIC` without parameters.
 const DEFAULT_DECIMAL: SqlType = SqlType::Decimal { precision: 38, scale: 12 };
 
-/// Whether a type of this name would take precedence over a built-in one.
-pub(crate) fn hides_built_in_type(name: &str) -> bool {
-    matches!(name, "NUMERIC" | "INTERVAL") || ALIASES.iter().any(|(names, _)| names.contains(&name))
+/// Whether a type would give the name of a built-in one another meaning.
+pub(crate) fn hides_built_in_type(name: &str, sql_type: &SqlType) -> bool {
+    matches!(name, "NUMERIC" | "INTERVAL")
+        || ALIASES.iter().any(|(names, built_in)| names.contains(&name) && built_in != sql_type)
 }
 
 /// Maximum number of types that those of `CREATE TYPE` bring into a text. They can double with every use.

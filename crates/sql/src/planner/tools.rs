@@ -201,7 +201,6 @@ impl Tools<'_> {
     ) -> Result<(), StatementError> {
         let compiled = compile(&self.magic_times(condition)?, &RowScope(schema), self.functions);
         let compiled = compiled.map_err(|error| {
-            // `server::pull` matches the prefix "Cannot compile WHERE".
             let place = if is_late(&error) {
                 "Cannot compile the condition".to_owned()
             } else {

@@ -16,6 +16,7 @@ mod key_set;
 mod memory;
 mod output;
 mod placement;
+mod registry;
 mod retention;
 mod sample;
 mod stage;
@@ -26,6 +27,7 @@ pub(crate) use memory::{MEMORY_MAX, Memory};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -44,14 +46,12 @@ use decoder::Decoder;
 use evaluate::Evaluator;
 use memory::weight;
 use placement::Placement;
+use registry::WatchedRegistry;
 use retention::Retention;
 use stage::Stage;
 
 /// The size of the ready rows at which the caller should take them.
 const OUTPUT_BYTES: usize = 512 << 10;
-/// Messages of the registry client that say nothing about the record, which therefore must not be skipped.
-const REGISTRY_FAILURES: [&str; 3] =
-    ["the schema registry cannot be reached", "the schema registry responded", "the schema registry's response"];
 
 pub(crate) struct Options {
     /// Whether expressions follow standard SQL instead of ksqlDB.
@@ -68,8 +68,11 @@ pub(crate) struct Options {
 pub(crate) struct Scan {
     pub(crate) skipped: Causes,
     decoder: Decoder,
+    registry: Option<Arc<WatchedRegistry>>,
     fails_on_invalid: bool,
     fails_on_row_time: bool,
+    /// Whether the source is a topic without a stream or table.
+    is_topic: bool,
     row: Row,
     /// For a table, the offset and the used columns of each key's latest record in the current partition.
     latest: Option<HashMap<Key, (i64, Row)>>,
@@ -114,13 +117,17 @@ impl Scan {
         options: Options,
     ) -> Result<Self, StatementError> {
         let Options { is_standard, fails_on_invalid, inferred, memory, retention } = options;
+        let registry = environment.schemas.clone().map(WatchedRegistry::new);
+        let watched = Environment { schemas: registry.clone().map(|registry| registry as _), ..environment.clone() };
         let mut mistakes = Mistakes::default();
         Ok(Self {
             first: Stage::new(plan, environment, is_standard, &mut mistakes)?,
             outer: Vec::new(),
             mistakes,
             skipped: Causes::default(),
-            decoder: Decoder::new(plan, source, inferred, environment)?,
+            is_topic: inferred.is_some(),
+            decoder: Decoder::new(plan, source, inferred, &watched)?,
+            registry,
             fails_on_invalid,
             fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),
             row: vec![Value::Null; plan.input.len()],
@@ -153,7 +160,7 @@ impl Scan {
             }
             Err(Failure::Read(ReadError::RowTime(cause))) => self.skipped.add(&cause, position),
             Err(Failure::Read(ReadError::Invalid(cause))) => {
-                if self.fails_on_invalid || REGISTRY_FAILURES.iter().any(|failure| cause.contains(failure)) {
+                if self.fails_on_invalid || self.registry.as_deref().is_some_and(WatchedRegistry::has_failed) {
                     return Err(self.evaluator.located(&cause));
                 }
                 self.skipped.add(&cause, position);
@@ -220,20 +227,26 @@ impl Scan {
         };
         self.placement.add(record.key.unwrap_or_default(), record.partition, record.offset);
         self.memory.set_keys(self.placement.bytes())?;
-        let mut kept = None;
-        if let Some(value) = record.value {
+        let mut read = || -> Result<Option<Row>, ReadError> {
+            let Some(value) = record.value else { return Ok(None) };
             let text = self.decoder.read_value(record, value, &mut self.row)?;
             // An error matters only if the row is still the latest at the end, when the filter runs again.
-            if self.evaluator.holds(self.first.filter.as_ref(), &self.row).unwrap_or(true) {
-                self.decoder.read_rest(text, &mut self.row)?;
-                kept = Some(Row::from_iter(self.decoder.used.iter().map(|index| self.row[*index].clone())));
+            if !self.evaluator.holds(self.first.filter.as_ref(), &self.row).unwrap_or(true) {
+                return Ok(None);
             }
-        }
+            self.decoder.read_rest(text, &mut self.row)?;
+            Ok(Some(Row::from_iter(self.decoder.used.iter().map(|index| self.row[*index].clone()))))
+        };
+        // As in ksqlDB, a table keeps its row after an invalid record. A lookup in a topic sees only the latest record.
+        let kept = match read() {
+            Err(error) if !self.is_topic => return Err(error.into()),
+            kept => kept,
+        };
         let key = &self.row[self.decoder.key_at()..];
         if let Some((_, old)) = latest.remove(key) {
             self.memory.shrink(table_key_weight(key) + weight(&old));
         }
-        if let Some(row) = kept {
+        if let Some(row) = kept? {
             self.memory.grow(table_key_weight(key) + weight(&row), "table rows")?;
             latest.insert(key.to_vec(), (record.offset, row));
         }

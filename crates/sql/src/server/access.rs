@@ -85,7 +85,7 @@ pub(super) fn sees_command(actor: &Actor, id: &CommandId, status: &CommandStatus
 /// Whether a change can alter the meaning of other users' statements. A new type never replaces an existing one.
 fn affects_all_users(change: &Change, types: usize) -> bool {
     match change {
-        Change::AddType { name, .. } => hides_built_in_type(name) || types >= MAX_OPEN_TYPES,
+        Change::AddType { name, sql_type } => hides_built_in_type(name, sql_type) || types >= MAX_OPEN_TYPES,
         Change::DropType { .. } => true,
         _ => false,
     }
@@ -201,5 +201,11 @@ mod tests {
     fn users_without_permissions_can_create_a_limited_number_of_types() {
         let change = Change::AddType { name: "AMOUNT".to_owned(), sql_type: crate::types::SqlType::Integer };
         assert_eq!([MAX_OPEN_TYPES - 1, MAX_OPEN_TYPES].map(|types| affects_all_users(&change, types)), [false, true]);
+    }
+
+    #[test]
+    fn users_without_permissions_can_define_an_alias_only_as_it_is_built_in() {
+        let change = |name: &str| Change::AddType { name: name.to_owned(), sql_type: crate::types::SqlType::String };
+        assert_eq!(["TEXT", "BOOL"].map(|name| affects_all_users(&change(name), 0)), [false, true]);
     }
 }

@@ -16,7 +16,6 @@ use super::command::STREAMS;
 use super::members::{self, Members};
 use super::policy::Policy;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
-use super::session::OLD_GUARANTEES;
 use super::standby;
 use super::status::SqlStatus;
 use crate::time::Zone;
@@ -159,8 +158,7 @@ impl SqlConfig {
     /// Keeps a property for the applications of queries. What these refuse has no effect, as in ksqlDB, except that no
     /// query runs with a weaker guarantee than the one that is asked for.
     fn set_streams(&mut self, own: &str, value: &str) -> Result<(), ConfigError> {
-        let is_old_guarantee = own == "processing.guarantee" && OLD_GUARANTEES.contains(&value);
-        let value = if is_old_guarantee { "exactly_once_v2" } else { value };
+        let value = super::session::current(own, value);
         let checked = match own {
             standby::NAME => standby::check(value).map_err(ConfigError::Conflict),
             _ => StreamsConfig::new("queries").set(own, value),

@@ -13,6 +13,7 @@ use ottla_client::admin::NewTopic;
 use ottla_client::rights::{Actor, Operation, Rights};
 use ottla_client::{Admin, Cluster, ErrorCode, KeyReader, Producer, ProducerConfig, ProducerRecord};
 use ottla_connect_api::SchemaStore;
+use ottla_env::diagnostic::Diagnostic;
 use ottla_env::{random, task, time};
 use ottla_http::Budget;
 use ottla_journal::{Entry, Journal, JournalError};
@@ -238,14 +239,14 @@ impl Engine {
         Ok(views.iter().map(|view| (view.name.to_string(), description(view))).collect())
     }
 
-    /// Executes a statement that changes something. Returns its id and what became of it. The server goes on when the
-    /// client leaves: a statement that ends halfway leaves topics behind.
+    /// Executes a statement that changes something. Returns its ID, its outcome and any warning. The server goes on
+    /// when the client leaves: a statement that ends halfway leaves topics behind.
     pub(crate) async fn execute(
         self: &Arc<Self>,
         parsed: &Parsed,
         session: &Session,
         actor: &Actor,
-    ) -> Result<(CommandId, Arc<CommandStatus>), Fault> {
+    ) -> Result<(CommandId, Arc<CommandStatus>, Option<Diagnostic>), Fault> {
         let needs_registry = self.schemas.is_some() && is_planned(&parsed.statement) && {
             let (state, settings) = (self.journal.state(), self.settings(session));
             Planner { catalog: &state.catalog, functions: &self.functions, settings: &settings, topics: None }
@@ -266,7 +267,7 @@ impl Engine {
         parsed: &Parsed,
         session: &Session,
         actor: Actor,
-    ) -> Result<(CommandId, Arc<CommandStatus>), Fault> {
+    ) -> Result<(CommandId, Arc<CommandStatus>, Option<Diagnostic>), Fault> {
         if let Statement::SetProperty { .. } = parsed.statement {
             access::check_server(&actor)?;
         }
@@ -279,7 +280,7 @@ impl Engine {
         let settings = self.settings(session);
         let topics = self.topics().await?;
         let parsed = self.complete(self.journal.state(), parsed, &settings, &actor).await?;
-        new_topic::check_partitions(&parsed.statement, &topics)?;
+        let warning = new_topic::partitions_warning(&parsed.statement, &topics);
         self.check_count(&parsed.statement, &settings)?;
         let deleted = match is_planned(&parsed.statement) {
             true => self.prepare(&self.journal.state(), &parsed, &settings, &topics, &actor).await?,
@@ -320,7 +321,7 @@ impl Engine {
             self.delete_topics(&[topic]).await?;
             schemas::delete(registry, &subjects).await?;
         }
-        Ok((id, status))
+        Ok((id, status, warning))
     }
 
     /// The error of a statement while the cluster does not answer.
@@ -366,7 +367,7 @@ impl Engine {
             check()?;
         }
         if let Some(mut topic) = plan.topic {
-            new_topic::complete(&self.admin, &parsed.statement, plan.query.as_ref(), &mut topic.configs).await;
+            new_topic::complete(&self.admin, &parsed.statement, plan.query.as_ref(), &mut topic.configs).await?;
             let topic = NewTopic {
                 name: topic.name,
                 partitions: Some(topic.partitions),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_env::diagnostic::{Diagnostic, Diagnostics, OTHER_SUBJECTS};
+use ottla_env::diagnostic::{Diagnostic, Diagnostics};
 use ottla_env::log_limit::LogLimit;
 use parking_lot::Mutex;
 
@@ -86,23 +86,14 @@ impl ServerLog {
     /// Why results of a query since the server started are incomplete or inaccurate. Converters name the fields of
     /// records, so a user who may not read the query's sources gets only their codes.
     pub(crate) fn warnings_of(&self, query: &str, may_read: bool) -> Vec<Diagnostic> {
-        let all = self.diagnostics.lock().get(query).map(Diagnostics::list).unwrap_or_default();
-        let mut shown = Vec::<Diagnostic>::new();
-        for warning in all {
-            let is_visible = may_read || matches!(&*warning.code, COLLECTION_FULL | INACCURATE_AGGREGATE);
-            let most = if is_visible { MAX_NAMED } else { 0 };
-            let mut same = Vec::from_iter(shown.iter_mut().filter(|earlier| earlier.code == warning.code));
-            if same.len() < most {
-                shown.push(prefixed(query, warning));
-            } else if let Some(others) = same.get_mut(most) {
-                others.count += warning.count;
-            } else {
-                let message =
-                    format!("{query}: a converter has reported {} for fields that are not shown", warning.code);
-                shown.push(Diagnostic::warning(warning.code, OTHER_SUBJECTS, message).with_count(warning.count));
-            }
-        }
-        shown
+        let Some(all) = self.diagnostics.lock().get(query).cloned() else { return Vec::new() };
+        let limit =
+            |code: &str| if may_read || matches!(code, COLLECTION_FULL | INACCURATE_AGGREGATE) { MAX_NAMED } else { 0 };
+        let describe = |others: Diagnostic| {
+            let message = format!("a converter has reported {} for fields that are not shown", others.code);
+            Diagnostic { message, remedy: None, ..others }
+        };
+        all.folded(limit, describe).into_iter().map(|warning| prefixed(query, warning)).collect()
     }
 
     /// The skipped input records of a query, and its other errors.
@@ -118,7 +109,7 @@ impl ServerLog {
     /// Whether any query has a warning.
     pub(crate) fn has_warnings(&self) -> bool {
         let has_skipped = self.queries.lock().by_id.values().any(|entry| entry.skipped.total() > 0);
-        has_skipped || self.diagnostics.lock().values().any(|query| !query.list().is_empty())
+        has_skipped || self.diagnostics.lock().values().any(|query| !query.is_empty())
     }
 
     /// Removes a query that has ended, so that it does not displace a running query.
@@ -174,6 +165,8 @@ impl ProcessingLog for ResultLog {
 
 #[cfg(test)]
 mod tests {
+    use ottla_env::diagnostic::OTHER_SUBJECTS;
+
     use super::*;
 
     #[test]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::Admin;
 use ottla_client::admin::{ConfigEntry, ConfigResource, ConfigSource};
+use ottla_client::{Admin, Error};
+use ottla_env::diagnostic::Diagnostic;
 
 use crate::ast::Statement;
-use crate::catalog::StatementError;
 use crate::planner::{Operation, QueryPlan, TopicDescription, Topics};
 use crate::value::Value;
 
@@ -23,15 +23,15 @@ pub(super) async fn complete(
     statement: &Statement,
     query: Option<&QueryPlan>,
     configs: &mut BTreeMap<String, String>,
-) {
+) -> Result<(), Error> {
     configs.entry(TIMESTAMP_LIMIT.to_owned()).or_insert_with(|| NO_LIMIT.to_owned());
     let has_retention = configs.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
     let (Statement::CreateAs(create), Some(source), true) = (statement, query.and_then(first_topic), has_retention)
     else {
-        return;
+        return Ok(());
     };
     if create.properties.contains_key("RETENTION_MS") {
-        return;
+        return Ok(());
     }
     match admin.describe_configs(&ConfigResource::Topic(source.clone())).await {
         Ok(found) => {
@@ -40,29 +40,26 @@ pub(super) async fn complete(
                 configs.insert(RETENTION.to_owned(), retention);
             }
         }
+        Err(error) if error.is_retriable() => return Err(error),
         Err(error) => {
             tracing::warn!(%error, topic = source, "the new topic will not inherit the retention of its source")
         }
     }
+    Ok(())
 }
 
-/// Refuses a statement that wants another number of partitions than its topic has: joins would fail later.
-pub(super) fn check_partitions(statement: &Statement, topics: &Topics) -> Result<(), StatementError> {
-    let Statement::CreateSource(create) = statement else { return Ok(()) };
-    let Some(Value::String(topic)) = create.properties.get("KAFKA_TOPIC") else { return Ok(()) };
+/// The warning for a statement whose `PARTITIONS` differ from those of its existing topic.
+pub(super) fn partitions_warning(statement: &Statement, topics: &Topics) -> Option<Diagnostic> {
+    let Statement::CreateSource(create) = statement else { return None };
+    let Some(Value::String(topic)) = create.properties.get("KAFKA_TOPIC") else { return None };
     let wanted = match create.properties.get("PARTITIONS") {
         Some(Value::Integer(wanted)) => Some(*wanted),
         Some(Value::String(text)) => text.trim().parse().ok(),
         _ => None,
     };
-    match (wanted, topics.get(&**topic)) {
-        (Some(wanted), Some(TopicDescription { partitions, .. })) if wanted != *partitions => {
-            Err(StatementError::new(format!(
-                "The topic {topic} already exists with a partition count of {partitions}. Remove PARTITIONS from the WITH clause"
-            )))
-        }
-        _ => Ok(()),
-    }
+    let TopicDescription { partitions, .. } = topics.get(&**topic)?;
+    let message = format!("PARTITIONS has no effect: the topic {topic} exists with a partition count of {partitions}");
+    (wanted? != *partitions).then(|| Diagnostic::warning("property_ignored", "PARTITIONS", message))
 }
 
 /// The topic of the first source.

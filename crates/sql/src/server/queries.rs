@@ -403,7 +403,7 @@ pub(super) fn streams_config(client: &ClientConfig, settings: &Settings, applica
     // The topology knows where its sources begin, and the group has the number of standby replicas.
     let all = of_server.chain(of_session.map(|(name, value)| (name.as_str(), value)));
     for (own, value) in all.filter(|(name, _)| !["auto.offset.reset", super::standby::NAME].contains(name)) {
-        if let Err(error) = config.set(own, value) {
+        if let Err(error) = config.set(own, super::session::current(own, value)) {
             tracing::warn!(%error, application, "ignored a query property");
         }
     }

@@ -88,7 +88,7 @@ const ALLOWED: &[(&str, Option<u64>)] = &[
 /// How often a row takes effect.
 const GUARANTEE: &str = "processing.guarantee";
 /// Values of [`GUARANTEE`] that Kafka Streams no longer has. They mean `exactly_once_v2`.
-pub(super) const OLD_GUARANTEES: [&str; 2] = ["exactly_once", "exactly_once_beta"];
+const OLD_GUARANTEES: [&str; 2] = ["exactly_once", "exactly_once_beta"];
 
 /// Threads of a query.
 pub(super) const MAX_THREADS: usize = 16;
@@ -100,6 +100,11 @@ const CLIENTS: [&str; 5] = ["producer.", "consumer.", "main.consumer.", "restore
 fn plain(name: &str) -> &str {
     let name = name.strip_prefix("ksql.streams.").unwrap_or(name);
     CLIENTS.iter().find_map(|client| name.strip_prefix(client)).unwrap_or(name)
+}
+
+/// The value of a property as Kafka Streams names it today.
+pub(super) fn current<'v>(name: &str, value: &'v str) -> &'v str {
+    if plain(name) == GUARANTEE && OLD_GUARANTEES.contains(&value.trim()) { "exactly_once_v2" } else { value }
 }
 
 /// The largest number of a property; an error if only the server sets it.
@@ -165,7 +170,7 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
     let most = maximum(name)?;
     // A query does not run with a weaker guarantee than the one that is asked for.
     if plain(name) == GUARANTEE {
-        let checked = StreamsConfig::new("queries").set(GUARANTEE, value);
+        let checked = StreamsConfig::new("queries").set(GUARANTEE, current(name, value));
         checked.map_err(|error| Fault::request(error.to_string()))?;
     }
     if plain(name) == super::standby::NAME {
@@ -184,8 +189,7 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
 pub(super) fn stored(name: &str, value: &str) -> Option<String> {
     match (allowed(name).ok()?, value.trim().parse::<u64>()) {
         (Some(most), Ok(wanted)) => Some(wanted.min(most).to_string()),
-        _ if plain(name) == GUARANTEE && OLD_GUARANTEES.contains(&value.trim()) => Some("exactly_once_v2".to_owned()),
-        _ => Some(value.to_owned()),
+        _ => Some(current(name, value).to_owned()),
     }
 }
 
@@ -227,7 +231,7 @@ mod tests {
     #[test]
     fn exactly_once_means_exactly_once() {
         for name in ["processing.guarantee", "ksql.streams.processing.guarantee"] {
-            assert!(check(name, "exactly_once").is_err());
+            assert!(check(name, "exactly_once").is_ok() && check(name, "exactly_once_v3").is_err());
             assert_eq!(stored(name, "exactly_once").as_deref(), Some("exactly_once_v2"), "a statement of ksqlDB");
             assert_eq!(stored(name, "at_least_once").as_deref(), Some("at_least_once"));
         }

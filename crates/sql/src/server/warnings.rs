@@ -12,14 +12,16 @@ fn details(warning: &Diagnostic) -> Json {
     json!({ "code": warning.code, "subject": warning.subject, "count": warning.count })
 }
 
+/// The message, code, subject and count of a warning.
+pub(super) fn object(warning: &Diagnostic) -> Json {
+    let mut object = details(warning);
+    object["message"] = warning.to_string().into();
+    object
+}
+
 /// The `warnings` of a statement's result.
 pub(super) fn objects(warnings: impl IntoIterator<Item = Diagnostic>) -> Vec<Json> {
-    let object = |warning: Diagnostic| {
-        let mut object = details(&warning);
-        object["message"] = warning.to_string().into();
-        object
-    };
-    warnings.into_iter().map(object).collect()
+    warnings.into_iter().map(|warning| object(&warning)).collect()
 }
 
 /// An object with the texts in `warnings`, and the code, subject and count of each in `diagnostics`.

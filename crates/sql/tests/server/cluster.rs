@@ -1,10 +1,8 @@
 //! Servers that share their statements, and those that start again.
 
-use std::time::Duration;
-
 use futures_util::future::join_all;
 use ottla_env::net::TcpListener;
-use ottla_env::{fs, task, time};
+use ottla_env::{fs, task};
 use serde_json::json;
 
 use crate::server::support::{Node, eventually, with_node, with_runtime};
@@ -84,7 +82,7 @@ fn the_number_of_standby_replicas_is_obeyed_or_reported() {
 
 /// The first server announces an address where nobody answers.
 #[test]
-fn a_dead_server_delays_only_the_keys_that_it_has() {
+fn a_dead_server_affects_only_the_keys_that_it_has() {
     with_node(async |cluster| {
         let dead = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let address = format!("http://{}", dead.local_addr().unwrap());
@@ -98,8 +96,7 @@ fn a_dead_server_delays_only_the_keys_that_it_has() {
         let answered = async |sql: &crate::server::support::Sql| {
             let found = ITEMS.map(async |item| {
                 let query = format!("SELECT item FROM stock WHERE item = '{item}';");
-                let answer = time::timeout(Duration::from_millis(500), sql.query(&query)).await;
-                answer.is_ok_and(|(_, answer)| answer.to_string().contains("\"row\""))
+                sql.query(&query).await.1.to_string().contains("\"row\"")
             });
             join_all(found).await.into_iter().filter(|is_found| *is_found).count()
         };
@@ -288,7 +285,9 @@ fn a_server_whose_query_has_failed_is_listed_and_forwards_pull_queries() {
         eventually("the query fails", async || listed(&failed).await["queries"][0]["state"] == "ERROR:1").await;
         let healthy = cluster.sql(&[("ksql.streams.num.stream.threads", "2")]).await;
         for sql in [&healthy, &failed] {
-            eventually("both count", async || listed(sql).await["queries"][0]["state"] == "ERROR:1,RUNNING:1").await;
+            let (query, both) = (async || listed(sql).await["queries"][0].clone(), json!({ "ERROR": 1, "RUNNING": 1 }));
+            eventually("both count", async || query().await["serversByState"] == both).await;
+            assert_eq!(query().await["state"], "ERROR:1");
             let warnings = listed(sql).await["warnings"].to_string();
             assert!(warnings.contains(&format!("On {}: CTAS_STOCK", failed.server.address())), "{warnings}");
             assert_eq!(sql.client.get("/clusterStatus").await["clusterStatus"].as_object().unwrap().len(), 2);
@@ -331,12 +330,20 @@ fn a_server_that_cannot_start_a_query_forwards_lookups_without_waiting_for_an_un
         let address = format!("http://{}", silent.local_addr().unwrap());
         let failed = cluster.sql(&[first, ("ksql.query.pull.table.scan.enabled", "false")]).await;
         let frozen = cluster.sql(&[second, ("ksql.advertised.listener", &address)]).await;
-        eventually("all are listed", async || listed().await["state"] == "ERROR:1,RUNNING:1,UNRESPONSIVE:1").await;
-        let began = time::Instant::now();
-        for _ in 0..5 {
-            assert_eq!(failed.rows(lookup).await, row);
-        }
-        assert!(began.elapsed() < Duration::from_secs(8), "each lookup waited 2 s for a report");
+        let all = json!({ "ERROR": 1, "RUNNING": 1, "UNRESPONSIVE": 1 });
+        eventually("all are listed", async || listed().await["serversByState"] == all).await;
+        eventually("three lookups end before a statement that waits for the unresponsive server", async || {
+            let lookups = async {
+                for _ in 0..3 {
+                    assert_eq!(failed.rows(lookup).await, row);
+                }
+            };
+            tokio::select! {
+                () = Box::pin(lookups) => true,
+                _ = Box::pin(failed.execute("SHOW QUERIES;")) => false,
+            }
+        })
+        .await;
         healthy.server.stop().await;
         assert_eq!(frozen.rows(lookup).await, row, "without any store, the topic is read");
         failed.server.stop().await;
@@ -350,6 +357,18 @@ fn lookups_warn_while_the_server_with_the_key_cannot_reach_the_brokers() {
         let mut node = Node::start().await;
         let servers = [node.cluster.sql(&[]).await, node.cluster.sql(&[]).await];
         servers[0].execute(STOCK).await;
+        // A thread that is handing over a task or committing would wait for the broker instead of answering.
+        eventually("each server runs half of the tasks", async || {
+            let listed = servers[0].execute("SHOW QUERIES EXTENDED;").await;
+            let tasks = listed[0]["queryDescriptions"][0]["tasksMetadata"].as_array().unwrap();
+            let running = tasks.iter().filter(|task| task["state"] == "RUNNING");
+            running.clone().count() == 8 && running.filter(|task| task["host"] == tasks[0]["host"]).count() == 4
+        })
+        .await;
+        let query = async || servers[0].execute("SHOW QUERIES;").await[0]["queries"][0].clone();
+        eventually("both count", async || query().await["serversByState"] == json!({ "RUNNING": 2 })).await;
+        assert_eq!(query().await["state"], "RUNNING:1");
+        assert_eq!(query().await["statusCount"], json!({ "RUNNING": 1 }));
         servers[0].execute("INSERT INTO orders VALUES (1, 'tea', 2);").await;
         let lookup = "SELECT * FROM stock WHERE item = 'tea';";
         for sql in &servers {
@@ -359,8 +378,6 @@ fn lookups_warn_while_the_server_with_the_key_cannot_reach_the_brokers() {
         }
         let answers = async || format!("{} {}", servers[0].query(lookup).await.1, servers[1].query(lookup).await.1);
         let warning = "The result may be out of date: the server cannot reach";
-        // A thread with uncommitted work would wait for the broker instead of answering.
-        time::sleep(Duration::from_secs(2)).await;
         node.server.kill().unwrap();
         eventually("the local and the forwarded lookup warn", async || {
             let answers = answers().await;

@@ -1,14 +1,16 @@
 //! Schemas that other clients registered, and a schema registry that does not respond.
 
-use std::time::Duration;
+use std::net::IpAddr;
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ottla_env::net::TcpListener;
 use ottla_env::time;
-use ottla_http::Method;
+use ottla_http::{Handler, HttpServer, Incoming, Method, Reply, Request, StatusCode};
 use serde_json::{Value as Json, json};
 
-use crate::server::support::{Node, Rest, eventually, with_runtime};
+use crate::server::scans::response;
+use crate::server::support::{Node, PATIENCE, Rest, eventually, with_runtime};
 
 const URL: &str = "ksql.schema.registry.url";
 
@@ -122,8 +124,61 @@ fn a_silent_registry_delays_only_statements_that_need_it() {
         tokio::select! {
             answers = waiting => panic!("the statements did not wait: {:?}", answers.first()),
             answers = look_ups => panic!("the look-ups did not wait: {:?}", answers.first()),
-            finished = time::timeout(Duration::from_secs(25), others) => assert!(finished.is_ok()),
+            finished = time::timeout(PATIENCE, others) => assert!(finished.is_ok()),
         }
         sql.server.stop().await;
+    });
+}
+
+/// A registry that has only the schema 1, and rejects requests for the schema 3.
+#[derive(Debug)]
+struct Rejecting;
+
+impl Handler for Rejecting {
+    async fn handle(&self, _: IpAddr, request: Request<Incoming>) -> Reply {
+        let schema = r#"{"type":"record","name":"R","fields":[{"name":"V","type":["null","int"]}]}"#;
+        let status = match request.uri().path() {
+            "/schemas/ids/1" | "/subjects/a-value/versions/latest" => StatusCode::OK,
+            "/schemas/ids/3" => StatusCode::FORBIDDEN,
+            _ => StatusCode::NOT_FOUND,
+        };
+        ottla_http::text(status, json!({ "id": 1, "version": 1, "schema": schema }).to_string())
+    }
+}
+
+#[test]
+fn a_scan_skips_an_unknown_schema_but_fails_if_the_registry_does() {
+    with_runtime(async || {
+        let (node, listen) = (Node::start().await, vec!["127.0.0.1:0".parse().unwrap()]);
+        let registry = HttpServer::start("registry", listen, Arc::new(Rejecting)).await.unwrap();
+        let sql = node.cluster.sql(&[(URL, &format!("http://{}", registry.address()))]).await;
+        node.cluster.create("a", 1).await;
+        for (id, expected) in [('\x01', "[1]"), ('\x02', "records_skipped"), ('\x03', "status 403")] {
+            node.cluster.produce("a", &[("k", format!("\0\0\0\0{id}\x02\x02"))]).await;
+            let body = response(&sql, "SUM(v) FROM a", &json!({})).await;
+            assert!(body.contains(expected) && body.contains("\"summary\"") == (id != '\x03'), "{body}");
+        }
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn recent_keys_that_cannot_be_read_may_have_a_schema() {
+    with_runtime(async || {
+        let mut node = Node::start().await;
+        node.cluster.create("a", 1).await;
+        let mut config = node.cluster.client();
+        config.set("request.timeout.ms", "1000").unwrap();
+        config.set("default.api.timeout.ms", "1000").unwrap();
+        let connect = async || ottla_client::Admin::connect(&config).await.ok();
+        let admin = ottla_env::polling::Polling::DEFAULT.find("a connection", connect).await;
+        let keys = ottla_client::KeyReader::new(admin.cluster());
+        eventually("the empty topic has none", async || {
+            matches!(keys.unsearched_schema("a", &|_| false).await, Ok(None))
+        })
+        .await;
+        node.server.kill().unwrap();
+        assert!(keys.may_have_unsearched_schema("a", &|_| false).await);
+        assert!(keys.unsearched_schema("a", &|_| false).await.is_err());
     });
 }

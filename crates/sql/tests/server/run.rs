@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{FutureExt as _, select};
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use ottla_env::time::{self, Instant};
 use ottla_http::Method;
@@ -164,15 +165,16 @@ impl Run<'_> {
         let body = self.body(text);
         let began = Instant::now();
         loop {
-            let asked = self.sql.post("/query", &body, "application/vnd.ksql.v1+json");
+            let asked = Box::pin(self.sql.post("/query", &body, "application/vnd.ksql.v1+json")).shared();
             let produced = async {
                 if self.case.is_query_first {
-                    self.sql.has_push_query().await;
+                    // A query without rows may end before it is listed.
+                    select(Box::pin(self.sql.has_push_query()), asked.clone()).await;
                     self.produce().await?;
                 }
                 Ok::<_, String>(())
             };
-            let both = async { tokio::join!(asked, produced) };
+            let both = async { tokio::join!(asked.clone(), produced) };
             let ((status, answer), produced) =
                 time::timeout(self.timeout, both).await.map_err(|_| format!("{text} does not end"))?;
             produced?;

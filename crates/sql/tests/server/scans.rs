@@ -254,6 +254,22 @@ fn a_lookup_prefers_record_keys_to_a_field_named_key() {
 }
 
 #[test]
+fn a_lookup_returns_neither_superseded_nor_repeated_records() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        cluster.create("t", 1).await;
+        let records = [("a", r#"{"n":1}"#), ("b", r#"{"n":2}"#), ("a", "null")];
+        cluster.produce("t", &records.map(|(key, value)| (key, value.to_owned()))).await;
+        cluster.create("ints", 1).await;
+        cluster.produce("ints", &[("\0\0\0\x07", "x".to_owned())]).await;
+        let cases =
+            [("n FROM t WHERE key IN ('a', 'b')", "[2]"), ("value FROM ints WHERE key IN ('7', '007')", r#"["x"]"#)];
+        check(&sql, json!({}), &cases).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
 fn irregular_data_is_reported() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;

@@ -186,3 +186,23 @@ fn a_key_with_other_conditions_needs_no_scan() {
         sql.server.stop().await;
     });
 }
+
+#[test]
+fn ignored_properties_have_a_warning_and_old_guarantees_apply() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        cluster.create("orders", 1).await;
+        let created = sql.execute(ORDERS).await;
+        let warnings = created[0]["warnings"].as_array().unwrap();
+        assert!(warnings.iter().any(|found| found["code"] == "property_ignored" && found["subject"] == "PARTITIONS"));
+        let set = sql.execute("SET 'ksql.unknown'='1';").await;
+        assert_eq!([&set[0]["@type"], &set[0]["code"]], ["warning_entity", "property_ignored"]);
+        sql.execute(&format!("SET 'processing.guarantee'='exactly_once'; {TEAS}")).await;
+        let listed = sql.execute("SHOW QUERIES EXTENDED;").await;
+        assert_eq!(
+            listed[0]["queryDescriptions"][0]["overriddenProperties"]["processing.guarantee"],
+            "exactly_once_v2"
+        );
+        sql.server.stop().await;
+    });
+}

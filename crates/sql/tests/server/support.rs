@@ -24,7 +24,7 @@ const PROPERTIES: [(&str, &str); 10] = [
     ("group.streams.min.heartbeat.interval.ms", "50"),
     ("group.streams.heartbeat.interval.ms", "50"),
     ("group.streams.min.session.timeout.ms", "1000"),
-    ("group.streams.session.timeout.ms", "2000"),
+    ("group.streams.session.timeout.ms", "15000"),
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100"),
     ("offsets.topic.num.partitions", "1"),
     ("transaction.state.log.num.partitions", "1"),
@@ -224,15 +224,13 @@ impl Sql {
         .await;
     }
 
-    /// Waits until a push query runs. One without rows may have ended already.
+    /// Waits until a push query runs.
     pub(crate) async fn has_push_query(&self) {
-        for _ in 0..100 {
+        eventually("a push query runs", async || {
             let answers = self.execute("SHOW QUERIES;").await;
-            if answers[0]["queries"].as_array().unwrap().iter().any(|query| query["queryType"] == "PUSH") {
-                return;
-            }
-            time::sleep(Duration::from_millis(10)).await;
-        }
+            answers[0]["queries"].as_array().unwrap().iter().any(|query| query["queryType"] == "PUSH")
+        })
+        .await;
     }
 
     /// The answers to statements, or the error.

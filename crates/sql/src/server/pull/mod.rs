@@ -206,10 +206,7 @@ impl Engine {
         settings: Settings,
     ) -> Result<Rows, Fault> {
         let (Asked { parsed, actor, .. }, state) = (asked, self.journal.state());
-        let plan = state.plan(&coerced(parsed, &source.schema), &settings, None, 0).map_err(|error| {
-            let clause = query.filter.as_ref().filter(|_| error.0.starts_with("Cannot compile WHERE"));
-            Fault::statement(clause.map_or_else(|| error.0.clone(), |clause| format!("{error}\nStatement: {clause}")))
-        })?;
+        let plan = state.plan(&coerced(parsed, &source.schema), &settings, None, 0)?;
         let plan = plan.query.ok_or_else(|| Fault::server("a SELECT has no query"))?;
         let columns = columns_of(&plan, source);
         let log = Arc::new(ResultLog::new(&self.log));

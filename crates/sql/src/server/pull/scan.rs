@@ -26,6 +26,7 @@ use crate::server::policy::{PULL_QUERIES, fails_on_deserialization};
 use crate::server::rest::{Item, Rows};
 use crate::server::waiting::Peak;
 use crate::topology::view;
+use crate::types::SqlType;
 
 const DEFAULT_MEMORY: usize = 128 << 20;
 const DEFAULT_SAMPLE: u64 = 10_000;
@@ -75,6 +76,11 @@ impl Drop for Listing {
 
 fn canceled() -> Fault {
     Fault::server("The query was canceled")
+}
+
+fn uses_binary_key(query: &Query, source: &Source) -> bool {
+    let is_binary = |name: &str| source.schema.key().any(|key| key.name == name && key.sql_type == SqlType::Bytes);
+    query.select_and_filter().flat_map(crate::planner::columns).any(|(_, name)| is_binary(&name))
 }
 
 fn positive(name: &str, value: &str) -> Result<u64, Fault> {
@@ -257,7 +263,7 @@ impl Engine {
             let options = Options { is_standard: !is_ksqldb, fails_on_invalid, inferred, memory, retention };
             let mut scan =
                 Scan::new(&plan, &source, &engine.environment(&settings), options).map_err(|mut error| {
-                    if error.0.contains("KEY (BYTES)") {
+                    if uses_binary_key(query.query, &source) {
                         error.0.push_str(
                             "\nINT_FROM_BYTES and BIGINT_FROM_BYTES read the integer keys of Java's serializers.",
                         );

@@ -6,6 +6,7 @@
 //! The column `KEY` has the key. A value has the columns of its schema, or the column `VALUE` with its text.
 //! If no record has any of the keys, and the latest JSON value has a field `KEY`, the query scans for that field.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
@@ -124,6 +125,7 @@ impl Engine {
             None => Encodings::Text,
         };
         let (mut rows, mut counted, mut missing) = (Vec::new(), Counted::default(), 0);
+        let mut positions = BTreeSet::new();
         for together in wanted.chunks(KEYS_TOGETHER) {
             if rows.len() >= limit {
                 break;
@@ -137,6 +139,10 @@ impl Engine {
                     missing += 1;
                     continue;
                 };
+                // Several texts, such as `7` and `007`, can match the same integer key.
+                if !positions.insert((record.partition, record.offset)) {
+                    continue;
+                }
                 let permit = self.registry_permit(table.topic.value.format.name().infers_schema()).await?;
                 let found = row_of(&topic, wanted.clone(), record, &value, permit, conversions.clone()).await?;
                 let Some(row) = found.and_then(|found| selection.apply(&found)) else { continue };

@@ -1,6 +1,7 @@
 //! Statements about connectors, which a worker of Kafka Connect at `ksql.connect.url` executes.
 
 use ottla_config::secrets::{Passwords, Secrets};
+use ottla_env::diagnostic::Diagnostic;
 use ottla_http::{Method, path_segment};
 use serde_json::{Value as Json, json};
 
@@ -10,6 +11,7 @@ use crate::ast::{Description, Listing, Parsed, Statement};
 use crate::server::access;
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
+use crate::server::warnings::object;
 
 /// Removes all values of the plugins' properties from traces and diagnostics, because SQL shows no configuration
 /// of a connector.
@@ -41,7 +43,11 @@ pub(super) async fn answer(engine: &Engine, parsed: &Parsed, request: &Request) 
             if *if_not_exists && worker.names().await?.contains(name) {
                 // ksqlDB's Java client recognizes this warning by "already exists".
                 let message = format!("Connector {name} already exists");
-                return Ok(entity("warning_entity", parsed, json!({ "message": message })));
+                return Ok(entity(
+                    "warning_entity",
+                    parsed,
+                    object(&Diagnostic::warning("connector_exists", name, message)),
+                ));
             }
             let body = json!({ "name": name, "config": config });
             let info = worker.call(Method::POST, "/connectors", Some(&body)).await?;
@@ -51,7 +57,11 @@ pub(super) async fn answer(engine: &Engine, parsed: &Parsed, request: &Request) 
             if *if_exists && !worker.names().await?.contains(name) {
                 // ksqlDB's Java client recognizes this warning by "not exist".
                 let message = format!("Connector '{name}' does not exist.");
-                return Ok(entity("warning_entity", parsed, json!({ "message": message })));
+                return Ok(entity(
+                    "warning_entity",
+                    parsed,
+                    object(&Diagnostic::warning("connector_missing", name, message)),
+                ));
             }
             worker.call(Method::DELETE, &format!("/connectors/{}", path_segment(name)), None).await?;
             Ok(entity("drop_connector", parsed, json!({ "connectorName": name })))

@@ -176,14 +176,13 @@ pub(super) fn running(reports: &Reports, actor: &Actor, state: &Metastore, id: &
     let entry = state.catalog.queries().get(id)?;
     let topic = |name: &String| state.catalog.source(name).map(|source| source.topic.name.clone());
     let topics: Vec<String> = entry.sink.iter().filter_map(topic).collect();
-    let mut count = BTreeMap::<&str, usize>::new();
-    for status in reports.states(id).filter_map(|(_, status)| known(status)) {
-        *count.entry(status).or_default() += 1;
-    }
-    let states = Vec::from_iter(reports.counts(id).iter().map(|(status, servers)| format!("{status}:{servers}")));
+    // Scripts compare `state` with `RUNNING:1`, so it and `statusCount` have the overall state, counted once.
+    let counts = reports.counts(id);
+    let (status, _) = *counts.first()?;
+    let count = BTreeMap::from_iter(known(status).map(|status| (status, 1)));
     let mut listed = json!({
         "queryString": query.text, "sinks": entry.sink.iter().collect::<Vec<_>>(), "sinkKafkaTopics": topics, "id": id, "statusCount": count,
-        "queryType": "PERSISTENT", "state": states.join(","),
+        "queryType": "PERSISTENT", "state": format!("{status}:1"), "serversByState": BTreeMap::from_iter(counts),
     });
     reports.restored_percent(id).into_iter().for_each(|percent| listed["restoredPercent"] = percent.into());
     Some(listed)
@@ -193,7 +192,7 @@ pub(super) fn running(reports: &Reports, actor: &Actor, state: &Metastore, id: &
 pub(super) fn running_push((id, text): (String, String)) -> Json {
     json!({
         "queryString": text, "sinks": [], "sinkKafkaTopics": [], "id": id, "statusCount": { "RUNNING": 1 }, "queryType": "PUSH",
-        "state": "RUNNING:1",
+        "state": "RUNNING:1", "serversByState": { "RUNNING": 1 },
     })
 }
 

@@ -91,20 +91,27 @@ pub(super) async fn run(
     }
     match entities.last_mut().and_then(|entity| entity.get_mut("warnings")) {
         Some(Json::Array(warnings)) => warnings.append(&mut ignored),
-        _ => entities.extend(ignored.iter().map(|warning| {
-            json!({ "@type": "warning_entity", "statementText": "SET", "message": warning["message"], "warnings": [] })
+        _ => entities.extend(ignored.into_iter().map(|mut warning| {
+            warning["@type"] = "warning_entity".into();
+            warning["statementText"] = "SET".into();
+            warning["warnings"] = json!([]);
+            warning
         })),
     }
     Ok(entities.into())
 }
 
-/// Explains the empty lists of a server whose command topic is a mirror topic.
+/// Explains the empty lists of a server whose command topic is a mirror topic, or has not been read.
 async fn mirror_warning(engine: &Engine) -> Option<Diagnostic> {
     const TIMEOUT: Duration = Duration::from_secs(2);
     if engine.journal.is_read() {
         return None;
     }
-    let error = time::timeout(TIMEOUT, engine.journal.refresh()).await.ok()?.err()?;
+    let Ok(refreshed) = time::timeout(TIMEOUT, engine.journal.refresh()).await else {
+        let message = "Lists of streams, tables and queries may be incomplete: the command topic was not read in time";
+        return Some(Diagnostic::warning("list_incomplete", "", message));
+    };
+    let error = refreshed.err()?;
     let message = format!("No streams, tables or queries are loaded, because {error}");
     matches!(error, JournalError::ReadOnly { .. }).then(|| Diagnostic::warning("read_only_command_topic", "", message))
 }
@@ -186,7 +193,7 @@ async fn one(engine: &Arc<Engine>, parsed: &Parsed, request: &mut Request) -> Re
                 session::check_statement(name, value)?;
             }
             let before = engine.journal.state();
-            let (id, status) = match engine.execute(parsed, properties, &request.actor).await {
+            let (id, status, ignored) = match engine.execute(parsed, properties, &request.actor).await {
                 Ok(executed) => executed,
                 Err(fault) => return Err(Box::pin(describe::with_topic_hint(engine, parsed, request, fault)).await),
             };
@@ -203,7 +210,7 @@ async fn one(engine: &Arc<Engine>, parsed: &Parsed, request: &mut Request) -> Re
                 .or_else(|| begin::omission_warning(&engine.journal.state(), new?, &engine.settings(properties)));
             let mistakes =
                 crate::planner::Mistakes::of_statement(&parsed.statement, &before.catalog, &engine.functions);
-            let warnings = objects(warning.into_iter().chain(mistakes));
+            let warnings = objects(warning.into_iter().chain(mistakes).chain(ignored));
             let message = json!({
                 "commandId": id, "commandStatus": outcome(&status), "commandSequenceNumber": status.sequence,
                 "warnings": warnings,
