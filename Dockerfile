@@ -10,13 +10,17 @@ WORKDIR /src
 COPY . .
 # For `ottla --version`: --build-arg OTTLA_COMMIT=$(git rev-parse HEAD)
 ARG OTTLA_COMMIT
+# `skip` selects an offline build, which omits the license notices if cargo-about cannot be installed or run.
+ARG CA_CERTIFICATES=install
 # Cargo compares modification times, and the cache can come from another checkout: reuse only the dependencies.
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=ottla,target=/src/target,sharing=locked \
     find crates xtask -type f -exec touch {} + \
     && cargo build --locked --profile "$PROFILE" --package ottla-server \
     && objcopy --strip-debug "target/$PROFILE/ottla" /ottla \
-    && cargo run --locked --package xtask -- notices /
+    && if ! cargo run --locked --package xtask -- notices /; then \
+        [ "$CA_CERTIFICATES" = skip ] && echo 'warning: the image has no license notices; do not distribute it' >&2; \
+    fi
 
 FROM ${BASE}
 ARG CA_CERTIFICATES=install

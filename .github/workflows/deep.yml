@@ -23,7 +23,7 @@ jobs:
         shard: [1, 2, 3, 4]
     runs-on: ${{ vars.DEEP_RUNNER || 'ubuntu-24.04' }}
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.95-bookworm # has the servers that xtask/src/prepare/server_versions.rs pins
       # The test of the systemd units needs the memory controller, which a private cgroup namespace does not delegate.
       options: --privileged --init --shm-size=2g --cgroupns=host
       volumes: # test-machine empties these

@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     # No test may be skipped, and some mount file systems and create namespaces.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.95-bookworm # has the servers that xtask/src/prepare/server_versions.rs pins
       options: --privileged --init --shm-size=2g
       volumes: # test-machine empties these
         - /usr/local/lib/android:/unused/android

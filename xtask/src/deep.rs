@@ -73,6 +73,7 @@ pub(crate) fn run(args: &[String]) -> Result<()> {
     let memory = Memory::open(again);
     let mut deep = Deep { memory, total: Count::default(), lines: Vec::new(), has_release: false, words, shard };
     let prepared = prepared(prepare::everything);
+    prepare::server_versions::check(&mut deep.total);
     deep.all(&prepared);
     if deep.lines.is_empty() {
         bail!("no part is called {:?}", deep.words);

@@ -20,7 +20,7 @@ pub(crate) fn check() -> Result<()> {
 }
 
 /// The names in `allow = [...]` of the section `[licenses]`.
-fn allowed(deny: &str) -> Result<Vec<&str>> {
+pub(crate) fn allowed(deny: &str) -> Result<Vec<&str>> {
     let section = deny.split("[licenses]").nth(1).context("deny.toml has no section [licenses]")?;
     let list = section.split_once("allow = [").and_then(|(_, rest)| rest.split_once(']'));
     let (list, _) = list.context("[licenses] of deny.toml has no list `allow`")?;

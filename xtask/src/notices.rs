@@ -1,6 +1,7 @@
-//! `notices`: copies the license files of the crates that Cargo links into `ottla` on this platform.
+//! `notices`: the license notices of the crates in `ottla` on this platform, generated with cargo-about.
 //!
-//! Subdirectories are included, because a crate's declared license does not cover the C libraries that it bundles.
+//! The tool supplies the crates, their licenses and the standard texts. Each crate's own license files are appended,
+//! because the tool's file scan omits `NOTICE` files and the undeclared licenses of bundled code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,14 +10,25 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::shell::{Cmd, root};
+use crate::licences;
+use crate::prepare::cargo_tools;
+use crate::shell::{Cmd, root, target};
 
 /// The start of the names of all notice files. The image builds select them by it.
 pub(crate) const PREFIX: &str = "ottla-notices";
 
+/// The configuration of cargo-about, except for the accepted licenses, which are those of `deny.toml`.
+/// `max-depth` disables the file scan, which takes minutes.
+const CONFIG: &str = "\
+ignore-build-dependencies = true
+ignore-dev-dependencies = true
+max-depth = 0
+private = { ignore = true }
+";
+
 const INTRODUCTION: &str = "\
-Ottla contains the following software. The license files follow this list; identical files appear once.
-A crate that has no license file is distributed under the standard text of the license that it declares.
+Ottla contains the following software. After this list are the standard texts of the licenses, and each crate's own
+license files, which name the copyright holders. Identical texts appear once.
 ";
 
 /// Writes the notices of the crates and of the standard library into a directory.
@@ -44,44 +56,59 @@ fn copy_installed(from: &Path, dir: &Path, suffix: &str) -> Result<()> {
 }
 
 fn of_crates() -> Result<String> {
+    let report = cargo_about()?;
+    let name = |package: &Value| anyhow::Ok(format!("{} {}", string(&package["name"])?, string(&package["version"])?));
     let mut notices = INTRODUCTION.to_owned();
-    let mut texts = BTreeMap::from([(fs::read_to_string(root().join("LICENSE"))?, vec!["Ottla: LICENSE".to_owned()])]);
-    for package in linked_crates()? {
-        let field = |name: &str| package[name].as_str().unwrap_or_default();
-        let name = format!("{} {}", field("name"), field("version"));
-        notices += &format!("\n{name}: {}\n", field("license"));
-        let origin = package["authors"].as_array().into_iter().flatten().chain([&package["repository"]]);
+    // For each text, the crates that it applies to, each with a license identifier or a file name.
+    let mut texts: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
+    let mut add = |text: &str, owner: String, label: &str| {
+        texts.entry(text.to_owned()).or_default().insert(owner, label.to_owned());
+    };
+    add(&fs::read_to_string(root().join("LICENSE"))?, "Ottla".to_owned(), "LICENSE");
+    for license in array(&report["licenses"])? {
+        for user in array(&license["used_by"])? {
+            add(string(&license["text"])?, name(&user["crate"])?, string(&license["id"])?);
+        }
+    }
+    for entry in array(&report["crates"])? {
+        let package = &entry["package"];
+        notices += &format!("\n{}: {}\n", name(package)?, string(&entry["license"])?);
+        let origin = array(&package["authors"])?.iter().chain([&package["repository"]]);
         notices.extend(origin.filter_map(Value::as_str).map(|line| format!("    {line}\n")));
-        let dir = Path::new(field("manifest_path")).parent().context("a manifest has a directory")?;
+        let dir = Path::new(string(&package["manifest_path"])?).parent().context("a manifest has a directory")?;
         for file in license_files(dir, false)? {
-            let text = String::from_utf8_lossy(&fs::read(&file)?).into_owned();
-            texts.entry(text).or_default().push(format!("{name}: {}", file.strip_prefix(dir)?.display()));
+            add(
+                &String::from_utf8_lossy(&fs::read(&file)?),
+                name(package)?,
+                &file.strip_prefix(dir)?.to_string_lossy(),
+            );
         }
     }
     let rule = "=".repeat(80);
-    notices.extend(texts.iter().map(|(text, files)| format!("\n{rule}\n{}\n{rule}\n\n{text}\n", files.join("\n"))));
+    for (text, owners) in texts {
+        let owners: Vec<String> = owners.iter().map(|(owner, label)| format!("{owner}: {label}")).collect();
+        notices += &format!("\n{rule}\n{}\n{rule}\n\n{text}\n", owners.join("\n"));
+    }
     Ok(notices)
 }
 
-/// The metadata of the binary's dependencies outside the workspace.
-fn linked_crates() -> Result<Vec<Value>> {
-    let tree =
-        Cmd::cargo(["tree", "--locked", "--package=ottla-server", "--edges=normal", "--prefix=none", "--color=never"])
-            .output()?;
-    let linked: BTreeSet<(&str, &str)> =
-        tree.lines().filter_map(|line| line.split(" (").next()?.split_once(" v")).collect();
-    let metadata = Cmd::cargo(["metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"]);
-    let metadata: Value = serde_json::from_str(&metadata.output()?)?;
-    let packages = metadata["packages"].as_array().context("unexpected output of `cargo metadata`")?;
-    let mut crates = Vec::new();
-    for (name, version) in linked {
-        let package = packages.iter().find(|package| package["name"] == name && package["version"] == version);
-        let package = package.with_context(|| format!("`cargo metadata` does not list {name} {version}"))?;
-        if !package["source"].is_null() {
-            crates.push(package.clone());
-        }
-    }
-    Ok(crates)
+/// The tool's report of crates and license texts. Fails if a crate has no accepted license.
+fn cargo_about() -> Result<Value> {
+    let tool = cargo_tools::install("cargo-about", &["--version=0.9.3", "--features=cli"])?;
+    let (deny, config) = (fs::read_to_string(root().join("deny.toml"))?, target().join("about.toml"));
+    fs::write(&config, format!("{CONFIG}accepted = {:?}\n", licences::allowed(&deny)?))?;
+    let host = Cmd::new("rustc").args(["--print", "host-tuple"]).output()?;
+    let generate = Cmd::new(tool).args(["generate", "--locked", "--fail", "--format=json", "--target", host.trim()]);
+    let report = generate.args(["--manifest-path=crates/server/Cargo.toml", "--config"]).args([config]).output()?;
+    Ok(serde_json::from_str(&report)?)
+}
+
+fn array(value: &Value) -> Result<&Vec<Value>> {
+    value.as_array().context("unexpected output of cargo-about")
+}
+
+fn string(value: &Value) -> Result<&str> {
+    value.as_str().context("unexpected output of cargo-about")
 }
 
 /// The license files below a directory. In a directory such as `LICENSES`, these are all files.
@@ -103,7 +130,7 @@ fn license_files(dir: &Path, all: bool) -> Result<BTreeSet<PathBuf>> {
 #[cfg(test)]
 mod tests {
     #[test]
-    #[ignore = "deep: `cargo metadata` downloads crates that the build does not need"]
+    #[ignore = "deep: compiles cargo-about"]
     fn the_notices_cover_bundled_c_libraries_and_no_test_dependencies() {
         let notices = super::of_crates().unwrap();
         for text in ["Tokio Contributors", ": zstd/LICENSE", ": aws-lc/LICENSE", "Daan Leijen", ": NOTICE.txt"] {

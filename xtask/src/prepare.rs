@@ -3,6 +3,7 @@
 //! A fresh machine is Debian with Rust. As root, missing programs are installed with apt; otherwise each is named, and
 //! the tests that need it count as not run. Nothing here fails the run: what is lacking is said.
 
+pub(crate) mod cargo_tools;
 pub(crate) mod client_suites;
 mod clients;
 mod conda;
@@ -10,6 +11,7 @@ pub(crate) mod containers;
 mod kafka;
 mod librdkafka;
 pub(crate) mod programs;
+pub(crate) mod server_versions;
 
 use std::path::{Path, PathBuf};
 

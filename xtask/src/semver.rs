@@ -2,17 +2,16 @@
 //!
 //! Both trees are documented once as a whole. By itself the tool would compile the dependencies again for each crate.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result};
 
 use crate::count::Count;
-use crate::shell::{Cmd, empty_dir, has, root, target};
+use crate::prepare::cargo_tools;
+use crate::shell::{Cmd, empty_dir, root, target};
 
 /// The commit of the last release.
 const RELEASE: &str = "7e6ff98f";
-
-const TOOL: &str = "cargo-semver-checks";
 
 /// Items and modules that are re-exports or aliases of another crate's items, which the tool reports as missing.
 /// `crates/server/tests/moved_items.rs` uses them instead.
@@ -49,7 +48,8 @@ const MOVED: &[&str] = &[
 
 /// Counts each released library as one test.
 pub(crate) fn check(count: &mut Count) -> Result<()> {
-    let tool = installed()?;
+    // Not pinned: the tool must support the rustdoc format of the installed toolchain.
+    let tool = cargo_tools::install("cargo-semver-checks", &[])?;
     let dir = target().join("semver");
     let (released, current) = (dir.join(RELEASE), dir.join("current"));
     if !released.exists() {
@@ -91,18 +91,6 @@ fn only_moved(report: &[String]) -> bool {
         MOVED.iter().any(|item| format!("{path}::").contains(&format!(" {item}::")))
     };
     !findings.is_empty() && findings.iter().all(is_moved)
-}
-
-fn installed() -> Result<PathBuf> {
-    let tools = target().join("tools");
-    let own = tools.join("bin").join(TOOL);
-    if has(TOOL) {
-        return Ok(TOOL.into());
-    }
-    if !own.exists() {
-        Cmd::cargo(["install", "--debug", "--locked", TOOL, "--root"]).args([tools]).run()?;
-    }
-    Ok(own)
 }
 
 /// Writes rustdoc's JSON of all libraries of a tree into the directory `to`.

@@ -120,6 +120,7 @@ fn rust_steps(total: &mut Count) {
 /// Steps that mostly wait run beside those that compute: downloads beside the build, and clients beside the tests.
 fn all_steps(total: &mut Count) {
     prepare::programs::before_quick_tests();
+    prepare::server_versions::check(total);
     let (mut tests, mut installed, mut pipelines) = (Vec::new(), Prepared::default(), None);
     let build = |count: &mut Count| {
         tests = binaries::build_all(count, Cmd::cargo(["test", "--workspace"]))?;
