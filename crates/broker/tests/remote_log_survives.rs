@@ -16,7 +16,7 @@ use ottla_remote_log::RemoteLogSegmentState;
 use ottla_storage::AppendOrigin;
 
 use crate::support::node::until;
-use crate::support::tiered::{numbers, simulate_tiered, with_tiered};
+use crate::support::tiered::{numbers, with_tiered};
 use crate::support::{TOPIC, TOPIC_ID, decode};
 
 const ALL: i32 = 1 << 20;
@@ -254,7 +254,7 @@ fn damaged_remote_records_are_not_served() {
 /// Each leader copies what it has, also while the other replica is away.
 #[test]
 fn leaders_take_turns() {
-    simulate_tiered(&[], &[], |mut cluster| async move {
+    with_tiered(&[], &[], |mut cluster| async move {
         cluster.start(2).await;
         let mut end = 0;
         for epoch in 1..8 {
