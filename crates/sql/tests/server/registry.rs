@@ -156,7 +156,7 @@ fn a_scan_skips_an_unknown_schema_but_fails_if_the_registry_does() {
         for (id, expected) in [('\x01', "[1]"), ('\x02', "records_skipped"), ('\x03', "status 403")] {
             node.cluster.produce("a", &[("k", format!("\0\0\0\0{id}\x02\x02"))]).await;
             let body = response(&sql, "SUM(v) FROM a", &json!({})).await;
-            assert!(body.contains(expected) && body.contains("\"summary\"") == (id != '\x03'), "{body}");
+            assert!(body.contains(expected) && body.contains("\"summary\":{") == (id != '\x03'), "{body}");
         }
         sql.server.stop().await;
     });

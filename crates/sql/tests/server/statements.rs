@@ -198,11 +198,11 @@ fn ignored_properties_have_a_warning_and_old_guarantees_apply() {
         let set = sql.execute("SET 'ksql.unknown'='1';").await;
         assert_eq!([&set[0]["@type"], &set[0]["code"]], ["warning_entity", "property_ignored"]);
         sql.execute(&format!("SET 'processing.guarantee'='exactly_once'; {TEAS}")).await;
-        let listed = sql.execute("SHOW QUERIES EXTENDED;").await;
-        assert_eq!(
-            listed[0]["queryDescriptions"][0]["overriddenProperties"]["processing.guarantee"],
-            "exactly_once_v2"
-        );
+        let admin = cluster.admin().await;
+        eventually("the query uses transactions", async || {
+            admin.list_transactions().await.is_ok_and(|all| format!("{all:?}").contains("CSAS_TEAS"))
+        })
+        .await;
         sql.server.stop().await;
     });
 }

@@ -11,7 +11,7 @@ use ottla_streams::store::{StateBudget, StateLimit};
 use ottla_streams::{Materialized, Optimization, StreamsBuilder};
 
 use super::stores::restored_records;
-use crate::support::{Cluster, PATIENCE, eventually, run, with_node};
+use crate::support::{Cluster, PATIENCE, eventually, run, with_configured_node, with_node};
 
 /// Gives the second process the address of the cluster and its state directory.
 const INSTANCE: &str = "STREAMS_TEST_INSTANCE";
@@ -65,7 +65,8 @@ fn a_kill_during_processing_or_restoration_replays_only_the_end_of_the_changelog
             ottla_env::time::sleep(PATIENCE).await;
         });
     }
-    with_node(|cluster| async move {
+    // Each instance may have to wait until the session of the previous one expires.
+    with_configured_node(&[("group.streams.session.timeout.ms", "2000")], |cluster| async move {
         cluster.create("keys", 1).await;
         cluster.create("counts", 1).await;
         produce_keys(&cluster, KEYS).await;
