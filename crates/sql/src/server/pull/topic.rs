@@ -32,7 +32,7 @@ use crate::causes::Causes;
 use crate::formats::{Access, FormatError, FormatName, Layout, Part, ReaderSchema, RowSerde};
 use crate::parser::spellings;
 use crate::planner::{Plan, Planner, Settings};
-use crate::scan::{KEY, ROWKEY, VALUE};
+use crate::scan::{KEY, ROWKEY, Sample, VALUE};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::log::ResultLog;
@@ -125,7 +125,7 @@ impl Engine {
             None => Encodings::Text,
         };
         let (mut rows, mut counted, mut missing) = (Vec::new(), Counted::default(), 0);
-        let mut positions = BTreeSet::new();
+        let (mut positions, mut ambiguity) = (BTreeSet::new(), None::<Diagnostic>);
         for together in wanted.chunks(KEYS_TOGETHER) {
             if rows.len() >= limit {
                 break;
@@ -142,6 +142,9 @@ impl Engine {
                 // Several texts, such as `7` and `007`, can match the same integer key.
                 if !positions.insert((record.partition, record.offset)) {
                     continue;
+                }
+                if ambiguity.is_none() && table.topic.value.format.name() == FormatName::Kafka {
+                    ambiguity = record.value.as_deref().and_then(key_field_warning);
                 }
                 let permit = self.registry_permit(table.topic.value.format.name().infers_schema()).await?;
                 let found = row_of(&topic, wanted.clone(), record, &value, permit, conversions.clone()).await?;
@@ -160,7 +163,7 @@ impl Engine {
             count if count < wanted.len() => Missing::Some,
             _ => Missing::All,
         };
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(ambiguity);
         if missing != Missing::All {
             warnings.extend(self.compaction_warning(&topic, true).await);
         } else if table.topic.value.format.name() == FormatName::Kafka {
@@ -366,6 +369,20 @@ impl Engine {
     }
 }
 
+/// A warning if a JSON value has a field `KEY`, which a scan would compare instead of the record key.
+fn key_field_warning(value: &[u8]) -> Option<Diagnostic> {
+    // Most values need not be parsed.
+    if !value.windows(5).any(|text| text.eq_ignore_ascii_case(br#""key""#)) {
+        return None;
+    }
+    let mut sample = Sample::default();
+    sample.add(None, Some(value));
+    sample.has_key_field().then(|| {
+        Diagnostic::warning("ambiguous_name", KEY, "The query compares the record key, not the value's field KEY")
+            .with_remedy("In a query that names other fields, KEY is the field and ROWKEY is the record key")
+    })
+}
+
 /// The row of a record, unless its key was deleted.
 async fn row_of(
     topic: &str,
@@ -406,4 +423,17 @@ fn latest_schema(
 
 fn unfit(error: FormatError) -> Fault {
     Fault::statement(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::key_field_warning;
+
+    #[test]
+    fn only_a_top_level_key_field_is_ambiguous() {
+        assert_eq!(key_field_warning(br#"{"n":1,"Key":"b"}"#).unwrap().code, "ambiguous_name");
+        for value in [r#"{"n":1}"#, r#"{"n":"key"}"#, r#"{"n":{"key":1}}"#] {
+            assert_eq!(key_field_warning(value.as_bytes()), None, "{value}");
+        }
+    }
 }
