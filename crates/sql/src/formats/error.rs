@@ -22,6 +22,13 @@ pub enum FormatError {
     Registry(String),
 }
 
+impl FormatError {
+    /// Whether deserialization failed because of the schema registry. The record may be valid, and must not be skipped.
+    pub(crate) fn is_registry_failure(&self) -> bool {
+        matches!(self, Self::Registry(_))
+    }
+}
+
 /// Converters name the cause only. Their callers say what was converted.
 impl From<DataError> for FormatError {
     fn from(DataError(cause): DataError) -> Self {

@@ -49,7 +49,7 @@ impl Codec {
                 *last = Value::string(text);
             }
             (Self::Serde(serde), columns) => {
-                let values = serde.deserialize_with_headers(topic, headers, Some(bytes)).map_err(invalid)?;
+                let values = serde.deserialize_with_headers(topic, headers, Some(bytes)).map_err(read_error)?;
                 columns.iter_mut().zip(values.unwrap_or_default()).for_each(|(column, value)| *column = value);
             }
             _ => {}
@@ -58,8 +58,9 @@ impl Codec {
     }
 }
 
-fn invalid(error: FormatError) -> ReadError {
-    ReadError::Invalid(error.to_string())
+fn read_error(error: FormatError) -> ReadError {
+    let cause = error.to_string();
+    if error.is_registry_failure() { ReadError::Registry(cause) } else { ReadError::Invalid(cause) }
 }
 
 pub(super) struct Decoder {
@@ -199,7 +200,7 @@ impl Decoder {
         match (record.key, self.window, columns) {
             (None, _, columns) => columns.fill(Value::Null),
             (Some(bytes), Some(window), [columns @ .., start, end]) => {
-                let (bytes, start_ms, end_ms) = window.split(bytes).map_err(invalid)?;
+                let (bytes, start_ms, end_ms) = window.split(bytes).map_err(read_error)?;
                 (*start, *end) = (Value::Bigint(start_ms), Value::Bigint(end_ms));
                 self.key.read(&self.topic, record.headers, bytes, columns)?;
             }

@@ -16,7 +16,6 @@ mod key_set;
 mod memory;
 mod output;
 mod placement;
-mod registry;
 mod retention;
 mod sample;
 mod stage;
@@ -27,7 +26,6 @@ pub(crate) use memory::{MEMORY_MAX, Memory};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -46,7 +44,6 @@ use decoder::Decoder;
 use evaluate::Evaluator;
 use memory::weight;
 use placement::Placement;
-use registry::WatchedRegistry;
 use retention::Retention;
 use stage::Stage;
 
@@ -68,7 +65,6 @@ pub(crate) struct Options {
 pub(crate) struct Scan {
     pub(crate) skipped: Causes,
     decoder: Decoder,
-    registry: Option<Arc<WatchedRegistry>>,
     fails_on_invalid: bool,
     fails_on_row_time: bool,
     /// Whether the source is a topic without a stream or table.
@@ -117,8 +113,6 @@ impl Scan {
         options: Options,
     ) -> Result<Self, StatementError> {
         let Options { is_standard, fails_on_invalid, inferred, memory, retention } = options;
-        let registry = environment.schemas.clone().map(WatchedRegistry::new);
-        let watched = Environment { schemas: registry.clone().map(|registry| registry as _), ..environment.clone() };
         let mut mistakes = Mistakes::default();
         Ok(Self {
             first: Stage::new(plan, environment, is_standard, &mut mistakes)?,
@@ -126,8 +120,7 @@ impl Scan {
             mistakes,
             skipped: Causes::default(),
             is_topic: inferred.is_some(),
-            decoder: Decoder::new(plan, source, inferred, &watched)?,
-            registry,
+            decoder: Decoder::new(plan, source, inferred, environment)?,
             fails_on_invalid,
             fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),
             row: vec![Value::Null; plan.input.len()],
@@ -159,8 +152,9 @@ impl Scan {
                 return Err(self.evaluator.located(&cause));
             }
             Err(Failure::Read(ReadError::RowTime(cause))) => self.skipped.add(&cause, position),
+            Err(Failure::Read(ReadError::Registry(cause))) => return Err(self.evaluator.located(&cause)),
             Err(Failure::Read(ReadError::Invalid(cause))) => {
-                if self.fails_on_invalid || self.registry.as_deref().is_some_and(WatchedRegistry::has_failed) {
+                if self.fails_on_invalid {
                     return Err(self.evaluator.located(&cause));
                 }
                 self.skipped.add(&cause, position);

@@ -18,6 +18,7 @@ use super::engine::Engine;
 use super::fault::Fault;
 use super::properties::PARTS;
 use crate::catalog::{Catalog, Change};
+use crate::formats::FormatError;
 use crate::planner::Plan;
 
 const READ_ONLY: &str = "ksql.readonly.topics";
@@ -86,8 +87,13 @@ pub(super) fn fails_on_deserialization(properties: &Properties) -> bool {
 /// How queries handle records that cannot be deserialized or produced. The serde logs the former.
 pub(super) fn handlers(properties: &Properties) -> Handlers {
     let fails = fails_on_deserialization(properties);
-    let response = if fails { HandlerResponse::fail } else { HandlerResponse::resume };
-    let handlers = Handlers::default().on_deserialization_exception(move |_, _| response());
+    let handlers = Handlers::default().on_deserialization_exception(move |_, cause| {
+        if fails || cause.downcast_ref::<FormatError>().is_some_and(FormatError::is_registry_failure) {
+            HandlerResponse::fail()
+        } else {
+            HandlerResponse::resume()
+        }
+    });
     if !is(properties, "ksql.fail.on.production.error", "false") {
         return handlers;
     }

@@ -8,10 +8,14 @@ use ottla_streams::{BoxError, Header, Serde};
 
 use super::log::{Logger, Outcome};
 use super::row::Row;
-use crate::formats::RowSerde;
+use crate::formats::{FormatError, RowSerde};
 
 /// Ends the message of a deserialization error that does not skip its record.
 const STORED_WITH_NULLS: &str = "The row is stored with NULL in the columns that the query does not use";
+
+fn outcome_of(error: &FormatError) -> Outcome {
+    if error.is_registry_failure() { Outcome::Failed } else { Outcome::Skipped }
+}
 
 /// A serde of `ottla-streams` over a format. What it refuses goes to the processing log.
 #[derive(Debug, Clone)]
@@ -38,7 +42,7 @@ impl Serde<Row> for LoggedSerde {
 
     fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<Row>, BoxError> {
         self.serde.deserialize_with_headers(topic, headers, Some(bytes)).map_err(|error| {
-            self.logger.deserialization(Outcome::Skipped, topic, bytes, &error.to_string());
+            self.logger.deserialization(outcome_of(&error), topic, bytes, &error.to_string());
             error.into()
         })
     }
@@ -62,9 +66,13 @@ impl Serde<Row> for SourceSerde {
         let Some(used) = &self.used else { return self.all.deserialize(topic, headers, bytes) };
         self.all.serde.deserialize_with_headers(topic, headers, Some(bytes)).or_else(|first| {
             let log = |outcome, message: String| self.all.logger.deserialization(outcome, topic, bytes, &message);
+            if first.is_registry_failure() {
+                log(Outcome::Failed, first.to_string());
+                return Err(BoxError::from(first));
+            }
             let row = used
                 .deserialize_with_headers(topic, headers, Some(bytes))
-                .inspect_err(|error| log(Outcome::Skipped, error.to_string()))?;
+                .inspect_err(|error| log(outcome_of(error), error.to_string()))?;
             if self.is_stored {
                 log(Outcome::Failed, format!("{first}. {STORED_WITH_NULLS}"));
             }

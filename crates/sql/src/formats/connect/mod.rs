@@ -6,6 +6,7 @@
 mod language;
 mod read;
 mod reader;
+mod registry;
 mod schema;
 mod write;
 
@@ -21,6 +22,7 @@ use ottla_env::share::{Kept, work_memory};
 use ottla_env::task;
 use ottla_schemas::Schema as AnySchema;
 pub(crate) use reader::{Access, MessageId, ReaderSchema};
+use registry::WatchedRegistry;
 pub(super) use schema::TypeReader;
 
 use super::{FormatError, FormatName, Layout, Part};
@@ -48,7 +50,7 @@ pub(super) struct Connect {
 
 #[derive(Debug)]
 enum Codec {
-    Converter(Arc<dyn Converter>),
+    Converter(Arc<dyn Converter>, Arc<WatchedRegistry>),
     /// Protobuf without a schema registry.
     Plain(ProtobufCodec),
 }
@@ -74,8 +76,7 @@ impl Connect {
                 None => (None, own),
             };
             check_fields(&layout.columns, &schema, layout.is_unwrapped())?;
-            let converter = converter(layout, language, id, registry, &layout.columns)?;
-            (Codec::Converter(converter), Arc::new(schema))
+            (converter(layout, language, id, registry, &layout.columns)?, Arc::new(schema))
         };
         Ok(Self {
             codec,
@@ -96,7 +97,7 @@ impl Connect {
         used: &[Field],
     ) -> Result<Self, FormatError> {
         Ok(Self {
-            codec: Codec::Converter(converter(layout, language, None, registry, used)?),
+            codec: converter(layout, language, None, registry, used)?,
             part: layout.part,
             columns: layout.columns.clone(),
             is_unwrapped: layout.is_unwrapped(),
@@ -117,9 +118,11 @@ impl Connect {
     ) -> Result<Self, FormatError> {
         let used = if reader.is_unwrapped { layout.columns.as_slice() } else { used };
         let (target, config) = (reader.target(used, has_wildcard), language.config(None));
-        let converter = projecting_converter(language.schema_type, &config, Role::Value, registry, target.clone())?;
+        let registry = WatchedRegistry::new(registry);
+        let converter =
+            projecting_converter(language.schema_type, &config, Role::Value, registry.clone(), target.clone())?;
         Ok(Self {
-            codec: Codec::Converter(converter),
+            codec: Codec::Converter(converter, registry),
             part: Part::Value,
             columns: layout.columns.clone(),
             is_unwrapped: reader.is_unwrapped,
@@ -140,7 +143,7 @@ impl Connect {
         let value = value.map_err(failed)?;
         let bytes = match &self.codec {
             Codec::Plain(codec) => codec.encode(&value),
-            Codec::Converter(converter) => {
+            Codec::Converter(converter, _) => {
                 task::wait(converter.to_bytes(topic, &Data { schema: Some(self.schema.clone()), value }))
             }
         };
@@ -148,9 +151,19 @@ impl Connect {
     }
 
     pub(super) fn deserialize(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Vec<Value>, FormatError> {
+        let message = |cause: String| format!("Cannot decode a record of topic {topic}: {cause}");
         let data = match &self.codec {
             Codec::Plain(codec) => codec.decode(bytes),
-            Codec::Converter(converter) => task::wait(converter.to_data_with_headers(topic, headers, Some(bytes))),
+            Codec::Converter(converter, registry) => {
+                // A concurrent failure in another thread also counts, which at worst makes a query retry the record.
+                let failures = registry.failures();
+                match task::wait(converter.to_data_with_headers(topic, headers, Some(bytes))) {
+                    Err(DataError(cause)) if registry.failures() != failures => {
+                        return Err(FormatError::Registry(message(cause)));
+                    }
+                    data => data,
+                }
+            }
         };
         if let (Some(reader), Ok(Data { schema: Some(writer), value })) = (&self.reader, &data) {
             reader.observe_record(writer, value);
@@ -161,7 +174,7 @@ impl Connect {
         let target = self.reader.as_ref().map(|_| empty.as_ref().unwrap_or(&*self.schema));
         data.map_err(|DataError(cause)| cause)
             .and_then(|data| limit::of_row(|| self.row(&data, target)))
-            .map_err(|cause| FormatError::Deserialize(format!("Cannot decode a record of topic {topic}: {cause}")))
+            .map_err(|cause| FormatError::Deserialize(message(cause)))
     }
 
     fn row(&self, data: &Data, target: Option<&Schema>) -> Result<Vec<Value>, String> {
@@ -192,13 +205,15 @@ fn converter(
     id: Option<i32>,
     registry: Arc<dyn SchemaStore>,
     columns: &[Field],
-) -> Result<Arc<dyn Converter>, DataError> {
+) -> Result<Codec, DataError> {
     let role = if layout.part == Part::Key { Role::Key } else { Role::Value };
     let target = match columns {
         [only] if layout.is_unwrapped() => schema::of_type(&only.sql_type),
         columns => schema::of_columns(columns),
     };
-    projecting_converter(language.schema_type, &language.config(id), role, registry, target)
+    let registry = WatchedRegistry::new(registry);
+    let converter = projecting_converter(language.schema_type, &language.config(id), role, registry.clone(), target)?;
+    Ok(Codec::Converter(converter, registry))
 }
 
 /// The schema that the schema registry has for rows, if the format names its id or its subject. An id is returned if

@@ -16,6 +16,8 @@ use crate::value::Value;
 pub(crate) enum ReadError {
     /// The record cannot be deserialized.
     Invalid(String),
+    /// The request for the record's schema failed.
+    Registry(String),
     /// The record's `TIMESTAMP` column is not a time.
     RowTime(String),
     /// The record is valid, but contradicts the columns that were inferred from a sample.

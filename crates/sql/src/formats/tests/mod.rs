@@ -2,6 +2,7 @@
 
 mod evolution;
 mod noise;
+mod outage;
 
 use std::sync::Arc;
 

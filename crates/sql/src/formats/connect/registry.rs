@@ -1,8 +1,8 @@
 //! [`WatchedRegistry`]: tells a failure of the schema registry from an invalid record. Converters return the same
-//! error type for both, but a scan may skip only invalid records.
+//! error type for both, but a query may skip only invalid records.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use ottla_connect_api::framing::SchemaId;
 use ottla_connect_api::{DataError, SchemaStore, StoredSchema, Versions, Work};
@@ -10,25 +10,29 @@ use ottla_schemas::SchemaType;
 
 type Request<'a, T> = Work<'a, Result<T, DataError>>;
 
-/// The schema registry of one scan.
+/// The schema registry of one converter.
 #[derive(Debug)]
 pub(super) struct WatchedRegistry {
     store: Arc<dyn SchemaStore>,
-    has_failed: AtomicBool,
+    failures: AtomicU64,
 }
 
 impl WatchedRegistry {
     pub(super) fn new(store: Arc<dyn SchemaStore>) -> Arc<Self> {
-        Arc::new(Self { store, has_failed: AtomicBool::new(false) })
+        Arc::new(Self { store, failures: AtomicU64::new(0) })
     }
 
-    /// Whether a read has failed. An unknown schema ID is not a failure.
-    pub(super) fn has_failed(&self) -> bool {
-        self.has_failed.load(Ordering::Relaxed)
+    /// The number of failed reads. An unknown schema ID is not a failure.
+    pub(super) fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
     }
 
     fn watch<'a, T: 'a>(&'a self, request: Request<'a, T>) -> Request<'a, T> {
-        Box::pin(async move { request.await.inspect_err(|_| self.has_failed.store(true, Ordering::Relaxed)) })
+        Box::pin(async move {
+            request.await.inspect_err(|_| {
+                self.failures.fetch_add(1, Ordering::Relaxed);
+            })
+        })
     }
 }
 
