@@ -85,12 +85,14 @@ fn sts_request(url: &str, environment: &Environment) -> io::Result<ProviderReque
     Ok(sts)
 }
 
-/// Whether a server rejects a request without a token as STS does. The root element of an S3 error is `Error`.
+/// Whether a server answers a request without a token as STS does. The root element of an S3 error is `Error`.
 pub(super) async fn has_sts(url: &str, role: &Role, environment: &Environment) -> io::Result<bool> {
     let request = assume(sts_request(url, environment)?, role, Some(""));
     let (status, body) = request.response().await?;
     let body = String::from_utf8_lossy(&body);
-    let (is_sts, error) = (body.contains("<ErrorResponse"), request.refusal(status, &body));
+    // An emulator may issue credentials without checking the token.
+    let is_sts = ["<ErrorResponse", "<AssumeRoleWithWebIdentityResponse"].iter().any(|root| body.contains(root));
+    let error = request.refusal(status, &body);
     if !is_sts && error.kind() == TRANSIENT { Err(error) } else { Ok(is_sts) }
 }
 

@@ -234,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    /// Starts a server that responds with an error, and returns its URL. It stops if it receives a token.
+    /// Starts a server that responds with an XML element, and returns its URL. It stops if it receives a token.
     async fn start_gateway(status: u16, root: &'static str) -> String {
         let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let url = format!("http://{}", socket.local_addr().unwrap());
@@ -262,12 +262,14 @@ mod tests {
         let urls = [(405, "html"), (400, "ErrorResponse"), (403, "Error"), (503, "html")]
             .map(|(status, root)| runtime.block_on(start_gateway(status, root)));
         let [gateway, with_sts, denying, unavailable] = urls.each_ref().map(String::as_str);
+        let emulator = runtime.block_on(start_gateway(200, "AssumeRoleWithWebIdentityResponse"));
         let all = "AWS_ENDPOINT_URL";
         let (role, amazon) = ("arn:aws:iam::111122223333:role/r", r#"["sts.amazonaws.com"]"#);
         for (variable, url, role, audience, goes_to_amazon) in [
             (all, "https://s3.eu-west-1.amazonaws.com", "r", "null", true),
             (all, gateway, role, amazon, true),
             (all, with_sts, role, amazon, false),
+            (all, emulator.as_str(), role, amazon, false),
             (all, denying, role, amazon, true),
             (all, unavailable, role, amazon, false),
             (all, gateway, role, r#""sts.amazonaws.com""#, true),
