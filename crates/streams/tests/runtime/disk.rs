@@ -96,7 +96,8 @@ fn a_kill_during_processing_or_restoration_replays_only_the_end_of_the_changelog
             produce_keys(&cluster, KEYS).await;
         }
         let streams = start(config(&cluster, directory.path(), "exactly_once_v2"), Handlers::default(), || {}).await;
-        eventually("the input is processed", async || streams.lag() == Some(0)).await;
+        // Repeated scans would starve the processing thread. An instance without tasks has no lag either.
+        eventually("the input is processed", async || !streams.tasks().is_empty() && streams.lag() == Some(0)).await;
         has_total(&streams, 3 * KEYS).await;
         streams.close(PATIENCE).await.unwrap();
         assert!(cluster.counts("counts").await.into_values().eq(vec![[1, 2, 3]; KEYS]));
