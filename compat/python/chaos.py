@@ -300,6 +300,10 @@ class Run:
     def note_fault(self):
         self.fault, self.acks = time.monotonic(), []
 
+    def note_isolation(self) -> None:
+        """Records that the fault that has just ended isolated a broker from its followers."""
+        self.history.add("isolated", round(self.fault * 1e6), now_us())
+
     def gaps_ms(self):
         """Longest time without any acknowledgement since the fault, and without one of some partition."""
         now, acks = time.monotonic(), [ack for ack in self.acks if ack[0] >= self.fault]
@@ -373,4 +377,4 @@ def supervised(call, *args):
 if __name__ == "__main__":
     run = Run(sys.argv[1], sys.argv[2])
     serve({"begin": run.begin, "fault": run.note_fault, "gaps": run.gaps_ms, "goes-on": run.goes_on, "renew": run.renew,
-           "end": run.finish})
+           "isolated": run.note_isolation, "end": run.finish})

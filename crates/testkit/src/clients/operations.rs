@@ -14,6 +14,7 @@
 //!   found     ASKED T GROUP TOPIC PARTITION OFFSET        -1 for none
 //!   shared    T GROUP TOPIC PARTITION OFFSET COUNT        a member of a share group got the record
 //!   accepted  T GROUP TOPIC PARTITION OFFSET COUNT        its acknowledgement was stored
+//!   isolated  FROM TO                                     clients reached a broker that no follower could fetch from
 //!   log       TOPIC PARTITION OFFSET P#N                  the committed records at the end
 //!   log-end   TOPIC PARTITION LAST HIGH                   last stable offset and high watermark at the end
 //!   copy      FROM TO                                     an application copies one topic to the other exactly once
@@ -21,6 +22,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -93,6 +95,8 @@ pub struct Operations {
     pub(super) found: Vec<Offset>,
     pub(super) shared: Vec<Shared>,
     pub(super) accepted: Vec<Shared>,
+    /// The times at which a broker was isolated from the other nodes, but not from clients.
+    pub(super) isolations: Vec<Range<i64>>,
     /// The committed records of each partition at the end.
     pub(super) log: BTreeMap<Place, BTreeMap<i64, Option<Value>>>,
     /// Last stable offset and high watermark at the end.
@@ -210,6 +214,7 @@ impl Operations {
                 self.log.entry(place.clone()).or_default();
                 self.ends.insert(place, (last_stable.parse().ok()?, high.parse().ok()?));
             }
+            ["isolated", from, to] => self.isolations.push(from.parse().ok()?..to.parse().ok()?),
             ["copy", from, to] => {
                 let names = (self.name(from), self.name(to));
                 self.copies.push(names);

@@ -110,6 +110,15 @@ fn reads_that_change_skip_or_go_back_are_found() {
 }
 
 #[test]
+fn an_isolated_leader_may_return_stale_offsets_only_after_the_session_timeout() {
+    for (isolated_s, at_s, is_violation) in [(14, 8, true), (14, 10, false), (14, 20, true), (8, 10, true)] {
+        let stale = format!("isolated 0 {isolated_s}000000\nlatest 41 {at_s}000000 numbers 0 2");
+        let found = broken(&[("latest 41 42 numbers 0 3", &stale)]);
+        assert_eq!(found, Vec::from_iter(is_violation.then_some("gone_back")), "{stale}");
+    }
+}
+
+#[test]
 fn what_a_share_group_misses_or_repeats_is_found() {
     assert_eq!(broken(&[("shared 46 workers numbers 0 2 1\n", "")]), ["unseen"]);
     let again = "shared 46 workers numbers 0 2 1";

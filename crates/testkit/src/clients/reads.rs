@@ -62,10 +62,24 @@ pub(super) fn gone_back(operations: &Operations) -> Vec<Violation> {
     });
     // What was returned once must be returned later.
     let known = acked.chain(operations.latest.iter().cloned());
-    let mut violations = lower_than_known(known, &operations.latest, "the high watermark");
+    let mut violations = lower_than_known(known, &current(operations, &operations.latest), "the high watermark");
     let committed = operations.committed.iter().cloned();
-    violations.extend(lower_than_known(committed, &operations.found, "the committed offset"));
+    violations.extend(lower_than_known(committed, &current(operations, &operations.found), "the committed offset"));
     violations
+}
+
+/// The offsets that must not be stale. An isolated leader delays its responses only for `broker.session.timeout.ms`,
+/// because all other nodes may be down. It then responds from its own log until it learns of the election.
+fn current(operations: &Operations, returned: &[Offset]) -> Vec<Offset> {
+    const SESSION_TIMEOUT_US: i64 = 9_000_000;
+    const RECONNECT_US: i64 = 5_000_000;
+    let may_be_stale = |at_us: i64| {
+        operations.isolations.iter().any(|isolation| {
+            let from_us = isolation.start + SESSION_TIMEOUT_US;
+            isolation.contains(&from_us) && (from_us..isolation.end + RECONNECT_US).contains(&at_us)
+        })
+    };
+    returned.iter().filter(|offset| !may_be_stale(offset.at_us)).cloned().collect()
 }
 
 /// Compares each returned offset with the highest one that was known when it was asked for.

@@ -128,6 +128,9 @@ impl<'a> Piece<'a> {
         let at_ms = timeline::now_ms();
         println!("    {} of {nodes:?} for {lasts_ms} ms; node {controller} is the active controller", fault.name());
         fault.cause(cluster, &nodes, Duration::from_millis(lasts_ms))?;
+        if matches!(fault, Fault::Isolate | Fault::DropSent | Fault::DropReceived) {
+            clients.librdkafka.ask("isolated")?;
+        }
         clients.await_progress()?;
         let gaps = clients.librdkafka.ask("gaps")?;
         let fenced_ms = self.check_fencing(report, fault, &nodes, at_ms)?;
