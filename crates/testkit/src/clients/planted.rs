@@ -116,6 +116,8 @@ fn an_isolated_leader_may_return_stale_offsets_only_after_the_session_timeout() 
         let found = broken(&[("latest 41 42 numbers 0 3", &stale)]);
         assert_eq!(found, Vec::from_iter(is_violation.then_some("gone_back")), "{stale}");
     }
+    let below_own_log = "isolated 41 14000000\nlatest 41 10000000 numbers 0 2";
+    assert_eq!(broken(&[("latest 41 42 numbers 0 3", below_own_log)]), ["gone_back"]);
 }
 
 #[test]

@@ -62,24 +62,25 @@ pub(super) fn gone_back(operations: &Operations) -> Vec<Violation> {
     });
     // What was returned once must be returned later.
     let known = acked.chain(operations.latest.iter().cloned());
-    let mut violations = lower_than_known(known, &current(operations, &operations.latest), "the high watermark");
+    let mut violations = lower_than_known(known, &backdated(operations, &operations.latest), "the high watermark");
     let committed = operations.committed.iter().cloned();
-    violations.extend(lower_than_known(committed, &current(operations, &operations.found), "the committed offset"));
+    violations.extend(lower_than_known(committed, &backdated(operations, &operations.found), "the committed offset"));
     violations
 }
 
-/// The offsets that must not be stale. An isolated leader delays its responses only for `broker.session.timeout.ms`,
-/// because all other nodes may be down. It then responds from its own log until it learns of the election.
-fn current(operations: &Operations, returned: &[Offset]) -> Vec<Offset> {
+/// Backdates the requests that an isolated leader may have answered to the start of its isolation. It delays them only
+/// for `broker.session.timeout.ms`, because all other nodes may be down, and then responds from its own log.
+fn backdated(operations: &Operations, returned: &[Offset]) -> Vec<Offset> {
     const SESSION_TIMEOUT_US: i64 = 9_000_000;
     const RECONNECT_US: i64 = 5_000_000;
-    let may_be_stale = |at_us: i64| {
-        operations.isolations.iter().any(|isolation| {
-            let from_us = isolation.start + SESSION_TIMEOUT_US;
-            isolation.contains(&from_us) && (from_us..isolation.end + RECONNECT_US).contains(&at_us)
-        })
-    };
-    returned.iter().filter(|offset| !may_be_stale(offset.at_us)).cloned().collect()
+    let mut returned = returned.to_vec();
+    for isolation in operations.isolations.iter().filter(|times| times.end - times.start > SESSION_TIMEOUT_US) {
+        let stale = isolation.start + SESSION_TIMEOUT_US..isolation.end + RECONNECT_US;
+        for offset in returned.iter_mut().filter(|offset| stale.contains(&offset.at_us)) {
+            offset.asked_us = offset.asked_us.min(isolation.start);
+        }
+    }
+    returned
 }
 
 /// Compares each returned offset with the highest one that was known when it was asked for.
