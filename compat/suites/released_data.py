@@ -170,12 +170,44 @@ def topic_query(release: str) -> None:
     expect((row["row"]["columns"] for row in rows if "row" in row), [[3.75, 3]])
 
 
-def window_and_join(release: str) -> None:
-    def rows(query: str) -> list[list[object]]:
-        return [row["row"]["columns"] for row in call(f"{SQL}/query", {"ksql": query}) if "row" in row]
+def pull(query: str) -> list[list[Any]]:
+    return [row["row"]["columns"] for row in call(f"{SQL}/query", {"ksql": query}) if "row" in row]
 
-    expect(rows("SELECT windowstart, n FROM hourly WHERE page = 'home';"), [[1798761600000, 3]])
-    expect(rows("SELECT * FROM owned;"), [[7, "first"]])
+
+def insert(target: str, *values: object) -> None:
+    request("POST", f"{SQL}/ksql", {"ksql": f"INSERT INTO {target} VALUES {values!r};"})
+
+
+def wait_for_rows(query: str, *rows: list[object]) -> None:
+    wait_until(f"{query} returns {rows}", lambda: sorted(pull(query)) == list(rows))
+
+
+def open_window(release: str) -> None:
+    """The stored window accepts more records, and counts each of them once."""
+    query, start = "SELECT windowstart, n FROM hourly WHERE page = 'home';", 1798761600000
+    visits = len(read("visits"))
+    expect(pull(query), [[start, visits]])
+    for key in range(4):
+        insert("visits", key, "home", start + 1000 * key)
+    wait_for_rows(query, [start, visits + 4])
+    wait_until("the topic has the new count", lambda: json.loads(read("HOURLY")[-1]) == {"N": visits + 4})
+
+
+def foreign_key_join(release: str) -> None:
+    """A change on either side finds the stored row of the other side. The check ends with the original result."""
+    query = "SELECT * FROM owned;"
+    expect(pull(query), [[7, "first"]])
+    insert("pets", 8, 1)
+    wait_for_rows(query, [7, "first"], [8, "first"])
+    insert("owners", 1, "renamed")
+    wait_for_rows(query, [7, "renamed"], [8, "renamed"])
+    insert("pets", 7, 2)
+    insert("pets", 8, 2)
+    wait_for_rows(query)
+    wait_until("the topic has both tombstones", lambda: read("OWNED", "%S")[-2:] == ["-1", "-1"])
+    insert("owners", 1, "first")
+    insert("pets", 7, 1)
+    wait_for_rows(query, [7, "first"])
 
 
 def appends(release: str) -> None:
@@ -203,7 +235,7 @@ RELEASES: dict[str, list[Callable[[str], None]]] = {
     "9c7db9cf": [key_index],
     "dc9df425": [delayed_records],
     "7e6ff98f": [audit_log, profile, topic_query],
-    "ba7f1b76": [window_and_join],
+    "ba7f1b76": [open_window, foreign_key_join],
 }
 
 
