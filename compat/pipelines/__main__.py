@@ -17,18 +17,11 @@ from .generate import Options, generate, source_of
 from .history import FEATURES, HAZARDS, SINKS, SOURCES, History
 from .oracle import Fault
 from .pipeline import Outcome, Pipeline
+from .runs import scratch_directory, seed_range
 from .servers import Servers, program_of
 from .shrink import shrink
 
 MAX_PRINTED_FAULTS = 12
-SHARED_MEMORY, MIN_SHARED_MEMORY_BYTES = "/dev/shm", 4 << 30
-
-
-def seed_range(text: str) -> range:
-    first, _, last = text.partition("-")
-    if not (seeds := range(int(first), int(last or first) + 1)):
-        raise ValueError(text)
-    return seeds
 
 
 def names(text: str) -> list[str]:
@@ -63,13 +56,6 @@ def replay_command(seed: int, options: Options) -> str:
     flags = {"without": ",".join(sorted(options.without)), "hazard": options.hazard, "types": options.types.pattern}
     words = [str(seed), *(f"--{flag}={value}" for flag, value in flags.items() if value)]
     return f"cargo xtask compat pipelines {shlex.join(words)}"
-
-
-def scratch_directory() -> tempfile.TemporaryDirectory[str]:
-    """Prefers memory to a disk, because the servers call fsync often."""
-    fits = os.access(SHARED_MEMORY, os.W_OK) and shutil.disk_usage(SHARED_MEMORY).free >= MIN_SHARED_MEMORY_BYTES
-    parent = SHARED_MEMORY if fits and "TMPDIR" not in os.environ else None
-    return tempfile.TemporaryDirectory(prefix="ottla-pipelines-", dir=parent)
 
 
 def run(history: History, servers: Servers, logs: Path | None = None) -> Outcome:

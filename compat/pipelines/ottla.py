@@ -18,7 +18,9 @@ def properties_file(path: Path, properties: Mapping[str, object]) -> Path:
 
 
 class Node:
-    def __init__(self, binary: Path, directory: Path, cleanup: ExitStack) -> None:
+    def __init__(
+        self, binary: Path, directory: Path, cleanup: ExitStack, more: Mapping[str, object] | None = None
+    ) -> None:
         self.ports = [Port() for _ in range(3)]
         self.address, controller, registry = (f"127.0.0.1:{port.number}" for port in self.ports)
         self.registry = f"http://{registry}"
@@ -36,6 +38,7 @@ class Node:
             "transaction.state.log.min.isr": 1,
             "group.initial.rebalance.delay.ms": 0,
             "ottla.schema.registry.listener": registry,
+            **(more or {}),
         }
         file, log = properties_file(directory / "node.properties", properties), directory / "node.log"
         Process(log, binary, "storage", "format", "--config", file, "--cluster-id", "cGlwZWxpbmUtdGVzdHMtMQ").finish()

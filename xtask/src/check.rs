@@ -32,6 +32,7 @@ const TYPED_PYTHON: &[&str] = &[
     "compat/pipelines",
     "compat/python/evolution",
     "compat/python/pull_queries",
+    "compat/queries",
     "compat/kubernetes",
     "compat/link",
     "compat/python/retry_worker.py",

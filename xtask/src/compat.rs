@@ -35,6 +35,7 @@ mod programs;
     reason = "parking_lot would slow the build of xtask down, which every verb waits for"
 )]
 mod proxy;
+pub(crate) mod queries;
 mod rolling;
 mod schema_registry;
 mod security;
@@ -233,6 +234,9 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
     }
     if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == pipelines::NAME) {
         return pipelines::verb(rest);
+    }
+    if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == queries::NAME) {
+        return queries::verb(rest);
     }
     if let Some(outcome) = deep_tests::verb(args) {
         return outcome;

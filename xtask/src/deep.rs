@@ -17,6 +17,7 @@ use anyhow::{Result, anyhow, bail};
 
 use crate::compat::operators;
 use crate::compat::pipelines::{self, Pipelines};
+use crate::compat::queries;
 use crate::count::Count;
 use crate::prepare::{self, Prepared};
 use crate::shell::Cmd;
@@ -125,6 +126,11 @@ impl Deep {
         for seeds in pipelines::DEEP_SEEDS {
             let name = format!("{}: seeds {seeds}", pipelines::NAME);
             self.part_of_release(&name, |count| Pipelines::install()?.run(count, Build::Release, &[seeds]));
+        }
+        self.part("queries: unit tests", queries::unit_tests);
+        for seeds in queries::DEEP_SEEDS {
+            let name = format!("{}: seeds {seeds}", queries::NAME);
+            self.part_of_release(&name, |count| queries::run(count, Build::Release, &[seeds]));
         }
         for options in compat::parts::all(prepared) {
             self.part_of_release(&options.title(), |count| {

@@ -129,6 +129,8 @@ cargo xtask VERB
                       generated histories of operator actions; clients must be able to do what they can on Apache Kafka
   compat pipelines [SEED|FIRST-LAST]... [--help]
                       generated database histories through change data capture into the JDBC, Iceberg and ClickHouse sinks
+  compat queries [SEED|FIRST-LAST]... [--help]
+                      generated pipelines of persistent SQL queries, compared with batch queries in DuckDB
   semver              public items of the crates, compared with those of the last release
   macos [ARGS...]     type-checks the binary for aarch64-apple-darwin; ARGS are passed to `cargo check`
   advisories          checks the dependencies against the RustSec database; requires cargo-deny and network access

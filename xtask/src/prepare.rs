@@ -327,6 +327,11 @@ pub(crate) fn pipelines(root: &Path) -> Result<(PathBuf, Option<PathBuf>)> {
     Ok((clients::python(root, &shell::target().join("compat"), "requirements-pipelines")?, mysql))
 }
 
+/// The Python interpreter for the tests of persistent queries, with librdkafka and DuckDB.
+pub(crate) fn queries(root: &Path) -> Result<PathBuf> {
+    clients::python(root, &shell::target().join("compat"), "requirements")
+}
+
 /// Installs programs, and fails if one is still missing.
 pub(crate) fn require(needed: &[&str]) -> Result<()> {
     let mut lacking = Vec::new();

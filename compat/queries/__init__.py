@@ -1,0 +1,1 @@
+"""Compares generated persistent SQL queries with DuckDB. See docs/develop/query-tests.md."""

@@ -1,0 +1,50 @@
+//! Runs `compat/queries`: generated pipelines of persistent SQL queries, compared with batch queries in DuckDB.
+
+use anyhow::{Result, ensure};
+
+use crate::count::Count;
+use crate::prepare;
+use crate::shell::{Cmd, root, target};
+use crate::suites::{Build, alone};
+
+/// Its name on the command line.
+pub(crate) const NAME: &str = "queries";
+
+/// The seeds of each part of the deep tests. Each part has every kind of disruption.
+pub(crate) const DEEP_SEEDS: [&str; 2] = ["1-100", "101-200"];
+
+/// Installs what is missing, and returns the command that runs a Python module.
+fn module(name: &str) -> Result<Cmd> {
+    Ok(Cmd::new(prepare::queries(&root())?).args(["-Bum", name]).env("PYTHONPATH", root().join("compat")))
+}
+
+/// Tests the generator and the oracle themselves, without any server.
+pub(crate) fn unit_tests(count: &mut Count) -> Result<()> {
+    if let Some(unittest) = count.or_skip(NAME, module("unittest")) {
+        unittest.args(["--quiet", "queries.unit_tests"]).run()?;
+        count.passed += 1;
+    }
+    Ok(())
+}
+
+/// Counts each seed as one test.
+pub(crate) fn run(count: &mut Count, build: Build, args: &[&str]) -> Result<()> {
+    let Some(suite) = count.or_skip(NAME, module(NAME)) else { return Ok(()) };
+    let logs = target().join("compat").join(NAME);
+    let succeeded = suite.env("OTTLA_BIN", build.ottla()).args(["--logs"]).args([&logs]).args(args).lines(|line| {
+        count.read(line);
+        println!("{line}");
+    })?;
+    ensure!(succeeded, "the query tests failed; the logs of failed seeds are in {}", logs.display());
+    Ok(())
+}
+
+/// `cargo xtask compat queries`, whose arguments are passed to the suite.
+pub(super) fn verb(args: &[String]) -> Result<()> {
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    if args.iter().any(|arg| ["--help", "-h", "--print"].contains(arg)) {
+        return module(NAME)?.args(args).run();
+    }
+    Build::Debug.make()?;
+    alone(|count| run(count, Build::Debug, &args))
+}
