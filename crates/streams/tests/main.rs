@@ -5,5 +5,6 @@ mod support;
 
 mod applications;
 mod runtime;
+mod table_model;
 mod task;
 mod topologies;

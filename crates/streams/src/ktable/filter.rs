@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Getter, KTable, StoreView, Switch, TableNode, TableStore, View};
+use super::{Getter, KTable, StoreView, Switch, TableNode, TableStore, Version, View};
 use crate::kstream::skip_number;
 use crate::processor::{AnyProcessor, ProcessorSupplier};
 use crate::record::AnyRecord;
@@ -46,7 +46,11 @@ impl<K: 'static, V: 'static> View<K, V> for FilterView<K, V> {
     }
 
     fn getter(&self) -> Box<dyn Getter<K, V>> {
-        Box::new(FilterGetter { parent: self.parent.getter(), predicate: self.predicate.clone() })
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>> {
+        Box::new(FilterGetter { parent: self.parent.getter_at(version), predicate: self.predicate.clone() })
     }
 }
 

@@ -9,6 +9,10 @@
 //!      │                  other table ────────────────┴▶ join-foreign ─────────────┘          │
 //!      └── current row ──▶ resolve: a response to an older version of the row is dropped ◀────┘
 //! ```
+//!
+//! In an inner join, most subscriptions get no response if the foreign row is missing. An outdated response without a
+//! foreign row may therefore be the only notice that the result must be deleted. It cannot be applied, because a newer
+//! response from another partition may have overtaken it. The row instead subscribes again, and requires a response.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -141,6 +145,7 @@ impl<K: 'static, V: 'static> KTable<K, V> {
             others: other.table.view(),
             serdes,
             store: names.store.clone(),
+            sender: names.send.clone(),
             subscription_topic: names.subscription_topic.clone(),
             response_topic: names.response_topic.clone(),
             is_versioned: [graph.is_versioned(self.node), graph.is_versioned(other.node)],

@@ -5,11 +5,15 @@
 //!                            ├─▶ merge
 //! right table ─▶ join-other ─┘
 //! ```
+//!
+//! A side reads the row that the other table emitted last, so the old value of each result is the previous result. In a
+//! self-join, whose tables have a common source, one record can change both rows at once. The merge node then
+//! determines the old value, because only it sees the results of both sides.
 
 use std::sync::Arc;
 
 use super::source::table_kind;
-use super::{Getter, KTable, StoreView, Switch, TableNode, TableStore, View};
+use super::{Getter, KTable, StoreView, Switch, TableNode, TableStore, Version, View};
 use crate::graph::GraphNode;
 use crate::kstream::build_store;
 use crate::processor::{AnyProcessor, ProcessorSupplier};
@@ -42,6 +46,12 @@ impl Needs {
     }
 }
 
+/// Sent in place of a row by a side of a self-join that has no result. It deletes the previous result, if there is one.
+struct Unmatched {
+    /// Whether the row of the sending side was deleted.
+    is_deleted: bool,
+}
+
 /// One side of a join: the changes of this table with the rows of the other one.
 struct JoinSide<K, V, VO, VR> {
     other: Box<dyn Getter<K, VO>>,
@@ -49,6 +59,7 @@ struct JoinSide<K, V, VO, VR> {
     needs: Needs,
     old_values: bool,
     is_versioned: bool,
+    is_self_join: bool,
     rows: std::marker::PhantomData<fn(V)>,
 }
 
@@ -64,7 +75,8 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> AnyProcessor for JoinSide
         let other = self.other.get(state, key, None)?;
         let (new, old) = (record.value::<V>()?, record.old::<V>()?);
         if other.is_none() && (self.needs.other || new.is_none() && old.is_none()) {
-            return Ok(());
+            let unmatched = Unmatched { is_deleted: new.is_none() };
+            return if self.is_self_join { state.forward(node, record.with_value(Some(&unmatched))) } else { Ok(()) };
         }
         let timestamp_ms = other.as_ref().map_or(-1, |other| other.timestamp_ms).max(record.timestamp_ms);
         let row = other.as_ref().map(|other| &other.value);
@@ -84,6 +96,13 @@ struct JoinTable<K, V, VO, VR> {
     old_values: Switch,
 }
 
+impl<K, V, VO, VR> JoinTable<K, V, VO, VR> {
+    /// The joined rows, computed from those of both tables.
+    fn computed(&self) -> JoinView<K, V, VO, VR> {
+        JoinView { this: self.this.view(), other: self.other.view(), joiner: self.joiner.clone(), needs: self.needs }
+    }
+}
+
 impl<K: 'static, V: 'static, VO: 'static, VR: 'static> TableNode<K, VR> for JoinTable<K, V, VO, VR> {
     fn send_old_values(&self, _: bool) -> bool {
         self.this.send_old_values(true);
@@ -95,12 +114,7 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> TableNode<K, VR> for Join
     fn view(&self) -> Arc<dyn View<K, VR>> {
         match &self.store {
             Some(store) => Arc::new(StoreView(store.clone())),
-            None => Arc::new(JoinView {
-                this: self.this.view(),
-                other: self.other.view(),
-                joiner: self.joiner.clone(),
-                needs: self.needs,
-            }),
+            None => Arc::new(self.computed()),
         }
     }
 }
@@ -124,7 +138,11 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> View<K, VR> for JoinView<
     }
 
     fn getter(&self) -> Box<dyn Getter<K, VR>> {
-        let (this, other) = (self.this.getter(), self.other.getter());
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<K, VR>> {
+        let (this, other) = (self.this.getter_at(version), self.other.getter_at(version));
         Box::new(JoinGetter { this, other, joiner: self.joiner.clone(), needs: self.needs })
     }
 }
@@ -156,14 +174,45 @@ impl<K, V, VO, VR> Getter<K, VR> for JoinGetter<K, V, VO, VR> {
 struct Merger<K, VR> {
     store: Option<TableStore<K, VR>>,
     old_values: bool,
+    /// The computed rows, in a self-join.
+    self_join: Option<Arc<dyn View<K, VR>>>,
+    /// Reads the previous result of a self-join. Windowed and suppressed tables cannot provide it.
+    previous: Option<Box<dyn Getter<K, VR>>>,
 }
 
 impl<K: 'static, VR: 'static> AnyProcessor for Merger<K, VR> {
+    fn init(&mut self, state: &mut TaskState, node: usize) -> Result<(), BoxError> {
+        let Some(rows) = &self.self_join else { return Ok(()) };
+        let names = rows.stores();
+        let stores: Vec<_> = state.stores.iter_mut().filter(|store| names.contains(&store.spec.name)).collect();
+        if stores
+            .iter()
+            .all(|store| matches!(store.spec.kind, StoreKind::KeyValue { .. } | StoreKind::Versioned { .. }))
+        {
+            stores.into_iter().for_each(|store| store.track_changes(node));
+            self.previous = Some(rows.getter_at(Version::Previous));
+        }
+        Ok(())
+    }
+
     fn process(&mut self, state: &mut TaskState, node: usize, record: AnyRecord<'_>) -> Result<(), BoxError> {
+        let previous = match &mut self.previous {
+            Some(rows) => Some(rows.get(state, record.key()?.ok_or("a table row has no key")?, None)?),
+            None => None,
+        };
+        let new = match record.value.and_then(|value| value.downcast_ref::<Unmatched>()) {
+            None => record.value::<VR>()?,
+            Some(unmatched) if previous.as_ref().map_or(unmatched.is_deleted, Option::is_some) => None,
+            Some(_) => return Ok(()),
+        };
+        let old = match &previous {
+            _ if !self.old_values => None,
+            Some(previous) => previous.as_ref().map(|previous| &previous.value),
+            None => record.old()?,
+        };
         match &mut self.store {
-            Some(store) => store.put_and_forward(state, node, record, (record.value()?, record.old()?)),
-            None if self.old_values => state.forward(node, record),
-            None => state.forward(node, record.with_change(record.value::<VR>()?, None)),
+            Some(store) => store.put_and_forward(state, node, record, (new, old)),
+            None => state.forward(node, record.with_change(new, old)),
         }
     }
 
@@ -284,7 +333,8 @@ impl<K: 'static, V: 'static> KTable<K, V> {
             JoinTable { this, other: others, joiner, needs, store: store_name.clone(), old_values: Switch::default() };
         let table = Arc::new(table);
         let is_versioned = [graph.is_versioned(self.node), graph.is_versioned(other.node)];
-        let [this_side, other_side, merger] = suppliers(&table, is_versioned);
+        let [this_side, other_side, merger] =
+            suppliers(&table, is_versioned, !self.sources.is_disjoint(&other.sources));
         let stores = [self.table.view().stores(), other.table.view().stores()];
         let (parents, merge) = ([self.name.clone(), other.name.clone()], name.clone());
         let write = GraphNode::new(&name, move |topology, _| {
@@ -311,16 +361,18 @@ const OUTER: Needs = Needs { this: false, other: false };
 fn suppliers<K: 'static, V: 'static, VO: 'static, VR: 'static>(
     table: &Arc<JoinTable<K, V, VO, VR>>,
     [this_versioned, other_versioned]: [bool; 2],
+    is_self_join: bool,
 ) -> [ProcessorSupplier; 3] {
     let (this, other, merger) = (table.clone(), table.clone(), table.clone());
     let (others, rows) = (table.other.view(), table.this.view());
     let this_side: ProcessorSupplier = Arc::new(move || {
         Box::new(JoinSide {
-            other: others.getter(),
+            other: others.getter_at(Version::Emitted),
             joiner: this.joiner.clone(),
             needs: this.needs,
             old_values: this.old_values.is_on(),
             is_versioned: this_versioned,
+            is_self_join,
             rows: std::marker::PhantomData,
         })
     });
@@ -331,18 +383,22 @@ fn suppliers<K: 'static, V: 'static, VO: 'static, VR: 'static>(
     let needs = Needs { this: table.needs.other, other: table.needs.this };
     let other_side: ProcessorSupplier = Arc::new(move || {
         Box::new(JoinSide {
-            other: rows.getter(),
+            other: rows.getter_at(Version::Emitted),
             joiner: reversed.clone(),
             needs,
             old_values: other.old_values.is_on(),
             is_versioned: other_versioned,
+            is_self_join,
             rows: std::marker::PhantomData,
         })
     });
+    let self_join = is_self_join.then(|| Arc::new(table.computed()) as Arc<dyn View<K, VR>>);
     let merger: ProcessorSupplier = Arc::new(move || {
         Box::new(Merger {
             store: merger.store.as_deref().map(TableStore::<K, VR>::new),
             old_values: merger.old_values.is_on(),
+            self_join: self_join.clone(),
+            previous: None,
         })
     });
     [this_side, other_side, merger]

@@ -5,11 +5,13 @@ mod foreign_key;
 mod global;
 mod grouped;
 mod join;
+mod retries;
 mod rows;
 mod source;
 mod subscription;
 mod suppress;
 mod table;
+mod version;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ pub use grouped::KGroupedTable;
 pub use rows::ValueTransformer;
 
 pub(crate) use table::{Getter, StoreRef, StoreView, Switch, TableNode, TableStore, View, emit_window};
+pub(crate) use version::Version;
 
 use crate::graph::SharedGraph;
 use crate::kstream::KStream;

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::source::table_kind;
-use super::{Getter, KTable, StoreView, Switch, TableNode, TableStore, View};
+use super::{Getter, KTable, StoreView, Switch, TableNode, TableStore, Version, View};
 use crate::graph::GraphNode;
 use crate::kstream::{build_store, skip_number};
 use crate::processor::{AnyProcessor, Context, ProcessorSupplier};
@@ -93,7 +93,11 @@ impl<K: 'static, V: 'static, V2: 'static> View<K, V2> for RowsView<K, V, V2> {
     }
 
     fn getter(&self) -> Box<dyn Getter<K, V2>> {
-        Box::new(RowsGetter { parent: self.parent.getter(), function: (self.function)() })
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V2>> {
+        Box::new(RowsGetter { parent: self.parent.getter_at(version), function: (self.function)() })
     }
 }
 

@@ -11,7 +11,8 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{KTable, StoreRef, View};
+use super::retries::Retries;
+use super::{KTable, StoreRef, Version, View};
 use crate::processor::{AnyProcessor, ProcessorSupplier};
 use crate::record::AnyRecord;
 use crate::serde::{Serde, SharedSerde, take, take_slice};
@@ -49,6 +50,9 @@ pub(super) struct Subscription {
     key: Bytes,
     partition: i32,
 }
+
+/// A row whose subscription must be repeated. The resolver passes it to the sender in the same task.
+struct Repeat<V>(V);
 
 /// A foreign row, for the row with that hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,6 +150,8 @@ pub(super) struct Parts<K, V, KO, VO, VR> {
     pub(super) others: Arc<dyn View<KO, VO>>,
     pub(super) serdes: Serdes<K, V, KO, VO>,
     pub(super) store: String,
+    /// The name of the node that sends subscriptions.
+    pub(super) sender: String,
     pub(super) subscription_topic: String,
     pub(super) response_topic: String,
     pub(super) is_versioned: [bool; 2],
@@ -190,13 +196,13 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
     pub(super) fn send(self: &Arc<Self>) -> ProcessorSupplier {
         let parts = self.clone();
         step(move || {
-            let (parts, topics) = (parts.clone(), OnceLock::new());
+            let (parts, topics, mut retries) = (parts.clone(), OnceLock::new(), Retries::default());
             Box::new(move |state, node, record| {
                 if parts.is_versioned[0] && !record.is_latest {
                     return Ok(());
                 }
                 let topics = parts.topics(&topics, state);
-                parts.subscribe(state, node, record, topics)
+                parts.subscribe(state, node, record, topics, &mut retries)
             })
         })
     }
@@ -207,9 +213,19 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
         node: usize,
         record: AnyRecord<'_>,
         topics: &Topics,
+        retries: &mut Retries,
     ) -> Result<(), BoxError> {
         let key = record.key::<K>()?.ok_or("a table row has no key")?;
-        let (new, old) = (record.value::<V>()?, record.old::<V>()?);
+        let key_bytes = self.serdes.key.serialize(&topics.key, &mut Vec::new(), key)?.ok_or("a row key is null")?;
+        let repeat = record.value.and_then(|value| value.downcast_ref::<Repeat<V>>());
+        let (new, old) = match repeat {
+            Some(Repeat(row)) if retries.should_repeat(&key_bytes) => (Some(row), None),
+            Some(_) => return Ok(()),
+            None => {
+                retries.row_changed(&key_bytes);
+                (record.value::<V>()?, record.old::<V>()?)
+            }
+        };
         let foreign = |row: Option<&V>| row.and_then(|row| (self.foreign_key)(key, row));
         let (new_foreign, old_foreign) = (foreign(new), foreign(old));
         let bytes = |foreign: &Option<KO>| -> Result<Option<Bytes>, BoxError> {
@@ -219,9 +235,8 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
         };
         let moved = old_foreign.is_some() && bytes(&new_foreign)? != bytes(&old_foreign)?;
         let subscription = |instruction| -> Result<Subscription, BoxError> {
-            let key = self.serdes.key.serialize(&topics.key, &mut Vec::new(), key)?.ok_or("a row key is null")?;
             let partition = state.metadata().map_or(state.id.partition, |metadata| metadata.partition);
-            Ok(Subscription { hash: self.hash(new, topics)?, instruction, key, partition })
+            Ok(Subscription { hash: self.hash(new, topics)?, instruction, key: key_bytes.clone(), partition })
         };
         let mut wishes = Vec::new();
         match (&old_foreign, &new_foreign) {
@@ -235,7 +250,15 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
             (None, None) => state.drop_record("its foreign key is null"),
             (Some(_), None) => wishes.push((&old_foreign, subscription(Instruction::DeleteAndPropagate)?)),
             (Some(_), Some(_)) if moved => {
+                retries.cancel(&key_bytes, &bytes(&old_foreign)?.unwrap_or_default());
                 wishes.push((&old_foreign, subscription(Instruction::Delete)?));
+                wishes.push((&new_foreign, subscription(Instruction::Propagate)?));
+            }
+            (None, Some(_))
+                if repeat.is_some()
+                    || retries.has_canceled()
+                        && retries.was_canceled(&key_bytes, &bytes(&new_foreign)?.unwrap_or_default()) =>
+            {
                 wishes.push((&new_foreign, subscription(Instruction::Propagate)?));
             }
             (_, Some(_)) => wishes.push((&new_foreign, subscription(Instruction::PropagateIfFound)?)),
@@ -288,7 +311,8 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
     pub(super) fn join_subscription(self: &Arc<Self>) -> ProcessorSupplier {
         let parts = self.clone();
         step(move || {
-            let (parts, topics, mut others) = (parts.clone(), OnceLock::new(), parts.others.getter());
+            let (parts, topics, mut others) =
+                (parts.clone(), OnceLock::new(), parts.others.getter_at(Version::Emitted));
             Box::new(move |state, node, record| {
                 let wish = record.value::<Subscription>()?.ok_or("a subscription is null")?;
                 let found = record.key::<KO>()?.map_or(Ok(None), |foreign| others.get(state, foreign, None))?;
@@ -356,16 +380,17 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
     pub(super) fn resolve(self: &Arc<Self>) -> ProcessorSupplier {
         let parts = self.clone();
         step(move || {
-            let (parts, topics, mut rows) = (parts.clone(), OnceLock::new(), parts.rows.getter());
+            let (parts, topics, mut rows) = (parts.clone(), OnceLock::new(), parts.rows.getter_at(Version::Emitted));
             Box::new(move |state, node, record| {
                 let key = record.key::<K>()?.ok_or("a response has no key")?;
                 let response = record.value::<Response>()?.ok_or("a response is null")?;
                 let row: Option<ValueAndTimestamp<V>> = rows.get(state, key, None)?;
-                let row = row.map(|row| row.value);
                 let topics = parts.topics(&topics, state);
-                if parts.hash(row.as_ref(), topics)? != response.hash {
-                    return Ok(());
+                if parts.hash(row.as_ref().map(|row| &row.value), topics)? != response.hash {
+                    let is_deletion = !parts.is_left && response.row.is_none();
+                    return if is_deletion { parts.confirm_deletion(state, node, record, key, row) } else { Ok(()) };
                 }
+                let row = row.map(|row| row.value);
                 let read = |bytes: &Bytes| parts.serdes.other_value.deserialize(&topics.response, &[], bytes);
                 let other = response.row.as_ref().map_or(Ok(None), read)?;
                 let joined = row
@@ -375,6 +400,23 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
                 state.forward(node, record.with_value(joined.as_ref()))
             })
         })
+    }
+
+    /// Handles an outdated response that would have deleted the result of an inner join.
+    fn confirm_deletion(
+        &self,
+        state: &mut TaskState,
+        node: usize,
+        record: AnyRecord<'_>,
+        key: &K,
+        row: Option<ValueAndTimestamp<V>>,
+    ) -> Result<(), BoxError> {
+        let record = record.with_timestamp(row.as_ref().map_or(-1, |row| row.timestamp_ms).max(record.timestamp_ms));
+        let Some(row) = row.filter(|row| (self.foreign_key)(key, &row.value).is_some()) else {
+            return state.forward(node, record.with_value(None::<&VR>));
+        };
+        let sender = state.nodes.iter().position(|node| *node.name == *self.sender);
+        state.process(sender.ok_or("the task sends no subscriptions")?, record.with_value(Some(&Repeat(row.value))))
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
+use super::Version;
 use crate::record::AnyRecord;
 use crate::serde::split_window_key;
 use crate::state::TaskState;
@@ -28,6 +29,11 @@ pub(crate) trait View<K, V>: Send + Sync {
 
     /// What a task reads with.
     fn getter(&self) -> Box<dyn Getter<K, V>>;
+
+    /// A getter for a specific version of the rows. By default, a view has only the latest one.
+    fn getter_at(&self, _: Version) -> Box<dyn Getter<K, V>> {
+        self.getter()
+    }
 }
 
 /// Reads the rows of a table in a task.
@@ -73,7 +79,7 @@ impl StoreRef {
 
     /// Whether the updates of the store go on with the next commit.
     pub(crate) fn is_cached(&mut self, state: &mut TaskState) -> Result<bool, BoxError> {
-        Ok(self.access(state)?.store.cache.is_some())
+        Ok(self.access(state)?.store.defers_updates())
     }
 
     pub(crate) fn access<'a>(&mut self, state: &'a mut TaskState) -> Result<StoreAccess<'a>, BoxError> {
@@ -177,14 +183,16 @@ impl<K: 'static, V: 'static> TableStore<K, V> {
         (new, old): (Option<&V>, Option<&V>),
     ) -> Result<(), BoxError> {
         let key = record.key::<K>()?.ok_or("a table row has no key")?;
-        let written = self.put(state, (place, key), new, record.timestamp_ms)?;
-        if self.store.is_cached(state)? {
-            return Ok(());
+        let store = self.store.access(state)?.store;
+        if store.defers_updates() {
+            return self.put(state, (place, key), new, record.timestamp_ms).map(drop);
         }
-        match written {
-            Some(is_latest) => state.forward(node, AnyRecord { is_latest, ..record.with_change(new, old) }),
-            None => Ok(()),
-        }
+        // Callers provide `old` only if a downstream operation has requested it.
+        let stored = if store.in_flight().is_some() { self.get(state, key)? } else { None };
+        let Some(is_latest) = self.put(state, (place, key), new, record.timestamp_ms)? else { return Ok(()) };
+        self.while_in_flight(state, key, stored.as_ref().map(|stored| &stored.value), |state| {
+            state.forward(node, AnyRecord { is_latest, ..record.with_change(new, old) })
+        })
     }
 }
 
@@ -196,7 +204,9 @@ impl<K: 'static, V: 'static> TableStore<K, V> {
         let key = rows.serdes.key_of(&rows.store.serde_topic, &update.key)?;
         let row = |row: &Option<Bytes>| row.as_ref().map_or(Ok(None), |row| rows.value(row));
         let (new, old) = (row(&update.new)?, row(&update.old)?);
-        forward(state, node, update, (&key, new, old))
+        self.while_in_flight(state, &key, old.as_ref().map(|old| &old.value), |state| {
+            forward(state, node, update, (&key, &new, &old))
+        })
     }
 }
 
@@ -214,16 +224,16 @@ pub(crate) fn emit_window<K: 'static, A: 'static>(
     let StoreKind::Window { size_ms, .. } = rows.store.spec.kind else { return Ok(()) };
     let row = |row: &Option<Bytes>| row.as_ref().map_or(Ok(None), |row| rows.value(row));
     let (new, old) = (row(&update.new)?, row(&update.old)?);
-    forward(state, node, update, (&Windowed { key, window: Window::of_size(start_ms, size_ms) }, new, old))
+    forward(state, node, update, (&Windowed { key, window: Window::of_size(start_ms, size_ms) }, &new, &old))
 }
 
-type Row<V> = Option<ValueAndTimestamp<V>>;
+pub(super) type Row<V> = Option<ValueAndTimestamp<V>>;
 
 fn forward<K: 'static, V: 'static>(
     state: &mut TaskState,
     node: usize,
     update: &Update,
-    (key, new, old): (&K, Row<V>, Row<V>),
+    (key, new, old): (&K, &Row<V>, &Row<V>),
 ) -> Result<(), BoxError> {
     let timestamp_ms = new.as_ref().map_or(update.timestamp_ms, |new| new.timestamp_ms);
     let record = AnyRecord { timestamp_ms, headers: &update.headers, ..AnyRecord::default() }.with_key(Some(key));
@@ -250,6 +260,10 @@ impl<K: 'static, V: 'static> View<K, V> for StoreView {
     }
 
     fn getter(&self) -> Box<dyn Getter<K, V>> {
-        Box::new(TableStore::new(&self.0))
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>> {
+        TableStore::new(&self.0).into_getter(version)
     }
 }

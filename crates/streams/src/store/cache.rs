@@ -1,14 +1,15 @@
 //! [`RecordCache`]: the updates of a store since the last commit, so that only the last one of each key goes on.
 //!
 //! The store has each update at once. Its changelog, and the operations behind it, get the updates when the cache is
-//! flushed.
+//! flushed. Table joins combine the changes that they receive with rows that they read, so they read the rows as they
+//! were before the pending updates.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use super::key_value::split_timestamp;
-use super::{StoreAccess, StoreKind};
+use super::{StateStore, StoreAccess, StoreKind};
 use crate::{BoxError, Header, RecordMetadata};
 
 /// What Kafka Streams counts for an entry beside its data.
@@ -23,6 +24,19 @@ pub(crate) struct RecordCache {
     /// Numbers the updates in the order in which they came.
     next: u64,
     bytes: usize,
+    /// False if caching is disabled for the store, and only `in_flight` is used.
+    defers: bool,
+    /// Present if a self-join reads the store.
+    in_flight: Option<InFlight>,
+}
+
+/// The change that a table is forwarding to its downstream processors.
+#[derive(Debug, Default)]
+pub(crate) struct InFlight {
+    /// Increases with every change.
+    pub(crate) number: u64,
+    /// The serialized key and old value; `None` between changes.
+    pub(crate) change: Option<(Bytes, Option<Bytes>)>,
 }
 
 /// An update that has not gone on, with the record that it came with.
@@ -47,7 +61,7 @@ impl Update {
 
 impl RecordCache {
     pub(crate) fn new(node: usize) -> Self {
-        Self { node, updates: BTreeMap::new(), next: 0, bytes: 0 }
+        Self { node, updates: BTreeMap::new(), next: 0, bytes: 0, defers: true, in_flight: None }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -73,11 +87,34 @@ impl RecordCache {
     }
 }
 
+impl StateStore {
+    /// Whether updates are forwarded only when the cache is flushed.
+    pub(crate) fn defers_updates(&self) -> bool {
+        self.cache.as_ref().is_some_and(|cache| cache.defers)
+    }
+
+    /// The cached update of a changelog key.
+    pub(crate) fn pending_update(&self, key: &[u8]) -> Option<&Update> {
+        self.cache.as_ref()?.updates.get(key).map(|(_, update)| update)
+    }
+
+    /// Enables [`in_flight`](Self::in_flight) for a node downstream of the store.
+    pub(crate) fn track_changes(&mut self, node: usize) {
+        let cache = self.cache.get_or_insert_with(|| RecordCache { defers: false, ..RecordCache::new(node) });
+        cache.in_flight.get_or_insert_default();
+    }
+
+    /// The change that is being forwarded, if changes are tracked.
+    pub(crate) fn in_flight(&mut self) -> Option<&mut InFlight> {
+        self.cache.as_mut()?.in_flight.as_mut()
+    }
+}
+
 impl StoreAccess<'_> {
     /// Keeps the update of a row, if the store has a cache. To be called before the row is written. Returns whether the
     /// store has one.
     pub(super) fn defer(&mut self, key: &Bytes, row_key: &[u8], new: Option<Bytes>) -> Result<bool, BoxError> {
-        let Some(cache) = &mut self.store.cache else { return Ok(false) };
+        let Some(cache) = self.store.cache.as_mut().filter(|cache| cache.defers) else { return Ok(false) };
         let mut update = Update {
             key: key.clone(),
             old: None,

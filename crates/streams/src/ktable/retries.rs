@@ -1,0 +1,61 @@
+//! [`Retries`]: which subscriptions of an inner foreign-key join need a response even without a foreign row.
+
+use std::collections::BTreeSet;
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
+
+/// The number of repeated subscriptions that a task remembers. Forgetting one costs a redundant subscription.
+const MAX_REPEATED: usize = 4096;
+
+/// The size of the filter of canceled subscriptions. A false positive costs a redundant tombstone.
+const CANCELED_BYTES: usize = 16 * 1024;
+
+/// What a task has sent since it started. All keys are serialized.
+#[derive(Debug, Default)]
+pub(super) struct Retries {
+    /// Hashes of the keys whose subscription was repeated since their last change.
+    repeated: BTreeSet<u128>,
+    /// A Bloom filter of the subscriptions that were canceled without a response. It is allocated on first use.
+    canceled: Vec<u8>,
+}
+
+impl Retries {
+    /// Whether the subscription of a row must be repeated. Once for each version of the row is sufficient.
+    pub(super) fn should_repeat(&mut self, key: &[u8]) -> bool {
+        if self.repeated.len() >= MAX_REPEATED {
+            self.repeated.pop_last();
+        }
+        self.repeated.insert(xxh3_128(key))
+    }
+
+    pub(super) fn row_changed(&mut self, key: &[u8]) {
+        if !self.repeated.is_empty() {
+            self.repeated.remove(&xxh3_128(key));
+        }
+    }
+
+    pub(super) fn cancel(&mut self, key: &[u8], foreign_key: &[u8]) {
+        self.canceled.resize(CANCELED_BYTES, 0);
+        let (index, mask) = bit(key, foreign_key);
+        if let Some(byte) = self.canceled.get_mut(index) {
+            *byte |= mask;
+        }
+    }
+
+    pub(super) fn has_canceled(&self) -> bool {
+        !self.canceled.is_empty()
+    }
+
+    /// Whether a response to a canceled subscription may still be in flight. It would be accepted if the row has the
+    /// same value again, so a newer response must follow it.
+    pub(super) fn was_canceled(&self, key: &[u8], foreign_key: &[u8]) -> bool {
+        let (index, mask) = bit(key, foreign_key);
+        self.canceled.get(index).is_some_and(|byte| byte & mask != 0)
+    }
+}
+
+/// The byte index and the bit mask of a subscription in the filter.
+fn bit(key: &[u8], foreign_key: &[u8]) -> (usize, u8) {
+    let hash = xxh3_64_with_seed(foreign_key, xxh3_64(key));
+    ((hash / 8) as usize % CANCELED_BYTES, 1 << (hash % 8))
+}
