@@ -3,6 +3,7 @@
 
 mod runner;
 
+mod changed_filters;
 mod ksqldb_cases;
 mod parser;
 mod plans;

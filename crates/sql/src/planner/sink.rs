@@ -145,8 +145,16 @@ pub(super) fn create_as(
         is_read_only: false,
         text: text.to_owned(),
     };
-    let steps = write(result, name, &topic, with.timestamp);
+    let mut steps = write(result, name, &topic, with.timestamp);
     let id = query_id(planner, create, number, &steps)?;
+    let replaced = planner.catalog.writers(name).find_map(|id| Some(&*planner.catalog.queries().get(id)?.steps));
+    // Stored commands must replay, including those that only an earlier release accepted.
+    if planner.topics.is_some() {
+        upgrade::check_subtraction(replaced, &steps)?;
+    }
+    if let Some(replaced) = replaced {
+        upgrade::inherit_filters(replaced, Arc::make_mut(&mut steps));
+    }
     let change = Change::Create { source: Box::new(source), or_replace: create.or_replace, if_not_exists: false };
     planner.catalog.clone().apply(&change)?;
     let schemas =

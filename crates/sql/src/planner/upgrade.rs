@@ -1,5 +1,9 @@
 //! `CREATE OR REPLACE … AS SELECT`: which queries can take the place of another one with its state.
 
+mod old_rows;
+
+pub(super) use old_rows::{check_subtraction, inherit_filters};
+
 use super::step::{Operation, Step};
 use crate::catalog::StatementError;
 

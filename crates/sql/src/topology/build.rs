@@ -300,6 +300,8 @@ impl Build<'_> {
         let name = step.operation_name();
         let Table { table, view } = &rows;
         match &step.operation {
+            // The next filter evaluates its history, so the topology has no nodes for it.
+            Operation::Filter { .. } if step.filter_history().is_some() => Ok(rows),
             Operation::Filter { condition, .. } => {
                 let message = format!("Cannot evaluate the condition {condition}");
                 let condition = Arc::new(self.evaluator(step, condition, &input.schema, message)?);
@@ -309,7 +311,10 @@ impl Build<'_> {
                     filtered.withholds_rows = true;
                     filtered
                 });
-                Ok(Table { table: stateless::filter_table(table, &name, condition), view })
+                let compiled = |earlier| compile(earlier, &RowScope(&input.schema), self.environment.functions).ok();
+                let earlier = step.earlier_conditions();
+                let earlier = earlier.iter().map(compiled).collect();
+                Ok(Table { table: stateless::filter_table(table, &name, condition, earlier), view })
             }
             Operation::Select { columns, values, .. } => {
                 let columns = self.columns(step, input, columns)?;

@@ -11,6 +11,7 @@ use ottla_streams::{
 
 use super::evaluate::{Evaluator, evaluate_all};
 use super::row::{Key, QueryKey, Row};
+use crate::expression::Compiled;
 use crate::functions::limit;
 use crate::value::Value;
 
@@ -118,27 +119,45 @@ pub(super) fn select_stream<K: QueryKey>(
 }
 
 /// A table keeps the condition's result of a row beside it, so that its error is logged once.
+///
+/// A rejected row may be in the result if one of the `earlier` conditions is true for it, or if they are unknown.
 pub(super) fn filter_table<K: QueryKey>(
     table: &KTable<K, Row>,
     name: &str,
     condition: Arc<Evaluator>,
+    earlier: Option<Arc<[Compiled]>>,
 ) -> KTable<K, Row> {
-    let decide = move || Decide(Arc::clone(&condition));
-    let decided: KTable<K, Option<Row>> = table.named(format!("{name}-ApplyPredicate")).transform_values(decide, &[]);
-    let kept = decided.named(format!("{name}-Filter")).filter(|_, row| row.is_some());
-    kept.named(format!("{name}-PostProcess")).map_values(|_, row| row.clone().unwrap_or_default())
+    let decide = move || Decide { condition: Arc::clone(&condition), earlier: earlier.clone() };
+    let decided: KTable<K, Decision> = table.named(format!("{name}-ApplyPredicate")).transform_values(decide, &[]);
+    let kept =
+        decided.named(format!("{name}-Filter")).filter_changing(|_, row| row.kept.is_some(), |row| row.may_have_passed);
+    kept.named(format!("{name}-PostProcess")).map_values(|_, row| row.kept.clone().unwrap_or_default())
 }
 
-struct Decide(Arc<Evaluator>);
+struct Decide {
+    condition: Arc<Evaluator>,
+    earlier: Option<Arc<[Compiled]>>,
+}
 
-impl<K: QueryKey> ValueTransformer<K, Row, Option<Row>> for Decide {
+struct Decision {
+    /// The row, if the condition is true.
+    kept: Option<Row>,
+    may_have_passed: bool,
+}
+
+impl<K: QueryKey> ValueTransformer<K, Row, Decision> for Decide {
     fn transform(
         &mut self,
         _: &mut Context<'_, (), ()>,
         _: &K,
         row: Option<&Row>,
-    ) -> Result<Option<Option<Row>>, BoxError> {
-        Ok(Some(row.filter(|row| self.0.is_true(row)).cloned()))
+    ) -> Result<Option<Decision>, BoxError> {
+        let Some(row) = row else { return Ok(None) };
+        let kept = self.condition.is_true(row).then(|| row.clone());
+        // Errors of conditions that are no longer part of the query are not logged.
+        let is_true = |earlier: &Compiled| matches!(earlier.evaluate_reporting(row, &|_| {}), Ok(Value::Boolean(true)));
+        let may_have_passed = kept.is_some() || self.earlier.as_ref().is_none_or(|earlier| earlier.iter().any(is_true));
+        Ok(Some(Decision { kept, may_have_passed }))
     }
 }
 

@@ -73,6 +73,8 @@ impl<K, V> Getter<K, V> for FilterGetter<K, V> {
 
 struct FilterProcessor<K, V> {
     predicate: Predicate<K, V>,
+    /// Whether a row that `predicate` rejects may have been accepted when it arrived.
+    may_have_passed: fn(&V) -> bool,
     store: Option<TableStore<K, V>>,
     old_values: bool,
     /// A versioned table hands on changes that had no row and have none.
@@ -92,7 +94,8 @@ impl<K: 'static, V: 'static> AnyProcessor for FilterProcessor<K, V> {
             Some(_) => stored.as_ref(),
             None => record.old::<V>()?.filter(|value| (self.predicate)(key, value)),
         };
-        if !self.parent_is_versioned && self.old_values && new.is_none() && old.is_none() {
+        let had_row = old.is_some() || record.old::<V>()?.is_some_and(self.may_have_passed);
+        if !self.parent_is_versioned && self.old_values && new.is_none() && !had_row {
             return Ok(());
         }
         match &mut self.store {
@@ -113,7 +116,7 @@ impl<K: 'static, V: 'static> AnyProcessor for FilterProcessor<K, V> {
 impl<K: 'static, V: 'static> KTable<K, V> {
     /// Keeps the rows for which `predicate` holds. A row that no longer does is deleted.
     pub fn filter(&self, predicate: impl Fn(&K, &V) -> bool + Send + Sync + 'static) -> Self {
-        self.filtered(Arc::new(predicate), None)
+        self.filtered(Arc::new(predicate), |_| false, None)
     }
 
     /// The same, kept in a store.
@@ -123,7 +126,7 @@ impl<K: 'static, V: 'static> KTable<K, V> {
         materialized: Materialized<K, V>,
     ) -> Self {
         skip_number(&mut self.graph.lock(), materialized.store.as_deref());
-        self.filtered(Arc::new(predicate), Some(materialized))
+        self.filtered(Arc::new(predicate), |_| false, Some(materialized))
     }
 
     /// Keeps the rows for which `predicate` does not hold.
@@ -131,7 +134,19 @@ impl<K: 'static, V: 'static> KTable<K, V> {
         self.filter(move |key, value| !predicate(key, value))
     }
 
-    fn filtered(&self, predicate: Predicate<K, V>, materialized: Option<Materialized<K, V>>) -> Self {
+    /// As [`filter`](Self::filter), for a predicate that changes over time. A rejected change also produces a tombstone
+    /// if `may_have_passed` is true for its old row.
+    #[doc(hidden)]
+    pub fn filter_changing(&self, predicate: fn(&K, &V) -> bool, may_have_passed: fn(&V) -> bool) -> Self {
+        self.filtered(Arc::new(predicate), may_have_passed, None)
+    }
+
+    fn filtered(
+        &self,
+        predicate: Predicate<K, V>,
+        may_have_passed: fn(&V) -> bool,
+        materialized: Option<Materialized<K, V>>,
+    ) -> Self {
         let materialized = materialized.unwrap_or_default();
         let materialized = Materialized { value: materialized.value.or_else(|| self.value.clone()), ..materialized };
         let parent_is_versioned = self.graph.lock().is_versioned(self.node);
@@ -146,6 +161,7 @@ impl<K: 'static, V: 'static> KTable<K, V> {
                 let store = own.store.as_deref().map(TableStore::new);
                 Box::new(FilterProcessor {
                     predicate: own.predicate.clone(),
+                    may_have_passed,
                     store,
                     old_values: own.old_values.is_on(),
                     parent_is_versioned,

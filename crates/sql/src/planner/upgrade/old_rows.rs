@@ -1,0 +1,161 @@
+//! Expressions whose result for the old row of a table may differ from their result when that row arrived.
+//!
+//! A query stores the rows of a source table, but not what it computed from them. When a row changes, the query
+//! evaluates the old row again to retract it. The result can differ if `CREATE OR REPLACE` has changed the expression,
+//! or if the expression is volatile. A filter then emits a tombstone for every row that may have passed. An aggregation
+//! needs the exact value to subtract, so its statement is refused.
+
+use crate::ast::{Expression, Operator, SourceKind};
+use crate::catalog::StatementError;
+use crate::functions::canonical;
+use crate::planner::build::filter;
+use crate::planner::step::{Operation, Step, named};
+use crate::planner::walk::visit;
+use crate::value::Value;
+
+/// The name of the step before a changed filter. Its condition is `TRUE IN (…)` with all conditions that the filter has
+/// had, including the current one, so it does not affect the result.
+const FILTER_HISTORY: &str = "FilterHistory";
+
+/// A filter with a longer history assumes that any row may have passed.
+const MAX_CONDITIONS: usize = 8;
+
+/// The functions that are volatile when they have no arguments.
+const VOLATILE: [&str; 7] = ["CURRENT_DATE", "CURRENT_TIME", "NOW", "RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"];
+
+const TRUE: Expression = Expression::Literal(Value::Boolean(true));
+
+/// The name of a volatile function that an expression calls.
+fn volatile_call(expression: &Expression) -> Option<String> {
+    let mut found = None;
+    visit(expression, &mut |part| {
+        if let Expression::Call { name, arguments } = part
+            && arguments.is_empty()
+            && VOLATILE.contains(&canonical(name).as_str())
+        {
+            found = Some(name.clone());
+        }
+        found.is_none()
+    });
+    found
+}
+
+impl Step {
+    /// The conditions in this step, if it is the history of the next filter.
+    pub(crate) fn filter_history(&self) -> Option<&[Expression]> {
+        match &self.operation {
+            Operation::Filter { condition: Expression::In { list, .. }, .. } if self.name == [FILTER_HISTORY] => {
+                Some(list)
+            }
+            _ => None,
+        }
+    }
+
+    /// A row that this filter rejects may have passed earlier if one of these conditions is true for it.
+    pub(crate) fn earlier_conditions(&self) -> Vec<Expression> {
+        let Operation::Filter { input, condition } = &self.operation else { return Vec::new() };
+        let all = input.filter_history().unwrap_or(std::slice::from_ref(condition));
+        if all.iter().any(|condition| volatile_call(condition).is_some()) {
+            return vec![TRUE];
+        }
+        all.iter().filter(|earlier| *earlier != condition).cloned().collect()
+    }
+}
+
+/// The conditions under which a query and its predecessors have written rows.
+fn output_conditions(step: &Step) -> Vec<Expression> {
+    match &step.operation {
+        Operation::Sink { input, .. } | Operation::Select { input, .. } => output_conditions(input),
+        Operation::Filter { input, condition } => {
+            input.filter_history().map_or_else(|| vec![condition.clone()], Vec::from)
+        }
+        _ => vec![TRUE],
+    }
+}
+
+/// Adds the conditions of the replaced query to the last filter of a table, if they differ from the new one.
+pub(in crate::planner) fn inherit_filters(old: &Step, new: &mut Step) {
+    match &mut new.operation {
+        Operation::Sink { input, .. } | Operation::Select { input, .. } => inherit_filters(old, input),
+        Operation::Filter { input, condition } if new.kind == SourceKind::Table => {
+            let mut list = output_conditions(old);
+            list.retain(|earlier| earlier != condition);
+            if list.is_empty() {
+                return;
+            }
+            if list.len() >= MAX_CONDITIONS {
+                list = vec![TRUE];
+            }
+            list.push(condition.clone());
+            **input =
+                filter((**input).clone(), named(&[FILTER_HISTORY]), Expression::In { value: Box::new(TRUE), list });
+        }
+        _ => {}
+    }
+}
+
+/// What the aggregation of a table evaluates to subtract an old row. Empty for other queries.
+#[derive(Default)]
+struct Subtraction<'a> {
+    /// The `AND` terms of `WHERE`.
+    terms: Vec<&'a Expression>,
+    /// The `GROUP BY` expressions and the arguments of aggregate functions.
+    values: Vec<&'a Expression>,
+}
+
+impl<'a> Subtraction<'a> {
+    fn of(query: &'a Step) -> Self {
+        let mut found = Self::default();
+        let steps = std::iter::successors(Some(query), |step| step.inputs().first().copied());
+        let is_grouping =
+            |step: &Step| step.kind == SourceKind::Table && matches!(step.operation, Operation::GroupBy { .. });
+        for step in steps.skip_while(|step| !is_grouping(step)) {
+            match &step.operation {
+                Operation::GroupBy { by, .. } => found.values.extend(by.iter().flatten()),
+                // The projection after a join has a store, which provides the old rows.
+                _ if !matches!(super::fixed(step).operation, Operation::Source(_)) => break,
+                Operation::Select { columns, .. } => found.values.extend(columns.iter().map(|(_, value)| value)),
+                Operation::Filter { condition, .. } => found.add_terms(condition),
+                _ => {}
+            }
+        }
+        found
+    }
+
+    fn add_terms(&mut self, condition: &'a Expression) {
+        match condition {
+            Expression::Binary { operator: Operator::And, left, right } => {
+                self.add_terms(left);
+                self.add_terms(right);
+            }
+            Expression::Literal(Value::Boolean(true)) => {}
+            term => self.terms.push(term),
+        }
+    }
+
+    fn has_terms_of(&self, other: &Self) -> bool {
+        other.terms.iter().all(|term| self.terms.contains(term))
+    }
+}
+
+/// Refuses an aggregation of a table that could subtract other values than were added. `old` is the replaced query.
+pub(in crate::planner) fn check_subtraction(old: Option<&Step>, new: &Step) -> Result<(), StatementError> {
+    let new = Subtraction::of(new);
+    let Some(old) = old.map(Subtraction::of) else {
+        let Some(name) = new.terms.iter().chain(&new.values).copied().find_map(volatile_call) else { return Ok(()) };
+        return Err(StatementError::new(format!(
+            "{name}() cannot be used to aggregate a table, because it has another value when an updated or deleted row \
+             is subtracted. Use it in a separate CREATE TABLE … AS SELECT, and aggregate that table."
+        )));
+    };
+    let changed = if !old.has_terms_of(&new) || !new.has_terms_of(&old) {
+        "WHERE"
+    } else if old.values != new.values {
+        "The argument of an aggregate function"
+    } else {
+        return Ok(());
+    };
+    super::refuse(format!(
+        "{changed} has changed, so the existing rows of the source table would be subtracted incorrectly."
+    ))
+}
