@@ -37,7 +37,9 @@ async fn serve(
                 Some((_, language, text)) => {
                     format!("HTTP/1.1 200 OK\r\n\r\n{}", json!({ "schemaType": language, "schema": text }))
                 }
-                None if request.starts_with("GET /schemas/ids/404 ") => "HTTP/1.1 404 Not Found\r\n\r\n{}".to_owned(),
+                None if request.starts_with("GET /schemas/ids/404 ") => {
+                    "HTTP/1.1 404 Not Found\r\n\r\n{\"error_code\":40403}".to_owned()
+                }
                 None => {
                     silent.push(stream);
                     continue;

@@ -5,6 +5,7 @@
 
 mod codec;
 mod known;
+mod response;
 mod retry;
 mod rules;
 mod subjects;
@@ -31,6 +32,7 @@ pub use codec::keys::KeySchemas;
 pub use codec::{Codec, compact};
 #[allow(deprecated)]
 pub use known::Known;
+use response::Outcome;
 pub use retry::Retry;
 
 /// Most bytes of the texts that it remembers with their ids, and as many of the schemas that it has asked for.
@@ -229,17 +231,22 @@ impl Registry {
         loop {
             // A SQL query may hold a memory reservation while it waits for the registry.
             let answer = independent_io(Box::pin(self.ask_once(call))).await;
-            self.is_down.store(!matches!(answer, Ok((status, _)) if !is_retriable(status)), Ordering::Relaxed);
+            self.is_down.store(matches!(answer, Err(_) | Ok((Outcome::Unavailable, ..))), Ordering::Relaxed);
             let failure = match answer {
-                Ok((200, body)) => {
+                Ok((Outcome::Success, _, body)) => {
                     let cause = |error| format!("the schema registry's response cannot be read: {error}");
                     return serde_json::from_slice(&body).map(Some).map_err(|error| DataError::new(cause(error)));
                 }
-                Ok((404, _)) if call.body.is_none() => return Ok(None),
-                Ok((status, body)) => {
+                Ok((Outcome::NotFound, ..)) if call.body.is_none() => return Ok(None),
+                Ok((Outcome::Unavailable, 404, body)) => DataError::new(format!(
+                    "the schema registry cannot be reached: status 404 without a registry's error code; check its URL \
+                     and any proxy: {:.200}",
+                    String::from_utf8_lossy(&body).trim()
+                )),
+                Ok((outcome, status, body)) => {
                     let body = String::from_utf8_lossy(&body);
                     let error = DataError::new(format!("{}: {body}", rejection(status)));
-                    if !is_retriable(status) {
+                    if outcome != Outcome::Unavailable {
                         return Err(error);
                     }
                     error
@@ -263,13 +270,14 @@ impl Registry {
         Ok(id)
     }
 
-    /// The answer of the first server that has one.
-    async fn ask_once(&self, call: &Call<'_>) -> std::io::Result<(u16, Vec<u8>)> {
+    /// The response of the first server that is available, with its status and body.
+    async fn ask_once(&self, call: &Call<'_>) -> std::io::Result<(Outcome, u16, Vec<u8>)> {
         let mut answer = Err(std::io::ErrorKind::AddrNotAvailable.into());
         for server in &self.servers {
             // The state of a request has some 100 KB, which every caller would have on its stack.
-            answer = Box::pin(server.send(call)).await;
-            if answer.is_ok() {
+            let response = Box::pin(server.send(call)).await;
+            answer = response.map(|(status, body)| (Outcome::of(call, status, &body), status, body));
+            if !matches!(answer, Err(_) | Ok((Outcome::Unavailable, ..))) {
                 break;
             }
         }
@@ -318,11 +326,6 @@ fn is_denial(DataError(cause): &DataError) -> bool {
 
 fn path_of(id: SchemaId) -> String {
     format!("/schemas/{}/{id}", if matches!(id, SchemaId::Id(_)) { "ids" } else { "guids" })
-}
-
-/// Whether a request can succeed if it is repeated.
-fn is_retriable(status: u16) -> bool {
-    matches!(status, 408 | 429 | 500..)
 }
 
 fn memory_bytes((_, text, imports): &StoredSchema) -> usize {

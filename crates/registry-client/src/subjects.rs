@@ -9,7 +9,7 @@ use ottla_env::time;
 use ottla_http::{Call, Method, path_segment};
 use serde::Deserialize;
 
-use crate::{Codec, MEDIA_TYPE, Registry, Stored, is_retriable};
+use crate::{Codec, MEDIA_TYPE, Outcome, Registry, Stored};
 
 /// The context of subjects that name none.
 const DEFAULT_CONTEXT: &str = ".";
@@ -39,8 +39,8 @@ impl Registry {
         let call = Call { method: Method::GET, path, body: None, media_type: MEDIA_TYPE };
         let asked = async { time::timeout(CONFIRMATION_TIMEOUT, self.ask_once(&call)).await };
         let places: Vec<Place> = match independent_io(Box::pin(asked)).await.ok()?.ok()? {
-            (200, body) => serde_json::from_slice(&body).ok()?,
-            (status, _) if is_retriable(status) => return None,
+            (Outcome::Success, _, body) => serde_json::from_slice(&body).ok()?,
+            (Outcome::Unavailable, ..) => return None,
             _ => Vec::new(),
         };
         let is_current =

@@ -5,6 +5,11 @@ use super::*;
 
 /// A registry with these answers by request line.
 async fn serve(answers: &'static [(&'static str, &'static str)]) -> String {
+    serve_or(answers, r#"{"error_code":40403}"#).await
+}
+
+/// As [`serve`]. Other requests get status 404 with the body `missing`.
+async fn serve_or(answers: &'static [(&'static str, &'static str)], missing: &'static str) -> String {
     let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let url = format!("http://{}", socket.local_addr().unwrap());
     task::spawn("registry", async move {
@@ -13,7 +18,7 @@ async fn serve(answers: &'static [(&'static str, &'static str)]) -> String {
             let n = stream.read(&mut request).await.unwrap();
             let request = String::from_utf8_lossy(&request[..n]).into_owned();
             let found = answers.iter().find(|(line, _)| request.starts_with(&format!("{line} HTTP/1.1\r\n")));
-            let (status, body) = found.map_or(("404 Not Found", "{}"), |(_, body)| ("200 OK", body));
+            let (status, body) = found.map_or(("404 Not Found", missing), |(_, body)| ("200 OK", body));
             stream.write_all(format!("HTTP/1.1 {status}\r\n\r\n{body}").as_bytes()).await.unwrap();
         }
     });
@@ -154,5 +159,33 @@ fn versions_beyond_the_memory_limit_are_reported() {
         let versions = registry.recent_versions("t-key").await.unwrap();
         assert_eq!((versions.schemas.len(), versions.omission.is_some()), (1, true));
         assert!(registry.key_schemas("t").await.unwrap_err().0.contains("too many versions"));
+    });
+}
+
+#[test]
+fn a_404_without_an_error_code_of_the_registry_is_an_outage() {
+    Runtime::new(1).unwrap().block_on(async {
+        let client =
+            |url| Registry::new(&Config([("schema.registry.url".to_owned(), url)].into()), Retry::NEVER).unwrap();
+        for body in ["", "404 page not found", "<h1>40403</h1>", r#"{"message":"no route"}"#, "[40403]"] {
+            let proxy = serve_or(&[], body).await;
+            let registry = client(proxy.clone());
+            assert!(registry.schema(1).await.unwrap_err().0.contains("proxy") && registry.is_down(), "{body}");
+            assert!(registry.latest("s").await.is_err() && registry.recent_versions("s").await.is_err());
+            assert!(registry.check_rules(1).await.is_err() && registry.delete("s").await.is_err());
+            assert!(registry.schema_with_guid("a").await.is_err() && registry.key_schemas("t").await.is_err());
+            assert!(registry.id_of("s", SchemaType::Avro, "a", false).await.is_err() && registry.is_down());
+            assert_eq!(registry.is_current("s", 1, None).await, None);
+            let second = serve(&[("GET /schemas/ids/1", r#"{"schema":"a"}"#)]).await;
+            assert!(client(format!("{proxy},{second}")).schema(1).await.unwrap().is_some());
+        }
+        for code in 40401..=40404 {
+            let registry = client(serve_or(&[], json!({ "error_code": code }).to_string().leak()).await);
+            assert_eq!((registry.latest("s").await, registry.delete("s").await), (Ok(None), Ok(())));
+            assert!(registry.id_of("s", SchemaType::Avro, "a", false).await.is_err() && !registry.is_down());
+        }
+        let unknown_route = client(serve_or(&[], r#"{"error_code":404}"#).await);
+        assert!(unknown_route.schema(1).await.is_err(), "every registry has this route, so the URL is wrong");
+        assert_eq!(unknown_route.schema_with_guid("a").await, Ok(None));
     });
 }

@@ -140,7 +140,7 @@ impl Handler for Rejecting {
         let status = match request.uri().path() {
             "/schemas/ids/1" | "/subjects/a-value/versions/latest" => StatusCode::OK,
             "/schemas/ids/3" => StatusCode::FORBIDDEN,
-            _ => StatusCode::NOT_FOUND,
+            _ => return ottla_http::json(StatusCode::NOT_FOUND, &json!({ "error_code": 40403 })),
         };
         ottla_http::text(status, json!({ "id": 1, "version": 1, "schema": schema }).to_string())
     }
