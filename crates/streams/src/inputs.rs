@@ -97,6 +97,13 @@ impl Inputs {
         input.records.pop_front()
     }
 
+    /// Reverts [`Self::pop`].
+    pub(crate) fn put_back(&mut self, number: usize, record: InputRecord) {
+        if let Some(input) = self.all.get_mut(number) {
+            input.records.push_front(record);
+        }
+    }
+
     /// Number of records that wait in a partition.
     pub(crate) fn waiting(&self, topic: &str, partition: i32) -> usize {
         self.find(topic, partition).map_or(0, |input| input.records.len())

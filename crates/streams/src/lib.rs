@@ -79,8 +79,12 @@ pub use processor::{
 };
 pub use record::{Header, InputRecord, OutputRecord, Record, RecordMetadata, TargetPartition};
 pub use store::{StateStore, StoreBuilder, ValueAndTimestamp};
+#[doc(hidden)]
+pub use task::RecordCounts;
 pub use task::Task;
 pub use task_id::TaskId;
+#[doc(hidden)]
+pub use topology::Flow;
 pub use topology::{InternalTopic, SinkTopic, Subtopology, TopicNameExtractor, Topics, Topology};
 pub use window::{
     EmitStrategy, JoinWindows, SessionWindows, SlidingWindows, TimeWindows, UnlimitedWindows, Window, Windowed, Windows,

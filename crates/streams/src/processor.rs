@@ -324,6 +324,16 @@ pub(crate) trait AnyProcessor: Send {
         Ok(())
     }
 
+    /// Emits one batch of the results that a watermark makes due. Returns the watermark up to which all are emitted.
+    fn advance(&mut self, _state: &mut TaskState, _node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
+        Ok(watermark_ms)
+    }
+
+    /// How far the timestamps of its results can trail its watermark because it holds them back.
+    fn delay_ms(&self) -> i64 {
+        0
+    }
+
     /// The store whose updates may wait for the next commit, because [`emit`](Self::emit) hands them on.
     fn cached_store(&self) -> Option<&str> {
         None

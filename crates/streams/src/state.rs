@@ -11,6 +11,7 @@ use crate::global::GlobalStores;
 use crate::processor::{AnyProcessor, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
 use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, StoreFailure, Unsent};
+use crate::task::EventTime;
 use crate::{BoxError, Header, InputRecord, OutputRecord, RecordMetadata, TaskId};
 
 /// What the processors of a task act on.
@@ -35,6 +36,7 @@ pub(crate) struct TaskState {
     pub(crate) emits_all_closed: bool,
     /// For each store of windows that are emitted when they close, up to which time they were.
     pub(crate) emitted_ms: BTreeMap<String, i64>,
+    pub(crate) time: EventTime,
 }
 
 /// Where the record came from that is processed, and its bytes, for the dead letter queue.
@@ -45,6 +47,8 @@ pub(crate) struct CurrentRecord {
     pub(crate) key: Option<Bytes>,
     pub(crate) value: Option<Bytes>,
     pub(crate) headers: Vec<Header>,
+    /// Whether it has been counted as late.
+    pub(crate) is_late: bool,
 }
 
 impl CurrentRecord {
@@ -58,7 +62,7 @@ impl CurrentRecord {
                 *metadata = Some(RecordMetadata { topic: topic.clone(), partition: *partition, offset: *offset });
             }
         }
-        self.timestamp_ms = record.timestamp_ms;
+        (self.timestamp_ms, self.is_late) = (record.timestamp_ms, false);
         (self.key, self.value) = (record.key.clone(), record.value.clone());
         self.headers.clone_from(&record.headers);
     }
@@ -80,6 +84,8 @@ pub(crate) struct TaskNode {
     pub(crate) processor: Option<Box<dyn AnyProcessor>>,
     /// The highest timestamp of a record that it has aggregated; -1 before the first one.
     pub(crate) observed_ms: i64,
+    /// Its windows do not close beyond this time.
+    pub(crate) watermark_ms: i64,
 }
 
 /// A punctuation that comes again and again.
@@ -101,6 +107,14 @@ impl TaskState {
             position += 1;
         }
         Ok(())
+    }
+
+    /// Hands on a result that a node has held back. If it is late downstream, it counts as a record of its own.
+    pub(crate) fn forward_result(&mut self, node: usize, record: AnyRecord<'_>) -> Result<(), BoxError> {
+        let was_late = std::mem::take(&mut self.current.is_late);
+        let outcome = self.forward(node, record);
+        self.current.is_late = was_late;
+        outcome
     }
 
     /// Hands a record to one child of a node.
@@ -153,7 +167,7 @@ impl TaskState {
     }
 
     #[inline]
-    fn run(
+    pub(crate) fn run(
         &mut self,
         node: usize,
         act: impl FnOnce(&mut dyn AnyProcessor, &mut Self) -> Result<(), BoxError>,
@@ -212,11 +226,11 @@ impl TaskState {
     }
 
     /// Takes note of a timestamp, and returns the highest one that a node has seen, also before its task has moved
-    /// here.
+    /// here. The result is at most the node's watermark.
     pub(crate) fn observe(&mut self, node: usize, timestamp_ms: i64) -> i64 {
         let Some(node) = self.nodes.get_mut(node) else { return timestamp_ms };
         node.observed_ms = node.observed_ms.max(timestamp_ms);
-        node.observed_ms
+        node.observed_ms.min(node.watermark_ms)
     }
 
     /// Takes note of a record that an operation leaves out.

@@ -1,5 +1,8 @@
 //! [`Task`]: the processors and stores of one partition. Pure: records and time in, records out.
 
+mod event_time;
+mod queue;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -13,6 +16,9 @@ use crate::state::{CurrentRecord, TaskNode, TaskState};
 use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec, Unsent};
 use crate::topology::{AnySource, Node, NodeKind, ReadError, Topics, changelog_name};
 use crate::{BoxError, InputRecord, OutputRecord, TaskId, Topology};
+pub use event_time::RecordCounts;
+pub(crate) use event_time::{CommittedTime, EventTime, TimeSettings, UNLIMITED};
+pub(crate) use queue::Progress;
 
 /// Follows the name of a node in the processor metadata. Names of stores, which Kafka Streams has there, contain no
 /// slash.
@@ -26,12 +32,15 @@ pub struct Task {
     state: TaskState,
     sources: Vec<TaskSource>,
     inputs: Inputs,
+    /// See [`Topology::retry_deserialization`].
+    is_transient: Option<fn(&BoxError) -> bool>,
 }
 
 struct TaskSource {
     node: usize,
     topics: Topics,
     source: Arc<dyn AnySource>,
+    is_repartitioned: bool,
 }
 
 impl TaskSource {
@@ -98,13 +107,14 @@ impl Task {
         for (index, member) in members.iter().enumerate() {
             let Some(node) = topology.nodes.get(*member) else { continue };
             if let NodeKind::Source { topics, source, .. } = &node.kind {
+                let is_repartitioned = topology.internal_topics.keys().any(|topic| topics.matches(topic));
                 let topics = match topics {
                     Topics::Names(names) => Topics::Names(
                         names.iter().map(|topic| topology.decorate(topic, &config.application_id)).collect(),
                     ),
                     pattern @ Topics::Pattern(_) => pattern.clone(),
                 };
-                sources.push(TaskSource { node: index, topics, source: source.clone() });
+                sources.push(TaskSource { node: index, topics, source: source.clone(), is_repartitioned });
             }
             nodes.push(task_node(topology, node, *member, &members, &stores, &config));
         }
@@ -124,8 +134,9 @@ impl Task {
             dropped_records: 0,
             emits_all_closed: topology.emits_all_closed,
             emitted_ms: BTreeMap::new(),
+            time: EventTime::default(),
         };
-        Ok(Self { state, sources, inputs: Inputs::default() })
+        Ok(Self { state, sources, inputs: Inputs::default(), is_transient: topology.is_transient })
     }
 
     /// Calls the processors' `init`, once the stores are restored.
@@ -243,8 +254,10 @@ impl Task {
                 tracing::warn!(topic = %record.topic, partition = record.partition, offset = record.offset, "skipping a record with a negative timestamp");
                 return Ok(());
             }
-            *time_ms = read.timestamp_ms.max(before_ms);
-            state.stream_time_ms = state.stream_time_ms.max(read.timestamp_ms);
+            if state.check_timestamp(read.timestamp_ms, source.is_repartitioned) {
+                *time_ms = read.timestamp_ms.max(before_ms);
+                state.stream_time_ms = state.stream_time_ms.max(read.timestamp_ms);
+            }
             state.current.timestamp_ms = read.timestamp_ms;
             state.forward(node, read)
         });
@@ -263,6 +276,10 @@ impl Task {
 
     /// Asks the deserialization exception handler.
     fn unreadable(&mut self, record: &InputRecord, cause: BoxError) -> Result<(), StreamsError> {
+        let (topic, partition, offset) = (record.topic.to_string(), record.partition, record.offset);
+        if self.is_transient(&cause) {
+            return Err(StreamsError::Deserialization { topic, partition, offset, cause });
+        }
         let config = self.state.config.clone();
         let response = (config.deserialization_exception_handler)(record, &cause);
         let context = ErrorContext {
@@ -276,7 +293,6 @@ impl Task {
         };
         let dead_letters = response.dead_letters.unwrap_or_else(|| config.dead_letters(&context, &cause));
         self.state.outbox.extend(dead_letters);
-        let (topic, partition, offset) = (record.topic.to_string(), record.partition, record.offset);
         match response.action {
             ErrorAction::Continue => {
                 tracing::warn!(topic, partition, offset, %cause, "skipping a record that cannot be deserialized");
@@ -307,71 +323,6 @@ impl Task {
     #[must_use]
     pub fn reads(&self, topic: &str) -> bool {
         self.sources.iter().any(|source| source.topics.matches(topic))
-    }
-
-    /// Keeps a record until [`process_next`](Self::process_next) takes it.
-    pub fn enqueue(&mut self, record: InputRecord) {
-        let number = self.input(&record.topic, record.partition);
-        self.inputs.push(number, record);
-    }
-
-    /// Keeps records of one partition until they are processed.
-    pub(crate) fn enqueue_all(&mut self, topic: &Arc<str>, partition: i32, records: impl Iterator<Item = InputRecord>) {
-        let number = self.input(topic, partition);
-        self.inputs.extend(number, records);
-    }
-
-    /// Number of records of a partition that the task keeps.
-    #[must_use]
-    pub fn queued(&self, topic: &str, partition: i32) -> usize {
-        self.inputs.waiting(topic, partition)
-    }
-
-    /// Processes the earliest of the first records of all partitions, and returns it. `None` when the task keeps no
-    /// record.
-    ///
-    /// # Errors
-    /// As [`process`](Self::process).
-    pub fn process_next(&mut self, wall_clock_ms: i64) -> Result<Option<InputRecord>, StreamsError> {
-        let Some(number) = self.next_input() else { return Ok(None) };
-        let Some(record) = self.inputs.pop(number) else { return Ok(None) };
-        self.process_of(number, &record, wall_clock_ms)?;
-        Ok(Some(record))
-    }
-
-    /// As [`process_next`](Self::process_next). Returns only topic, partition and offset, because a record is large.
-    pub(crate) fn process_first(&mut self, wall_clock_ms: i64) -> Result<Option<(Arc<str>, i32, i64)>, StreamsError> {
-        let Some(number) = self.next_input() else { return Ok(None) };
-        let Some(record) = self.inputs.pop(number) else { return Ok(None) };
-        self.process_of(number, &record, wall_clock_ms)?;
-        Ok(Some((record.topic, record.partition, record.offset)))
-    }
-
-    /// The partition whose first record is the earliest.
-    fn next_input(&mut self) -> Option<usize> {
-        let (first, last) = self.inputs.with_records()?;
-        if first == last {
-            return Some(first);
-        }
-        let earliest = (first..=last).filter_map(|number| Some((self.first_ms(number)?, number))).min()?;
-        Some(earliest.1)
-    }
-
-    /// The timestamp that the source's extractor chooses for the first record of a partition; `None` without one. A
-    /// record that cannot be read comes at once.
-    fn first_ms(&mut self, number: usize) -> Option<i64> {
-        let input = self.inputs.get_mut(number)?;
-        if input.first_ms.is_some() {
-            return input.first_ms;
-        }
-        let record = input.first()?;
-        let source = input.source.and_then(|source| self.sources.get(source));
-        let timestamp_ms = match source.filter(|source| !source.source.keeps_timestamps()) {
-            Some(source) => source.timestamp_of(record, input.time_ms),
-            None => record.timestamp_ms,
-        };
-        input.first_ms = Some(timestamp_ms);
-        input.first_ms
     }
 
     /// Calls the punctuations that are due on a clock. Answers whether there were any.
@@ -560,5 +511,6 @@ fn task_node(
         stores: connected.map(|(index, _)| index).collect(),
         processor,
         observed_ms: -1,
+        watermark_ms: UNLIMITED,
     }
 }

@@ -15,7 +15,8 @@ use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation, Punctuation
 use crate::record::AnyRecord;
 use crate::serde::{BytesSerde, ListSerde, Serde, take};
 use crate::state::TaskState;
-use crate::store::StoreAccess;
+use crate::store::{BATCH_BYTES, StoreAccess, row_bytes};
+use crate::task::UNLIMITED;
 use crate::{BoxError, JoinWindows};
 
 /// Joins a value with that of the other side. `None` is no record.
@@ -47,7 +48,21 @@ pub(super) struct SideSettings {
     pub(super) is_left: bool,
     /// Whether records of this side go on without a partner.
     pub(super) is_outer: bool,
+    /// Whether those of both sides do.
+    pub(super) is_full: bool,
     pub(super) windows: JoinWindows,
+}
+
+impl SideSettings {
+    /// How long a record of a side waits for a partner; `None` if it is never emitted without one.
+    fn wait_ms(&self, is_left: bool) -> Option<i64> {
+        let reach_ms = if is_left { self.windows.after_ms } else { self.windows.before_ms };
+        (self.unmatched.is_some() && (is_left || self.is_full)).then(|| reach_ms.saturating_add(self.windows.grace_ms))
+    }
+
+    fn waits_ms(&self) -> impl Iterator<Item = i64> {
+        [true, false].into_iter().filter_map(|is_left| self.wait_ms(is_left))
+    }
 }
 
 /// One side of a join.
@@ -102,14 +117,22 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> AnyProcessor for JoinSide
             state.drop_record("it has no key or no value");
             return Ok(());
         };
-        if time_ms == stream_ms {
+        if time_ms >= stream_ms {
             self.emit_unmatched(state, node, record)?;
         }
         let (before_ms, after_ms) = self.reach();
         let (from_ms, to_ms) = (time_ms.saturating_sub(before_ms).max(0), time_ms.saturating_add(after_ms).max(0));
         let others = self.other.access(state)?;
+        let may_have_expired = from_ms < others.store.segments.earliest_ms();
         let others: Vec<_> =
             others.store.window::<K, VO>()?.fetch_range(key, from_ms, to_ms)?.collect::<Result<_, _>>()?;
+        // A late record is still joined with the remaining partners.
+        let first_partner = others.first().zip(self.settings.wait_ms(!self.settings.is_left));
+        let may_be_emitted =
+            first_partner.is_some_and(|((at_ms, _), wait_ms)| at_ms.saturating_add(wait_ms) < stream_ms);
+        if may_have_expired || may_be_emitted {
+            state.count_late();
+        }
         for (other_ms, other) in &others {
             self.matched(state, key, *other_ms)?;
             self.forward(state, node, record, (Some(key), Some(value), Some(&other.value)), time_ms.max(*other_ms))?;
@@ -117,7 +140,9 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> AnyProcessor for JoinSide
         if !others.is_empty() || !self.settings.is_outer {
             return Ok(());
         }
-        if to_ms < stream_ms {
+        // Kafka Streams ignores the grace period here.
+        let grace_ms = if state.time.settings.has_watermarks { self.settings.windows.grace_ms } else { 0 };
+        if to_ms.saturating_add(grace_ms) < stream_ms {
             return self.forward(state, node, record, (Some(key), Some(value), None), time_ms);
         }
         self.keep(state, key, value, time_ms)
@@ -128,6 +153,22 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> AnyProcessor for JoinSide
             state.cancel(id);
         }
         self.emit_unmatched(state, node, AnyRecord::default())
+    }
+
+    fn advance(&mut self, state: &mut TaskState, node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
+        // Unmatched records are due even if this partition has no later ones, because they would be late downstream.
+        // The wall clock keeps a future timestamp in one partition from closing the windows of the others.
+        let present_ms = if watermark_ms == UNLIMITED { -1 } else { watermark_ms.min(state.wall_clock_ms) };
+        let clock_ms = state.clock_at(node, watermark_ms).max(present_ms);
+        let Some(unmatched) = &mut self.unmatched else { return Ok(watermark_ms) };
+        let times = &mut unmatched.access(state)?.store.join_times;
+        times.stream_ms = times.stream_ms.max(clock_ms);
+        let first_left_ms = self.emit_batch(state, node, AnyRecord::default())?;
+        Ok(first_left_ms.map_or(watermark_ms, |first_ms| first_ms.saturating_add(self.delay_ms()).min(watermark_ms)))
+    }
+
+    fn delay_ms(&self) -> i64 {
+        self.settings.waits_ms().max().unwrap_or(0)
     }
 }
 
@@ -189,8 +230,6 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> JoinSide<K, V, VO, VR> {
         let after_ms = self.reach().1;
         let Some(unmatched) = &mut self.unmatched else { return Ok(()) };
         let (now_ms, interval_ms) = (state.wall_clock_ms, state.config.outer_join_emit_interval_ms);
-        let own = self.own.access(state)?.store.spec.serdes::<K, V>()?;
-        let other = self.other.access(state)?.store.spec.serdes::<K, VO>()?;
         let access = unmatched.access(state)?;
         let times = access.store.join_times;
         let grace_ms = self.settings.windows.grace_ms;
@@ -202,7 +241,26 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> JoinSide<K, V, VO, VR> {
             return Ok(());
         }
         access.store.join_times.next_emit_ms = now_ms.saturating_add(interval_ms);
-        let (closed, first_ms) = closed(&access, self.settings.windows)?;
+        self.emit_batch(state, node, record).map(drop)
+    }
+
+    /// Emits one batch of those records. If more are due, returns a time that none of them precedes.
+    fn emit_batch(
+        &mut self,
+        state: &mut TaskState,
+        node: usize,
+        record: AnyRecord<'_>,
+    ) -> Result<Option<i64>, BoxError> {
+        let Some(unmatched) = &mut self.unmatched else { return Ok(None) };
+        let own = self.own.access(state)?.store.spec.serdes::<K, V>()?;
+        let other = self.other.access(state)?.store.spec.serdes::<K, VO>()?;
+        let in_batches = state.time.emits_in_batches;
+        let access = unmatched.access(state)?;
+        let (closed, first_ms, has_more) = if in_batches {
+            closed_batch(&access, &self.settings)?
+        } else {
+            closed(&access, self.settings.windows).map(|(rows, first_ms)| (rows, first_ms, false))?
+        };
         access.store.join_times.first_ms = first_ms;
         let topic = access.store.serde_topic.clone();
         for (row_key, list) in closed {
@@ -215,19 +273,44 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> JoinSide<K, V, VO, VR> {
                 } else {
                     (None, other.value_of(&topic, value)?)
                 };
-                self.forward(state, node, record, (Some(&key), value.as_ref(), other.as_ref()), time_ms)?;
+                let joined = (self.joiner)(Some(&key), value.as_ref(), other.as_ref());
+                let result = record.with_key(Some(&key)).with_value(joined.as_ref());
+                state.forward_result(node, result.with_timestamp(time_ms))?;
             }
             if let Some(unmatched) = &mut self.unmatched {
                 unmatched.access(state)?.put_list(row_key, None)?;
             }
         }
-        Ok(())
+        state.time.is_pending |= has_more;
+        Ok(has_more.then_some(first_ms))
     }
 }
 
 type Rows = Vec<(Bytes, Bytes)>;
 
-/// The records whose windows have closed, and the timestamp of the last one that was looked at.
+/// One batch of the records whose windows have closed, the earliest timestamp that remains, and whether more are due.
+fn closed_batch(access: &StoreAccess<'_>, settings: &SideSettings) -> Result<(Rows, i64, bool), BoxError> {
+    let (mut rows, mut bytes, mut first_ms) = (Vec::new(), 0, i64::MAX);
+    for row in access.store.bytes.range(Bound::Unbounded, Bound::Unbounded) {
+        let row = row?;
+        let (time_ms, is_left, _) = split_unmatched_key(&row.0)?;
+        let is_over = |wait_ms| time_ms.saturating_add(wait_ms) < access.store.join_times.stream_ms;
+        let is_closed = settings.wait_ms(is_left).is_some_and(is_over);
+        if is_closed && bytes < BATCH_BYTES {
+            bytes += row_bytes(&row);
+            rows.push(row);
+            continue;
+        }
+        first_ms = first_ms.min(time_ms);
+        if is_closed || !settings.waits_ms().any(is_over) {
+            return Ok((rows, first_ms, is_closed));
+        }
+    }
+    Ok((rows, first_ms, false))
+}
+
+/// All records whose windows have closed, and the timestamp of the last one that was looked at. The test driver uses
+/// it, so that results appear after the same input records as in Kafka Streams.
 fn closed(access: &StoreAccess<'_>, windows: JoinWindows) -> Result<(Rows, i64), BoxError> {
     let (mut rows, mut first_ms) = (Vec::new(), i64::MAX);
     let (mut left_open, mut right_open) = (false, false);

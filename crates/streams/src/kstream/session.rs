@@ -5,13 +5,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::aggregate::{AggregateTable, Aggregation};
-use super::time_window::Emitter;
+use super::time_window::{Due, Emitter};
 use crate::ktable::{Getter, StoreRef, View};
 use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation};
 use crate::record::AnyRecord;
 use crate::serde::split_session_key;
 use crate::state::TaskState;
-use crate::store::{Update, ValueAndTimestamp};
+use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, SessionWindows, Window, Windowed};
 
 /// Unites the aggregates of two sessions.
@@ -123,8 +123,14 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for SessionAggrega
             merged.push(session);
         }
         if window.end_ms < close_ms {
-            state.drop_record("its session has closed");
+            state.drop_late();
         } else {
+            // The record may belong to an earlier session that has closed.
+            if time_ms.saturating_sub(gap_ms) < close_ms && merged.iter().all(|open| open.window.start_ms > time_ms) {
+                state.count_late();
+            }
+            // The changelog is deleted by timestamp, and must retain a session for as long as the store does.
+            state.current.timestamp_ms = window.end_ms;
             let aggregate = self.aggregation.add(key, value, aggregate);
             // Serialize first: if that fails, the merged sessions must still be in the store.
             let bytes = self.store.access(state)?.session::<K, A>()?.value_bytes(aggregate.as_ref())?;
@@ -136,6 +142,19 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for SessionAggrega
             self.update(state, node, record, &Windowed { key: key.clone(), window }, (aggregate.as_ref(), None))?;
         }
         if self.emit == EmitStrategy::OnWindowClose { self.emit_closed(state, node, record, close_ms) } else { Ok(()) }
+    }
+
+    fn advance(&mut self, state: &mut TaskState, node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
+        let due = Due::of(
+            state,
+            node,
+            self.emit,
+            self.store.name(),
+            watermark_ms,
+            self.windows.grace_ms.saturating_add(self.windows.gap_ms),
+        );
+        let Some(due) = due else { return Ok(watermark_ms) };
+        Ok(due.reached(self.emit_since(state, node, AnyRecord::default(), due.closed, BATCH_BYTES)?))
     }
 
     fn cached_store(&self) -> Option<&str> {
@@ -203,11 +222,12 @@ impl<K: Clone + 'static, V: 'static, A: 'static> SessionAggregate<K, V, A> {
             return Ok(());
         }
         let before = state.emitted_ms.get(self.store.name()).copied();
+        let clock_ms = record.timestamp_ms.min(state.observe(node, -1));
         let store = self.store.access(state)?.store;
         let (segments, retention_ms) = (store.segments, store.spec.kind.retention_ms());
-        let first_live = segments.segment(record.timestamp_ms.saturating_sub(retention_ms));
+        let first_live = segments.segment(clock_ms.saturating_sub(retention_ms));
         let loses_some = segments.segment(before.unwrap_or(0)) < first_live;
-        if loses_some { self.emit_since(state, node, record, (before, close_ms)) } else { Ok(()) }
+        if loses_some { self.emit_since(state, node, record, (before, close_ms), usize::MAX).map(drop) } else { Ok(()) }
     }
 
     /// Emits the sessions that have closed since the last time, if it is time to look for them.
@@ -219,7 +239,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> SessionAggregate<K, V, A> {
         close_ms: i64,
     ) -> Result<(), BoxError> {
         match self.emitter.due(state, self.store.name(), close_ms) {
-            Some(before) => self.emit_since(state, node, record, (before, close_ms)),
+            Some(before) => self.emit_since(state, node, record, (before, close_ms), usize::MAX).map(drop),
             None => {
                 self.emitter.postpone(state, node, self.store.name(), close_ms);
                 Ok(())
@@ -227,24 +247,27 @@ impl<K: Clone + 'static, V: 'static, A: 'static> SessionAggregate<K, V, A> {
         }
     }
 
+    /// Emits one batch, and returns the close time that it has reached.
     fn emit_since(
         &mut self,
         state: &mut TaskState,
         node: usize,
         record: AnyRecord<'_>,
         (before, close_ms): (Option<i64>, i64),
-    ) -> Result<(), BoxError> {
+        max_bytes: usize,
+    ) -> Result<i64, BoxError> {
         let (from_ms, to_ms) = (before.unwrap_or(0).max(0), close_ms.saturating_sub(1));
         if to_ms < from_ms {
-            return Ok(());
+            return Ok(close_ms);
         }
-        let closed: Vec<_> =
-            self.store.access(state)?.store.session::<K, A>()?.find_ended(from_ms, to_ms).collect::<Result<_, _>>()?;
+        let store = self.store.access(state)?.store;
+        let (closed, reached_ms) = store.session::<K, A>()?.find_ended_batch((from_ms, to_ms), max_bytes)?;
+        let (closed, close_ms) = (closed.collect::<Result<Vec<_>, _>>()?, reached_ms + 1);
         for (key, value) in &closed {
             let result = record.with_key(Some(key)).with_change(Some(value), None);
-            state.forward(node, result.with_timestamp(key.window.end_ms))?;
+            state.forward_result(node, result.with_timestamp(key.window.end_ms))?;
         }
         state.emitted_ms.insert(self.store.name().to_owned(), close_ms);
-        Ok(())
+        Ok(close_ms)
     }
 }

@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::aggregate::{AggregateTable, Aggregation};
-use super::time_window::Emitter;
+use super::time_window::{Due, Emitter, emit_windows};
 use crate::ktable::{StoreRef, emit_window};
 use crate::processor::{AnyProcessor, ProcessorSupplier};
 use crate::record::AnyRecord;
 use crate::state::TaskState;
-use crate::store::{Update, ValueAndTimestamp};
+use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, SlidingWindows, Window, Windowed};
 
 pub(super) fn supplier<K: Clone + 'static, V: 'static, A: 'static>(
@@ -79,7 +79,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for SlidingAggrega
         };
         let close_ms = state.observe(node, record.timestamp_ms).saturating_sub(self.windows.grace_ms);
         if record.timestamp_ms.saturating_add(self.windows.difference_ms) < close_ms {
-            state.drop_record("its windows have closed");
+            state.drop_late();
             return Ok(());
         }
         let input = Input { record, key, value, close_ms };
@@ -88,6 +88,12 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for SlidingAggrega
         }
         self.process_late(state, node, &input)?;
         if self.emit == EmitStrategy::OnWindowClose { self.emit_closed(state, node, record, close_ms) } else { Ok(()) }
+    }
+
+    fn advance(&mut self, state: &mut TaskState, node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
+        let due = Due::of(state, node, self.emit, self.store.name(), watermark_ms, self.windows.grace_ms);
+        let Some(due) = due else { return Ok(watermark_ms) };
+        Ok(due.reached(self.emit_since(state, (node, AnyRecord::default()), due.closed, BATCH_BYTES)?))
     }
 
     fn cached_store(&self) -> Option<&str> {
@@ -270,7 +276,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> SlidingAggregate<K, V, A> {
         (found, old): (Option<ValueAndTimestamp<A>>, Option<A>),
     ) -> Result<(), BoxError> {
         if start_ms.saturating_add(self.windows.difference_ms) < input.close_ms {
-            state.drop_record("its window has closed");
+            state.drop_late();
             return Ok(());
         }
         let timestamp_ms =
@@ -305,19 +311,26 @@ impl<K: Clone + 'static, V: 'static, A: 'static> SlidingAggregate<K, V, A> {
         close_ms: i64,
     ) -> Result<(), BoxError> {
         let Some(before) = self.emitter.due(state, self.store.name(), close_ms) else { return Ok(()) };
+        self.emit_since(state, (node, record), (before, close_ms), usize::MAX).map(drop)
+    }
+
+    /// Emits one batch, and returns the close time that it has reached.
+    fn emit_since(
+        &mut self,
+        state: &mut TaskState,
+        (node, record): (usize, AnyRecord<'_>),
+        (before, close_ms): (Option<i64>, i64),
+        max_bytes: usize,
+    ) -> Result<i64, BoxError> {
         let difference_ms = self.windows.difference_ms;
         let from_ms = before.map_or(0, |before| (before - difference_ms).max(0));
         let to_ms = close_ms.saturating_sub(difference_ms).saturating_sub(1);
         if to_ms < 0 {
-            return Ok(());
+            return Ok(close_ms);
         }
-        let closed: Vec<_> =
-            self.store.access(state)?.store.window::<K, A>()?.fetch_all(from_ms, to_ms).collect::<Result<_, _>>()?;
-        for (key, found) in &closed {
-            let result = record.with_key(Some(key)).with_change(Some(&found.value), None);
-            state.forward(node, result.with_timestamp(found.timestamp_ms))?;
-        }
+        let reached_ms = emit_windows::<K, A>(&mut self.store, state, (node, record), (from_ms, to_ms), max_bytes)?;
+        let close_ms = close_ms - (to_ms - reached_ms);
         state.emitted_ms.insert(self.store.name().to_owned(), close_ms);
-        Ok(())
+        Ok(close_ms)
     }
 }

@@ -220,6 +220,7 @@ fn sides<K: 'static, V: 'static, VO: 'static, VR: 'static>(
         unmatched: (kind != JoinKind::Inner).then(|| names.unmatched.clone()),
         is_left,
         is_outer: if is_left { kind != JoinKind::Inner } else { kind == JoinKind::Outer },
+        is_full: kind == JoinKind::Outer,
         windows,
     };
     let reversed: Joiner<K, VO, V, VR> = {

@@ -7,7 +7,7 @@ use crate::ktable::{Getter, StoreRef, View, emit_window};
 use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
 use crate::state::TaskState;
-use crate::store::{Update, ValueAndTimestamp};
+use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, Window, Windowed, Windows};
 
 /// The rows of a table by window.
@@ -72,6 +72,51 @@ impl Emitter {
     }
 }
 
+/// The final results that a watermark makes due.
+pub(super) struct Due {
+    /// The close times up to which windows were emitted before, and must be emitted now.
+    pub(super) closed: (Option<i64>, i64),
+    watermark_ms: i64,
+    wait_ms: i64,
+}
+
+impl Due {
+    /// `None` if there are none. `wait_ms` is the time from the end of a window until it closes.
+    pub(super) fn of(
+        state: &TaskState,
+        node: usize,
+        emit: EmitStrategy,
+        store: &str,
+        watermark_ms: i64,
+        wait_ms: i64,
+    ) -> Option<Self> {
+        let closed = (state.emitted_ms.get(store).copied(), state.clock_at(node, watermark_ms).saturating_sub(wait_ms));
+        let is_due = emit == EmitStrategy::OnWindowClose && closed.0 < Some(closed.1);
+        is_due.then_some(Self { closed, watermark_ms, wait_ms })
+    }
+
+    /// The watermark that is reached once the windows up to a close time are emitted.
+    pub(super) fn reached(&self, close_ms: i64) -> i64 {
+        if close_ms < self.closed.1 { close_ms.saturating_add(self.wait_ms) } else { self.watermark_ms }
+    }
+}
+
+/// Emits one batch of the windows between two starts. Returns the start up to which all are emitted.
+pub(super) fn emit_windows<K: 'static, A: 'static>(
+    store: &mut StoreRef,
+    state: &mut TaskState,
+    (node, record): (usize, AnyRecord<'_>),
+    starts: (i64, i64),
+    max_bytes: usize,
+) -> Result<i64, BoxError> {
+    let (closed, to_ms) = store.access(state)?.store.window::<K, A>()?.fetch_batch(starts, max_bytes)?;
+    for (key, found) in &closed {
+        let result = record.with_key(Some(key)).with_change(Some(&found.value), None);
+        state.forward_result(node, result.with_timestamp(found.timestamp_ms))?;
+    }
+    Ok(to_ms)
+}
+
 pub(super) fn supplier<K: Clone + 'static, V: 'static, A: 'static>(
     table: &Arc<AggregateTable<Windowed<K>, A>>,
     aggregation: Aggregation<K, V, A>,
@@ -115,6 +160,15 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for TimeWindowAggr
         self.emit_closed(state, node, AnyRecord::default(), close_ms)
     }
 
+    fn advance(&mut self, state: &mut TaskState, node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
+        let Some(due) = Due::of(state, node, self.emit, self.store.name(), watermark_ms, self.windows.grace_ms())
+        else {
+            return Ok(watermark_ms);
+        };
+        self.emit_since(state, node, AnyRecord::default(), due.closed, BATCH_BYTES)
+            .map(|close_ms| due.reached(close_ms))
+    }
+
     fn process(&mut self, state: &mut TaskState, node: usize, record: AnyRecord<'_>) -> Result<(), BoxError> {
         let (Some(key), Some(value)) = (record.key::<K>()?, self.aggregation.accept(record.value()?)) else {
             state.drop_record("it has no key or no value");
@@ -129,7 +183,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> AnyProcessor for TimeWindowAggr
             if window.end_ms > close_ms {
                 self.update(state, node, record, (key, value, window))?;
             } else {
-                state.drop_record("its window has closed");
+                state.drop_late();
             }
         }
         if self.emit == EmitStrategy::OnWindowClose { self.emit_closed(state, node, record, close_ms) } else { Ok(()) }
@@ -188,8 +242,9 @@ impl<K: Clone + 'static, V: 'static, A: 'static> TimeWindowAggregate<K, V, A> {
         }
         let before = state.emitted_ms.get(self.store.name()).copied();
         let retention_ms = self.store.access(state)?.store.spec.kind.retention_ms();
-        let loses_some = latest_ms.saturating_sub(retention_ms) > self.first_start_after(before);
-        if loses_some { self.emit_since(state, node, record, (before, close_ms)) } else { Ok(()) }
+        let loses_some =
+            latest_ms.min(state.observe(node, -1)).saturating_sub(retention_ms) > self.first_start_after(before);
+        if loses_some { self.emit_since(state, node, record, (before, close_ms), usize::MAX).map(drop) } else { Ok(()) }
     }
 
     /// The earliest start of a window that was not emitted up to a time.
@@ -206,7 +261,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> TimeWindowAggregate<K, V, A> {
         close_ms: i64,
     ) -> Result<(), BoxError> {
         match self.emitter.due(state, self.store.name(), close_ms) {
-            Some(before) => self.emit_since(state, node, record, (before, close_ms)),
+            Some(before) => self.emit_since(state, node, record, (before, close_ms), usize::MAX).map(drop),
             None => {
                 self.emitter.postpone(state, node, self.store.name(), close_ms);
                 Ok(())
@@ -214,26 +269,24 @@ impl<K: Clone + 'static, V: 'static, A: 'static> TimeWindowAggregate<K, V, A> {
         }
     }
 
+    /// Emits one batch, and returns the close time that it has reached.
     fn emit_since(
         &mut self,
         state: &mut TaskState,
         node: usize,
         record: AnyRecord<'_>,
         (before, close_ms): (Option<i64>, i64),
-    ) -> Result<(), BoxError> {
+        max_bytes: usize,
+    ) -> Result<i64, BoxError> {
         let to_ms = close_ms.saturating_sub(self.windows.size_ms());
         let from_ms = self.first_start_after(before);
         let starts = |time_ms: i64| self.windows.windows_for(time_ms);
-        if to_ms < 0 || before.is_some() && starts(to_ms) == starts(from_ms - 1) {
-            return Ok(());
+        if to_ms < from_ms || before.is_some() && starts(to_ms) == starts(from_ms - 1) {
+            return Ok(close_ms);
         }
-        let closed: Vec<_> =
-            self.store.access(state)?.store.window::<K, A>()?.fetch_all(from_ms, to_ms).collect::<Result<_, _>>()?;
-        for (key, found) in &closed {
-            let result = record.with_key(Some(key)).with_change(Some(&found.value), None);
-            state.forward(node, result.with_timestamp(found.timestamp_ms))?;
-        }
+        let reached_ms = emit_windows::<K, A>(&mut self.store, state, (node, record), (from_ms, to_ms), max_bytes)?;
+        let close_ms = close_ms - (to_ms - reached_ms);
         state.emitted_ms.insert(self.store.name().to_owned(), close_ms);
-        Ok(())
+        Ok(close_ms)
     }
 }

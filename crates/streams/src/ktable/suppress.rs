@@ -98,6 +98,12 @@ impl<K: 'static, V: 'static> AnyProcessor for Suppress<K, V> {
         store.buffer.put((self.time)(key, record.timestamp_ms), &key_bytes, change);
         self.emit_due(state, node, expiry_ms)
     }
+
+    fn advance(&mut self, state: &mut TaskState, node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
+        // The changes are already in memory, so they need no batches.
+        self.emit_due(state, node, state.clock_at(node, watermark_ms).saturating_sub(self.wait_ms))?;
+        Ok(watermark_ms)
+    }
 }
 
 impl<K: 'static, V: 'static> Suppress<K, V> {
@@ -133,7 +139,7 @@ impl<K: 'static, V: 'static> Suppress<K, V> {
         let old = change.old.as_ref().map_or(Ok(None), |value| serdes.value_of(&topic, value))?;
         let record = AnyRecord { timestamp_ms: change.timestamp_ms, headers: &change.headers, ..AnyRecord::default() };
         let before = std::mem::replace(&mut state.current.metadata, change.metadata);
-        let outcome = state.forward(node, record.with_key(Some(&key)).with_change(new.as_ref(), old.as_ref()));
+        let outcome = state.forward_result(node, record.with_key(Some(&key)).with_change(new.as_ref(), old.as_ref()));
         state.current.metadata = before;
         outcome
     }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 
 use ottla_client::streams_group::{EndpointPartitions, Member, TaskOffsets, Topology as GroupTopology};
 use ottla_client::{Cluster, TopicPartition};
+use ottla_env::log_limit::LogLimit;
 use ottla_metrics::{Counter, Exposition, Kind, Labels};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -12,9 +13,14 @@ use tokio::sync::watch;
 use super::changelogs::RestoreListener;
 use super::collector::ProductionExceptionHandler;
 use super::config::StreamsConfig;
+use super::failure::Failure;
 use super::group::group_task;
+use super::handlers::BeforeRestart;
 use super::state::{State, StateKeeper};
 use super::tasks::TaskPhase;
+use super::watermark::Watermarks;
+use super::watermark::poll::EventTimeStatus;
+use super::window_changelogs::WindowChangelogs;
 use crate::global::GlobalStores;
 use crate::store::DiskStores;
 use crate::{Subtopology, TaskConfig, TaskId, Topology};
@@ -34,12 +40,19 @@ pub(crate) struct Application {
     pub(crate) process_id: String,
     pub(crate) on_production_exception: Option<ProductionExceptionHandler>,
     pub(crate) on_restore: Option<RestoreListener>,
+    pub(crate) before_restart: Option<BeforeRestart>,
     pub(crate) state: Arc<StateKeeper>,
     /// What the application was told to do.
     pub(crate) orders: watch::Sender<Orders>,
     /// What each thread does.
     pub(crate) threads: Mutex<BTreeMap<usize, ThreadReport>>,
     pub(crate) metrics: Metrics,
+    pub(crate) has_windows: bool,
+    pub(crate) watermarks: Mutex<Watermarks>,
+    pub(crate) event_time: Mutex<EventTimeStatus>,
+    pub(crate) window_changelogs: Arc<Mutex<WindowChangelogs>>,
+    pub(crate) failure: Mutex<Failure>,
+    pub(crate) log_limit: LogLimit,
 }
 
 /// What the threads have to do.
@@ -56,6 +69,8 @@ pub(crate) struct Metrics {
     pub(crate) processed: Counter,
     pub(crate) written: Counter,
     pub(crate) dropped: Counter,
+    pub(crate) late: Counter,
+    pub(crate) future: Counter,
     pub(crate) restored: Counter,
     pub(crate) commits: Counter,
     pub(crate) retries: Counter,
@@ -84,6 +99,10 @@ pub(crate) struct ThreadReport {
     pub(crate) owner: Option<Weak<Member>>,
     /// Whether a running task may have missed tombstones during its restoration.
     pub(crate) may_have_deleted_rows: bool,
+    /// The committed offsets of the source partitions that may have further records.
+    pub(crate) unfinished: BTreeMap<TopicPartition, i64>,
+    /// Why a task waits at a record.
+    pub(crate) blocked: Option<String>,
 }
 
 /// A task of this instance.
@@ -103,7 +122,12 @@ impl Application {
         let all_run = {
             let mut threads = self.threads.lock();
             threads.insert(thread, report);
-            threads.len() == self.config.num_stream_threads && threads.values().all(|thread| thread.is_running)
+            let all_run =
+                threads.len() == self.config.num_stream_threads && threads.values().all(|thread| thread.is_running);
+            if all_run {
+                self.failure.lock().check(|tp| threads.values().find_map(|thread| thread.unfinished.get(tp).copied()));
+            }
+            all_run
         };
         let wanted = if all_run { State::Running } else { State::Rebalancing };
         if self.state.get() != wanted {
@@ -136,11 +160,14 @@ impl Application {
     pub(crate) fn metrics_text(&self) -> String {
         let id = &self.config.application_id;
         let labels = Labels::new(&[("application_id", id)]);
-        let Metrics { processed, written, dropped, restored, commits, retries, failed_threads } = &self.metrics;
+        let Metrics { processed, written, dropped, late, future, restored, commits, retries, failed_threads } =
+            &self.metrics;
         let totals = [
             ("ottla_streams_processed_records_total", "Records that tasks have processed.", processed),
             ("ottla_streams_written_records_total", "Records sent to topics and changelogs.", written),
             ("ottla_streams_dropped_records_total", "Records dropped by production.exception.handler.", dropped),
+            ("ottla_streams_late_records_total", "Records that arrived after one of their windows had closed.", late),
+            ("ottla_streams_future_records_total", "Records more than watermark.future.ms in the future.", future),
             ("ottla_streams_restored_records_total", "Changelog records applied to stores.", restored),
             ("ottla_streams_commits_total", "Commits.", commits),
             ("ottla_streams_retries_total", "Task rollbacks to the last commit.", retries),

@@ -11,6 +11,7 @@ use ottla_config::{ConfigError, Unserved, properties};
 use ottla_env::memory::scaled;
 
 use crate::store::StateBudget;
+use crate::task::TimeSettings;
 
 const JAVA: &str = "Java classes cannot be loaded";
 const SERDES: &str = "serdes are specified in the topology";
@@ -81,7 +82,10 @@ const UNSERVED: &[Unserved] = &[
     no_effect("send.buffer.bytes", SOCKETS),
     no_effect("task.assignor.class", ASSIGNMENT),
     no_effect("upgrade.from", "there is no earlier version"),
-    no_effect("windowstore.changelog.additional.retention.ms", "changelogs retain windows for one additional day"),
+    no_effect(
+        "windowstore.changelog.additional.retention.ms",
+        "changelogs retain windows until they expire in their stores",
+    ),
 ];
 
 /// The names of [`StreamsConfig::group_instance_id`].
@@ -133,6 +137,9 @@ properties! {
         /// `main.consumer.group.instance.id`: a name that survives restarts. Threads add their numbers to it. The
         /// instance gets its tasks back if it returns before its session is over.
         pub group_instance_id: Option<String> = None,
+        /// Whether `KafkaStreams::event_time` is updated even without `watermark.enable`.
+        #[doc(hidden)]
+        pub reports_event_time: bool = false,
         overrides: Vec<(Client, String, String)> = Vec::new(),
     }
     "application.id": String = none, High => application_id: String,
@@ -169,6 +176,14 @@ properties! {
         "The directory for on-disk stores, with a subdirectory for each application. By default, stores are kept in memory.";
     "task.timeout.ms": Long = "300000" where AtLeast(0), Medium => task_timeout: Duration as millis,
         "How long a task retries after transient errors before it fails.";
+    "watermark.enable": Boolean = "false", Medium => watermark_enable: bool,
+        "Closes a window only after every source partition has passed it, so that repartitioning makes no record late.";
+    "watermark.idle.ms": Long = "30000" where AtLeast(0), Low => watermark_idle: Duration as millis,
+        "A source partition that is fully processed and receives no record for this long no longer holds the watermark back.";
+    "watermark.future.ms": Long = "3600000" where AtLeast(0), Low => watermark_future: Duration as millis,
+        "A record whose timestamp is further ahead of the wall clock is counted as a future record.";
+    "watermark.future.ignore": Boolean = "false", Low => watermark_future_ignore: bool,
+        "Processes future records without advancing the watermark, so that they close no windows. Requires `watermark.enable`.";
 }
 
 /// The clients of an application.
@@ -315,6 +330,9 @@ impl StreamsConfig {
                 "application.id `{id}` contains `{wrong}`: topic names may contain only letters, digits, `.`, `_` and `-`"
             )));
         }
+        if self.watermark_future_ignore && !self.watermark_enable {
+            return Err(ConfigError::Conflict("watermark.future.ignore=true requires watermark.enable=true".into()));
+        }
         let (producer, commit_interval) =
             (self.producer(self.is_exactly_once().then_some("id"))?, self.commit_interval());
         if self.is_exactly_once() && producer.transaction_timeout < commit_interval {
@@ -331,6 +349,12 @@ impl StreamsConfig {
     pub fn commit_interval(&self) -> Duration {
         let default = if self.is_exactly_once() { COMMIT_INTERVAL_EXACTLY_ONCE } else { COMMIT_INTERVAL };
         self.commit_interval.unwrap_or(default)
+    }
+
+    pub(crate) fn time_settings(&self, has_windows: bool) -> TimeSettings {
+        let ignores_future = self.watermark_future_ignore;
+        let future = if has_windows || ignores_future { self.watermark_future } else { Duration::MAX };
+        TimeSettings { has_watermarks: self.watermark_enable, future_ms: crate::window::millis(future), ignores_future }
     }
 
     pub(crate) fn is_exactly_once(&self) -> bool {

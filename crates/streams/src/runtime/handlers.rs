@@ -1,5 +1,6 @@
 //! [`Handlers`]: the functions with which an application decides about errors, and hears of changes.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use ottla_client::Error;
@@ -27,6 +28,8 @@ pub enum UncaughtExceptionResponse {
 /// Decides what follows when a thread has ended with an error.
 pub type UncaughtExceptionHandler = Arc<dyn Fn(&RuntimeError) -> UncaughtExceptionResponse + Send + Sync>;
 
+pub(crate) type BeforeRestart = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
+
 /// The functions with which an application decides about errors, and hears of changes. Without a handler an error
 /// stops the instance.
 ///
@@ -40,6 +43,7 @@ pub type UncaughtExceptionHandler = Arc<dyn Fn(&RuntimeError) -> UncaughtExcepti
 #[derive(Clone, Default)]
 pub struct Handlers {
     pub(crate) uncaught: Option<UncaughtExceptionHandler>,
+    pub(crate) before_restart: Option<BeforeRestart>,
     pub(crate) production: Option<ProductionExceptionHandler>,
     pub(crate) deserialization: Option<DeserializationExceptionHandler>,
     pub(crate) processing: Option<ProcessingExceptionHandler>,
@@ -100,5 +104,15 @@ impl Handlers {
     #[must_use]
     pub fn on_restore(self, listener: impl Fn(&RestoreProgress) + Send + Sync + 'static) -> Self {
         Self { restore: Some(Arc::new(listener)), ..self }
+    }
+
+    /// Delays the replacement of a failed thread until a future has completed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn before_restart<F: Future<Output = ()> + Send + 'static>(
+        self,
+        wait: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self {
+        Self { before_restart: Some(Arc::new(move || Box::pin(wait()))), ..self }
     }
 }

@@ -24,8 +24,9 @@ use super::relay::Relay;
 use super::sources::{Sources, seek_to_reset};
 use super::streams::task_config;
 use super::tasks::{LiveTask, TaskPhase, Tasks, Work};
-use super::thread::lag;
-use crate::{AutoOffsetReset, Subtopology, Task, TaskConfig, TaskId, Topology, TopologyError};
+use super::thread::{WATERMARK_INTERVAL, lag};
+use super::watermark::{Positions, Watermarks};
+use crate::{AutoOffsetReset, RecordCounts, Subtopology, Task, TaskConfig, TaskId, Topology, TopologyError};
 
 /// Runs a topology in one process, without a group and without internal topics.
 ///
@@ -38,6 +39,11 @@ pub struct LocalStreams {
     relay: Relay,
     commit_interval: Duration,
     committed_at: Instant,
+    application_id: String,
+    watermarks: Watermarks,
+    /// The positions up to which the output of each task has been relayed.
+    relayed: Positions,
+    raised_at: Instant,
 }
 
 impl std::fmt::Debug for LocalStreams {
@@ -71,7 +77,11 @@ impl LocalStreams {
         let mut tasks = task_config(config, handlers, cluster);
         let (known, others) = (partitions.clone(), Arc::clone(&tasks.partitions_of));
         tasks.partitions_of = Arc::new(move |topic| known.get(topic).copied().unwrap_or_else(|| others(topic)));
-        let tasks = task::blocking_here(|| start(topology, config, tasks, &subtopologies, &partitions))?;
+        let mut tasks = task::blocking_here(|| start(topology, config, tasks, &subtopologies, &partitions))?;
+        let mut watermarks = Watermarks::new(topology, config);
+        watermarks.set_partitions(partitions);
+        tasks.live.values_mut().for_each(|live| live.task.configure(config.time_settings(watermarks.has_windows())));
+        tasks.raise_watermarks(&watermarks, |_| None);
         let mut consumer = config.main_consumer()?;
         consumer.isolation_level = IsolationLevel::ReadCommitted;
         let mut consumer =
@@ -79,7 +89,17 @@ impl LocalStreams {
         consumer.assign(tasks.running_partitions().into_iter().filter(|tp| !relay.has(&tp.topic)));
         begin(&mut consumer, &subtopologies, cluster).await?;
         let commit_interval = config.commit_interval();
-        Ok(Self { tasks, consumer, relay, commit_interval, committed_at: Instant::now() })
+        Ok(Self {
+            tasks,
+            consumer,
+            relay,
+            commit_interval,
+            committed_at: Instant::now(),
+            application_id: config.application_id.clone(),
+            watermarks,
+            relayed: Positions::new(),
+            raised_at: Instant::now(),
+        })
     }
 
     /// The partitions of its source topics.
@@ -134,7 +154,34 @@ impl LocalStreams {
             relay.hand_on(output, tasks);
             (tasks.is_dirty, self.committed_at) = (false, Instant::now());
         }
-        Ok(work.processed > 0)
+        if self.watermarks.is_needed() && (!self.tasks.is_dirty || self.raised_at.elapsed() >= WATERMARK_INTERVAL) {
+            self.raise_watermarks();
+        }
+        Ok(work.processed > 0 || work.has_advanced)
+    }
+
+    fn raise_watermarks(&mut self) {
+        self.raised_at = Instant::now();
+        let (consumer, relay) = (&self.consumer, &self.relay);
+        let position = |tp: &TopicPartition| relay.end(tp).or_else(|| consumer.position(tp));
+        for live in self.tasks.live.values().filter(|live| live.task.cached_bytes() == 0) {
+            self.relayed.extend(live.positions(position).map(|(tp, position)| (tp.clone(), position)));
+        }
+        let end = |tp: &TopicPartition| Some((tp.clone(), relay.end(tp).or_else(|| consumer.high_watermark(tp))?));
+        let ends = self.tasks.running_partitions().iter().filter_map(end).collect();
+        self.watermarks.update(
+            [(self.application_id.clone(), self.relayed.clone())].into(),
+            &ends,
+            time::monotonic_ms(),
+        );
+        self.tasks.raise_watermarks(&self.watermarks, position);
+    }
+
+    /// The late and future records so far.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_counts(&self) -> RecordCounts {
+        self.tasks.live.values().map(|live| live.task.committed_time().counts).sum()
     }
 
     /// Bytes of the state, of updates that tables hold back, and of repartitioned records that wait.

@@ -14,6 +14,7 @@ use bytes::BufMut;
 
 use crate::BoxError;
 use crate::serde::{take, take_slice};
+use crate::task::CommittedTime;
 
 /// `offset.metadata.max.bytes`: brokers refuse longer metadata by default.
 const MAX_LENGTH: usize = 4096;
@@ -25,44 +26,53 @@ pub(crate) struct OffsetTimes {
     pub(crate) partition_ms: i64,
     /// What [`Task::processor_metadata`](crate::Task::processor_metadata) returns.
     pub(crate) processors: BTreeMap<String, i64>,
+    pub(crate) task: CommittedTime,
+}
+
+impl Default for OffsetTimes {
+    fn default() -> Self {
+        Self { partition_ms: -1, processors: BTreeMap::new(), task: CommittedTime::default() }
+    }
 }
 
 impl OffsetTimes {
-    /// The metadata of an offset. It has only the partition time if all of it would be too long.
+    /// The metadata of an offset. It omits the times of the processors if it would be too long otherwise.
     pub(crate) fn encode(&self) -> String {
-        let mut bytes = Vec::new();
-        bytes.put_u8(2);
-        bytes.put_i64(self.partition_ms);
-        let partition_only = bytes.len();
-        if !self.processors.is_empty() {
-            bytes.put_i32(i32::try_from(self.processors.len()).unwrap_or(i32::MAX));
-        }
-        for (name, time_ms) in &self.processors {
-            bytes.put_i32(i32::try_from(name.len()).unwrap_or(i32::MAX));
-            bytes.put_slice(name.as_bytes());
-            bytes.put_i64(*time_ms);
-        }
-        let encoded = STANDARD.encode(&bytes);
+        let encoded = self.encode_entries(self.processors.clone().into_iter().chain(self.task.entries()).collect());
         if encoded.len() <= MAX_LENGTH {
             return encoded;
         }
         tracing::debug!(length = encoded.len(), "the processor timestamps are too large for the offset metadata");
-        STANDARD.encode(bytes.get(..partition_only).unwrap_or_default())
+        self.encode_entries(self.task.entries().collect())
+    }
+
+    fn encode_entries(&self, entries: Vec<(String, i64)>) -> String {
+        let mut bytes = Vec::new();
+        bytes.put_u8(2);
+        bytes.put_i64(self.partition_ms);
+        if !entries.is_empty() {
+            bytes.put_i32(i32::try_from(entries.len()).unwrap_or(i32::MAX));
+        }
+        for (name, value) in entries {
+            bytes.put_i32(i32::try_from(name.len()).unwrap_or(i32::MAX));
+            bytes.put_slice(name.as_bytes());
+            bytes.put_i64(value);
+        }
+        STANDARD.encode(&bytes)
     }
 
     /// The times in the metadata of an offset. Other metadata has none.
     pub(crate) fn decode(metadata: &str) -> Self {
-        let nothing = Self { partition_ms: -1, processors: BTreeMap::new() };
         if metadata.is_empty() {
-            return nothing;
+            return Self::default();
         }
         Self::read(metadata).unwrap_or_else(|error| {
             tracing::warn!(%error, "the metadata of a committed offset has no partition time");
-            nothing
+            Self::default()
         })
     }
 
-    fn read(metadata: &str) -> Result<Self, BoxError> {
+    pub(super) fn read(metadata: &str) -> Result<Self, BoxError> {
         let bytes = STANDARD.decode(metadata)?;
         let mut rest = &*bytes;
         let [version] = take(&mut rest)?;
@@ -78,7 +88,7 @@ impl OffsetTimes {
                 processors.insert(name.to_owned(), i64::from_be_bytes(take(&mut rest)?));
             }
         }
-        Ok(Self { partition_ms, processors })
+        Ok(Self { partition_ms, task: CommittedTime::take(&mut processors), processors })
     }
 }
 
@@ -88,15 +98,22 @@ mod tests {
 
     #[test]
     fn metadata_has_the_bytes_of_kafka_streams() {
-        let times = OffsetTimes { partition_ms: 258, processors: BTreeMap::from([("a".to_owned(), 7)]) };
+        let times = OffsetTimes {
+            partition_ms: 258,
+            processors: BTreeMap::from([("a".to_owned(), 7)]),
+            ..OffsetTimes::default()
+        };
         let bytes = [&[2, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 1, 0, 0, 0, 1, b'a'][..], &7_i64.to_be_bytes()].concat();
         assert_eq!(times.encode(), STANDARD.encode(&bytes));
         assert_eq!(OffsetTimes::decode(&times.encode()), times);
         let first_version = STANDARD.encode([&[1][..], &bytes[1..9]].concat());
-        let partition_only = OffsetTimes { partition_ms: 258, processors: BTreeMap::new() };
+        let partition_only = OffsetTimes { partition_ms: 258, ..OffsetTimes::default() };
         assert_eq!(OffsetTimes::decode(&first_version), partition_only);
         let many = (0..200).map(|number| (format!("a store with the number {number}"), 1)).collect();
-        assert_eq!(OffsetTimes::decode(&OffsetTimes { partition_ms: 258, processors: many }.encode()), partition_only);
+        let counts = crate::RecordCounts { late: 3, future: 4 };
+        let task = CommittedTime { watermark_ms: Some(9), output_ms: Some(-1), counts };
+        let oversized = OffsetTimes { partition_ms: 258, processors: many, task };
+        assert_eq!(OffsetTimes::decode(&oversized.encode()), OffsetTimes { task, ..partition_only });
     }
 
     #[test]

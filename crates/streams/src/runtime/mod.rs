@@ -14,6 +14,7 @@ mod cleaner;
 mod collector;
 mod config;
 mod error;
+mod failure;
 mod global;
 mod group;
 mod handlers;
@@ -31,6 +32,8 @@ mod streams;
 mod supervisor;
 mod tasks;
 mod thread;
+mod watermark;
+mod window_changelogs;
 
 pub use ottla_client::config::ConfigError;
 pub use ottla_client::streams_group::EndpointPartitions;
@@ -46,3 +49,5 @@ pub use query::{Freshness, QueryError};
 pub use state::{State, StateListener};
 pub use streams::KafkaStreams;
 pub use tasks::TaskPhase;
+#[doc(hidden)]
+pub use watermark::poll::EventTimeStatus;

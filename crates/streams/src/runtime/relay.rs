@@ -48,6 +48,11 @@ impl Relay {
         self.topics.contains_key(topic)
     }
 
+    /// The end offset of a partition, if its topic is one of them. They share one sequence of offsets.
+    pub(crate) fn end(&self, tp: &TopicPartition) -> Option<i64> {
+        self.has(&tp.topic).then_some(self.next_offset)
+    }
+
     /// Puts the records of repartition topics into the queues of their tasks. Drops the others.
     pub(crate) fn hand_on(&mut self, output: Vec<OutputRecord>, tasks: &mut Tasks) {
         for record in output {

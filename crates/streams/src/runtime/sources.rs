@@ -34,6 +34,8 @@ struct Source {
     initial: Option<OffsetAndMetadata>,
     /// Whether a coordinator that accepts writes has confirmed `initial`.
     is_confirmed: bool,
+    /// The last committed offset.
+    committed: Option<i64>,
 }
 
 /// The source partitions of a task, with the records that wait and the offsets that are committed.
@@ -41,6 +43,8 @@ struct Source {
 pub(crate) struct Sources {
     partitions: BTreeMap<TopicPartition, Source>,
     idle: TaskIdle,
+    /// Why the first record cannot be read, and the time of the next attempt on the monotonic clock.
+    pub(crate) blocked: Option<(String, i64)>,
 }
 
 /// What a task can do next.
@@ -56,7 +60,7 @@ pub(crate) enum Readiness {
 
 impl Sources {
     pub(crate) fn new(partitions: impl IntoIterator<Item = TopicPartition>, idle: TaskIdle) -> Self {
-        Self { partitions: partitions.into_iter().map(|tp| (tp, Source::default())).collect(), idle }
+        Self { partitions: partitions.into_iter().map(|tp| (tp, Source::default())).collect(), idle, blocked: None }
     }
 
     pub(crate) fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
@@ -72,8 +76,32 @@ impl Sources {
     pub(crate) fn begin(&mut self, committed: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
         for (tp, source) in &mut self.partitions {
             source.next = committed.get(tp).map(|at| at.offset);
+            source.committed = source.next;
             (source.initial, source.is_confirmed) = (committed.get(tp).cloned(), false);
         }
+    }
+
+    pub(crate) fn record_commit(&mut self, offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
+        for (tp, source) in &mut self.partitions {
+            source.committed = offsets.get(tp).map(|at| at.offset).or(source.committed);
+        }
+    }
+
+    /// Whether a commit would change an offset.
+    pub(crate) fn has_moved(&self, position: impl Fn(&TopicPartition) -> Option<i64>) -> bool {
+        let committed = |tp| self.partitions.get(tp).and_then(|source| source.committed);
+        self.offsets(position).any(|(tp, offset)| committed(tp) != Some(offset))
+    }
+
+    /// The committed offset, or -1, of each partition that may have records beyond it.
+    pub(crate) fn unfinished(
+        &self,
+        lag: impl Fn(&TopicPartition) -> Option<i64>,
+    ) -> impl Iterator<Item = (TopicPartition, i64)> {
+        let all = self.partitions.iter();
+        let some =
+            all.filter(move |(tp, source)| source.queued > 0 || source.next > source.committed || lag(tp) != Some(0));
+        some.map(|(tp, source)| (tp.clone(), source.committed.unwrap_or(-1)))
     }
 
     /// The partitions whose initial offsets may have come from a replaced coordinator.
@@ -115,6 +143,7 @@ impl Sources {
     /// The record at an offset was processed. Returns how many records of its partition wait.
     pub(crate) fn processed(&mut self, tp: &TopicPartition, offset: i64) -> usize {
         let Some(source) = self.partitions.get_mut(tp) else { return 0 };
+        self.blocked = None;
         source.queued = source.queued.saturating_sub(1);
         match source.outdated.checked_sub(1) {
             Some(left) => source.outdated = left,
@@ -133,6 +162,9 @@ impl Sources {
     pub(crate) fn readiness(&mut self, now_ms: i64, lag: impl Fn(&TopicPartition) -> Option<i64>) -> Readiness {
         if self.partitions.values().all(|source| source.queued == 0) {
             return Readiness::Waiting;
+        }
+        if let Some((_, retry_ms)) = self.blocked.as_ref().filter(|(_, retry_ms)| *retry_ms > now_ms) {
+            return Readiness::WaitingUntil(*retry_ms);
         }
         let TaskIdle::For(idle) = self.idle else { return Readiness::Ready };
         let idle_ms = i64::try_from(idle.as_millis()).unwrap_or(i64::MAX);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_client::streams_group::EndpointPartitions;
 use ottla_client::{Cluster, Error, Uuid};
+use ottla_env::log_limit::LogLimit;
 use ottla_env::{random, time};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -17,9 +18,12 @@ use super::error::RuntimeError;
 use super::handlers::{Handlers, UncaughtExceptionResponse};
 use super::state::{State, StateKeeper};
 use super::supervisor::{self, Supervised};
+use super::watermark::Watermarks;
+use super::watermark::poll::EventTimeStatus;
+use super::window_changelogs::WindowChangelogs;
 use super::{group, partitions};
 use crate::store::DiskStores;
-use crate::{GlobalTask, HandlerResponse, TaskConfig, TaskId, Topology};
+use crate::{Flow, GlobalTask, HandlerResponse, RecordCounts, TaskConfig, TaskId, Topology};
 
 /// An instance of an application. Instances with the same `application.id` share the tasks of the topology.
 ///
@@ -106,7 +110,14 @@ impl KafkaStreams {
         if let Some(listener) = handlers.state {
             state.listen(listener);
         }
+        let watermarks = Watermarks::new(&topology, &config);
         let application = Arc::new(Application {
+            has_windows: watermarks.has_windows(),
+            watermarks: watermarks.into(),
+            event_time: Mutex::default(),
+            window_changelogs: Arc::new(WindowChangelogs::new(&topology, &config.application_id).into()),
+            failure: Mutex::default(),
+            log_limit: LogLimit::new(),
             subtopologies: subtopologies.into_iter().map(|found| (found.id, found)).collect(),
             topology,
             group_topology,
@@ -117,6 +128,7 @@ impl KafkaStreams {
             process_id,
             on_production_exception: handlers.production,
             on_restore: handlers.restore,
+            before_restart: handlers.before_restart,
             state,
             orders: watch::Sender::new(Orders::default()),
             threads: Mutex::default(),
@@ -196,6 +208,52 @@ impl KafkaStreams {
     #[must_use]
     pub fn error(&self) -> Option<RuntimeError> {
         self.supervised.error.lock().clone()
+    }
+
+    /// The error after which tasks are restarting, until they have passed the records at which it occurred.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failure(&self) -> Option<RuntimeError> {
+        self.supervised.application.failure.lock().error.clone()
+    }
+
+    /// Why a task waits at a record; see [`Topology::retry_deserialization`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn blocked(&self) -> Option<String> {
+        self.supervised.application.threads.lock().values().find_map(|thread| thread.blocked.clone())
+    }
+
+    /// Makes the watermark follow the applications that write the source topics. `flows` is only called if there are
+    /// windows.
+    #[doc(hidden)]
+    pub fn set_upstream(&self, flows: impl FnOnce() -> Vec<Flow>) {
+        if let Some(flows) = self.supervised.application.has_windows.then(flows) {
+            self.supervised.application.watermarks.lock().set_upstream(&flows);
+        }
+    }
+
+    /// `None` if the topology has no windows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn event_time(&self) -> Option<EventTimeStatus> {
+        let application = &self.supervised.application;
+        application.has_windows.then(|| application.event_time.lock().clone())
+    }
+
+    /// The late and future records that this instance has committed since its start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_counts(&self) -> RecordCounts {
+        let metrics = &self.supervised.application.metrics;
+        RecordCounts { late: metrics.late.get(), future: metrics.future.get() }
+    }
+
+    /// Describes the changelogs of windows whose retention the application cannot manage.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changelog_warnings(&self) -> Vec<String> {
+        self.supervised.application.window_changelogs.lock().warnings()
     }
 
     /// The tasks of this instance, with their lags.

@@ -22,9 +22,9 @@ use super::cleaner;
 use super::error::RuntimeError;
 use super::global::GlobalFeeder;
 use super::handlers::{UncaughtExceptionHandler, UncaughtExceptionResponse};
-use super::retention;
 use super::state::State;
 use super::thread::{MAX_QUERIES, Query, StreamThread};
+use super::{retention, watermark, window_changelogs};
 use crate::GlobalTask;
 
 /// How long a member waits until the coordinator has heard that all members shall stop.
@@ -74,9 +74,10 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
             let follow = follow.map(|follow| spawn_in_scope("streams-global", follow));
             let clean = task::spawn("streams-cleaner", cleaner::run(Arc::clone(&application)));
             let keep = task::spawn("streams-retention", retention::run(Arc::clone(&application)));
+            let windows = task::spawn("streams-windows", maintain_windows(Arc::clone(&application)));
             let threads = (1..=application.config.num_stream_threads)
                 .map(|number| spawn_in_scope("streams-supervisor", supervise(Arc::clone(&supervised), number)));
-            for running in threads.collect::<Vec<_>>().into_iter().chain(follow).chain([clean, keep]) {
+            for running in threads.collect::<Vec<_>>().into_iter().chain(follow).chain([clean, keep, windows]) {
                 if let Err(error) = running.await {
                     supervised.fail(RuntimeError::Panicked(error.to_string()));
                 }
@@ -100,6 +101,17 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
     if !has_failed {
         state.become_state(State::PendingShutdown);
         state.become_state(State::NotRunning);
+    }
+}
+
+/// Runs the background work for windows until the application stops.
+async fn maintain_windows(application: Arc<Application>) {
+    let mut orders = application.orders.subscribe();
+    tokio::select! {
+        biased;
+        _ = orders.wait_for(|orders| orders.stops) => {}
+        () = watermark::poll::run(&application), if application.has_windows => {}
+        () = window_changelogs::run(&application), if application.has_windows => {}
     }
 }
 
@@ -143,6 +155,7 @@ async fn supervise(supervised: Arc<Supervised>, number: usize) {
             Ok(()) => false,
             Err(error) => {
                 application.report(number, ThreadReport::default());
+                application.failure.lock().record(error.clone(), []);
                 decide(&supervised, number, error, &member).await
             }
         };
@@ -151,6 +164,14 @@ async fn supervise(supervised: Arc<Supervised>, number: usize) {
         }
         if replaces {
             time::sleep(backoff.next(random::next_u64())).await;
+        }
+        if let Some(wait) = application.before_restart.as_ref().filter(|_| replaces) {
+            let mut orders = application.orders.subscribe();
+            tokio::select! {
+                biased;
+                _ = orders.wait_for(|orders| orders.stops) => {}
+                () = wait() => {}
+            }
         }
     }
 }

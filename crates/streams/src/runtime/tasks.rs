@@ -14,8 +14,10 @@ use super::error::RuntimeError;
 use super::metadata::OffsetTimes;
 use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
+use super::watermark::{Position, Watermarks};
 use crate::store::{StateBudget, Taken, Unsent, resize};
-use crate::{InputRecord, OutputRecord, PunctuationType, StateStore, StreamsError, Task, TaskId};
+use crate::task::{CommittedTime, Progress};
+use crate::{InputRecord, OutputRecord, PunctuationType, RecordCounts, StateStore, StreamsError, Task, TaskId};
 
 /// Records that tasks may write before the thread hands them to the producer.
 pub(super) const MAX_OUTPUT: usize = 4000;
@@ -25,6 +27,8 @@ const BACKLOG_BYTES: usize = 8 << 20;
 const CACHED_UPDATE_BYTES: u64 = 800;
 /// How long tasks may process records before the thread looks after everything else.
 const SLICE: Duration = Duration::from_millis(20);
+/// The time between two attempts to read a record after a transient error.
+const RETRY_MS: i64 = 500;
 
 /// What a task is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -57,11 +61,27 @@ impl LiveTask {
     /// Sets where and when the task goes on.
     pub(crate) fn begin(&mut self, committed: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
         self.sources.begin(committed);
+        let mut latest = CommittedTime::default();
         for tp in self.sources.partitions() {
             let Some(at) = committed.get(tp) else { continue };
-            let OffsetTimes { partition_ms, processors } = OffsetTimes::decode(&at.metadata);
+            let OffsetTimes { partition_ms, processors, task } = OffsetTimes::decode(&at.metadata);
             self.task.resume(&tp.topic, tp.partition, partition_ms, processors);
+            latest =
+                std::cmp::max_by_key(latest, task, |time| (time.watermark_ms, time.counts.late, time.counts.future));
         }
+        self.task.resume_time(latest);
+    }
+
+    /// How far the task has processed each of its partitions.
+    pub(crate) fn positions(
+        &self,
+        position: impl Fn(&TopicPartition) -> Option<i64>,
+    ) -> impl Iterator<Item = (&TopicPartition, Position)> {
+        let (offsets, task) = (BTreeMap::from_iter(self.sources.offsets(position)), self.task.committed_time());
+        self.sources.partitions().map(move |tp| {
+            let partition_ms = self.task.partition_time_ms(&tp.topic, tp.partition);
+            (tp, Position { offset: offsets.get(tp).copied().unwrap_or(0), partition_ms, task })
+        })
     }
 
     /// The offsets to commit, each with the times of the task.
@@ -69,10 +89,10 @@ impl LiveTask {
         &self,
         position: impl Fn(&TopicPartition) -> Option<i64>,
     ) -> impl Iterator<Item = (TopicPartition, OffsetAndMetadata)> {
-        let processors = self.task.processor_metadata();
+        let (processors, task) = (self.task.processor_metadata(), self.task.committed_time());
         self.sources.offsets(position).map(move |(tp, offset)| {
             let partition_ms = self.task.partition_time_ms(&tp.topic, tp.partition);
-            let metadata = OffsetTimes { partition_ms, processors: processors.clone() }.encode();
+            let metadata = OffsetTimes { partition_ms, processors: processors.clone(), task }.encode();
             (tp.clone(), OffsetAndMetadata { metadata, ..OffsetAndMetadata::new(offset) })
         })
     }
@@ -94,6 +114,8 @@ pub(crate) struct Tasks {
     turn: usize,
     /// Whether a task has done anything since the last commit.
     pub(crate) is_dirty: bool,
+    /// Whether the watermark of a task has advanced since the last commit.
+    pub(crate) has_advanced: bool,
 }
 
 /// What tasks did in a slice of time.
@@ -101,6 +123,8 @@ pub(crate) struct Tasks {
 pub(crate) struct Work<'w> {
     pub(crate) output: Vec<OutputRecord>,
     pub(crate) processed: u64,
+    /// A task has emitted the results of closed windows, and may have more.
+    pub(crate) has_advanced: bool,
     /// A task has written enough bytes for a slice.
     pub(crate) is_heavy: bool,
     /// Tells that the slice is over before its time.
@@ -129,6 +153,7 @@ impl Tasks {
             budget: budget.clone(),
             turn: 0,
             is_dirty: false,
+            has_advanced: false,
         }
     }
 
@@ -182,12 +207,31 @@ impl Tasks {
         all
     }
 
+    pub(crate) fn raise_watermarks(
+        &mut self,
+        watermarks: &Watermarks,
+        position: impl Fn(&TopicPartition) -> Option<i64>,
+    ) {
+        for (id, live) in &mut self.live {
+            match live.phase {
+                TaskPhase::Running => live.task.raise_watermark(watermarks.of_task(*id, live.positions(&position))),
+                TaskPhase::Standby => live.task.follow_active(watermarks.of_standby(live.sources.partitions())),
+                TaskPhase::Created | TaskPhase::Restoring => {}
+            }
+        }
+    }
+
+    /// The late and future records since the last call.
+    pub(crate) fn take_new_counts(&mut self) -> RecordCounts {
+        self.live.values_mut().map(|live| live.task.take_new_counts()).sum()
+    }
+
     /// Whether [`Self::work`] has anything to do.
     pub(crate) fn has_work(&mut self, lag: impl Fn(&TopicPartition) -> Option<i64>) -> bool {
         let now_ms = time::wall_clock_ms();
-        self.in_phase(TaskPhase::Running)
-            .any(|(_, live)| live.task.outbox_len() > 0 || live.task.has_due_punctuation(now_ms))
-            || self.readiness(lag) == Readiness::Ready
+        self.in_phase(TaskPhase::Running).any(|(_, live)| {
+            live.task.outbox_len() > 0 || live.task.has_pending_results() || live.task.has_due_punctuation(now_ms)
+        }) || self.readiness(lag) == Readiness::Ready
     }
 
     /// Processes records of all running tasks for a slice of time, and calls punctuations that are due. What the tasks
@@ -209,6 +253,7 @@ impl Tasks {
                 let Some(live) = self.live.get_mut(id).filter(|_| !work.is_over(began.elapsed())) else { break };
                 self.turn = self.turn.wrapping_add(1);
                 let before = work.processed;
+                self.has_advanced |= live.task.has_pending_results();
                 // What a task wrote when it started comes first: a changelog must end with the latest value of a key.
                 live.task.write_outbox(&mut work.output);
                 // All tasks write into one list, whose records need not move.
@@ -216,7 +261,7 @@ impl Tasks {
                 let outcome = guarded(|| process_some(live, work, began, &lag));
                 live.task.swap_outbox(&mut work.output);
                 is_busy |= work.processed > before;
-                self.is_dirty |= is_busy || !work.output.is_empty();
+                self.is_dirty |= is_busy || !work.output.is_empty() || live.task.cached_bytes() > 0;
                 outcome?;
             }
             self.bound_caches(work)?;
@@ -382,10 +427,25 @@ fn process_some(
         if work.is_over(elapsed) || work.output.len() + live.task.outbox_len() >= MAX_OUTPUT {
             return Ok(());
         }
+        if live.task.has_pending_results() {
+            work.has_advanced = true;
+            live.task.advance(now_ms)?;
+            continue;
+        }
         if !is_ready && live.sources.readiness(time::monotonic_ms(), &lag) != Readiness::Ready {
             return Ok(());
         }
-        let Some((topic, partition, offset)) = live.task.process_first(now_ms)? else { return Ok(()) };
+        let (topic, partition, offset) = match live.task.process_first(now_ms)? {
+            Progress::Processed(topic, partition, offset) => (topic, partition, offset),
+            Progress::Empty => return Ok(()),
+            Progress::Blocked(cause) => {
+                if live.sources.blocked.is_none() {
+                    tracing::warn!(task = %live.task.id(), cause, "the task is waiting at a record");
+                }
+                live.sources.blocked = Some((cause, time::monotonic_ms() + RETRY_MS));
+                return Ok(());
+            }
+        };
         // While the partition has records, nothing changes about what the task waits for.
         is_ready = live.sources.processed(&TopicPartition { topic, partition }, offset) > 0;
         work.processed += 1;

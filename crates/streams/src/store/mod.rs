@@ -16,6 +16,7 @@ mod buffer;
 mod builder;
 mod cache;
 mod disk;
+mod expiry;
 mod join_times;
 mod key_value;
 mod memory;
@@ -44,6 +45,8 @@ pub(crate) use buffer::{Buffered, TimeOrderedBuffer};
 pub(crate) use builder::{StoreKind, StoreSpec};
 pub(crate) use cache::{RecordCache, Update};
 pub(crate) use disk::{StoreFailure, resize};
+use expiry::LongSessions;
+pub(crate) use expiry::{BATCH_BYTES, row_bytes};
 use join_times::JoinTimes;
 pub(crate) use segments::Segments;
 pub(crate) use unsent::Unsent;
@@ -53,6 +56,8 @@ use crate::{BoxError, Header, OutputRecord, RecordMetadata, TargetPartition, Tas
 
 /// The memory of a row in a suppression buffer, beside its key and values.
 const BUFFERED_ROW_BYTES: usize = 300;
+/// The memory of an entry of [`LongSessions`].
+const LONG_SESSION_BYTES: usize = 40;
 
 /// A value with the timestamp of the record that it came with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -173,6 +178,8 @@ pub struct StateStore {
     pub(crate) changelog: Option<Arc<str>>,
     pub(crate) bytes: Box<dyn ByteStore>,
     pub(crate) segments: Segments,
+    /// Of a session store that follows a watermark.
+    long_sessions: Option<LongSessions>,
     pub(crate) buffer: TimeOrderedBuffer,
     /// Numbers the values of a window store that keeps duplicates.
     pub(crate) sequence: i32,
@@ -209,7 +216,18 @@ impl StateStore {
             }
         }
         let sequence = checkpoint.map_or(0, |checkpoint| checkpoint.sequence);
-        Ok(Self { spec, serde_topic, changelog, bytes, segments, buffer, sequence, join_times, cache: None })
+        Ok(Self {
+            spec,
+            serde_topic,
+            changelog,
+            bytes,
+            segments,
+            long_sessions: None,
+            buffer,
+            sequence,
+            join_times,
+            cache: None,
+        })
     }
 
     /// Name.
@@ -243,7 +261,8 @@ impl StateStore {
 
     /// Bytes that have no other place than memory.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.bytes.memory_bytes() + self.buffer.bytes() + self.buffer.len() * BUFFERED_ROW_BYTES
+        let index = self.long_sessions.as_ref().map_or(0, LongSessions::len) * LONG_SESSION_BYTES;
+        index + self.bytes.memory_bytes() + self.buffer.bytes() + self.buffer.len() * BUFFERED_ROW_BYTES
     }
 
     /// Number of entries: rows, windows or sessions. An estimate on disk.

@@ -17,19 +17,23 @@ pub(crate) struct Segments {
     interval_ms: i64,
     /// The highest timestamp that was written; -1 before.
     pub(crate) observed_ms: i64,
+    /// Timestamps from this one on expire no rows.
+    pub(super) watermark_ms: i64,
+    /// The segments before this one have been removed.
+    first_kept: u64,
 }
 
 impl Segments {
     pub(crate) fn new(retention_ms: i64) -> Self {
-        Self { retention_ms, interval_ms: (retention_ms / 2).max(MIN_INTERVAL_MS), observed_ms: -1 }
+        let interval_ms = (retention_ms / 2).max(MIN_INTERVAL_MS);
+        Self { retention_ms, interval_ms, observed_ms: -1, watermark_ms: crate::task::UNLIMITED, first_kept: 0 }
     }
 
     /// Takes note of a timestamp. Answers with the key below which all rows have expired, if that has changed.
     pub(crate) fn observe(&mut self, timestamp_ms: i64) -> Option<[u8; 8]> {
-        let before = self.first_live();
         self.observed_ms = self.observed_ms.max(timestamp_ms);
         let now = self.first_live();
-        (now > before).then(|| now.to_be_bytes())
+        (now > std::mem::replace(&mut self.first_kept, now)).then(|| now.to_be_bytes())
     }
 
     /// Whether a row of this timestamp may still be written.
@@ -39,7 +43,7 @@ impl Segments {
 
     /// The earliest timestamp that a query sees.
     pub(crate) fn earliest_ms(&self) -> i64 {
-        self.observed_ms.saturating_sub(self.retention_ms).saturating_add(1)
+        self.clock_ms().saturating_sub(self.retention_ms).saturating_add(1)
     }
 
     /// The segment of a timestamp.
@@ -62,8 +66,12 @@ impl Segments {
         row.freeze()
     }
 
+    fn clock_ms(&self) -> i64 {
+        self.observed_ms.min(self.watermark_ms.saturating_sub(1))
+    }
+
     fn first_live(&self) -> u64 {
-        self.segment(self.observed_ms.saturating_sub(self.retention_ms))
+        self.segment(self.clock_ms().saturating_sub(self.retention_ms))
     }
 }
 

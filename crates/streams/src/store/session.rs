@@ -51,7 +51,7 @@ impl<'a, K: 'static, V: 'static> ReadOnlySessionStore<'a, K, V> {
     ) -> Result<Sessions<'a, K, V>, BoxError> {
         let key = self.serdes.key_bytes(&self.store.serde_topic, key)?;
         let earliest = earliest_end_ms.max(self.store.segments.earliest_ms()).max(0);
-        let rows = self.store.sessions_of_key(key, earliest);
+        let rows = self.store.sessions_of_key(key, earliest, latest_start_ms)?;
         let rows = rows.filter(move |row| !row.as_ref().is_ok_and(|(_, window, _)| window.start_ms > latest_start_ms));
         Ok(self.entries(Box::new(rows)))
     }
@@ -67,11 +67,22 @@ impl<'a, K: 'static, V: 'static> ReadOnlySessionStore<'a, K, V> {
     /// The sessions of all keys that end between two times, both included, in the order of their ends.
     #[must_use]
     pub fn find_ended(&self, from_ms: i64, to_ms: i64) -> Sessions<'a, K, V> {
-        let earliest = from_ms.max(0);
-        let mut rows: Vec<_> = self.store.session_rows(earliest).collect();
-        rows.retain(|row| !row.as_ref().is_ok_and(|(_, window, _)| window.end_ms > to_ms));
+        match self.find_ended_batch((from_ms, to_ms), usize::MAX) {
+            Ok((sessions, _)) => sessions,
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
+    }
+
+    /// The first sessions of [`Self::find_ended`] that fit into `max_bytes`, and the end up to which they are complete.
+    pub(crate) fn find_ended_batch(
+        &self,
+        ends: (i64, i64),
+        max_bytes: usize,
+    ) -> Result<(Sessions<'a, K, V>, i64), BoxError> {
+        let (rows, to_ms) = self.store.earliest_rows(ends, max_bytes, |key| Some(split_session_key(key)?.1.end_ms))?;
+        let mut rows = Vec::from_iter(rows.into_iter().map(read));
         rows.sort_by_key(|row| row.as_ref().ok().map(|(key, window, _)| (window.end_ms, window.start_ms, key.clone())));
-        self.entries(Box::new(rows.into_iter()))
+        Ok((self.entries(Box::new(rows.into_iter())), to_ms))
     }
 
     /// All sessions.
@@ -111,9 +122,14 @@ fn read((row_key, value): (Bytes, Bytes)) -> Result<(Bytes, Window, Bytes), BoxE
 
 impl StateStore {
     /// The sessions of a key that end at `earliest_end_ms` or later: a range in each segment that has rows.
-    fn sessions_of_key(&self, key: Bytes, earliest_end_ms: i64) -> SessionRows<'_> {
-        let (first, last) = (self.segments.segment(earliest_end_ms), self.segments.segment(self.segments.observed_ms));
-        Box::new((first..=last).flat_map(move |segment| {
+    fn sessions_of_key(
+        &self,
+        key: Bytes,
+        earliest_end_ms: i64,
+        latest_start_ms: i64,
+    ) -> Result<SessionRows<'_>, BoxError> {
+        let segments = self.session_segments(&key, earliest_end_ms, latest_start_ms)?;
+        Ok(Box::new(segments.into_iter().flat_map(move |segment| {
             let from = row_key(segment, &session_key(&key, Window { start_ms: 0, end_ms: earliest_end_ms }));
             let to = row_key(segment, &session_key(&key, Window { start_ms: i64::MAX, end_ms: i64::MAX }));
             let key = key.clone();
@@ -121,7 +137,7 @@ impl StateStore {
                 .range(Bound::Included(&from), Bound::Included(&to))
                 .map(|row| read(row?))
                 .filter(move |row| !row.as_ref().is_ok_and(|(found, ..)| *found != key))
-        }))
+        })))
     }
 
     /// The rows whose sessions end at `earliest_end_ms` or later.
@@ -173,7 +189,9 @@ impl<K: 'static, V: 'static> SessionStore<'_, K, V> {
 
     pub(crate) fn put_bytes(&mut self, key: &K, window: Window, value: Option<Bytes>) -> Result<(), BoxError> {
         let topic = &self.access.store.serde_topic;
-        let key = session_key(&self.serdes.key_bytes(topic, key)?, window);
+        let key = self.serdes.key_bytes(topic, key)?;
+        self.access.store.index_session(&key, window, value.is_some());
+        let key = session_key(&key, window);
         let row_key = self.access.store.segments.row_key(window.end_ms, &key);
         let is_deferred = self.access.defer(&key, &row_key, value.clone())?;
         self.access.store.put_segmented(window.end_ms, &key, value.clone())?;

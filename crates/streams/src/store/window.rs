@@ -83,6 +83,19 @@ impl<'a, K: 'static, V: 'static> ReadOnlyWindowStore<'a, K, V> {
         Box::new(rows.filter_map(move |row| row.and_then(|row| this.entry(&row)).transpose()))
     }
 
+    /// The first windows of [`Self::fetch_all`] that fit into `max_bytes`, and the start up to which they are complete.
+    pub(crate) fn fetch_batch(
+        &self,
+        (from_ms, to_ms): (i64, i64),
+        max_bytes: usize,
+    ) -> Result<(Vec<WindowEntry<K, V>>, i64), BoxError> {
+        let starts = (from_ms.max(self.store.first_start_ms()), to_ms);
+        let (rows, to_ms) = self.store.earliest_rows(starts, max_bytes, |key| Some(split_window_key(key)?.1))?;
+        let mut rows = rows.into_iter().map(WindowRow::read).collect::<Result<Vec<_>, _>>()?;
+        rows.sort_by(|a, b| (a.start_ms, &a.key).cmp(&(b.start_ms, &b.key)));
+        Ok((rows.into_iter().filter_map(|row| self.entry(&row).transpose()).collect::<Result<_, _>>()?, to_ms))
+    }
+
     /// All windows.
     #[must_use]
     pub fn all(&self) -> WindowEntries<'a, K, V> {
@@ -122,11 +135,16 @@ struct WindowRow {
 type WindowRows<'a> = Box<dyn DoubleEndedIterator<Item = Result<WindowRow, BoxError>> + 'a>;
 
 impl StateStore {
-    /// The rows of one key, or of all, that start between two times.
-    fn window_rows(&self, key: Option<Bytes>, from_ms: i64, to_ms: i64) -> WindowRows<'_> {
+    /// The earliest start of a window that has not expired.
+    fn first_start_ms(&self) -> i64 {
         // A store in the order of time keeps a window for one millisecond more.
         let time_ordered = matches!(self.spec.kind, StoreKind::Window { time_ordered: true, .. });
-        let from_ms = from_ms.max(self.segments.earliest_ms() - i64::from(time_ordered)).max(0);
+        (self.segments.earliest_ms() - i64::from(time_ordered)).max(0)
+    }
+
+    /// The rows of one key, or of all, that start between two times.
+    fn window_rows(&self, key: Option<Bytes>, from_ms: i64, to_ms: i64) -> WindowRows<'_> {
+        let from_ms = from_ms.max(self.first_start_ms());
         if to_ms < from_ms {
             return Box::new(std::iter::empty());
         }
@@ -158,9 +176,11 @@ impl StateStore {
 
     /// The rows of a key: a range in each segment that has rows.
     fn rows_of_key(&self, key: Bytes, from_ms: i64, to_ms: i64) -> WindowRows<'_> {
-        let (first, last) =
-            (self.segments.segment(from_ms), self.segments.segment(to_ms.min(self.segments.observed_ms)));
-        Box::new((first..=last).flat_map(move |segment| {
+        let segments = match self.segments_between(self.segments.segment(from_ms), self.segments.segment(to_ms)) {
+            Ok(segments) => segments,
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+        Box::new(segments.into_iter().flat_map(move |segment| {
             let from = row_key(segment, &window_key(&key, from_ms, 0));
             let to = row_key(segment, &window_key(&key, to_ms, i32::MAX));
             let key = key.clone();

@@ -7,6 +7,7 @@
 //! ```
 
 mod describe;
+mod flows;
 mod groups;
 mod java_order;
 mod sink;
@@ -22,9 +23,12 @@ pub use sink::{SinkTopic, TopicNameExtractor};
 pub use source::Topics;
 pub use subtopology::{InternalTopic, Subtopology};
 
+pub use flows::Flow;
+pub(crate) use flows::WindowInputs;
 pub(crate) use java_order::hash_order;
 pub(crate) use sink::{AnySink, ChangeSink, TypedSink};
 pub(crate) use source::{AnySource, ChangeSource, ReadError, TypedSource, serde_of};
+pub(crate) use subtopology::ADDITIONAL_RETENTION_MS;
 
 use crate::processor::{FixedKey, FixedKeyProcessor, Processor, ProcessorSupplier, Typed};
 use crate::store::{StoreBuilder, StoreSpec};
@@ -74,6 +78,8 @@ pub struct Topology {
     pub(crate) source_changelogs: BTreeMap<String, String>,
     /// See [`Self::emit_all_closed`].
     pub(crate) emits_all_closed: bool,
+    /// See [`Self::retry_deserialization`].
+    pub(crate) is_transient: Option<fn(&crate::BoxError) -> bool>,
 }
 
 impl std::fmt::Debug for Topology {
@@ -127,6 +133,13 @@ impl Topology {
     #[must_use]
     pub fn emit_all_closed(self) -> Self {
         Self { emits_all_closed: true, ..self }
+    }
+
+    /// Makes the tasks of a runtime wait at a record whose deserialization error is transient, and read it again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retry_deserialization(self, is_transient: fn(&crate::BoxError) -> bool) -> Self {
+        Self { is_transient: Some(is_transient), ..self }
     }
 
     /// Adds a source of topics, or of those that a pattern matches.

@@ -44,7 +44,7 @@ pub struct InternalTopic {
 }
 
 /// `windowstore.changelog.additional.retention.ms`: clocks differ between brokers and producers.
-const ADDITIONAL_RETENTION_MS: i64 = 24 * 60 * 60 * 1000;
+pub(crate) const ADDITIONAL_RETENTION_MS: i64 = 24 * 60 * 60 * 1000;
 
 impl Topology {
     /// The sub-topologies that make tasks, with the names that their topics have in the cluster.

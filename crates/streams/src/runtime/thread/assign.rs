@@ -119,7 +119,8 @@ impl StreamThread {
         }
         let sources =
             Sources::new(source_partitions(&self.application, id).await?, self.application.config.max_task_idle);
-        let (task, state) = open(&self.application, id).await?;
+        let (mut task, state) = open(&self.application, id).await?;
+        task.configure(self.application.config.time_settings(self.application.has_windows));
         self.synced.insert(id, state);
         let logged = task.stores().iter().filter_map(|store| {
             let changelog = TopicPartition::new(Arc::clone(store.changelog()?), id.partition);

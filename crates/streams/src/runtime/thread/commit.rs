@@ -15,21 +15,41 @@ use super::StreamThread;
 use crate::TaskId;
 use crate::runtime::error::{Fault, RuntimeError};
 use crate::runtime::stale::logged_stores;
-use crate::runtime::tasks::TaskPhase;
+use crate::runtime::tasks::{LiveTask, TaskPhase};
 
 /// Time between two checkpoints of stores on disk: each waits for the disk.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 impl StreamThread {
     pub(super) async fn commit_if_due(&mut self) -> Result<(), Fault> {
-        match self.tasks.is_dirty && self.committed_at.elapsed() >= self.application.config.commit_interval() {
-            true => self.commit().await,
-            false => Ok(()),
+        let interval = self.application.config.commit_interval();
+        if self.committed_at.elapsed() < interval {
+            Ok(())
+        } else if self.tasks.is_dirty {
+            self.commit().await
+        } else if self.application.config.watermark_enable && self.progress_at.elapsed() >= interval {
+            Box::pin(self.commit_progress()).await
+        } else {
+            Ok(())
         }
+    }
+
+    /// Commits a new watermark, or a position after transaction markers, because downstream watermarks wait for them.
+    async fn commit_progress(&mut self) -> Result<(), Fault> {
+        let has_moved = |(_, live): (_, &LiveTask)| live.sources.has_moved(|tp| self.consumer.position(tp));
+        if self.tasks.has_advanced || self.tasks.in_phase(TaskPhase::Running).any(has_moved) {
+            // The results of the next record must not wait longer because of this commit.
+            let committed_at = self.committed_at;
+            self.tasks.is_dirty = true;
+            self.commit().await?;
+            (self.committed_at, self.progress_at) = (committed_at, Instant::now());
+        }
+        Ok(())
     }
 
     pub(super) async fn commit(&mut self) -> Result<(), Fault> {
         self.committed_at = Instant::now();
+        self.tasks.is_dirty |= std::mem::take(&mut self.tasks.has_advanced);
         if !self.tasks.is_dirty {
             return Ok(());
         }
@@ -51,6 +71,8 @@ impl StreamThread {
             }
         }
         self.purge_if_due(&offsets);
+        self.report_counts();
+        self.tasks.live.values_mut().for_each(|live| live.sources.record_commit(&offsets));
         (self.tasks.is_dirty, self.failures) = (false, None);
         self.backoff.reset();
         self.application.metrics.commits.add(1);
@@ -83,7 +105,7 @@ impl StreamThread {
             self.commit().await?;
         }
         // Between a record and its commit, a store has changes that may be taken back.
-        if self.tasks.is_dirty {
+        if self.tasks.is_dirty || self.tasks.has_advanced {
             return Ok(());
         }
         if self.checkpointed_at.elapsed() >= CHECKPOINT_INTERVAL {

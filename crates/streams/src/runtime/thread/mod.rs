@@ -13,6 +13,7 @@
 mod abandoned;
 mod assign;
 mod commit;
+mod event_time;
 mod purge;
 mod recover;
 mod start;
@@ -37,7 +38,8 @@ use super::group::group_task;
 use super::sources::Readiness;
 use super::stale::SyncTimes;
 use super::tasks::{MAX_OUTPUT, TaskPhase, Tasks, Work};
-use crate::OutputRecord;
+use crate::{OutputRecord, StreamsError};
+pub(super) use event_time::WATERMARK_INTERVAL;
 use start::{Preparation, finished};
 use sync::StandbyEnds;
 
@@ -70,6 +72,9 @@ pub(crate) struct StreamThread {
     orders: watch::Receiver<Orders>,
     polled_at: Instant,
     committed_at: Instant,
+    /// The last check for progress without records.
+    progress_at: Instant,
+    raised_at: Instant,
     checkpointed_at: Instant,
     purged_at: Instant,
     reported_at: Instant,
@@ -114,6 +119,8 @@ impl StreamThread {
             orders: application.orders.subscribe(),
             polled_at: Instant::now(),
             committed_at: Instant::now(),
+            progress_at: Instant::now(),
+            raised_at: Instant::now(),
             checkpointed_at: Instant::now(),
             purged_at: Instant::now(),
             reported_at: Instant::now(),
@@ -126,7 +133,7 @@ impl StreamThread {
 
     /// Runs until the application stops, or an error ends the thread.
     pub(crate) async fn run(mut self) -> Result<(), RuntimeError> {
-        let outcome = self.work_until_stopped().await;
+        let outcome = self.work_until_stopped().await.inspect_err(|error| self.record_failure(error));
         let closed = self.close(outcome.is_ok()).await;
         outcome.and(closed)
     }
@@ -148,6 +155,7 @@ impl StreamThread {
         let mut is_busy = self.answer_queries();
         let has_started = self.start_tasks().await?;
         is_busy |= has_started;
+        self.raise_watermarks(has_started);
         is_busy |= self.restore(Duration::ZERO).await?;
         let lacks_memory = self.count_input();
         if !self.application.orders().is_paused {
@@ -252,11 +260,18 @@ impl StreamThread {
         let metrics = &self.application.metrics;
         metrics.processed.add(work.processed);
         metrics.written.add(work.output.len() as u64);
-        let is_busy = work.processed > 0 || !work.output.is_empty();
+        let is_busy = work.processed > 0 || work.has_advanced || !work.output.is_empty();
         // Also after an error: the dead letter queue gets its record, unless the transaction is aborted.
         self.collector.write(&mut work.output).await?;
         self.output = work.output;
         self.output.shrink_to(2 * MAX_OUTPUT);
+        // A record that cannot be read has had no effect. Without a commit, each restart would repeat those before it.
+        if let Err(RuntimeError::Task(error)) = &outcome
+            && matches!(**error, StreamsError::Deserialization { .. } | StreamsError::Timestamp { .. })
+            && !self.application.config.is_exactly_once()
+        {
+            Box::pin(self.commit()).await?;
+        }
         outcome.map_err(Fault::Fatal)?;
         if lacks_memory {
             self.collector.flush().await?;
@@ -295,9 +310,21 @@ impl StreamThread {
             self.tasks.in_phase(TaskPhase::Running).any(|(id, _)| self.synced.may_have_deleted_rows(id));
         let owner = self.tasks.has(TaskPhase::Running).then(|| Arc::downgrade(&self.member));
         let (endpoints, restorations) = (self.member.endpoints(), self.changelogs.progress());
+        let sources = || self.tasks.in_phase(TaskPhase::Running).map(|(_, live)| &live.sources);
+        let unfinished = sources().flat_map(|sources| sources.unfinished(|tp| lag(&self.consumer, tp))).collect();
+        let blocked = sources().find_map(|sources| Some(sources.blocked.clone()?.0));
         self.application.report(
             self.number,
-            ThreadReport { is_running, tasks, restorations, endpoints, owner, may_have_deleted_rows },
+            ThreadReport {
+                is_running,
+                tasks,
+                restorations,
+                endpoints,
+                owner,
+                may_have_deleted_rows,
+                unfinished,
+                blocked,
+            },
         );
         let mut offsets = self.application.dormant_offsets();
         for (id, (position, end)) in self.changelogs.offsets() {

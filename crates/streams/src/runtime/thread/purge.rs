@@ -1,14 +1,17 @@
 //! Deletes records of repartition topics that are processed: their topics keep records for ever otherwise.
+//! The same holds for expired windows in changelogs.
 
 use std::collections::BTreeMap;
 
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Cluster, Error, OffsetAndMetadata, TopicPartition};
 use ottla_env::task;
-use ottla_env::time::Instant;
+use ottla_env::time::{self, Instant};
 use ottla_protocol::Uuid;
 
 use super::StreamThread;
+use crate::runtime::tasks::TaskPhase;
+use crate::runtime::window_changelogs::delete_expired;
 
 impl StreamThread {
     /// Deletes the records before committed offsets, as often as `repartition.purge.interval.ms` says.
@@ -17,6 +20,7 @@ impl StreamThread {
             return;
         }
         self.purged_at = Instant::now();
+        self.purge_changelogs();
         let repartition = self.application.subtopologies.values().flat_map(|found| &found.repartition_source_topics);
         let topics: Vec<&str> = repartition.map(|topic| topic.name.as_str()).collect();
         let processed = committed.iter().filter(|(tp, at)| at.offset > 0 && topics.contains(&&*tp.topic));
@@ -26,6 +30,16 @@ impl StreamThread {
                 "streams-purge",
                 purge(self.application.cluster.clone(), processed, self.consumer.topic_ids()),
             ));
+        }
+    }
+
+    fn purge_changelogs(&self) {
+        let (changelogs, now_ms) = (&self.application.window_changelogs, time::wall_clock_ms());
+        let running = self.tasks.in_phase(TaskPhase::Running);
+        let expired = BTreeMap::from_iter(running.flat_map(|(_, live)| changelogs.lock().expired(&live.task, now_ms)));
+        if !expired.is_empty() {
+            let admin = Admin::with_cluster(self.application.cluster.clone());
+            drop(task::spawn("streams-purge", delete_expired(admin, changelogs.clone(), expired)));
         }
     }
 }

@@ -27,6 +27,10 @@ impl StreamThread {
         if self.has_timed_out() {
             return Err(error);
         }
+        // A single restart is normal, for example after a rebalance.
+        if self.failures.is_some_and(|(first, last)| first < last) {
+            self.record_failure(&error);
+        }
         tracing::warn!(thread = self.number, %error, rejoins, "restarting active tasks from their committed offsets");
         self.application.metrics.retries.add(1);
         self.drop_tasks(rejoins || is_corrupt);
@@ -47,6 +51,15 @@ impl StreamThread {
         Ok(())
     }
 
+    /// Marks the instance as failing until its tasks have passed their current offsets.
+    pub(super) fn record_failure(&self, error: &RuntimeError) {
+        // Otherwise, the report of another thread could end the failure before these tasks have restarted.
+        self.application.threads.lock().entry(self.number).or_default().is_running = false;
+        let positions = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.positions());
+        let offsets = positions.map(|(tp, next)| (tp.clone(), next.unwrap_or(-1)));
+        self.application.failure.lock().record(error.clone(), offsets);
+    }
+
     /// Drops active tasks with all that they did since the last commit, and `all` others.
     fn drop_tasks(&mut self, all: bool) {
         let dropped = self.tasks.live.iter().filter(|(_, live)| all || live.phase != TaskPhase::Standby);
@@ -55,6 +68,7 @@ impl StreamThread {
         self.changelogs.remove(&dropped);
         self.consumer.assign([]);
         (self.preparation, self.tasks.is_dirty, self.is_reconciled) = (None, false, false);
+        self.tasks.has_advanced = false;
     }
 
     async fn replace_producer(&mut self) -> Result<(), RuntimeError> {

@@ -21,6 +21,7 @@ use crate::runtime::application::Application;
 use crate::runtime::error::Fault;
 use crate::runtime::sources::seek_to_reset;
 use crate::runtime::tasks::TaskPhase;
+use crate::runtime::{watermark, window_changelogs};
 use crate::{AutoOffsetReset, TaskId};
 
 /// What the cluster knows about new tasks.
@@ -52,6 +53,14 @@ async fn find(
     if application.config.is_exactly_once() {
         abandoned::abort(&application).await;
     }
+    let admin = Admin::with_cluster(application.cluster.clone());
+    for topic in BTreeSet::from_iter(changelogs.iter().map(|tp| &tp.topic)) {
+        window_changelogs::retain(&application, &admin, topic).await;
+    }
+    if application.has_windows && application.config.watermark_enable {
+        // After a failure, which the periodic poll reports, tasks assume that they need a watermark.
+        let _ = Box::pin(watermark::poll::count_partitions(&application, &admin)).await;
+    }
     let committed = match sources.is_empty() {
         true => BTreeMap::new(),
         false => member.committed(&sources).await?,
@@ -59,7 +68,7 @@ async fn find(
     // Not only up to the last stable offset: records of a transaction that is being committed count.
     let wanted = changelogs.into_iter().map(|tp| (tp, OffsetSpec::Latest)).collect();
     let mut ends = BTreeMap::new();
-    for (tp, end) in Admin::with_cluster(application.cluster.clone()).list_offsets(&wanted).await? {
+    for (tp, end) in admin.list_offsets(&wanted).await? {
         ends.insert(tp, end?.offset);
     }
     Ok(Found { tasks, committed, ends })

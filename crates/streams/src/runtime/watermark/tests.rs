@@ -1,0 +1,85 @@
+mod model;
+
+use super::*;
+use crate::{StreamsBuilder, TimeWindows};
+
+fn flow(inputs: &[&str], output: &str) -> Flow {
+    let inputs = inputs.iter().map(|topic| (*topic).to_owned()).collect();
+    Flow { group: "writer".to_owned(), inputs, output: output.to_owned(), is_delayed: false }
+}
+
+/// Windows over `middle`, which another application writes from `source`.
+fn chained(partitions: i32) -> Watermarks {
+    let builder = StreamsBuilder::new();
+    let windows = TimeWindows::of_size(std::time::Duration::from_secs(1));
+    builder.stream::<String, String>("middle").group_by_key().windowed_by(windows).count();
+    let mut config = StreamsConfig::new("app");
+    config.watermark_enable = true;
+    let mut watermarks = Watermarks::new(&builder.build().unwrap(), &config);
+    watermarks.set_upstream(&[flow(&["source"], "middle")]);
+    watermarks.set_partitions([("source".to_owned(), partitions), ("middle".to_owned(), 1)].into());
+    watermarks
+}
+
+/// `sources` has the committed offset, the partition time and the end offset of each partition.
+fn update(watermarks: &mut Watermarks, now_ms: i64, sources: [(i64, i64, i64); 2], middle_end: i64) {
+    let (mut committed, mut ends) =
+        (Positions::new(), BTreeMap::from([(TopicPartition::new("middle", 0), middle_end)]));
+    for (tp, (offset, partition_ms, end)) in watermarks.partitions_of("source").zip(sources) {
+        committed.insert(tp.clone(), Position { offset, partition_ms, ..Position::default() });
+        ends.insert(tp, end);
+    }
+    watermarks.update([("writer".to_owned(), committed)].into(), &ends, now_ms);
+}
+
+fn at(watermarks: &Watermarks, offset: i64) -> i64 {
+    let (tp, position) = (TopicPartition::new("middle", 0), Position { offset, ..Position::default() });
+    watermarks.of_task(TaskId { subtopology: 0, partition: 0 }, [(&tp, position)].into_iter())
+}
+
+#[test]
+fn a_backlog_holds_the_watermark_for_any_time_but_an_idle_partition_does_not() {
+    for (end, expected, held_by) in [(2, 100, Some(TopicPartition::new("source", 1))), (1, 900, None)] {
+        let mut watermarks = chained(2);
+        for now_ms in [0, 29_999] {
+            update(&mut watermarks, now_ms, [(5, 900, 5), (1, 100, end)], 0);
+            assert_eq!(at(&watermarks, 0), 100);
+        }
+        update(&mut watermarks, 30_000, [(5, 900, 5), (1, 100, end)], 0);
+        assert_eq!((at(&watermarks, 0), watermarks.status().1), (expected, held_by));
+    }
+}
+
+#[test]
+fn a_load_after_a_pause_restarts_the_idle_time_of_all_partitions() {
+    let mut watermarks = chained(2);
+    for (now_ms, first, expected) in
+        [(0, (0, -1, 0), -1), (60_000, (0, -1, 0), -1), (61_000, (5, 900, 5), -1), (91_000, (6, 950, 6), 950)]
+    {
+        update(&mut watermarks, now_ms, [first, (0, -1, 0)], 0);
+        assert_eq!(at(&watermarks, 0), expected, "{now_ms}");
+    }
+}
+
+#[test]
+fn the_marks_for_a_stalled_reader_are_bounded_and_never_early() {
+    let mut watermarks = chained(2);
+    for step in 1..100 {
+        update(&mut watermarks, step, [(step, step, step); 2], step);
+        assert!(watermarks.marks.values().all(|marks| marks.len() <= MAX_MARKS));
+        assert!((0..step).all(|offset| at(&watermarks, offset) <= offset));
+        assert_eq!(at(&watermarks, step), step);
+    }
+    assert_eq!(watermarks.status().1, Some(TopicPartition::new("middle", 0)));
+}
+
+#[test]
+fn one_source_partition_or_a_cycle_sets_no_limit_and_an_unknown_writer_holds() {
+    assert_eq!(at(&chained(1), 0), UNLIMITED);
+    let mut watermarks = chained(2);
+    watermarks.set_upstream(&[flow(&["middle"], "middle")]);
+    assert_eq!(at(&watermarks, 0), UNLIMITED);
+    watermarks.set_upstream(&[flow(&["source"], "middle"), flow(&[], "middle")]);
+    update(&mut watermarks, 0, [(1, 5, 1); 2], 0);
+    assert_eq!(at(&watermarks, 0), -1);
+}

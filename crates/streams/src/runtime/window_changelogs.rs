@@ -1,0 +1,154 @@
+//! Retains the changelog of a window for as long as its store does.
+//!
+//! Changelog records have event timestamps, but brokers delete them by the wall clock, which would lose the open windows
+//! of historical input. So the application sets `retention.ms=-1`, and deletes the records of expired windows itself.
+//! The topology keeps the value of Kafka Streams, because a group rejects a member whose topology differs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
+use ottla_client::{Admin, Error, TopicPartition};
+use ottla_env::time;
+use parking_lot::Mutex;
+
+use super::application::Application;
+use crate::topology::ADDITIONAL_RETENTION_MS;
+use crate::{Task, Topology};
+
+const PROPERTY: &str = "retention.ms";
+const UNLIMITED: &str = "-1";
+/// How long the start of a task waits for the change.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Retention {
+    /// No task with this changelog has started here.
+    Unknown,
+    Unlimited {
+        deletion_error: Option<String>,
+    },
+    /// The brokers delete records by age, for this reason.
+    Limited(String),
+}
+
+/// The changelogs of windows for which the topology sets no retention, each with the value that it is created with.
+#[derive(Debug)]
+pub(crate) struct WindowChangelogs(BTreeMap<String, (i64, Retention)>);
+
+impl WindowChangelogs {
+    pub(crate) fn new(topology: &Topology, application_id: &str) -> Self {
+        let specs = topology.stores.iter().map(|store| &store.spec).filter(|spec| spec.kind.has_windows());
+        let managed = specs.filter(|spec| {
+            let deletes = |log: &BTreeMap<_, String>| log.get("cleanup.policy").is_none_or(|p| p.contains("delete"));
+            !topology.source_changelogs.contains_key(&spec.name)
+                && spec.log.as_ref().is_some_and(|log| !log.contains_key(PROPERTY) && deletes(log))
+        });
+        let topics = managed.filter_map(|spec| {
+            let initial_ms = spec.kind.retention_ms().saturating_add(ADDITIONAL_RETENTION_MS);
+            Some((topology.changelog(spec, application_id)?, (initial_ms, Retention::Unknown)))
+        });
+        Self(topics.collect())
+    }
+
+    /// Describes the changelogs that can lose open windows, or that grow without limit.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.0.iter().filter_map(|(topic, (_, retention))| warning(topic, retention)).collect()
+    }
+
+    fn set(&mut self, topic: &str, retention: Retention) {
+        let Some((_, known)) = self.0.get_mut(topic) else { return };
+        if let (None, Some(detail)) = (warning(topic, known), warning(topic, &retention)) {
+            tracing::warn!(topic, detail, "cannot manage the retention of a changelog");
+        }
+        *known = retention;
+    }
+
+    /// For each changelog of a task, the timestamp before which records can be deleted. The task must be committed.
+    pub(crate) fn expired(&self, task: &Task, wall_clock_ms: i64) -> Vec<(TopicPartition, OffsetSpec)> {
+        let stores = task.stores().iter().filter_map(|store| {
+            let topic = store.changelog()?;
+            let (initial_ms, Retention::Unlimited { .. }) = self.0.get(&**topic)? else { return None };
+            // Never earlier than the brokers would delete them.
+            let by_age_ms = wall_clock_ms.min(task.stream_time_ms()).saturating_sub(*initial_ms);
+            let before_ms = store.segments.earliest_ms().saturating_sub(ADDITIONAL_RETENTION_MS).min(by_age_ms);
+            let tp = TopicPartition::new(Arc::clone(topic), task.id().partition);
+            (before_ms > 0).then_some((tp, OffsetSpec::Timestamp(before_ms)))
+        });
+        stores.collect()
+    }
+}
+
+fn warning(topic: &str, retention: &Retention) -> Option<String> {
+    match retention {
+        Retention::Unknown | Retention::Unlimited { deletion_error: None } => None,
+        Retention::Unlimited { deletion_error: Some(cause) } => {
+            Some(format!("expired windows cannot be deleted from {topic}, which keeps growing: {cause}"))
+        }
+        Retention::Limited(cause) => Some(format!(
+            "the brokers can delete open windows with old timestamps from {topic}, and a restoration would lose them. \
+             Set its {PROPERTY} to {UNLIMITED}. Cause: {cause}"
+        )),
+    }
+}
+
+/// Removes the time limit from a topic if it is such a changelog. A failure becomes a warning.
+pub(crate) async fn retain(application: &Application, admin: &Admin, topic: &str) {
+    let Some((initial_ms, _)) = application.window_changelogs.lock().0.get(topic).cloned() else { return };
+    let retention = match time::timeout(TIMEOUT, Box::pin(remove_limit(admin, topic, initial_ms))).await {
+        Ok(outcome) => outcome.unwrap_or_else(|error| Retention::Limited(error.to_string())),
+        Err(_) => Retention::Limited("the request timed out".to_owned()),
+    };
+    application.window_changelogs.lock().set(topic, retention);
+}
+
+async fn remove_limit(admin: &Admin, topic: &str, initial_ms: i64) -> Result<Retention, Error> {
+    let resource = ConfigResource::Topic(topic.to_owned());
+    let current = admin.describe_configs(&resource).await?.into_iter().find(|config| config.name == PROPERTY);
+    match current.and_then(|config| config.value) {
+        Some(value) if value == UNLIMITED => {}
+        Some(value) if value != initial_ms.to_string() => {
+            return Ok(Retention::Limited(format!("{PROPERTY}={value} was set explicitly")));
+        }
+        _ => {
+            let change = (PROPERTY.to_owned(), ConfigChange::Set(UNLIMITED.to_owned()));
+            admin.alter_configs(&resource, &[change], false).await?;
+        }
+    }
+    Ok(Retention::Unlimited { deletion_error: None })
+}
+
+/// Retries the changelogs that still have a limit. Never returns.
+pub(crate) async fn run(application: &Application) {
+    let admin = Admin::with_cluster(application.cluster.clone());
+    loop {
+        time::sleep(RETRY_INTERVAL).await;
+        let all = application.window_changelogs.lock().0.clone();
+        for (topic, (_, retention)) in all {
+            if matches!(retention, Retention::Limited(_)) {
+                retain(application, &admin, &topic).await;
+            }
+        }
+    }
+}
+
+/// Deletes the records before the first one with at least the given timestamp, if there is one.
+pub(crate) async fn delete_expired(
+    admin: Admin,
+    changelogs: Arc<Mutex<WindowChangelogs>>,
+    expired: BTreeMap<TopicPartition, OffsetSpec>,
+) {
+    // The next purge repeats a request that fails as a whole.
+    let found = admin.list_offsets(&expired).await.into_iter().flatten();
+    let offsets = found.filter_map(|(tp, found)| Some((tp, found.ok()?.offset)));
+    let before = BTreeMap::from_iter(offsets.filter(|(_, offset)| *offset > 0));
+    if before.is_empty() {
+        return;
+    }
+    for (tp, outcome) in admin.delete_records(&before).await.into_iter().flatten() {
+        let deletion_error = outcome.err().filter(|error| !error.is_retriable()).map(|error| error.to_string());
+        changelogs.lock().set(&tp.topic, Retention::Unlimited { deletion_error });
+    }
+}

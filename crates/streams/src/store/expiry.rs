@@ -1,0 +1,163 @@
+//! How stores of windows follow a watermark. Rows do not expire until it has passed them, so a store can span any
+//! number of segments, and no read may visit them all.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use super::{StateStore, StoreKind};
+use crate::serde::split_session_key;
+use crate::{BoxError, Window};
+
+/// The number of segments that a read visits without checking which ones have rows.
+const FEW_SEGMENTS: u64 = 6;
+/// The memory of a row in a batch of results, in addition to its key and value.
+const ROW_BYTES: usize = 200;
+/// The size of the rows that an operator emits at once. Rows with the same time are never split.
+pub(crate) const BATCH_BYTES: usize = if cfg!(test) { 3 * ROW_BYTES } else { 4 << 20 };
+
+pub(crate) type Row = (Bytes, Bytes);
+
+pub(crate) fn row_bytes((key, value): &Row) -> usize {
+    ROW_BYTES + key.len() + value.len()
+}
+
+/// The sessions that end far beyond both their start and the watermark, by the hash of their key, their end and their
+/// start. Rows are ordered by their ends, so a record within such a session could not find it otherwise.
+pub(super) type LongSessions = BTreeSet<(u64, i64, i64)>;
+
+fn hash(key: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    hasher.finish()
+}
+
+fn segment_of(row_key: &[u8]) -> Result<u64, BoxError> {
+    Ok(u64::from_be_bytes(*row_key.first_chunk().ok_or("a row of a window has no segment")?))
+}
+
+impl StoreKind {
+    pub(crate) fn has_windows(self) -> bool {
+        matches!(self, Self::Window { .. } | Self::Session { .. })
+    }
+
+    pub(crate) fn follows_watermark(self) -> bool {
+        self.has_windows() || matches!(self, Self::JoinBuffer | Self::TimeOrdered)
+    }
+}
+
+impl StateStore {
+    /// Sets the watermark without I/O. Expired rows are removed by the next write.
+    pub(crate) fn reset_watermark(&mut self, watermark_ms: i64) {
+        (self.segments.watermark_ms, self.long_sessions) = (watermark_ms, None);
+    }
+
+    pub(crate) fn raise_watermark(&mut self, watermark_ms: i64) -> Result<(), BoxError> {
+        let before = self.segments.segment(self.segments.watermark_ms);
+        self.segments.watermark_ms = watermark_ms;
+        let (segments, current) = (self.segments, self.segments.segment(watermark_ms));
+        if let Some(expired) = self.segments.observe(-1) {
+            self.bytes.remove_below(&expired)?;
+        }
+        match &mut self.long_sessions {
+            Some(long) if current > before => long.retain(|(_, end_ms, _)| segments.segment(*end_ms) > current + 1),
+            None if matches!(self.spec.kind, StoreKind::Session { .. }) => {
+                let mut long = LongSessions::new();
+                for row in self.bytes.range(Bound::Included(&(current + 2).to_be_bytes()), Bound::Unbounded) {
+                    let (row_key, _) = row?;
+                    let session = row_key.get(8..).and_then(split_session_key);
+                    long.extend(session.and_then(|(key, window)| self.long_session(key, window)));
+                }
+                self.long_sessions = Some(long);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The last segment that is searched directly for sessions that start at a time or earlier.
+    fn last_near_segment(&self, start_ms: i64) -> u64 {
+        self.segments.segment(start_ms.max(self.segments.watermark_ms)) + 1
+    }
+
+    fn long_session(&self, key: &[u8], window: Window) -> Option<(u64, i64, i64)> {
+        let is_long = self.segments.segment(window.end_ms) > self.last_near_segment(window.start_ms);
+        is_long.then(|| (hash(key), window.end_ms, window.start_ms))
+    }
+
+    /// To be called when a session is written or removed.
+    pub(super) fn index_session(&mut self, key: &[u8], window: Window, exists: bool) {
+        let (Some(entry), Some(long)) = (self.long_session(key, window), &mut self.long_sessions) else { return };
+        if exists {
+            long.insert(entry);
+        } else {
+            long.remove(&entry);
+        }
+    }
+
+    /// The segments that may have sessions of a key with an earliest end and a latest start.
+    pub(super) fn session_segments(&self, key: &[u8], end_ms: i64, start_ms: i64) -> Result<Vec<u64>, BoxError> {
+        let first = self.segments.segment(end_ms);
+        let Some(long) = &self.long_sessions else { return self.segments_between(first, u64::MAX) };
+        let near = self.last_near_segment(start_ms);
+        let mut segments = self.segments_between(first, near)?;
+        if !long.is_empty() {
+            let key = hash(key);
+            let later = long.range((key, end_ms, 0)..=(key, i64::MAX, i64::MAX));
+            let overlapping = later.filter(|session| session.2 <= start_ms);
+            segments.extend(overlapping.map(|session| self.segments.segment(session.1)).filter(|last| *last > near));
+            segments.dedup();
+        }
+        Ok(segments)
+    }
+
+    /// The segments of a range that may have rows.
+    pub(super) fn segments_between(&self, mut first: u64, last: u64) -> Result<Vec<u64>, BoxError> {
+        let last = last.min(self.segments.segment(self.segments.observed_ms));
+        if last.saturating_sub(first) < FEW_SEGMENTS {
+            return Ok((first..=last).collect());
+        }
+        let (mut found, end) = (Vec::new(), (last + 1).to_be_bytes());
+        while let Some(row) = self.bytes.range(Bound::Included(&first.to_be_bytes()), Bound::Excluded(&end)).next() {
+            let segment = segment_of(&row?.0)?;
+            found.push(segment);
+            if segment == last {
+                break;
+            }
+            first = segment + 1;
+        }
+        Ok(found)
+    }
+
+    /// The earliest rows between two times that fit into `max_bytes`, in the order of their times. Also returns the
+    /// time up to which they are complete. `time_of` reads the time from the key of a changelog record.
+    pub(super) fn earliest_rows(
+        &self,
+        (from_ms, mut to_ms): (i64, i64),
+        max_bytes: usize,
+        time_of: impl Fn(&[u8]) -> Option<i64>,
+    ) -> Result<(Vec<Row>, i64), BoxError> {
+        let (mut by_time, mut bytes) = (BTreeMap::<i64, Vec<Row>>::new(), 0);
+        for row in self.bytes.range(Bound::Included(&self.segments.segment(from_ms).to_be_bytes()), Bound::Unbounded) {
+            let row = row?;
+            if segment_of(&row.0)? > self.segments.segment(to_ms) {
+                break;
+            }
+            let time_ms = row.0.get(8..).and_then(&time_of).ok_or("a row of a window has no time")?;
+            if !(from_ms..=to_ms).contains(&time_ms) {
+                continue;
+            }
+            bytes += row_bytes(&row);
+            by_time.entry(time_ms).or_default().push(row);
+            while bytes > max_bytes
+                && by_time.len() > 1
+                && let Some((last_ms, rows)) = by_time.pop_last()
+            {
+                (bytes, to_ms) = (bytes - rows.iter().map(row_bytes).sum::<usize>(), last_ms - 1);
+            }
+        }
+        Ok((by_time.into_values().flatten().collect(), to_ms))
+    }
+}

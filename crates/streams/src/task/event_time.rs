@@ -1,0 +1,265 @@
+//! The watermark of a task, and its counts of late and future records.
+//!
+//! An operator closes windows, and a store expires rows, by the lower of two times: the highest timestamp that it has
+//! seen, and its watermark. The runtime raises the watermark of the task, and [`Task::advance`] passes it from node to
+//! node. A node passes it on only after it has emitted the results that are due, so these are never late downstream.
+
+use std::collections::BTreeMap;
+
+use super::Task;
+use crate::state::{CurrentRecord, TaskNode, TaskState};
+use crate::{BoxError, StreamsError};
+
+/// The watermark of a task that closes windows by its stream time alone, as Kafka Streams does.
+pub(crate) const UNLIMITED: i64 = i64::MAX;
+
+// Entries in the metadata of committed offsets. Versions without watermarks discard names that end in `/observed`, so
+// they never commit an outdated watermark. They preserve the counts.
+const WATERMARK: &str = "/watermark/observed";
+const OUTPUT_WATERMARK: &str = "/output/observed";
+const LATE: &str = "/late";
+const FUTURE: &str = "/future";
+
+/// The entries of a task in the metadata of its committed offsets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct CommittedTime {
+    pub(crate) watermark_ms: Option<i64>,
+    /// The watermark that has passed all nodes.
+    pub(crate) output_ms: Option<i64>,
+    pub(crate) counts: RecordCounts,
+}
+
+impl CommittedTime {
+    /// Removes the entries from processor metadata.
+    pub(crate) fn take(metadata: &mut BTreeMap<String, i64>) -> Self {
+        let mut count = |name| metadata.remove(name).and_then(|count| u64::try_from(count).ok()).unwrap_or(0);
+        let counts = RecordCounts { late: count(LATE), future: count(FUTURE) };
+        Self { watermark_ms: metadata.remove(WATERMARK), output_ms: metadata.remove(OUTPUT_WATERMARK), counts }
+    }
+
+    pub(crate) fn entries(self) -> impl Iterator<Item = (String, i64)> {
+        let count = |count| i64::try_from(count).ok().filter(|count| *count > 0);
+        let entries = [
+            (WATERMARK, self.watermark_ms),
+            (OUTPUT_WATERMARK, self.output_ms),
+            (LATE, count(self.counts.late)),
+            (FUTURE, count(self.counts.future)),
+        ];
+        entries.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
+    }
+}
+
+/// Numbers of records with unexpected timestamps.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RecordCounts {
+    /// Records that arrived after one of their windows had closed.
+    pub late: u64,
+    /// Records that were more than `watermark.future.ms` ahead of the wall clock.
+    pub future: u64,
+}
+
+impl RecordCounts {
+    pub(crate) fn combine(self, other: Self, operation: impl Fn(u64, u64) -> u64) -> Self {
+        Self { late: operation(self.late, other.late), future: operation(self.future, other.future) }
+    }
+}
+
+impl std::iter::Sum for RecordCounts {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, counts| sum.combine(counts, u64::saturating_add))
+    }
+}
+
+/// The `watermark.*` properties that apply within a task.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TimeSettings {
+    pub(crate) has_watermarks: bool,
+    pub(crate) future_ms: i64,
+    pub(crate) ignores_future: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct EventTime {
+    pub(crate) settings: TimeSettings,
+    /// Whether a runtime calls [`Task::advance`], so that an operator can leave results for the next batch.
+    pub(crate) emits_in_batches: bool,
+    /// Whether [`Task::advance`] must run before the next record.
+    pub(crate) is_pending: bool,
+    watermark_ms: i64,
+    /// Whether the task continues without a watermark once this one has passed all nodes.
+    is_last: bool,
+    output_ms: i64,
+    pub(crate) counts: RecordCounts,
+    /// The part of `counts` that is already in a metric.
+    reported: RecordCounts,
+}
+
+impl Default for EventTime {
+    fn default() -> Self {
+        Self {
+            settings: TimeSettings { has_watermarks: false, future_ms: i64::MAX, ignores_future: false },
+            emits_in_batches: false,
+            is_pending: false,
+            watermark_ms: UNLIMITED,
+            is_last: false,
+            output_ms: UNLIMITED,
+            counts: RecordCounts::default(),
+            reported: RecordCounts::default(),
+        }
+    }
+}
+
+impl Task {
+    /// Applies the properties of a runtime. To be called before the stores are restored.
+    pub(crate) fn configure(&mut self, settings: TimeSettings) {
+        (self.state.time.settings, self.state.time.emits_in_batches) = (settings, true);
+        if settings.has_watermarks && self.state.stores.iter().any(|store| store.spec.kind.follows_watermark()) {
+            self.state.reset_watermarks(-1);
+        }
+    }
+
+    pub(crate) fn committed_time(&self) -> CommittedTime {
+        let EventTime { watermark_ms, output_ms, counts, .. } = self.state.time;
+        let limited = |time_ms| (watermark_ms != UNLIMITED).then_some(time_ms);
+        CommittedTime { watermark_ms: limited(watermark_ms), output_ms: limited(output_ms), counts }
+    }
+
+    /// Continues at a commit. If that has no watermark, windows were closed by the stream time.
+    pub(crate) fn resume_time(&mut self, committed: CommittedTime) {
+        let state = &mut self.state;
+        (state.time.counts, state.time.reported) = (committed.counts, committed.counts);
+        if committed.watermark_ms.is_some() || state.time.watermark_ms != UNLIMITED {
+            state.reset_watermarks(committed.output_ms.unwrap_or(state.stream_time_ms));
+            state.time.watermark_ms = committed.watermark_ms.unwrap_or(state.stream_time_ms);
+            state.time.is_pending = true;
+        }
+    }
+
+    /// Lets the stores of a standby task expire the rows that the active task no longer needs.
+    pub(crate) fn follow_active(&mut self, output_ms: i64) {
+        if self.state.time.watermark_ms != UNLIMITED {
+            self.state.reset_watermarks(output_ms);
+        }
+    }
+
+    /// Raises the watermark. [`UNLIMITED`] removes it, once all windows before the stream time are emitted.
+    pub(crate) fn raise_watermark(&mut self, mut watermark_ms: i64) {
+        let state = &mut self.state;
+        state.time.is_last = watermark_ms == UNLIMITED;
+        match (state.time.watermark_ms, watermark_ms) {
+            (UNLIMITED, UNLIMITED) => return,
+            (UNLIMITED, _) => state.reset_watermarks(state.stream_time_ms),
+            (_, UNLIMITED) => (watermark_ms, state.time.is_pending) = (state.stream_time_ms, true),
+            _ => {}
+        }
+        if watermark_ms > state.time.watermark_ms {
+            (state.time.watermark_ms, state.time.is_pending) = (watermark_ms, true);
+        }
+    }
+
+    /// Whether [`Self::advance`] must run before the next record.
+    pub(crate) fn has_pending_results(&self) -> bool {
+        self.state.time.is_pending
+    }
+
+    /// Passes the watermark through the nodes, each of which emits at most one batch of results.
+    pub(crate) fn advance(&mut self, wall_clock_ms: i64) -> Result<(), StreamsError> {
+        self.state.wall_clock_ms = wall_clock_ms;
+        self.state.advance().map_err(|cause| self.failed(cause))
+    }
+
+    /// The records that were counted since the last call.
+    pub(crate) fn take_new_counts(&mut self) -> RecordCounts {
+        let time = &mut self.state.time;
+        time.counts.combine(std::mem::replace(&mut time.reported, time.counts), u64::saturating_sub)
+    }
+}
+
+impl TaskState {
+    fn reset_watermarks(&mut self, watermark_ms: i64) {
+        (self.time.watermark_ms, self.time.output_ms) = (watermark_ms, watermark_ms);
+        self.nodes.iter_mut().for_each(|node| node.watermark_ms = watermark_ms);
+        let stores = self.stores.iter_mut().filter(|store| store.spec.kind.follows_watermark());
+        stores.for_each(|store| store.reset_watermark(watermark_ms));
+    }
+
+    fn advance(&mut self) -> Result<(), BoxError> {
+        self.time.is_pending = false;
+        let mut outputs: Vec<i64> = Vec::with_capacity(self.nodes.len());
+        for index in 0..self.nodes.len() {
+            let before = self.nodes.iter().zip(&outputs).filter(|(earlier, _)| self.feeds(earlier, index));
+            let input_ms = before.map(|(_, output_ms)| *output_ms).min().unwrap_or(self.time.watermark_ms);
+            outputs.push(self.advance_node(index, input_ms)?);
+        }
+        self.time.output_ms = self.time.output_ms.max(outputs.into_iter().min().unwrap_or(-1));
+        for (index, store) in self.stores.iter_mut().enumerate() {
+            let users = self.nodes.iter().filter(|node| node.stores.contains(&index));
+            if let Some(lowest_ms) = users.map(|node| node.watermark_ms).min()
+                && store.spec.kind.has_windows()
+            {
+                store.raise_watermark(lowest_ms)?;
+            }
+        }
+        if self.time.is_last && !self.time.is_pending {
+            self.reset_watermarks(UNLIMITED);
+        }
+        Ok(())
+    }
+
+    /// Whether the records of `earlier` reach a node, directly or through a store of windows.
+    fn feeds(&self, earlier: &TaskNode, node: usize) -> bool {
+        let has_windows = |store: &&usize| self.stores.get(**store).is_some_and(|store| store.spec.kind.has_windows());
+        let mut stores = self.nodes.get(node).into_iter().flat_map(|node| &node.stores).filter(has_windows);
+        earlier.children.contains(&node) || stores.any(|store| earlier.stores.contains(store))
+    }
+
+    /// Returns the watermark of the node's output.
+    fn advance_node(&mut self, index: usize, input_ms: i64) -> Result<i64, BoxError> {
+        let Some(node) = self.nodes.get(index) else { return Ok(input_ms) };
+        let mut stores = node.stores.iter().filter_map(|store| self.stores.get(*store));
+        if !stores.any(|store| store.spec.kind.follows_watermark()) {
+            return Ok(input_ms);
+        }
+        let (before_ms, input_ms) = (node.watermark_ms, node.watermark_ms.max(input_ms));
+        // Cached updates must reach the node before their windows close.
+        if self.stores.iter().flat_map(|store| &store.cache).any(|cache| cache.node < index && !cache.is_empty()) {
+            self.flush_caches()?;
+        }
+        self.current = CurrentRecord { timestamp_ms: self.stream_time_ms, ..CurrentRecord::default() };
+        let (mut reached_ms, mut delay_ms) = (before_ms, 0);
+        self.run(index, |processor, state| {
+            delay_ms = processor.delay_ms();
+            reached_ms = processor.advance(state, index, input_ms)?.max(before_ms);
+            state.time.is_pending |= reached_ms < input_ms;
+            Ok(())
+        })?;
+        self.nodes.get_mut(index).into_iter().for_each(|node| node.watermark_ms = reached_ms);
+        Ok(reached_ms.saturating_sub(delay_ms))
+    }
+
+    /// The time by which a node would close windows under a watermark.
+    pub(crate) fn clock_at(&self, node: usize, watermark_ms: i64) -> i64 {
+        self.nodes.get(node).map_or(-1, |node| node.observed_ms.min(watermark_ms))
+    }
+
+    /// Counts the current record as late, once even if it misses several windows.
+    pub(crate) fn count_late(&mut self) {
+        self.time.counts.late += u64::from(!self.current.is_late);
+        self.current.is_late = true;
+    }
+
+    /// Counts a record that is left out of a closed window.
+    pub(crate) fn drop_late(&mut self) {
+        self.count_late();
+        self.drop_record("its window has closed");
+    }
+
+    /// Counts a record from the future. Returns whether a timestamp advances the partition time and the stream time.
+    #[inline]
+    pub(super) fn check_timestamp(&mut self, timestamp_ms: i64, is_repartitioned: bool) -> bool {
+        let is_future = timestamp_ms > self.wall_clock_ms.saturating_add(self.time.settings.future_ms);
+        self.time.counts.future += u64::from(is_future && !is_repartitioned);
+        !(is_future && self.time.settings.ignores_future)
+    }
+}
