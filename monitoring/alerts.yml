@@ -100,7 +100,7 @@ groups:
           summary: "a transaction is blocking consumers on {{ $value }} partitions"
           runbook: docs/operate/alerts.md#kafkalatetransactions
       - alert: SqlQueriesStopped
-        expr: sum by (instance) (ottla_sql_queries{state=~"ERROR|STOPPED"}) > 0
+        expr: sum by (instance) (ottla_sql_queries{state=~"ERROR|STOPPED|WAITING"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

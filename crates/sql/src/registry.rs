@@ -1,5 +1,7 @@
 //! The schema registry that the server's properties name.
 
+mod outage;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,6 +9,8 @@ use std::time::Duration;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::{DataError, SchemaStore};
 use ottla_registry_client::{Registry, Retry};
+
+pub(crate) use outage::{QueryRegistry, reading_source};
 
 /// What the properties of the schema registry begin with.
 const PREFIX: &str = "ksql.schema.registry.";

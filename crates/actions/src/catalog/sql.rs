@@ -335,6 +335,11 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         "fields": query["fields"],
         "group": query["consumerGroupId"],
         "errors": query["queryErrors"],
+        "warnings": found[0]["warnings"],
+        "late_records": query["eventTime"]["lateRecords"],
+        "future_records": query["eventTime"]["futureRecords"],
+        "watermark_ms": query["eventTime"]["watermark"],
+        "watermark_held_by": query["eventTime"]["heldBy"],
         "topology": query["topology"],
         "plan": query["executionPlan"],
     }))

@@ -1,5 +1,5 @@
 // Statements of SQL, their rows as they come, and the queries that run.
-import { about, api, empty, failed, h, link, many, may, path, pill, repeat, table } from "../dom.js";
+import { about, api, count, empty, failed, h, link, many, may, path, pill, repeat, table, time } from "../dom.js";
 import { button, run } from "../act.js";
 import { editor, statements } from "../editor.js";
 import { jsonView } from "../highlight.js";
@@ -12,7 +12,7 @@ const FIRST = "SHOW STREAMS;\n\n-- Query any topic by its name, as in SELECT COU
 
 export const json = ([query]) => query == null ? "/queries" : path("queries", query);
 
-const state = (text) => pill((text || "unknown").toLowerCase(), { RUNNING: "good", ERROR: "bad", UNRESPONSIVE: "bad" }[text]);
+const state = (text) => pill((text || "unknown").toLowerCase(), { RUNNING: "good", WAITING: "warn", ERROR: "bad", UNRESPONSIVE: "bad" }[text]);
 const cell = (value) => value == null ? h("span", { class: "muted" }, "null") : typeof value === "object" ? stringify(value) : String(value);
 
 const warned = ({ message }) => h("p", { class: "notice warn" }, message);
@@ -136,6 +136,18 @@ function queries(signal) {
   return [h("h2", {}, "Running queries"), trouble, list];
 }
 
+/** The late records and the watermark of a query with windows. */
+function eventTime({ late_records, watermark_ms, watermark_held_by: held }) {
+  const watermark = watermark_ms == null ? "none yet" : time(watermark_ms);
+  return [
+    late_records != null && h("p", {}, `Late records: ${count(late_records)}`),
+    (watermark_ms != null || held) && h("p", {}, `Watermark: ${watermark}`, held && [`, held back by partition ${held.partition} of `, link(path("topics", held.topic), held.topic)]),
+  ];
+}
+
+/** Warnings that the page of a query already shows in another form. */
+const SHOWN_ELSEWHERE = ["query_failed", "query_waiting", "query_restoring"];
+
 async function query(id) {
   const found = await api(path("queries", id));
   const { sources } = await api("/sql?errors=1").catch(() => ({ sources: [] }));
@@ -144,8 +156,9 @@ async function query(id) {
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, id, h("small", {}, (found.state ?? "").toLowerCase())), h("div", { class: "buttons" },
     found.state === "PAUSED" ? button("Resume", "resume_query", { query: id }) : button("Pause", "pause_query", { query: id }), button("Terminate", "terminate_query", { query: id }, { danger: true, type: id, done: () => document.dispatchEvent(new CustomEvent("go", { detail: "/sql" })) }))),
   (found.errors ?? []).map((error) => failed(new Error(error.errorMessage))), skipped,
+  (found.warnings ?? []).filter(({ code }) => !SHOWN_ELSEWHERE.includes(code)).map(({ message }) => h("p", { class: "notice warn" }, message)),
   found.restored_percent != null && h("p", { class: "notice warn" }, `The query is restoring its state: ${found.restored_percent}% done.`), h("pre", { class: "panel" }, found.statement), list("Reads", found.sources), list("Writes", found.sinks), found.group && h("p", {}, "Group: ", link(path("groups", found.group), found.group)),
-  h("h2", {}, "Topology"), topology(found.topology ?? ""), h("details", {}, h("summary", {}, "Plan"), h("pre", {}, found.plan)));
+  eventTime(found), h("h2", {}, "Topology"), topology(found.topology ?? ""), h("details", {}, h("summary", {}, "Plan"), h("pre", {}, found.plan)));
 }
 
 export async function show([id], signal) {

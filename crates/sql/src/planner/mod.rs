@@ -168,15 +168,20 @@ impl QueryPlan {
     /// The topics that the query reads.
     #[must_use]
     pub fn topics(&self) -> BTreeSet<String> {
-        let mut topics = BTreeSet::new();
+        self.read_sources().iter().map(|source| source.topic.name.clone()).collect()
+    }
+
+    /// The streams and tables that the query reads, as they were when it was planned.
+    pub(crate) fn read_sources(&self) -> Vec<&crate::catalog::Source> {
+        let mut sources = Vec::new();
         let mut steps = vec![&*self.steps];
         while let Some(step) = steps.pop() {
             if let Operation::Source(source) = &step.operation {
-                topics.insert(source.topic.name.clone());
+                sources.push(&**source);
             }
             steps.extend(step.inputs());
         }
-        topics
+        sources
     }
 }
 

@@ -117,14 +117,14 @@ impl Engine {
         budget: Arc<Budget>,
         journal: Journal<Metastore>,
         functions: Arc<Registry>,
-        schemas: Option<Arc<dyn SchemaStore>>,
+        registry: Option<Arc<ottla_registry_client::Registry>>,
     ) -> Result<Self, ottla_client::Error> {
         let cluster = Cluster::lazy(&config.client)?;
         let mut writer = ProducerConfig::default();
         writer.set("linger.ms", "0")?;
         let producer = Producer::with_cluster(writer, cluster.clone())?;
         let log = Arc::new(ServerLog::default());
-        let queries = Queries::new(&mut config, Arc::clone(&functions), schemas.clone(), Arc::clone(&log));
+        let queries = Queries::new(&mut config, Arc::clone(&functions), registry.clone(), Arc::clone(&log));
         Ok(Self {
             keys: KeyReader::new(&cluster),
             topic_checks: TopicChecks::default(),
@@ -137,7 +137,7 @@ impl Engine {
             budget,
             journal,
             functions,
-            schemas,
+            schemas: registry.map(|registry| registry as _),
             queries,
             log,
             others: Others::default(),

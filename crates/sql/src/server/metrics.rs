@@ -32,8 +32,26 @@ pub(super) fn write(engine: &Engine, out: &mut Exposition) {
     }
     let help = "Changelog offsets that a persistent SQL query has yet to read to restore its state on this server.";
     let mut remaining = out.metric("ottla_sql_query_restore_remaining_records", Kind::Gauge, help);
-    for (id, records) in engine.queries.remaining_restorations().iter().take(MAX_QUERIES) {
-        remaining.with(&of_query(id), *records);
+    for (id, tasks) in engine.queries.of_each(|streams| Some(streams.restorations())).iter().take(MAX_QUERIES) {
+        remaining.with(&of_query(id), tasks.values().map(|(read, total)| total - read).sum::<i64>());
+    }
+    let mut windowed = engine.queries.of_each(|streams| Some((streams.event_time()?, streams.record_counts())));
+    windowed.truncate(MAX_QUERIES);
+    let help = "Records that reached a persistent SQL query on this server after one of their windows had closed.";
+    let mut late = out.metric("ottla_sql_query_late_records_total", Kind::Counter, help);
+    for (id, (_, counts)) in &windowed {
+        late.with(&of_query(id), counts.late);
+    }
+    let help =
+        "Records that a persistent SQL query with windows has read on this server with a timestamp far in the future.";
+    let mut future = out.metric("ottla_sql_query_future_records_total", Kind::Counter, help);
+    for (id, (_, counts)) in &windowed {
+        future.with(&of_query(id), counts.future);
+    }
+    let help = "The lowest committed watermark of a persistent SQL query, in seconds since the Unix epoch.";
+    let mut watermark = out.metric("ottla_sql_query_watermark_timestamp_seconds", Kind::Gauge, help);
+    for (id, time_ms) in windowed.iter().filter_map(|(id, (status, _))| Some((id, status.watermark_ms?))) {
+        watermark.with(&of_query(id), time_ms / 1000);
     }
 }
 

@@ -10,11 +10,13 @@
 
 mod access;
 mod begin;
+mod chains;
 mod clean_up;
 mod command;
 mod config;
 mod discovery;
 mod engine;
+mod event_time;
 mod fault;
 mod headless;
 mod log;
@@ -125,7 +127,7 @@ async fn between_servers(config: &SqlConfig, bound: &[Bound]) -> Option<String> 
 fn engine(config: SqlConfig, budget: Arc<Budget>) -> io::Result<(Engine, Keeper<Metastore>)> {
     let functions = Registry::standard().map_err(io::Error::other)?.with_time_zone(config.time_zone.clone());
     let functions = Arc::new(functions);
-    let schemas = crate::registry::schema_registry(&config.properties).map_err(|error| io::Error::other(error.0))?;
+    let registry = crate::registry::client(&config.properties).map_err(|error| io::Error::other(error.0))?;
     let configs = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
     let min_isr = config.internal_min_isr.map(|least| ("min.insync.replicas".to_owned(), least.to_string()));
     let topic = TopicOptions {
@@ -141,7 +143,7 @@ fn engine(config: SqlConfig, budget: Arc<Budget>) -> io::Result<(Engine, Keeper<
     let connect = Box::new(move || Some(client.clone()));
     let initial = Metastore::new(Arc::clone(&functions));
     let (journal, keeper) = Journal::new(topic, config.service_id.clone(), initial, connect);
-    Ok((Engine::new(config, budget, journal, functions, schemas).map_err(io::Error::other)?, keeper))
+    Ok((Engine::new(config, budget, journal, functions, registry.map(Arc::new)).map_err(io::Error::other)?, keeper))
 }
 
 impl SqlServer {

@@ -10,8 +10,8 @@ use ottla_client::{Error, ErrorCode};
 use ottla_config::ConfigError;
 use ottla_pattern::Regex;
 use ottla_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use ottla_streams::HandlerResponse;
 use ottla_streams::runtime::{Handlers, ProductionExceptionResponse};
+use ottla_streams::{BoxError, HandlerResponse};
 
 use super::access::DENIED;
 use super::engine::Engine;
@@ -84,15 +84,15 @@ pub(super) fn fails_on_deserialization(properties: &Properties) -> bool {
     is(properties, "ksql.fail.on.deserialization.error", "true")
 }
 
+pub(super) fn is_registry_failure(cause: &BoxError) -> bool {
+    cause.downcast_ref::<FormatError>().is_some_and(FormatError::is_registry_failure)
+}
+
 /// How queries handle records that cannot be deserialized or produced. The serde logs the former.
 pub(super) fn handlers(properties: &Properties) -> Handlers {
     let fails = fails_on_deserialization(properties);
     let handlers = Handlers::default().on_deserialization_exception(move |_, cause| {
-        if fails || cause.downcast_ref::<FormatError>().is_some_and(FormatError::is_registry_failure) {
-            HandlerResponse::fail()
-        } else {
-            HandlerResponse::resume()
-        }
+        if fails || is_registry_failure(cause) { HandlerResponse::fail() } else { HandlerResponse::resume() }
     });
     if !is(properties, "ksql.fail.on.production.error", "false") {
         return handlers;

@@ -13,6 +13,7 @@ use ottla_env::task;
 use ottla_env::time::Instant;
 use ottla_http::{Counted, Memory};
 use ottla_streams::BoxError;
+use ottla_streams::RecordCounts;
 use ottla_streams::runtime::{LocalStreams, RuntimeError};
 use ottla_streams::store::{StateBudget, StateFull, StateLimit};
 use parking_lot::Mutex;
@@ -20,6 +21,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::access;
 use super::engine::{Engine, Session};
+use super::event_time::count_warnings;
 use super::fault::Fault;
 use super::log::ServerLog;
 use super::queries::streams_config;
@@ -155,7 +157,8 @@ impl Engine {
         let writers = writers.iter().map(|id| (id.clone(), self.may_read_sources(id, &actor), 0));
         let queries = writers.chain([(plan.id.clone(), true, 0)]).collect();
         let mut warnings = Warnings { log: Arc::clone(&self.log), queries, counts: Vec::new(), counted_at: None };
-        known.extend(warnings.take_new());
+        known.extend(warnings.take_new(RecordCounts::default()));
+        known.extend(topics.iter().flat_map(|topic| self.late_warnings(topic, &actor)));
         let mut push = Push { streams, batch, sender, stopped, left, actor, topics, tables, warnings };
         let (engine, id) = (Arc::clone(self), plan.id.clone());
         task::spawn("push query", async move {
@@ -299,7 +302,7 @@ struct Warnings {
 }
 
 impl Warnings {
-    fn take_new(&mut self) -> Vec<Diagnostic> {
+    fn take_new(&mut self, records: RecordCounts) -> Vec<Diagnostic> {
         let mut new = Vec::new();
         for (id, may_read, sent) in &mut self.queries {
             let all = self.log.warnings_of(id, *may_read);
@@ -310,7 +313,7 @@ impl Warnings {
             && self.counted_at.is_none_or(|at| at.elapsed() >= COUNT_INTERVAL)
         {
             let (skipped, errors) = self.log.causes_of(own);
-            let counts = [skipped.skip_warnings(), errors.error_warnings()].concat();
+            let counts = [skipped.skip_warnings(), errors.error_warnings(), count_warnings(own, records)].concat();
             if counts != self.counts {
                 new.extend(counts.iter().filter(|count| !self.counts.contains(count)).cloned());
                 (self.counts, self.counted_at) = (counts, Some(Instant::now()));
@@ -361,7 +364,7 @@ impl Push {
             Err(error) => Item::Error(error),
         };
         self.warnings.counted_at = None;
-        for item in self.warnings.take_new().into_iter().map(Item::from).chain([last]) {
+        for item in self.warnings.take_new(self.streams.record_counts()).into_iter().map(Item::from).chain([last]) {
             if *self.stopped.borrow() {
                 return;
             }
@@ -411,7 +414,7 @@ impl Push {
     async fn send(&mut self) -> Result<bool, String> {
         let Batch { items, bytes, counted, refusal } = std::mem::take(&mut *self.batch.lock());
         let (sender, left) = (&self.sender, &mut self.left);
-        let warnings = self.warnings.take_new();
+        let warnings = self.warnings.take_new(self.streams.record_counts());
         let sent = async {
             for warning in warnings {
                 // A client that has gone is detected below.

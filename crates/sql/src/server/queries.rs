@@ -10,11 +10,13 @@ use futures_util::future::join_all;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect_api::SchemaStore;
 use ottla_env::{fs, task, time};
+use ottla_registry_client::Registry as RegistryClient;
 use ottla_streams::runtime::{Handlers, KafkaStreams, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse};
-use ottla_streams::{HandlerResponse, StreamsError, Subtopology, Topology};
+use ottla_streams::{Flow, HandlerResponse, StreamsError, Subtopology, Topology};
 use parking_lot::Mutex;
 
 use super::begin;
+use super::chains::upstream_flows;
 use super::clean_up::{clean_up, clean_up_all};
 use super::command::STREAMS;
 use super::config::SqlConfig;
@@ -22,13 +24,14 @@ use super::log::ServerLog;
 use super::metastore::{Metastore, PersistentQuery};
 use super::new_topic::{NO_LIMIT, TIMESTAMP_LIMIT};
 use super::policy;
-use super::running::{Failures, Running};
+use super::running::Running;
 use super::schemas::Prefetch;
 use super::starts::Starts;
 use super::state::QueryState;
 use crate::catalog::StatementError;
 use crate::functions::Registry;
 use crate::planner::{QueryPlan, Settings};
+use crate::registry::QueryRegistry;
 use crate::topology::{AggregateError, Environment, build, view};
 
 /// Time for a query to commit when it ends.
@@ -53,6 +56,8 @@ pub(crate) struct Queries {
     streams: BTreeMap<String, String>,
     functions: Arc<Registry>,
     schemas: Option<Arc<dyn SchemaStore>>,
+    /// `schemas`, with its concrete type.
+    registry: Option<Arc<RegistryClient>>,
     prefetch: Prefetch,
     log: Arc<ServerLog>,
 }
@@ -68,7 +73,7 @@ impl Queries {
     pub(crate) fn new(
         config: &mut SqlConfig,
         functions: Arc<Registry>,
-        schemas: Option<Arc<dyn SchemaStore>>,
+        registry: Option<Arc<RegistryClient>>,
         log: Arc<ServerLog>,
     ) -> Self {
         let state = QueryState::open(config);
@@ -91,17 +96,20 @@ impl Queries {
             address,
             streams,
             functions,
-            schemas,
+            schemas: registry.clone().map(|registry| registry as _),
+            registry,
             prefetch: Prefetch::default(),
             log,
         }
     }
 
-    /// The error handlers of a query. `processing.exception.handler` cannot skip a row that an aggregate fails on.
+    /// The error handlers of a query. `processing.exception.handler` cannot skip a row that an aggregate or the schema
+    /// registry fails on.
     pub(super) fn handlers(&self, config: &StreamsConfig) -> Handlers {
         let skips = config.skips_failing_records;
         self.handlers.clone().on_processing_exception(move |_, cause| {
-            if skips && !cause.is::<AggregateError>() { HandlerResponse::resume() } else { HandlerResponse::fail() }
+            let may_skip = !cause.is::<AggregateError>() && !policy::is_registry_failure(cause);
+            if skips && may_skip { HandlerResponse::resume() } else { HandlerResponse::fail() }
         })
     }
 
@@ -118,12 +126,11 @@ impl Queries {
         all.iter().map(|(id, running)| (id.clone(), running.status(), totals(running))).collect()
     }
 
-    /// The number of changelog offsets that each started query has yet to restore.
-    pub(super) fn remaining_restorations(&self) -> Vec<(String, i64)> {
-        let remaining =
-            |streams: &KafkaStreams| streams.restorations().values().map(|(read, total)| total - read).sum();
+    /// A value of each started query that has one.
+    pub(super) fn of_each<T>(&self, value: impl Fn(&KafkaStreams) -> Option<T>) -> Vec<(String, T)> {
         let all = self.running.lock();
-        all.iter().filter_map(|(id, running)| Some((id.clone(), remaining(running.streams.as_ref().ok()?)))).collect()
+        let found = all.iter().filter_map(|(id, running)| Some((id, value(running.streams.as_ref().ok()?)?)));
+        found.map(|(id, value)| (id.clone(), value)).collect()
     }
 
     /// The states of all queries, in words of `SHOW QUERIES`.
@@ -155,7 +162,7 @@ impl Queries {
             let known = self.get(id).filter(|running| running.stays(since, || self.starts.stops(since)));
             let running = match known {
                 Some(running) => running,
-                None => self.replace(query, since).await,
+                None => self.replace(metastore, query, since).await,
             };
             match &running.streams {
                 Ok(streams) => match metastore.paused.contains(id) {
@@ -166,7 +173,9 @@ impl Queries {
                 Err(_) => all_run &= running.is_stopped,
             }
         }
-        for running in metastore.queries.keys().filter_map(|id| self.get(id)).collect::<Vec<_>>() {
+        let all = Vec::from_iter(metastore.queries.keys().filter_map(|id| self.get(id)));
+        all.iter().for_each(|running| self.link(metastore, running));
+        for running in all {
             let (group, settings) = (running.query.application(), self.settings_of(&running.query));
             if !Box::pin(running.standby.apply(admin, group, &settings)).await {
                 return false;
@@ -174,6 +183,20 @@ impl Queries {
         }
         self.clean_up_ended(metastore, admin).await;
         all_run
+    }
+
+    /// Makes the watermark of a query follow the queries upstream of it.
+    fn link(&self, metastore: &Metastore, running: &Running) {
+        let flows_of = |writer: &PersistentQuery, topic: &str| {
+            let (group, known) =
+                (writer.application(), self.get(&writer.plan.id).and_then(|found| found.flows.clone()));
+            let has_watermarks = streams_config(&self.client, &self.settings_of(writer), &group).watermark_enable;
+            let unknown = || vec![Flow { group, inputs: [].into(), output: topic.to_owned(), is_delayed: false }];
+            has_watermarks.then(|| known.unwrap_or_else(unknown))
+        };
+        if let Ok(streams) = &running.streams {
+            streams.set_upstream(|| upstream_flows(metastore, &running.query, flows_of));
+        }
     }
 
     /// Deletes what is left of queries that were terminated when no server could do it. The next call tries again what
@@ -227,7 +250,7 @@ impl Queries {
     }
 
     /// Starts a query in place of one that has ended, or could not start.
-    async fn replace(&self, query: &Arc<PersistentQuery>, since: u64) -> Arc<Running> {
+    async fn replace(&self, metastore: &Metastore, query: &Arc<PersistentQuery>, since: u64) -> Arc<Running> {
         let id = &query.plan.id;
         let fetched = self.prefetch.run(self.schemas.as_ref(), query.plan.schema_ids()).await;
         let is_retry = self.get(id).is_some_and(|earlier| earlier.streams.is_err() && !earlier.is_stopped);
@@ -244,7 +267,7 @@ impl Queries {
                 if !is_retry {
                     self.starts.begin();
                 }
-                self.start(query, since, fetched)
+                self.start(metastore, query, since, fetched)
             }
         });
         let running = Arc::new(running);
@@ -258,17 +281,25 @@ impl Queries {
         let environment = self.environment(&query.settings);
         let topology = build(&query.plan, &environment).ok();
         let repartitions = topology.as_ref().map(|topology| repartitions(topology, &query.application()));
+        let flows = topology.as_ref().map(|topology| topology.flows(&query.application()));
         let table = view(&query.plan, &environment).ok().flatten().zip(topology);
         let (sources, view) =
             table.map(|(view, topology)| (sources(&topology, &query.application(), view.store()), view)).unzip();
-        Running { view, sources: sources.unwrap_or_default(), repartitions, ..running }
+        Running { view, sources: sources.unwrap_or_default(), repartitions, flows, ..running }
     }
 
-    fn start(&self, query: &Arc<PersistentQuery>, since: u64, fetched: Result<(), String>) -> Running {
+    fn start(
+        &self,
+        metastore: &Metastore,
+        query: &Arc<PersistentQuery>,
+        since: u64,
+        fetched: Result<(), String>,
+    ) -> Running {
         let id = &query.plan.id;
         let has_schemas = fetched.is_ok();
         let started = fetched.and_then(|()| self.application(query, since)).and_then(|running| {
             let streams = running.streams.as_ref().map_err(Clone::clone)?;
+            self.link(metastore, &running);
             self.log.diagnostics(id).sync_scope(|| streams.start()).map_err(|error| error.to_string())?;
             Ok(running)
         });
@@ -308,9 +339,12 @@ impl Queries {
 
     fn application(&self, query: &Arc<PersistentQuery>, since: u64) -> Result<Running, String> {
         let (settings, id) = (&self.settings_of(query), &query.plan.id);
-        let environment = self.environment(settings);
+        let registry = self.registry.clone().filter(|_| query.plan.uses_registry()).map(QueryRegistry::new);
+        let schemas = registry.clone().map(|registry| registry as _).or_else(|| self.schemas.clone());
+        let environment = Environment { schemas, ..self.environment(settings) };
         let refused = |error: StatementError| error.to_string();
         let topology = build(&query.plan, &environment).map_err(refused)?;
+        let topology = topology.retry_deserialization(policy::is_registry_failure);
         let view = view(&query.plan, &environment).map_err(refused)?;
         let application = settings.application_id(id);
         let sources = view.as_ref().map(|view| sources(&topology, &application, view.store())).unwrap_or_default();
@@ -319,14 +353,13 @@ impl Queries {
         config.application_server.clone_from(&self.address);
         config.state_budget = self.state.budget.clone();
         config.latest_offsets = begin::read(settings, time::wall_clock_ms());
-        let failures = Arc::<Failures>::default();
-        let noted = Arc::clone(&failures);
-        let handlers = self.handlers(&config).on_uncaught_exception(move |error| {
-            noted.add();
-            response_to(error)
-        });
+        let mut handlers = self.handlers(&config).on_uncaught_exception(response_to);
+        if let Some(registry) = registry.clone() {
+            handlers = handlers.before_restart(move || Arc::clone(&registry).await_recovery());
+        }
+        let flows = Some(topology.flows(&application));
         let streams = KafkaStreams::with_handlers(topology, config, handlers).map_err(|error| error.to_string())?;
-        Ok(Running { view, sources, repartitions, failures, ..Running::new(query, since, Ok(streams)) })
+        Ok(Running { view, sources, repartitions, flows, registry, ..Running::new(query, since, Ok(streams)) })
     }
 
     /// Ends a query. One that a statement has ended leaves no stores, no internal topics and no group.
@@ -394,6 +427,7 @@ async fn close(running: &Running) {
 pub(super) fn streams_config(client: &ClientConfig, settings: &Settings, application: &str) -> StreamsConfig {
     let mut config = StreamsConfig::new(application);
     config.client = client.clone();
+    (config.watermark_enable, config.reports_event_time) = (true, true);
     // After a crash, the query resumes within seconds instead of after the session timeout. A client tag needs no
     // permission, and Apache Kafka ignores it.
     config.client_tags.insert("ottla.group.reconnect.ms".to_owned(), "2000".to_owned());

@@ -12,6 +12,8 @@ pub(super) struct QueryReport {
     pub(super) error: Option<String>,
     /// Why the number of standby replicas is not in effect.
     pub(super) standby_error: Option<String>,
+    #[serde(default)]
+    pub(super) changelog_warnings: Vec<String>,
     pub(super) tasks: Vec<TaskReport>,
 }
 
@@ -57,6 +59,7 @@ impl QueryReport {
             state: running.status().to_owned(),
             error: running.error(),
             standby_error: running.standby.error(),
+            changelog_warnings: running.streams.iter().flat_map(KafkaStreams::changelog_warnings).collect(),
             tasks,
         }
     }

@@ -30,7 +30,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(1);
 const STATEMENT_START_TIMEOUT: Duration = Duration::from_secs(4);
 const START_PAUSE: Duration = Duration::from_millis(10);
 /// The first of these states that a query has on any server is its overall state.
-const STATES: [&str; 6] = ["ERROR", "STOPPED", "PAUSED", "RUNNING", "STARTING", "UNRESPONSIVE"];
+const STATES: [&str; 7] = ["ERROR", "STOPPED", "PAUSED", "WAITING", "RUNNING", "STARTING", "UNRESPONSIVE"];
 
 /// The state of the persistent queries on each server of the service.
 #[derive(Debug)]
@@ -71,14 +71,17 @@ impl Reports {
         if self.servers.len() > 1 { format!("On {host}: {message}") } else { message.to_owned() }
     }
 
-    /// Warnings about the servers on which a query has failed or is restoring its state.
+    /// Warnings about the servers on which a query has failed, waits, restores its state or may lose it.
     pub(super) fn warnings_of(&self, id: &str) -> impl Iterator<Item = Diagnostic> {
-        self.of(id).filter_map(move |(host, query)| {
+        let changelogs = BTreeSet::from_iter(self.of(id).flat_map(|(_, query)| &query.changelog_warnings));
+        let retention = move |cause| Diagnostic::warning("changelog_retention", id, format!("{id}: {cause}"));
+        let states = self.of(id).filter_map(move |(host, query)| {
             let restoring = query.tasks.iter().filter(|task| task.state == TaskState::Restoring);
             let restoring = Vec::from_iter(restoring.map(|task| task.id.as_str())).join(", ");
             let done = restored_percent(&query.tasks).map(|percent| format!(" ({percent}% done)"));
             let (code, message) = match &query.error {
                 Some(error) if query.state == "ERROR" => ("query_failed", format!("{id} cannot continue: {error}")),
+                Some(error) if query.state == "WAITING" => ("query_waiting", format!("{id} is waiting: {error}")),
                 _ if restoring.is_empty() => {
                     ("standby_not_configured", format!("{id}: {}", query.standby_error.as_ref()?))
                 }
@@ -88,7 +91,8 @@ impl Reports {
                 ),
             };
             Some(Diagnostic::warning(code, id, self.located(host, &message)))
-        })
+        });
+        states.chain(changelogs.into_iter().map(retention))
     }
 }
 

@@ -2,40 +2,15 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
-use ottla_env::time::Instant;
+use ottla_streams::Flow;
 use ottla_streams::runtime::{KafkaStreams, RuntimeError, State};
 use ottla_streams::store::StateFull;
-use parking_lot::Mutex;
 
 use super::metastore::PersistentQuery;
 use super::standby::StandbySetting;
+use crate::registry::QueryRegistry;
 use crate::topology::View;
-
-/// Failures after which a query is in the state `ERROR`. Each one has ended a thread, and another one has begun where
-/// it did.
-const MAX_FAILURES: u32 = 3;
-/// A query that has run for this long goes on. ksqlDB waits as long.
-const CALM: Duration = Duration::from_secs(300);
-
-/// The failures of a query in a row.
-#[derive(Debug, Default)]
-pub(super) struct Failures(Mutex<Option<(u32, Instant)>>);
-
-impl Failures {
-    /// Takes note of a failure.
-    pub(super) fn add(&self) {
-        let mut last = self.0.lock();
-        let earlier = last.filter(|(_, at)| at.elapsed() < CALM).map_or(0, |(count, _)| count);
-        *last = Some((earlier.saturating_add(1), Instant::now()));
-    }
-
-    /// Whether the query fails again and again.
-    fn are_repeated(&self) -> bool {
-        self.0.lock().is_some_and(|(count, at)| count >= MAX_FAILURES && at.elapsed() < CALM)
-    }
-}
 
 /// A persistent query on this server.
 pub(crate) struct Running {
@@ -54,7 +29,9 @@ pub(crate) struct Running {
     pub(super) repartitions: Option<Vec<String>>,
     /// Whether it had just been created when it started here, and no pull query has seen it catch up yet.
     pub(super) is_new: AtomicBool,
-    pub(super) failures: Arc<Failures>,
+    /// The paths of its rows from topic to topic, if its topology could be built.
+    pub(super) flows: Option<Vec<Flow>>,
+    pub(super) registry: Option<Arc<QueryRegistry>>,
     pub(super) standby: StandbySetting,
 }
 
@@ -70,7 +47,8 @@ impl Running {
             sources: Vec::new(),
             repartitions: None,
             is_new: super::begin::is_recent(&query.settings).into(),
-            failures: Arc::default(),
+            flows: None,
+            registry: None,
             standby: StandbySetting::default(),
         }
     }
@@ -103,9 +81,14 @@ impl Running {
 
     /// Why the query does not run.
     pub(crate) fn error(&self) -> Option<String> {
+        let current = |streams: &KafkaStreams| match streams.state() {
+            State::PendingError | State::Error => streams.error(),
+            _ => streams.failure(),
+        };
         match &self.streams {
             Err(error) => Some(error.clone()),
-            Ok(streams) => streams.error().map(|error| match error {
+            Ok(streams) if streams.blocked().is_some() => streams.blocked(),
+            Ok(streams) => current(streams).map(|error| match error {
                 RuntimeError::StateFull(StateFull::Disk(_)) => {
                     format!("{error}. Free disk space, then RESUME {};", self.query.plan.id)
                 }
@@ -126,24 +109,11 @@ impl Running {
             Ok(streams) => match streams.state() {
                 State::PendingError | State::Error => "ERROR",
                 _ if streams.is_paused() => "PAUSED",
-                _ if self.failures.are_repeated() => "ERROR",
+                _ if streams.blocked().is_some() => "WAITING",
+                _ if self.registry.as_ref().is_some_and(|registry| registry.is_awaited()) => "WAITING",
+                _ if streams.failure().is_some() => "ERROR",
                 _ => "RUNNING",
             },
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_query_that_fails_again_and_again_is_in_error() {
-        let failures = Failures::default();
-        let states = [(); 4].map(|()| {
-            failures.add();
-            failures.are_repeated()
-        });
-        assert_eq!(states, [false, false, true, true]);
     }
 }

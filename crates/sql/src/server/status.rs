@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use super::engine::Engine;
 
 /// The words of `SHOW QUERIES` for a query.
-const STATES: [&str; 4] = ["RUNNING", "PAUSED", "STOPPED", "ERROR"];
+const STATES: [&str; 5] = ["RUNNING", "WAITING", "PAUSED", "STOPPED", "ERROR"];
 
 /// What the process knows of its SQL server, and the server of the process.
 #[derive(Debug, Default)]

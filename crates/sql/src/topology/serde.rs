@@ -9,13 +9,10 @@ use ottla_streams::{BoxError, Header, Serde};
 use super::log::{Logger, Outcome};
 use super::row::Row;
 use crate::formats::{FormatError, RowSerde};
+use crate::registry::reading_source;
 
 /// Ends the message of a deserialization error that does not skip its record.
 const STORED_WITH_NULLS: &str = "The row is stored with NULL in the columns that the query does not use";
-
-fn outcome_of(error: &FormatError) -> Outcome {
-    if error.is_registry_failure() { Outcome::Failed } else { Outcome::Skipped }
-}
 
 /// A serde of `ottla-streams` over a format. What it refuses goes to the processing log.
 #[derive(Debug, Clone)]
@@ -24,6 +21,15 @@ pub(super) struct LoggedSerde {
     pub(super) logger: Logger,
     /// The side whose schema ID header describes the query's input, and must not be copied to serialized rows.
     pub(super) stale_header: Option<Side>,
+}
+
+impl LoggedSerde {
+    /// A failure of the registry skips no record, and appears in the status of the query instead.
+    fn log_skipped(&self, topic: &str, bytes: &[u8], error: &FormatError) {
+        if !error.is_registry_failure() {
+            self.logger.deserialization(Outcome::Skipped, topic, bytes, &error.to_string());
+        }
+    }
 }
 
 impl Serde<Row> for LoggedSerde {
@@ -42,7 +48,7 @@ impl Serde<Row> for LoggedSerde {
 
     fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<Row>, BoxError> {
         self.serde.deserialize_with_headers(topic, headers, Some(bytes)).map_err(|error| {
-            self.logger.deserialization(outcome_of(&error), topic, bytes, &error.to_string());
+            self.log_skipped(topic, bytes, &error);
             error.into()
         })
     }
@@ -63,18 +69,27 @@ impl Serde<Row> for SourceSerde {
     }
 
     fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<Row>, BoxError> {
+        reading_source(|| self.read(topic, headers, bytes))
+    }
+}
+
+impl SourceSerde {
+    fn read(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<Row>, BoxError> {
         let Some(used) = &self.used else { return self.all.deserialize(topic, headers, bytes) };
         self.all.serde.deserialize_with_headers(topic, headers, Some(bytes)).or_else(|first| {
-            let log = |outcome, message: String| self.all.logger.deserialization(outcome, topic, bytes, &message);
             if first.is_registry_failure() {
-                log(Outcome::Failed, first.to_string());
                 return Err(BoxError::from(first));
             }
             let row = used
                 .deserialize_with_headers(topic, headers, Some(bytes))
-                .inspect_err(|error| log(outcome_of(error), error.to_string()))?;
+                .inspect_err(|error| self.all.log_skipped(topic, bytes, error))?;
             if self.is_stored {
-                log(Outcome::Failed, format!("{first}. {STORED_WITH_NULLS}"));
+                self.all.logger.deserialization(
+                    Outcome::Failed,
+                    topic,
+                    bytes,
+                    &format!("{first}. {STORED_WITH_NULLS}"),
+                );
             }
             Ok(row)
         })

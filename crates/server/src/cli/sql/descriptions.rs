@@ -176,6 +176,7 @@ fn query(query: &Value) -> String {
         line("Query Type", &query["queryType"]),
         line("SQL", &query["statementText"]),
         line("Host Query Status", &query["ksqlHostQueryStatus"]),
+        event_time(&query["eventTime"]),
         "\n".to_owned(),
         fields(query, false),
         lines("Inputs:", &query["sources"], plain),
@@ -187,6 +188,18 @@ fn query(query: &Value) -> String {
             rows => title("Overridden Properties") + &table(&["Property", "Value"], rows, WIDTH),
         },
         lines("Errors", &query["queryErrors"], error),
+    ]
+    .concat()
+}
+
+fn event_time(time: &Value) -> String {
+    let held_by = &time["heldBy"];
+    let partition = held_by["topic"].as_str().map(|topic| format!("{topic}-{}", held_by["partition"]));
+    [
+        line("Late Records", &time["lateRecords"]),
+        line("Future Records", &time["futureRecords"]),
+        line("Watermark", &time["watermark"].as_i64().map(ottla_admin::units::moment).into()),
+        line("Watermark Held By", &partition.into()),
     ]
     .concat()
 }

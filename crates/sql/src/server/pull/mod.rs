@@ -254,6 +254,9 @@ impl Engine {
             drop(found);
         });
         warnings.extend(self.upstream_warnings(Some(&running.query.plan.id), &source.topic.name, actor));
+        if !is_forwarded {
+            warnings.extend(self.late_warnings(&source.topic.name, actor));
+        }
         warnings.extend(log.warnings());
         let confirms_partitions = forward::requested_partitions(asked.session, &running.query)?.is_some();
         Ok(Rows { confirms_partitions, ..Rows::new(columns, warnings, items) })

@@ -87,7 +87,8 @@ async fn source(
     let errors: u64 = state.catalog.readers(name).map(|id| engine.log.errors_of(id)).sum();
     let mut errors = Vec::from_iter((errors > 0).then(|| format!("processing errors: {errors}")));
     let seen_writers = engine.writers_of(&[source.topic.name.clone()].into(), actor);
-    errors.extend(seen_writers.iter().flat_map(|id| engine.warnings_of(id, actor)).map(|warning| warning.to_string()));
+    let warnings = |id: &String| [engine.warnings_of(id, actor), engine.event_time_warnings(id)].concat();
+    errors.extend(seen_writers.iter().flat_map(warnings).map(|warning| warning.to_string()));
     let errors = if is_extended { errors.join("\n") } else { String::new() };
     let constraints: Vec<&String> =
         state.catalog.readers(name).filter_map(|id| state.catalog.queries().get(id)?.sink.as_ref()).collect();
@@ -165,7 +166,7 @@ pub(super) async fn sources(
 fn known(status: &str) -> Option<&str> {
     match status {
         "STARTING" => None,
-        "STOPPED" => Some("ERROR"),
+        "STOPPED" | "WAITING" => Some("ERROR"),
         status => Some(status),
     }
 }
@@ -210,7 +211,7 @@ pub(super) fn tasks(running: &Running) -> Json {
 }
 
 /// The description of a persistent query.
-pub(super) fn query_description(engine: &Engine, reports: &Reports, query: &PersistentQuery) -> Json {
+pub(super) fn query_description(engine: &Engine, reports: &Reports, actor: &Actor, query: &PersistentQuery) -> Json {
     let id = &query.plan.id;
     let state = engine.journal.state();
     let entry = state.catalog.queries().get(id).cloned();
@@ -230,6 +231,7 @@ pub(super) fn query_description(engine: &Engine, reports: &Reports, query: &Pers
     description["consumerGroupId"] = query.settings.application_id(id).into();
     description["tasksMetadata"] = tasks.into();
     reports.restored_percent(id).into_iter().for_each(|percent| description["restoredPercent"] = percent.into());
+    engine.describe_event_time(id, actor).into_iter().for_each(|found| description["eventTime"] = found);
     description["state"] = reports.counts(id).first().map(|(status, _)| *status).into();
     description["ksqlHostQueryStatus"] =
         reports.states(id).filter_map(|(host, status)| Some((host, known(status)?))).collect();
@@ -258,8 +260,9 @@ pub(super) async fn query(engine: &Engine, request: &Request, parsed: &Parsed, i
     let query =
         query.ok_or_else(|| Fault::statement(format!("No query has the ID {id}. SHOW QUERIES lists the IDs.")))?;
     let reports = engine.reports(actor, request.login.as_deref()).await;
-    let warnings = objects(reports.warnings.iter().cloned().chain(reports.warnings_of(id)));
-    let description = query_description(engine, &reports, &query);
+    let warnings =
+        objects(reports.warnings.iter().cloned().chain(reports.warnings_of(id)).chain(engine.event_time_warnings(id)));
+    let description = query_description(engine, &reports, actor, &query);
     Ok(entity("queryDescription", parsed, json!({ "queryDescription": description, "warnings": warnings })))
 }
 

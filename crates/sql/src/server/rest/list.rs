@@ -55,7 +55,8 @@ pub(super) async fn answer(
         Listing::Queries if is_extended => {
             let reports = engine.reports(actor, request.login.as_deref()).await;
             let seen = state.queries.iter().filter(|(id, _)| state.sees_query(actor, id));
-            let list: Vec<Json> = seen.map(|(_, query)| describe::query_description(engine, &reports, query)).collect();
+            let list: Vec<Json> =
+                seen.map(|(_, query)| describe::query_description(engine, &reports, actor, query)).collect();
             let warnings = warnings(engine, &reports, actor, &state);
             entity("query_descriptions", parsed, json!({ "queryDescriptions": list, "warnings": warnings }))
         }
@@ -100,7 +101,8 @@ fn warnings(engine: &Engine, reports: &Reports, actor: &Actor, state: &Metastore
     );
     let stopped = (count > 0).then(|| Diagnostic::warning("queries_stopped", "", message).with_count(count as u64));
     let pushes = engine.pushes.texts(actor);
-    let of_persistent = seen.iter().flat_map(|id| engine.warnings_of(id, actor));
+    let of_persistent =
+        seen.iter().flat_map(|id| [engine.warnings_of(id, actor), engine.event_time_warnings(id)].concat());
     let of_pushes = pushes.iter().flat_map(|(id, _)| engine.log.warnings_of(id, true));
     objects(stopped.into_iter().chain(failed).chain(of_persistent).chain(of_pushes))
 }

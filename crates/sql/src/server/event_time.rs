@@ -1,0 +1,66 @@
+//! Reports the watermark of a query, and its late and future records.
+
+use ottla_client::rights::{Actor, Operation};
+use ottla_env::diagnostic::Diagnostic;
+use ottla_streams::RecordCounts;
+use ottla_streams::runtime::EventTimeStatus;
+use serde_json::{Value as Json, json};
+
+use super::engine::Engine;
+
+/// The warnings for the counts of a query.
+pub(super) fn count_warnings(id: &str, RecordCounts { late, future }: RecordCounts) -> Vec<Diagnostic> {
+    let late_message = format!("{id}: late records that are missing from closed windows: {late}");
+    let future_message = format!("{id}: records with timestamps far in the future: {future}");
+    let warnings = [
+        Diagnostic::warning("late_records", id, late_message)
+            .with_count(late)
+            .with_remedy("A longer GRACE PERIOD accepts such records"),
+        Diagnostic::warning("future_records", id, future_message)
+            .with_count(future)
+            .with_remedy("They close all earlier windows unless ksql.streams.watermark.future.ignore is true"),
+    ];
+    warnings.into_iter().filter(|warning| warning.count > 0).collect()
+}
+
+impl Engine {
+    fn event_time(&self, id: &str) -> Option<EventTimeStatus> {
+        self.queries.get(id)?.streams.as_ref().ok()?.event_time()
+    }
+
+    /// The member `eventTime` of a query with windows.
+    pub(super) fn describe_event_time(&self, id: &str, actor: &Actor) -> Option<Json> {
+        let EventTimeStatus { counts, watermark_ms, held_by, .. } = self.event_time(id)?;
+        let internal = format!("{}-", self.queries.get(id)?.query.application());
+        // An upstream query can read topics that the user may not see.
+        let visible =
+            held_by.filter(|tp| tp.topic.starts_with(&internal) || actor.sees(Operation::Describe, &tp.topic));
+        Some(json!({
+            "lateRecords": counts.map(|counts| counts.late),
+            "futureRecords": counts.map(|counts| counts.future),
+            "watermark": watermark_ms,
+            "heldBy": visible.map(|tp| json!({ "topic": *tp.topic, "partition": tp.partition })),
+        }))
+    }
+
+    /// The warnings in the status of a query. They cover all servers.
+    pub(super) fn event_time_warnings(&self, id: &str) -> Vec<Diagnostic> {
+        let Some(EventTimeStatus { counts, error, .. }) = self.event_time(id) else { return Vec::new() };
+        // The cause can name the topics and groups of other queries.
+        let message = format!("{id}: the watermark and the count of late records are outdated. See the server log");
+        let outdated = error.map(|_| Diagnostic::warning("watermark_outdated", id, message));
+        count_warnings(id, counts.unwrap_or_default()).into_iter().chain(outdated).collect()
+    }
+
+    /// Warnings about the late records of the queries upstream of a topic.
+    pub(super) fn late_warnings(&self, topic: &str, actor: &Actor) -> Vec<Diagnostic> {
+        let late = self.queries.of_each(|streams| Some(streams.event_time()?.counts?.late).filter(|late| *late > 0));
+        // Most pull queries need not traverse the catalog.
+        if late.is_empty() {
+            return Vec::new();
+        }
+        let writers = self.writers_of(&[topic.to_owned()].into(), actor);
+        let upstream = late.into_iter().filter(|(id, _)| writers.contains(id));
+        upstream.flat_map(|(id, late)| count_warnings(&id, RecordCounts { late, future: 0 })).collect()
+    }
+}

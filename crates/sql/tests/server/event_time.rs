@@ -1,0 +1,142 @@
+//! Watermarks, late records, and the changelogs of windows.
+
+use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
+use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition, state_topic};
+use ottla_env::time;
+use serde_json::{Value as Json, json};
+
+use crate::server::support::{Cluster, PATIENCE, Sql, eventually, with_node};
+
+const DAY: i64 = 86_400_000;
+const STREAM: &str = "CREATE STREAM s (g INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=2);";
+const DAILY: &str = "WINDOW TUMBLING (SIZE 1 DAY, GRACE PERIOD 0 SECONDS) GROUP BY g";
+
+/// Writes a row for each partition and timestamp.
+async fn write(cluster: &Cluster, rows: &[(i32, i64)]) {
+    let producer = Producer::connect(ProducerConfig { client: cluster.client(), ..Default::default() }).await.unwrap();
+    for (partition, timestamp_ms) in rows {
+        let record =
+            ProducerRecord::new("s", br#"{"g":1}"#).with_partition(*partition).with_timestamp_ms(*timestamp_ms);
+        producer.send(record).await.unwrap().wait().await.unwrap();
+    }
+    producer.close(PATIENCE).await.unwrap();
+}
+
+/// `EXPLAIN` of the query that writes the table `t`.
+pub(super) async fn explain(sql: &Sql) -> Json {
+    let id = sql.execute("DESCRIBE t;").await[0]["sourceDescription"]["writeQueries"][0]["id"].take();
+    sql.execute(&format!("EXPLAIN {};", id.as_str().unwrap())).await.remove(0)
+}
+
+async fn shows(sql: &Sql, member: &str, expected: Json) {
+    let is_shown = async || explain(sql).await["queryDescription"]["eventTime"][member] == expected;
+    eventually(&format!("{member} is {expected}"), is_shown).await;
+}
+
+#[test]
+fn a_slow_partition_holds_a_chained_query_and_a_late_record_is_counted_once() {
+    with_node(async |cluster| {
+        let properties =
+            [("ksql.streams.processing.guarantee", "exactly_once_v2"), ("ksql.streams.watermark.idle.ms", "600000")];
+        let sql = cluster.sql(&properties).await;
+        sql.execute(&format!(
+            "{STREAM} CREATE STREAM u AS SELECT g, 0 AS zero FROM s PARTITION BY g;
+            CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM u
+            WINDOW HOPPING (SIZE 2 DAYS, ADVANCE BY 1 DAY, RETENTION 30 DAYS, GRACE PERIOD 0 SECONDS) GROUP BY g;"
+        ))
+        .await;
+        write(&cluster, &[(0, DAY), (0, 9 * DAY)]).await;
+        sql.has("SELECT SUM(n) FROM t;", &[json!([4])]).await;
+        shows(&sql, "heldBy", json!({ "topic": "s", "partition": 1 })).await;
+        write(&cluster, &[(1, DAY), (1, 8 * DAY)]).await;
+        shows(&sql, "watermark", json!(8 * DAY)).await;
+        write(&cluster, &[(1, DAY)]).await;
+        shows(&sql, "lateRecords", json!(1)).await;
+        sql.server.stop().await;
+
+        let sql = cluster.sql(&properties).await;
+        write(&cluster, &[(0, DAY)]).await;
+        shows(&sql, "lateRecords", json!(2)).await;
+        sql.has("SELECT SUM(n) FROM t;", &[json!([8])]).await;
+        assert_eq!(explain(&sql).await["warnings"][0]["code"], "late_records");
+        let scan = crate::server::scans::response(&sql, "SUM(n) FROM t", &json!({})).await;
+        assert!(scan.contains("late_records"), "{scan}");
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn an_empty_partition_does_not_hold_final_results() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[("ksql.streams.watermark.idle.ms", "200")]).await;
+        sql.execute(&format!("{STREAM} CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY} EMIT FINAL;")).await;
+        write(&cluster, &[(0, DAY), (0, DAY), (0, 9 * DAY)]).await;
+        assert_eq!(cluster.records("T", 1).await[0].value.as_deref(), Some(&br#"{"N":2}"#[..]));
+        assert_eq!(sql.rows(&format!("SELECT COUNT(*) FROM s {DAILY} EMIT FINAL LIMIT 1;")).await, [json!([2])]);
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_push_query_over_history_drops_nothing() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        sql.execute(STREAM).await;
+        write(&cluster, &[(0, DAY), (0, 9 * DAY), (1, DAY), (1, 9 * DAY)]).await;
+        assert_eq!(sql.rows(&format!("SELECT COUNT(*) FROM s {DAILY} EMIT FINAL LIMIT 1;")).await, [json!([2])]);
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_future_record_is_reported_and_can_be_ignored_for_the_watermark() {
+    with_node(async |cluster| {
+        let sql = cluster
+            .sql(&[("ksql.streams.watermark.future.ms", "0"), ("ksql.streams.watermark.future.ignore", "true")])
+            .await;
+        sql.execute(&format!("{STREAM} CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY};")).await;
+        let future_ms = time::wall_clock_ms() + DAY / 48;
+        write(&cluster, &[(0, future_ms), (1, future_ms), (0, DAY), (1, DAY)]).await;
+        shows(&sql, "futureRecords", json!(2)).await;
+        shows(&sql, "watermark", json!(DAY)).await;
+        write(&cluster, &[(0, DAY)]).await;
+        sql.has("SELECT n FROM t WHERE g = 1;", &[json!([3]), json!([2])]).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_changelog_keeps_open_windows_and_loses_expired_ones() {
+    with_node(async |cluster| {
+        let (sql, admin) =
+            (cluster.sql(&[("ksql.streams.repartition.purge.interval.ms", "0")]).await, cluster.admin().await);
+        let stream = STREAM.replace("PARTITIONS=2", "PARTITIONS=1");
+        sql.execute(&format!("{stream} CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY};")).await;
+        write(&cluster, &[(0, DAY), (0, 9 * DAY), (0, 9 * DAY)]).await;
+        sql.has("SELECT n FROM t WHERE g = 1;", &[json!([2])]).await;
+        let group = explain(&sql).await["queryDescription"]["consumerGroupId"].take();
+        let name = format!("{}-Aggregate-Aggregate-Materialize-changelog", group.as_str().unwrap());
+        let (topic, partition) = (ConfigResource::Topic(name.clone()), TopicPartition::new(name.as_str(), 0));
+        let retention = async || {
+            let configs = admin.describe_configs(&topic).await.unwrap();
+            configs.into_iter().find(|config| config.name == "retention.ms").unwrap().value.unwrap()
+        };
+        eventually("the retention is unlimited", async || retention().await == "-1").await;
+        let start = async || state_topic::offset(&admin, &partition, OffsetSpec::Earliest).await.unwrap();
+        eventually("only the first window is deleted", async || start().await == 1).await;
+        sql.server.stop().await;
+
+        let explicit = (100_000 * DAY).to_string();
+        admin
+            .alter_configs(&topic, &[("retention.ms".to_owned(), ConfigChange::Set(explicit.clone()))], false)
+            .await
+            .unwrap();
+        eventually("the retention is set", async || retention().await == explicit).await;
+        let sql = cluster.sql(&[]).await;
+        write(&cluster, &[(0, 9 * DAY)]).await;
+        sql.has("SELECT n FROM t WHERE g = 1;", &[json!([3])]).await;
+        assert!(explain(&sql).await["warnings"].to_string().contains("changelog_retention"));
+        assert_eq!(retention().await, explicit);
+        sql.server.stop().await;
+    });
+}
