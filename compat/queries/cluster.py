@@ -20,8 +20,8 @@ NODE_PROPERTIES = {
     "log.retention.check.interval.ms": 1000,
     "group.streams.initial.rebalance.delay.ms": 0,
     "group.streams.assignment.interval.ms": 0,
-    "group.streams.heartbeat.interval.ms": 1000,
-    "group.streams.min.heartbeat.interval.ms": 1000,
+    "group.streams.heartbeat.interval.ms": 2000,
+    "group.streams.min.heartbeat.interval.ms": 2000,
     "group.streams.session.timeout.ms": 8000,
     "group.streams.min.session.timeout.ms": 8000,
 }
@@ -44,6 +44,9 @@ class SqlServer:
             "ksql.advertised.listener": self.url,
             "ksql.streams.auto.offset.reset": "earliest",
             "ksql.streams.processing.guarantee": "exactly_once_v2",
+            # Queries that wait for the other pipelines would otherwise take much of the CPU time.
+            "ksql.streams.poll.ms": 500,
+            "ksql.streams.consumer.fetch.max.wait.ms": 3000,
             **({"ksql.streams.state.dir": self.state} if state_on_disk else {}),
         }
         self.file = properties_file(path.with_suffix(".properties"), properties)

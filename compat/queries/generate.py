@@ -89,6 +89,10 @@ class Builder:
     def source_name(self) -> str:
         return f"P{self.pipeline.seed}_S{len(self.pipeline.sources) + 1}"
 
+    @property
+    def follows_outer_join(self) -> bool:
+        return any(query.waits_for_watermark for query in self.pipeline.queries)
+
     def declare(self, source: Source) -> str:
         self.pipeline.sources.append(source)
         return source.name
@@ -111,20 +115,17 @@ class Builder:
         return self.rng.choice(conditions) if self.rng.random() < probability else None
 
     def append(self, is_last: bool) -> None:
-        is_delayed = any(query.waits_for_watermark for query in self.pipeline.queries)
-        # An outer join holds back the closing records whose partners would be in an empty partition.
-        can_close = not (is_delayed and self.shape.may_idle)
         weights = {self.projection: 3, self.aggregation: 3, self.table_join: 6}
         if not self.is_table:
             weights = {self.projection: 1 if is_last else 5, self.aggregation: 1, self.stream_table_join: 1}
-            weights |= {self.stream_join: 3 * can_close, self.window: 10 * (can_close and is_last)}
+            weights |= {self.stream_join: 3, self.window: 10 * is_last}
         query = self.rng.choices(list(weights), list(weights.values()))[0]()
         query.reads_table = self.is_table
         if isinstance(query, Aggregation) and self.is_table and not is_last:
             # The next query must not see the rows that empty groups leave behind.
             query.having = query.having or "COUNT(*) > 0"
         has_later_input = self.shape.first_live_step <= REPLACE_STEP
-        if type(query) in (Projection, Aggregation) and (self.is_table or has_later_input and not is_delayed):
+        if type(query) in (Projection, Aggregation) and (self.is_table or has_later_input and not self.follows_outer_join):
             query.new_where = self.condition(0.3)
         self.pipeline.queries.append(query)
         self.previous, self.is_table = query.name, query.is_table
@@ -152,7 +153,8 @@ class Builder:
             advance_ms=self.time(3, 4, 5) if kind == "HOPPING" else size_ms,
             grace_ms=self.time(0, 1, 3, 10, 60) if self.rng.random() < 0.85 else None,
             retention_ms=None,
-            final=self.rng.random() < 0.4,
+            # An outer join holds back the closing records whose partners would be in an empty partition.
+            final=self.rng.random() < 0.4 and not (self.follows_outer_join and self.shape.may_idle),
             closing_ms=self.time(CLOSING_TIME),
         )
         if kind == "SESSION" and query.having:
@@ -196,6 +198,17 @@ class Builder:
         )
 
 
+def leave_partitions_idle(pipeline: Pipeline) -> None:
+    """Removes closing records, so that the last windows close only after the idle timeout."""
+    last = pipeline.queries[-1]
+    # EMIT FINAL needs a closing record in each task, and those of one partition have only one value of `k`.
+    needs_all = isinstance(last, WindowAggregation) and last.final and (last.key == "k" or len(pipeline.queries) > 1)
+    for source in pipeline.sources:
+        if source.is_table or not needs_all:
+            active = source.records[-1].partition if source is pipeline.sources[0] else None
+            source.records = [r for r in source.records if r.step < CLOSING_STEP or r.partition == active]
+
+
 def generate(seed: int) -> Pipeline:
     rng = random.Random(seed)
     shape = Shape(
@@ -217,4 +230,6 @@ def generate(seed: int) -> Pipeline:
     builder = Builder(rng, pipeline)
     for remaining in reversed(range(rng.choice([1, 1, 2, 2, 3]))):
         builder.append(is_last=remaining == 0)
+    if shape.may_idle:
+        leave_partitions_idle(pipeline)
     return pipeline
