@@ -167,7 +167,7 @@ class Run:
             if IDLE_PROPERTY in self.pipeline.properties:
                 self.check_late_records(running, expected.late_records)
             if pull and query.is_table:
-                self.check_pull_query(query, expected.rows)
+                self.check_pull_query(query, expected.pull_rows)
 
     def check_late_records(self, running: RunningQuery, expected: range) -> None:
         running.late_records = (self.describe(running).get("eventTime") or {}).get("lateRecords", 0)

@@ -125,7 +125,9 @@ class Builder:
             # The next query must not see the rows that empty groups leave behind.
             query.having = query.having or "COUNT(*) > 0"
         has_later_input = self.shape.first_live_step <= REPLACE_STEP
-        if type(query) in (Projection, Aggregation) and (self.is_table or has_later_input and not self.follows_outer_join):
+        if type(query) in (Projection, Aggregation) and (
+            self.is_table or has_later_input and not self.follows_outer_join
+        ):
             query.new_where = self.condition(0.3)
         self.pipeline.queries.append(query)
         self.previous, self.is_table = query.name, query.is_table

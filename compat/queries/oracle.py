@@ -20,6 +20,7 @@ DATABASE = duckdb.connect(config={"threads": 1})
 @dataclass(frozen=True)
 class Expected:
     rows: list[Row]
+    pull_rows: list[Row]
     late_records: range
 
 
@@ -71,7 +72,11 @@ class Oracle:
         rows = self.connection.execute(f"SELECT {', '.join(query.columns)} FROM {query.name}").fetchall()
         [(fewest, most)] = self.connection.execute(query.late_records(condition)).fetchall()
         rows = [tuple(tuple(value) if isinstance(value, list) else value for value in row) for row in rows]
-        return Expected(rows, range(fewest, most + 1))
+        pull_rows = rows
+        if query.reads_table and query.new_where and changed_keys is not None:
+            # A pull query applies the new filter to all rows, including those that have not changed in the topic.
+            pull_rows = self.connection.execute(query.batch(query.new_where)).fetchall()
+        return Expected(rows, pull_rows, range(fewest, most + 1))
 
 
 def difference(query: Query, actual: Iterable[Row], expected: Iterable[Row]) -> str:
