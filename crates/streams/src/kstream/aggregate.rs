@@ -68,6 +68,9 @@ impl<K: 'static, V: 'static> Aggregation<K, V, i64> {
 pub(crate) struct AggregateTable<K, A> {
     pub(crate) store: String,
     pub(crate) old_values: Switch,
+    /// As in Kafka Streams, the old value of a new row is the initial aggregate. A joined table omits it, because the
+    /// join would retract a result that it never emitted.
+    pub(crate) is_joined: Switch,
     view: Arc<dyn View<K, A>>,
 }
 
@@ -77,7 +80,12 @@ impl<K: 'static, A: 'static> AggregateTable<K, A> {
     }
 
     pub(crate) fn with_view(store: &str, view: impl View<K, A> + 'static) -> Self {
-        Self { store: store.to_owned(), old_values: Switch::default(), view: Arc::new(view) }
+        Self {
+            store: store.to_owned(),
+            old_values: Switch::default(),
+            is_joined: Switch::default(),
+            view: Arc::new(view),
+        }
     }
 }
 
@@ -88,6 +96,7 @@ impl<K: 'static, A: 'static> TableNode<K, A> for AggregateTable<K, A> {
     }
 
     fn view(&self) -> Arc<dyn View<K, A>> {
+        self.is_joined.turn_on();
         self.view.clone()
     }
 }
@@ -100,13 +109,14 @@ pub(crate) fn keyed<K: 'static, V: 'static, A: 'static>(
     let table = table.clone();
     Arc::new(move || {
         let (store, old_values) = (TableStore::new(&table.store), table.old_values.is_on());
-        Box::new(Aggregate { store, old_values, aggregation: aggregation.clone() })
+        Box::new(Aggregate { store, old_values, is_joined: table.is_joined.is_on(), aggregation: aggregation.clone() })
     })
 }
 
 struct Aggregate<K, V, A> {
     store: TableStore<K, A>,
     old_values: bool,
+    is_joined: bool,
     aggregation: Arc<Aggregation<K, V, A>>,
 }
 
@@ -123,6 +133,7 @@ impl<K: 'static, V: 'static, A: 'static> AnyProcessor for Aggregate<K, V, A> {
         let old = match &found {
             _ if !self.old_values => None,
             Some(_) => self.store.get(state, key)?.map(|old| old.value),
+            None if self.is_joined => None,
             None => self.aggregation.initial(),
         };
         let aggregate = found.map_or_else(|| self.aggregation.initial(), |found| Some(found.value));

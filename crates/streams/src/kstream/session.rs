@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use super::aggregate::{AggregateTable, Aggregation};
 use super::time_window::{Due, Emitter};
-use crate::ktable::{Getter, StoreRef, View};
+use crate::ktable::{Getter, StoreRef, Version, View};
 use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation};
 use crate::record::AnyRecord;
-use crate::serde::split_session_key;
+use crate::serde::{session_key, split_session_key};
 use crate::state::TaskState;
 use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, SessionWindows, Window, Windowed};
@@ -35,11 +35,15 @@ impl<K: 'static, A: 'static> View<Windowed<K>, A> for SessionView {
     }
 
     fn getter(&self) -> Box<dyn Getter<Windowed<K>, A>> {
-        Box::new(SessionGetter(StoreRef::new(&self.0)))
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<Windowed<K>, A>> {
+        Box::new(SessionGetter(StoreRef::new(&self.0), version))
     }
 }
 
-struct SessionGetter(StoreRef);
+struct SessionGetter(StoreRef, Version);
 
 impl<K: 'static, A: 'static> Getter<Windowed<K>, A> for SessionGetter {
     fn get(
@@ -48,7 +52,17 @@ impl<K: 'static, A: 'static> Getter<Windowed<K>, A> for SessionGetter {
         key: &Windowed<K>,
         _: Option<i64>,
     ) -> Result<Option<ValueAndTimestamp<A>>, BoxError> {
-        let found = self.0.access(state)?.store.session::<K, A>()?.fetch_session(&key.key, key.window)?;
+        let store = self.0.access(state)?.store;
+        let (rows, topic) = (store.session::<K, A>()?, &store.serde_topic);
+        let found = if self.1 != Version::Latest
+            && store.defers_updates()
+            && let Some(update) =
+                store.pending_update(&session_key(&rows.serdes.key_bytes(topic, &key.key)?, key.window))
+        {
+            update.old.as_ref().map_or(Ok(None), |old| rows.serdes.value_of(topic, old))?
+        } else {
+            rows.fetch_session(&key.key, key.window)?
+        };
         Ok(found.map(|value| ValueAndTimestamp { value, timestamp_ms: key.window.end_ms }))
     }
 }

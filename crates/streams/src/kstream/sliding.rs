@@ -31,6 +31,7 @@ pub(super) fn supplier<K: Clone + 'static, V: 'static, A: 'static>(
         Box::new(SlidingAggregate {
             store: StoreRef::new(&table.store),
             old_values: table.old_values.is_on(),
+            is_joined: table.is_joined.is_on(),
             aggregation: aggregation.clone(),
             windows,
             emit,
@@ -42,6 +43,7 @@ pub(super) fn supplier<K: Clone + 'static, V: 'static, A: 'static>(
 struct SlidingAggregate<K, V, A> {
     store: StoreRef,
     old_values: bool,
+    is_joined: bool,
     aggregation: Arc<Aggregation<K, V, A>>,
     windows: SlidingWindows,
     emit: EmitStrategy,
@@ -257,7 +259,8 @@ impl<K: Clone + 'static, V: 'static, A: 'static> SlidingAggregate<K, V, A> {
     ) -> Result<(), BoxError> {
         let value = self.first_aggregate(state, input.key, other)?;
         // A change tells the aggregate that the window began with as its old row.
-        let old = if self.old_values { self.first_aggregate(state, input.key, other)? } else { None };
+        let old =
+            if self.old_values && !self.is_joined { self.first_aggregate(state, input.key, other)? } else { None };
         let timestamp_ms = input.record.timestamp_ms;
         self.put(state, node, input, start_ms, (value.map(|value| ValueAndTimestamp { value, timestamp_ms }), old))
     }

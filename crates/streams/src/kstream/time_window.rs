@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use super::aggregate::{AggregateTable, Aggregation};
-use crate::ktable::{Getter, StoreRef, View, emit_window};
+use crate::ktable::{Getter, StoreRef, Version, View, emit_window};
 use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
+use crate::serde::window_key;
 use crate::state::TaskState;
 use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, Window, Windowed, Windows};
@@ -19,11 +20,15 @@ impl<K: 'static, A: 'static> View<Windowed<K>, A> for WindowView {
     }
 
     fn getter(&self) -> Box<dyn Getter<Windowed<K>, A>> {
-        Box::new(WindowGetter(StoreRef::new(&self.0)))
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<Windowed<K>, A>> {
+        Box::new(WindowGetter(StoreRef::new(&self.0), version))
     }
 }
 
-struct WindowGetter(StoreRef);
+struct WindowGetter(StoreRef, Version);
 
 impl<K: 'static, A: 'static> Getter<Windowed<K>, A> for WindowGetter {
     fn get(
@@ -32,7 +37,15 @@ impl<K: 'static, A: 'static> Getter<Windowed<K>, A> for WindowGetter {
         key: &Windowed<K>,
         _: Option<i64>,
     ) -> Result<Option<ValueAndTimestamp<A>>, BoxError> {
-        self.0.access(state)?.store.window::<K, A>()?.fetch(&key.key, key.window.start_ms)
+        let store = self.0.access(state)?.store;
+        let rows = store.window::<K, A>()?;
+        if self.1 != Version::Latest && store.defers_updates() {
+            let bytes = window_key(&rows.serdes.key_bytes(&store.serde_topic, &key.key)?, key.window.start_ms, 0);
+            if let Some(update) = store.pending_update(&bytes) {
+                return update.old.as_ref().map_or(Ok(None), |old| rows.value(old));
+            }
+        }
+        rows.fetch(&key.key, key.window.start_ms)
     }
 }
 
@@ -128,6 +141,7 @@ pub(super) fn supplier<K: Clone + 'static, V: 'static, A: 'static>(
         Box::new(TimeWindowAggregate {
             store: StoreRef::new(&table.store),
             old_values: table.old_values.is_on(),
+            is_joined: table.is_joined.is_on(),
             aggregation: aggregation.clone(),
             windows,
             emit,
@@ -139,6 +153,7 @@ pub(super) fn supplier<K: Clone + 'static, V: 'static, A: 'static>(
 struct TimeWindowAggregate<K, V, A> {
     store: StoreRef,
     old_values: bool,
+    is_joined: bool,
     aggregation: Arc<Aggregation<K, V, A>>,
     windows: Windows,
     emit: EmitStrategy,
@@ -214,6 +229,7 @@ impl<K: Clone + 'static, V: 'static, A: 'static> TimeWindowAggregate<K, V, A> {
         let old = match &found {
             _ if !self.old_values => None,
             Some(_) => store.read().row(&row_key, window.start_ms)?.map(|old| old.value),
+            None if self.is_joined => None,
             None => self.aggregation.initial(),
         };
         let aggregate = found.map_or_else(|| self.aggregation.initial(), |found| Some(found.value));

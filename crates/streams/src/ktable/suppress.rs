@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use super::{Getter, KTable, StoreRef, TableNode, View};
+use super::{Getter, KTable, StoreRef, TableNode, Version, View};
 use crate::graph::GraphNode;
 use crate::processor::{AnyProcessor, ProcessorSupplier};
 use crate::record::AnyRecord;
@@ -41,7 +41,11 @@ impl<K: 'static, V: 'static> View<K, V> for SuppressedView<K, V> {
     }
 
     fn getter(&self) -> Box<dyn Getter<K, V>> {
-        Box::new(SuppressedGetter { parent: self.parent.getter(), store: StoreRef::new(&self.store) })
+        self.getter_at(Version::Latest)
+    }
+
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>> {
+        Box::new(SuppressedGetter { parent: self.parent.getter_at(version), store: StoreRef::new(&self.store) })
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! `TABLE_MODEL_SEEDS` sets the number of seeds for each test.
 
+mod aggregates;
 mod cluster;
 mod program;
 
