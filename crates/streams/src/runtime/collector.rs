@@ -1,5 +1,7 @@
 //! Writes the outbox of tasks to topics, and keeps what is not acknowledged yet.
 
+mod memory;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +15,7 @@ use ottla_protocol::{ErrorCode, Uuid};
 
 use super::application::Application;
 use crate::{OutputRecord, TargetPartition};
+use memory::BufferMemory;
 
 /// Most deliveries that the collector keeps until their outcome is known. The thread waits for the oldest one before it
 /// writes more. There are more of them than a thread writes records while a batch lingers: otherwise each pause of a
@@ -41,6 +44,8 @@ struct Pending {
     record: Option<OutputRecord>,
     /// See [`is_numbered`].
     is_numbered: bool,
+    /// The bytes of [`BufferMemory`] that are free once this delivery and all earlier ones have an outcome.
+    reserved: usize,
 }
 
 /// Batches that the records of a task go to in turn: those of its output, its changelogs and repartition topics.
@@ -86,6 +91,8 @@ impl<T> Backlog<T> {
 pub(crate) struct Collector {
     producer: Producer,
     pending: Backlog<Pending>,
+    /// `None` if only `buffer.memory` limits the producer.
+    memory: Option<BufferMemory>,
     /// The offset after the last acknowledged record of partitions that tasks choose by number, as those of changelogs:
     /// for the checkpoints of stores on disk.
     written: BTreeMap<TopicPartition, i64>,
@@ -106,7 +113,9 @@ impl Collector {
     /// Writes with a producer that has initialized its transactions, if `is_transactional`.
     pub(crate) fn new(producer: Producer, application: Arc<Application>) -> Self {
         let transaction = if application.config.is_exactly_once() { Transaction::None } else { Transaction::Never };
-        Self { producer, pending: Backlog::new(), written: BTreeMap::new(), transaction, application }
+        let config = &application.config;
+        let memory = config.state_budget.output().filter(|_| !config.sets_buffer_memory()).map(BufferMemory::new);
+        Self { producer, memory, pending: Backlog::new(), written: BTreeMap::new(), transaction, application }
     }
 
     /// Takes the records of a list and hands them to the producer. Waits while it has no memory, and while too many
@@ -115,9 +124,43 @@ impl Collector {
         while self.pending.oldest().is_some_and(|oldest| oldest.delivery.is_known()) {
             self.settle_oldest().await?;
         }
-        if self.application.on_production_exception.is_some() {
-            return self.write_for_handler(records).await;
+        let mut rest = records.as_slice();
+        while !rest.is_empty() {
+            let (count, bytes) = self.reserve(rest).await?;
+            let admitted;
+            (admitted, rest) = rest.split_at(count);
+            match self.application.on_production_exception {
+                Some(_) => self.write_for_handler(admitted).await?,
+                None => self.write_batched(admitted).await?,
+            }
+            if let Some(latest) = self.pending.latest().next() {
+                latest.reserved += bytes;
+                continue;
+            }
+            self.release(bytes);
         }
+        records.clear();
+        Ok(())
+    }
+
+    /// Reserves memory for at least the first record. Returns the number of records and their bytes.
+    async fn reserve(&mut self, records: &[OutputRecord]) -> Result<(usize, usize), Error> {
+        loop {
+            let Some(memory) = &self.memory else { return Ok((records.len(), 0)) };
+            match memory.reserve(records.iter().map(buffered_size)) {
+                Some(reserved) => return Ok(reserved),
+                None => self.flush().await?,
+            }
+        }
+    }
+
+    fn release(&self, bytes: usize) {
+        if let Some(memory) = &self.memory {
+            memory.release(bytes);
+        }
+    }
+
+    async fn write_batched(&mut self, records: &[OutputRecord]) -> Result<(), Error> {
         let mut written = 0;
         while let Some(rest) = records.get(written..).filter(|rest| !rest.is_empty()) {
             self.begin()?;
@@ -134,22 +177,22 @@ impl Collector {
                 written += 1;
             }
         }
-        records.clear();
         Ok(())
     }
 
     /// Keeps each record until its outcome is known, because a handler wants to see the one that fails.
-    async fn write_for_handler(&mut self, records: &mut Vec<OutputRecord>) -> Result<(), Error> {
-        for record in records.drain(..) {
+    async fn write_for_handler(&mut self, records: &[OutputRecord]) -> Result<(), Error> {
+        for record in records {
             self.begin()?;
             self.make_room().await?;
-            match send(&self.producer, &record).await {
+            match send(&self.producer, record).await {
                 Ok(delivery) => {
                     let bytes = [&record.key, &record.value].into_iter().flatten().map(Bytes::len).sum();
-                    let is_numbered = is_numbered(&record);
-                    self.pending.push(Pending { delivery, record: Some(record), is_numbered }, bytes);
+                    let is_numbered = is_numbered(record);
+                    self.pending
+                        .push(Pending { delivery, record: Some(record.clone()), is_numbered, reserved: 0 }, bytes);
                 }
-                Err(e) => self.failed(Some(&record), e)?,
+                Err(e) => self.failed(Some(record), e)?,
             }
         }
         Ok(())
@@ -171,7 +214,8 @@ impl Collector {
                 Err(other) => delivery = other,
             }
         }
-        self.pending.push(Pending { delivery, record: None, is_numbered: first.is_some_and(is_numbered) }, 0);
+        self.pending
+            .push(Pending { delivery, record: None, is_numbered: first.is_some_and(is_numbered), reserved: 0 }, 0);
     }
 
     /// Waits until every record is acknowledged.
@@ -182,6 +226,8 @@ impl Collector {
         while self.pending.oldest().is_some() {
             self.settle_oldest().await?;
         }
+        // This includes the reservation of a write that failed or was canceled.
+        self.release(usize::MAX);
         Ok(())
     }
 
@@ -241,6 +287,7 @@ impl Collector {
     /// producer with the same `transactional.id` ends the transaction then.
     pub(crate) async fn abort(&mut self) -> Result<(), Error> {
         self.pending = Backlog::new();
+        self.release(usize::MAX);
         self.written.clear();
         if self.transaction != Transaction::Open {
             return Ok(());
@@ -255,8 +302,10 @@ impl Collector {
     }
 
     async fn settle_oldest(&mut self) -> Result<(), Error> {
-        let Some(Pending { delivery, record, is_numbered }) = self.pending.pop() else { return Ok(()) };
-        match delivery.wait().await {
+        let Some(Pending { delivery, record, is_numbered, reserved }) = self.pending.pop() else { return Ok(()) };
+        let outcome = delivery.wait().await;
+        self.release(reserved);
+        match outcome {
             Ok(written) => {
                 if is_numbered && written.offset >= 0 && self.application.disk.is_some() {
                     let tp = TopicPartition { topic: written.topic, partition: written.partition };
@@ -281,6 +330,14 @@ impl Collector {
         tracing::warn!(topic = %record.topic, %error, "dropped a record because production.exception.handler chose to continue");
         Ok(())
     }
+}
+
+/// The approximate size of a record in the producer's buffer.
+fn buffered_size(record: &OutputRecord) -> usize {
+    let headers: usize =
+        record.headers.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, Bytes::len)).sum();
+    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    ProducerRecord { key, value, ..ProducerRecord::default() }.size_at_most() + headers
 }
 
 /// Whether the task has chosen the partition by its number.

@@ -366,6 +366,12 @@ impl StreamsConfig {
         Ok(self.main_consumer()?.max_poll_interval)
     }
 
+    /// Whether a property sets the producer's `buffer.memory`.
+    pub(crate) fn sets_buffer_memory(&self) -> bool {
+        const NAME: &str = "buffer.memory";
+        self.overrides(&[Client::All, Client::Producer], &[NAME]).any(|(name, _)| name == NAME)
+    }
+
     /// The properties of a thread's producer.
     pub(crate) fn producer(&self, transactional_id: Option<&str>) -> Result<ProducerConfig, ConfigError> {
         let mut config = ProducerConfig { client: self.client.clone(), ..ProducerConfig::default() };

@@ -6,6 +6,7 @@
 //!            what one record writes           an application that needs more stops
 //!            write buffers and caches         half of the limit; they write or evict what does not fit
 //!            fetched records                  an eighth; consumers fetch less
+//!            producer buffers                 an eighth; producers wait for their acknowledgments
 //!   files    cached file descriptors          with a limit of 0, stores are in memory
 //! ```
 
@@ -17,8 +18,8 @@ use ottla_env::memory::{Permit, Pool};
 use super::disk::{SharedResources, resize};
 
 const ON_DISK: &str = "on disk";
-/// More memory for fetched records would not make an application faster.
-const MAX_INPUT_BYTES: usize = 256 << 20;
+/// More memory for fetched records or producer buffers would not make an application faster.
+const MAX_CLIENT_BYTES: usize = 256 << 20;
 
 /// A number of bytes, and the property that sets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,14 +68,25 @@ struct Resource {
     pool: Pool,
     limit: StateLimit,
     place: &'static str,
-    /// The pool for fetched records, and the resources of on-disk stores, which are part of the memory.
-    elastic: Option<(Pool, Arc<SharedResources>)>,
+    elastic: Option<Elastic>,
+}
+
+/// The parts of the memory whose users wait or evict instead of failing.
+#[derive(Debug)]
+struct Elastic {
+    /// Fetched records.
+    input: Pool,
+    /// Records that brokers have not acknowledged yet.
+    output: Pool,
+    stores: Arc<SharedResources>,
 }
 
 impl Resource {
     /// Bytes that are released soon without any error, and therefore never cause one.
     fn transient(&self) -> usize {
-        self.elastic.as_ref().map_or(0, |(input, stores)| input.used() + stores.excess())
+        self.elastic
+            .as_ref()
+            .map_or(0, |Elastic { input, output, stores }| input.used() + output.used() + stores.excess())
     }
 
     fn used(&self) -> u64 {
@@ -110,7 +122,8 @@ impl StateBudget {
     pub fn new(disk: StateLimit, memory: StateLimit, files: u64) -> Self {
         let pool = Pool::of_process("stream state", size(memory.bytes));
         let stores = Arc::new(SharedResources::new(&pool, files));
-        let elastic = Some((pool.child((pool.limit() / 8).min(MAX_INPUT_BYTES)), Arc::clone(&stores)));
+        let part = || pool.child((pool.limit() / 8).min(MAX_CLIENT_BYTES));
+        let elastic = Some(Elastic { input: part(), output: part(), stores: Arc::clone(&stores) });
         Self {
             disk: Arc::new(Resource { pool: Pool::new(size(disk.bytes)), limit: disk, place: ON_DISK, elastic: None }),
             memory: Arc::new(Resource { pool, limit: memory, place: "in memory", elastic }),
@@ -147,7 +160,18 @@ impl StateBudget {
     #[doc(hidden)]
     #[must_use]
     pub fn input(&self) -> Option<Pool> {
-        self.memory.elastic.as_ref().filter(|_| self.memory.limit.bytes < u64::MAX).map(|(input, _)| input.clone())
+        self.limited().map(|elastic| elastic.input.clone())
+    }
+
+    /// The memory for the buffers of producers; `None` without a limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn output(&self) -> Option<Pool> {
+        self.limited().map(|elastic| elastic.output.clone())
+    }
+
+    fn limited(&self) -> Option<&Elastic> {
+        self.memory.elastic.as_ref().filter(|_| self.memory.limit.bytes < u64::MAX)
     }
 }
 
@@ -226,6 +250,7 @@ mod tests {
     #[test]
     fn caches_leave_a_half_of_the_memory_to_what_has_no_other_place() {
         let budget = budget(0, 64 << 20, 0);
+        let _unacknowledged = budget.output().unwrap().permit(8 << 20);
         let _fetched = budget.input().unwrap().permit(8 << 20);
         let (mut cache, mut buffer) = (budget.in_memory(), budget.in_memory());
         assert!(cache.resize_cache(32 << 20) && !cache.resize_cache(33 << 20));

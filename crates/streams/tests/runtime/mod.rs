@@ -5,4 +5,5 @@
 mod disk;
 mod failover;
 mod lifecycle;
+mod producer_memory;
 mod stores;
