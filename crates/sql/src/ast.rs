@@ -4,11 +4,13 @@
 //! of `CREATE TYPE` are replaced by what they mean.
 
 mod expression;
+mod standard;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use expression::{Expression, Operator, TimeUnit};
+pub(crate) use standard::cast_target;
 
 use crate::types::SqlType;
 use crate::value::Value;

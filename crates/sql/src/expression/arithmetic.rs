@@ -5,6 +5,7 @@ use bigdecimal::Zero;
 use super::compiler::{Compiler, Typed};
 use super::decimal;
 use super::error::TypeError;
+use super::mode::Mode;
 use super::node::Node;
 use crate::ast::{Expression, Operator};
 use crate::functions::{FunctionError, decimal_of, limit};
@@ -27,13 +28,13 @@ impl Compiler<'_> {
         if !sql_type.is_number() {
             return Err(unsupported(sql_type.base_name()));
         }
-        let (node, is_standard) = (value.node, self.is_standard());
+        let (node, mode) = (value.node, self.mode());
         if !is_minus {
             return Ok(Typed::new(expression, sql_type, node));
         }
         let node: Node = Box::new(move |context| match node(context)? {
-            Value::Null if is_standard => Ok(Value::Null),
-            Value::Integer(i32::MIN) | Value::Bigint(i64::MIN) if is_standard => Err(overflow()),
+            Value::Null if mode.allows_null() => Ok(Value::Null),
+            Value::Integer(i32::MIN) | Value::Bigint(i64::MIN) if mode.is_analytic => Err(overflow()),
             Value::Integer(value) => Ok(Value::Integer(value.wrapping_neg())),
             Value::Bigint(value) => Ok(Value::Bigint(value.wrapping_neg())),
             Value::Double(value) => Ok(Value::Double(-value)),
@@ -50,7 +51,7 @@ pub(super) fn arithmetic<'e>(
     operator: Operator,
     left: Typed<'e>,
     right: Typed<'e>,
-    is_standard: bool,
+    mode: Mode,
 ) -> Result<Typed<'e>, TypeError> {
     let name = |typed: &Typed<'_>| typed.sql_type().map_or("NULL", SqlType::base_name);
     let unsupported =
@@ -62,7 +63,7 @@ pub(super) fn arithmetic<'e>(
         return Err(TypeError::NullArithmetic { expression: expression.to_string(), left, right });
     }
     let mut result = types.and_then(|(left, right)| result_type(operator, left, right)).ok_or_else(unsupported)?;
-    if is_standard
+    if mode.is_standard()
         && operator == Operator::Divide
         && let SqlType::Decimal { precision, scale } = &mut result
     {
@@ -77,7 +78,7 @@ pub(super) fn arithmetic<'e>(
         _ => result.clone(),
     };
     let (left_type, right_type) = (operand(&left), operand(&right));
-    let node = node(operator, &result, left.converted(&left_type)?, right.converted(&right_type)?, is_standard);
+    let node = node(operator, &result, left.converted(&left_type)?, right.converted(&right_type)?, mode);
     Ok(Typed::new(expression, result, node))
 }
 
@@ -105,15 +106,17 @@ fn result_type(operator: Operator, left: &SqlType, right: &SqlType) -> Option<Sq
 }
 
 /// Both operands already have the type of the result; decimals have digits of their own.
-fn node(operator: Operator, result: &SqlType, left: Node, right: Node, is_standard: bool) -> Node {
+fn node(operator: Operator, result: &SqlType, left: Node, right: Node, mode: Mode) -> Node {
     let scale = if let SqlType::Decimal { scale, .. } = result { *scale } else { 0 };
     Box::new(move |context| match (left(context)?, right(context)?) {
-        (Value::Null, _) | (_, Value::Null) if is_standard => Ok(Value::Null),
-        (Value::Integer(left), Value::Integer(right)) if is_standard => {
+        (Value::Null, _) | (_, Value::Null) if mode.allows_null() => Ok(Value::Null),
+        (Value::Integer(left), Value::Integer(right)) if mode.is_analytic => {
             i32::try_from(checked(operator, left.into(), right.into())?).map(Value::Integer).map_err(|_| overflow())
         }
-        (Value::Bigint(left), Value::Bigint(right)) if is_standard => checked(operator, left, right).map(Value::Bigint),
-        (_, Value::Double(0.0)) if is_standard && matches!(operator, Operator::Divide | Operator::Modulo) => {
+        (Value::Bigint(left), Value::Bigint(right)) if mode.is_analytic => {
+            checked(operator, left, right).map(Value::Bigint)
+        }
+        (_, Value::Double(0.0)) if mode.is_standard() && matches!(operator, Operator::Divide | Operator::Modulo) => {
             Err(division_by_zero())
         }
         (Value::Integer(left), Value::Integer(right)) => integer(operator, left, right).map(Value::Integer),

@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use super::compiler::{Compiler, Conversions, Typed, is_printable};
+use super::compiler::{Compiler, Typed, is_printable};
 use super::error::TypeError;
 use super::node::{Context, Frame, Node, constant, forgiving};
-use super::standard::{self, common_number};
-use crate::ast::{Expression, split_filter};
+use super::standard::{Conversions, common_number};
+use crate::ast::{Expression, cast_target, split_filter};
 use crate::functions::{
     Argument, Body, Call, FunctionError, Lambda, Match, Overload, Pattern, Variables, canonical, check_constants,
-    limit, round_away_from_zero,
+    limit, version_1_body,
 };
 use crate::time::{Interval, TimeError};
 use crate::types::SqlType;
@@ -53,6 +53,11 @@ impl Compiler<'_> {
         name: &str,
         arguments: &'e [Expression],
     ) -> Result<Typed<'e>, TypeError> {
+        if let ([value], Some(to)) = (arguments, cast_target(name)) {
+            let mode = self.mode();
+            let conversions = if mode.is_version_1() { mode.conversions() } else { mode.standard_conversions() };
+            return self.cast(expression, value, &to, conversions);
+        }
         if let Some(special) = self.special_call(expression, name, arguments) {
             return special;
         }
@@ -64,11 +69,13 @@ impl Compiler<'_> {
         if self.registry.is_aggregate(name) || self.registry.is_table_function(name) {
             return Err(TypeError::Misplaced(expression.to_string()));
         }
-        if self.is_standard() {
-            self.standard_call(expression, name, parts)
-        } else {
-            self.call_with(expression, name, parts)
-        }
+        self.coercing_call(expression, name, parts)
+    }
+
+    /// Compiles `old`, which is the form of `expression` in version 1.
+    fn in_place_of<'e>(&self, expression: &'e Expression, old: &Expression) -> Result<Typed<'e>, TypeError> {
+        let Typed { shape, node } = self.compile(old)?;
+        Ok(Typed::new(expression, shape.sql_type.unwrap_or(SqlType::String), node))
     }
 
     /// A call whose type or validity depends on how its arguments are written.
@@ -82,12 +89,18 @@ impl Compiler<'_> {
         let string = |argument: &'e Expression| {
             if let Expression::Literal(Value::String(text)) = argument { Some(&**text) } else { None }
         };
+        let is_version_1 = self.mode().is_version_1();
+        if is_version_1 && let Some(old) = expression.in_version_1() {
+            return Some(self.in_place_of(expression, &old));
+        }
+        let parse_interval =
+            |text| if is_version_1 { Interval::parse_with(text, f64::trunc) } else { Interval::parse(text) };
         let constants = Vec::from_iter(arguments.iter().map(string));
         Some(match (canonical(name).as_str(), constants.as_slice(), arguments) {
             _ if split_filter(arguments).1.is_some() => Err(TypeError::Misplaced(expression.to_string())),
             ("TRY_CAST", _, [Expression::Cast(value, to)]) => self.try_cast(expression, value, to),
             ("TRY_CAST", ..) => Err(TypeError::Result("Write TRY_CAST(value AS type).".to_owned())),
-            ("TO_INTERVAL", [Some(text)], _) => Interval::parse(text)
+            ("TO_INTERVAL", [Some(text)], _) => parse_interval(text)
                 .map_err(invalid)
                 .map(|interval| Typed::new(expression, Interval::sql_type(), constant(interval.to_value()))),
             ("DATE_PART", [Some(part), _], [_, time @ ..]) if part.eq_ignore_ascii_case("epoch") => {
@@ -114,33 +127,33 @@ impl Compiler<'_> {
                 typed.into_time(SqlType::Timestamp)
             }
             // Inferred integers and date parts are BIGINT.
-            Some(SqlType::Bigint) if self.is_standard() && takes(SqlType::Integer) => Typed::new(
+            Some(SqlType::Bigint) if self.mode().is_analytic && takes(SqlType::Integer) => Typed::new(
                 typed.shape.expression,
                 SqlType::Integer,
-                typed.converted_by(&SqlType::Integer, standard::conversion)?,
+                typed.converted_by(&SqlType::Integer, Conversions::CHECKED)?,
             ),
             _ => typed,
         }))
     }
 
-    /// Gives alternative numbers a common type, and a rounded decimal the requested scale.
-    fn standard_call<'e>(
+    /// Gives alternative numbers a common type, and a rounded decimal the requested scale, if the mode allows it.
+    fn coercing_call<'e>(
         &self,
         expression: &'e Expression,
         name: &str,
         mut parts: Vec<Part<'e>>,
     ) -> Result<Typed<'e>, TypeError> {
         if name == "ROUND"
+            && self.mode().is_standard()
             && let [Part::Value(number), Part::Value(places)] = parts.as_slice()
             && let Some(&SqlType::Decimal { precision, scale }) = number.sql_type()
             && let Some(&Value::Integer(places @ 0..)) = places.literal()
-            && let Part::Value(number) = parts.swap_remove(0)
         {
             let rounded = SqlType::Decimal { precision, scale: scale.min(places.unsigned_abs()) };
-            let node = number.converted(&rounded)?;
+            let node = self.call_with(expression, name, parts)?.converted(&rounded)?;
             return Ok(Typed::new(expression, rounded, node));
         }
-        if matches!(name, "COALESCE" | "IFNULL" | "NULLIF" | "GREATEST" | "LEAST") {
+        if self.mode().is_analytic && matches!(name, "COALESCE" | "IFNULL" | "NULLIF" | "GREATEST" | "LEAST") {
             let types =
                 parts.iter().filter_map(|part| if let Part::Value(typed) = part { typed.sql_type() } else { None });
             let common = common_number(&Vec::from_iter(types));
@@ -204,7 +217,7 @@ impl Compiler<'_> {
         for (index, part) in parts.into_iter().enumerate() {
             let parameter = found.signature.parameter(index, count).unwrap_or(&Pattern::Any);
             match part {
-                Part::Value(typed) => arguments.push(typed, parameter, &variables, self.conversions())?,
+                Part::Value(typed) => arguments.push(typed, parameter, &variables, self.mode().conversions())?,
                 Part::Unit(unit) => {
                     arguments.nodes.push(constant(Value::string(unit)));
                     arguments.types.push(SqlType::String);
@@ -233,7 +246,8 @@ impl Compiler<'_> {
                 .ok_or_else(|| TypeError::UnknownResult(name.to_owned()))?,
         };
         let returns = super::compiler::bounded(returns)?;
-        let body = if name == "ROUND" && self.is_standard() { round_away_from_zero } else { found.overload.body };
+        let old_body = version_1_body(&canonical(name), count).filter(|_| self.mode().is_version_1());
+        let body = old_body.unwrap_or(found.overload.body);
         let node = arguments.call(body, found.overload.takes_null, returns.clone());
         Ok((returns, node))
     }

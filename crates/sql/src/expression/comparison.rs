@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::cast::{Conversion, conversion};
-use super::{decimal, standard};
+use super::decimal;
+use super::mode::Mode;
 use crate::ast::Operator;
 use crate::functions::{FunctionError, decimal_of};
 use crate::time::Interval;
@@ -42,12 +43,12 @@ fn is_time(sql_type: &SqlType) -> bool {
 
 impl Comparison {
     /// The comparison of two types, unless an operator does not have it.
-    pub(super) fn new(operator: Operator, left: &SqlType, right: &SqlType, is_standard: bool) -> Option<Self> {
+    pub(super) fn new(operator: Operator, left: &SqlType, right: &SqlType, mode: Mode) -> Option<Self> {
         use SqlType::{Array, Boolean, Bytes, Date, Decimal, Double, Map, String, Struct, Time, Timestamp};
         let is_equality =
             matches!(operator, Operator::Equal | Operator::NotEqual | Operator::Distinct | Operator::NotDistinct);
         let common = match (left, right) {
-            (Double, Decimal { .. }) | (Decimal { .. }, Double) if is_standard => Double,
+            (Double, Decimal { .. }) | (Decimal { .. }, Double) if mode.is_standard() => Double,
             (Decimal { .. }, _) | (_, Decimal { .. }) if left.is_number() && right.is_number() => {
                 return Some(Self { left: to_decimal(left), right: to_decimal(right), is_hopeless: false });
             }
@@ -67,7 +68,7 @@ impl Comparison {
                 return Some(Self { left: None, right: None, is_hopeless: false });
             }
             (Struct(_), Struct(_))
-                if left == right && *left == Interval::sql_type() && (is_standard || !is_equality) =>
+                if left == right && *left == Interval::sql_type() && (!mode.is_version_1() || !is_equality) =>
             {
                 let length = |value: &Value| {
                     Ok(Interval::of(value).map_or(Value::Null, |interval| Value::Bigint(interval.nominal_ms())))
@@ -80,8 +81,7 @@ impl Comparison {
             _ => return None,
         };
         debug_assert!(left.is_number() || is_time(&common) || left == right, "other types are not converted");
-        let conversion = if is_standard { standard::conversion } else { conversion };
-        let convert = |from: &SqlType| (*from != common).then(|| conversion(from, &common)).flatten();
+        let convert = |from: &SqlType| (*from != common).then(|| mode.conversions().between(from, &common)).flatten();
         Some(Self { left: convert(left), right: convert(right), is_hopeless: false })
     }
 
@@ -111,9 +111,9 @@ impl Comparison {
         operator: Operator,
         left: &Value,
         right: &Value,
-        is_standard: bool,
+        mode: Mode,
     ) -> Result<Option<bool>, FunctionError> {
-        let is_unknown = is_standard
+        let is_unknown = mode.is_standard()
             && (left.is_null() || right.is_null())
             && !matches!(operator, Operator::Distinct | Operator::NotDistinct);
         if is_unknown { Ok(None) } else { self.holds(operator, left, right).map(Some) }

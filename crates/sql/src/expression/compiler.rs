@@ -1,19 +1,17 @@
 //! [`Compiler`]: settles the names and types of an expression and its parts.
 
 use super::arithmetic::arithmetic;
-use super::cast::{Conversion, conversion};
 use super::coercion::Shape;
 use super::error::TypeError;
+use super::mode::Mode;
 use super::node::{Node, constant};
 use super::predicate::{compare, logical};
-use super::{Scope, decimal, standard, temporal};
+use super::standard::Conversions;
+use super::{Scope, decimal, temporal};
 use crate::ast::{Expression, Operator};
-use crate::functions::{FunctionError, Registry, WITHOUT_PARENTHESES};
+use crate::functions::{FunctionError, Registry, Rules, WITHOUT_PARENTHESES};
 use crate::types::SqlType;
 use crate::value::Value;
-
-/// Finds the conversion between two types.
-pub(super) type Conversions = fn(&SqlType, &SqlType) -> Option<Conversion>;
 
 /// Compiles the parts of one expression.
 pub(super) struct Compiler<'a> {
@@ -59,7 +57,7 @@ impl<'e> Typed<'e> {
 
     /// The node for values of another type. A literal is converted once.
     pub(super) fn converted(self, to: &SqlType) -> Result<Node, TypeError> {
-        self.converted_by(to, conversion)
+        self.converted_by(to, Conversions::default())
     }
 
     /// The same part with another type, if there is one.
@@ -70,10 +68,10 @@ impl<'e> Typed<'e> {
         Ok(Self::new(&OPAQUE, to.clone(), self.converted(to)?))
     }
 
-    pub(super) fn converted_by(self, to: &SqlType, conversion: Conversions) -> Result<Node, TypeError> {
+    pub(super) fn converted_by(self, to: &SqlType, conversions: Conversions) -> Result<Node, TypeError> {
         let Some(from) = self.sql_type().filter(|from| *from != to) else { return Ok(self.node) };
         let unsupported = || TypeError::Cast { from: from.clone(), to: to.clone() };
-        let convert = conversion(from, to).ok_or_else(unsupported)?;
+        let convert = conversions.between(from, to).ok_or_else(unsupported)?;
         if let Some(value) = self.literal() {
             let converted: Result<Value, FunctionError> = convert(value);
             return Ok(Box::new(move |_| converted.clone()));
@@ -96,12 +94,10 @@ impl<'a> Compiler<'a> {
         Self { scope, registry, lambdas: Vec::new() }
     }
 
-    pub(super) fn is_standard(&self) -> bool {
-        self.scope.is_standard()
-    }
-
-    pub(super) fn conversions(&self) -> Conversions {
-        if self.is_standard() { standard::conversion } else { conversion }
+    pub(super) fn mode(&self) -> Mode {
+        let rules = self.registry.rules();
+        let is_analytic = rules == Rules::Standard || self.scope.is_analytic();
+        Mode { rules, is_analytic, is_in_lambda: !self.lambdas.is_empty() }
     }
 
     /// The compiler for the body of a lambda.
@@ -122,7 +118,7 @@ impl<'a> Compiler<'a> {
             Expression::Case { operand, branches, otherwise } => {
                 self.case(expression, operand.as_deref(), branches, otherwise.as_deref())
             }
-            Expression::Cast(value, sql_type) => self.cast(expression, value, sql_type),
+            Expression::Cast(value, sql_type) => self.cast(expression, value, sql_type, self.mode().conversions()),
             Expression::Call { name, arguments } => self.call(expression, name, arguments),
             Expression::Array(elements) => self.array(expression, elements),
             Expression::Map(entries) => self.map(expression, entries),
@@ -143,7 +139,7 @@ impl<'a> Compiler<'a> {
             links.push((first, *operator, right.as_ref()));
             first = left;
         }
-        let (mut left, is_standard) = (self.compile(first)?, self.is_standard());
+        let (mut left, mode) = (self.compile(first)?, self.mode());
         for (expression, operator, right) in links.into_iter().rev() {
             let right = self.compile(right)?;
             left = match operator {
@@ -153,21 +149,19 @@ impl<'a> Compiler<'a> {
                     temporal::arithmetic(expression, operator, left, right)
                 }
                 Operator::Add | Operator::Subtract | Operator::Multiply | Operator::Divide | Operator::Modulo => {
-                    arithmetic(expression, operator, left, right, is_standard)
+                    arithmetic(expression, operator, left, right, mode)
                 }
                 // Unlike CONCAT, `+` does not ignore a null.
                 Operator::Concatenate
-                    if is_standard
+                    if mode.is_standard()
                         && left.sql_type().is_some_and(|own| *own == SqlType::String || is_printable(own)) =>
                 {
                     let text = Some(&SqlType::String);
-                    arithmetic(expression, Operator::Add, left.coerced(text)?, right.coerced(text)?, true)
+                    arithmetic(expression, Operator::Add, left.coerced(text)?, right.coerced(text)?, mode)
                 }
                 Operator::Concatenate => self.call_with(expression, "CONCAT", vec![left.into(), right.into()]),
-                Operator::And | Operator::Or => {
-                    logical(expression, operator == Operator::And, left, right, is_standard)
-                }
-                _ => compare(expression, operator, left, right, is_standard),
+                Operator::And | Operator::Or => logical(expression, operator == Operator::And, left, right, mode),
+                _ => compare(expression, operator, left, right, mode),
             }?;
         }
         Ok(left)
@@ -218,11 +212,13 @@ impl<'a> Compiler<'a> {
                     return Err(TypeError::Index { base: SqlType::Array(element.clone()), index: index.type_name() });
                 }
                 let (base, index) = (base.node, index.converted(&SqlType::Bigint)?);
+                let allows_null = self.mode().allows_null();
                 let node: Node = Box::new(move |context| match (base(context)?, index(context)?) {
                     (Value::Array(elements), Value::Bigint(index)) => {
                         Ok(element_at(&elements, index).cloned().unwrap_or(Value::Null))
                     }
                     (Value::Null, _) => Ok(Value::Null),
+                    _ if allows_null => Ok(Value::Null),
                     _ => Err(FunctionError::new("The subscript of an array is null")),
                 });
                 (element.as_ref().clone(), node)
@@ -243,13 +239,14 @@ impl<'a> Compiler<'a> {
         Ok(Typed::new(expression, sql_type, node))
     }
 
-    fn cast<'e>(
+    pub(super) fn cast<'e>(
         &self,
         expression: &'e Expression,
         value: &'e Expression,
         sql_type: &SqlType,
+        conversions: Conversions,
     ) -> Result<Typed<'e>, TypeError> {
-        let node = self.compile(value)?.before_cast(sql_type).converted_by(sql_type, self.conversions())?;
+        let node = self.compile(value)?.before_cast(sql_type).converted_by(sql_type, conversions)?;
         Ok(Typed::new(expression, sql_type.clone(), super::node::forgiving(node)))
     }
 
@@ -262,7 +259,11 @@ impl<'a> Compiler<'a> {
     ) -> Result<Typed<'e>, TypeError> {
         let Typed { shape, node } = self.compile(value)?.before_cast(to);
         let from = shape.sql_type.unwrap_or_else(|| to.clone());
-        let convert = standard::conversion(&from, to).ok_or_else(|| TypeError::Cast { from, to: to.clone() })?;
+        let convert = self
+            .mode()
+            .standard_conversions()
+            .between(&from, to)
+            .ok_or_else(|| TypeError::Cast { from, to: to.clone() })?;
         Ok(Typed::new(
             expression,
             to.clone(),

@@ -4,14 +4,14 @@
 //! ast::Expression ── compile, with a Scope and a Registry ── Compiled ── evaluate(row) ── Value
 //! ```
 //!
-//! Names and types are settled by [`compile`]. Null is as in ksqlDB:
+//! Names and types are settled by [`compile`]. By default:
 //!
 //! * A comparison with null is false, and so is `IN`.
-//! * Arithmetic, `AND`, `OR`, `NOT`, `LIKE` and the conditions of `CASE` need values: null is an error there.
+//! * Arithmetic, `AND`, `OR`, `NOT`, `LIKE` and the conditions of `CASE` treat null as an unknown value.
 //! * An error makes the expression null. It ends earlier at a `CAST`, at an element of a constructor, and at an
 //!   argument that is a call or a field: that part is null.
 //!
-//! A [`Scope`] can select standard SQL instead: null propagates, logic has three values, and overflow is an error.
+//! The [`Registry`] carries the rules of the statement, which differ for older stored queries and for topics.
 
 mod arithmetic;
 mod call;
@@ -23,6 +23,7 @@ mod constructor;
 pub(crate) mod decimal;
 mod error;
 mod like;
+mod mode;
 mod node;
 mod predicate;
 mod standard;
@@ -49,9 +50,9 @@ pub trait Scope {
     /// The place of a column in the row, and its type. `source` is the name or alias before the point.
     fn column(&self, source: Option<&str>, name: &str) -> Option<(usize, SqlType)>;
 
-    /// Whether nulls, overflow and type coercion follow standard SQL instead of ksqlDB.
+    /// Whether overflow is an error, and operands of mixed types are converted instead of refused.
     #[doc(hidden)]
-    fn is_standard(&self) -> bool {
+    fn is_analytic(&self) -> bool {
         false
     }
 }

@@ -40,11 +40,11 @@ pub(super) fn forgiving(node: Node) -> Node {
     })
 }
 
-/// A condition. Null is unknown in standard SQL, and otherwise an error.
-pub(super) fn truth(node: &Node, context: &Context<'_>, is_standard: bool) -> Result<Option<bool>, FunctionError> {
+/// A condition. Null is unknown if it is allowed, and otherwise an error.
+pub(super) fn truth(node: &Node, context: &Context<'_>, allows_null: bool) -> Result<Option<bool>, FunctionError> {
     match node(context)? {
         Value::Boolean(value) => Ok(Some(value)),
-        _ if is_standard => Ok(None),
+        _ if allows_null => Ok(None),
         _ => Err(FunctionError::new("A condition is null")),
     }
 }

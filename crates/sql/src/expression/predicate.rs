@@ -4,11 +4,12 @@ use std::collections::HashSet;
 
 use super::coercion::common_type;
 use super::comparison::{self, Comparison};
-use super::compiler::{Compiler, Conversions, Typed};
+use super::compiler::{Compiler, Typed};
 use super::error::TypeError;
 use super::like::Pattern;
+use super::mode::Mode;
 use super::node::{Node, constant, truth};
-use super::standard::common_number;
+use super::standard::{Conversions, common_number};
 use crate::ast::{Expression, Operator};
 use crate::functions::FunctionError;
 use crate::types::SqlType;
@@ -38,20 +39,20 @@ impl Compiler<'_> {
 
     fn not(&self, value: &Expression) -> Result<Node, TypeError> {
         let value = operand(self.compile(value)?, &SqlType::Boolean)?;
-        let is_standard = self.is_standard();
-        Ok(Box::new(move |context| Ok(boolean(truth(&value, context, is_standard)?.map(|value| !value)))))
+        let mode = self.mode();
+        Ok(Box::new(move |context| Ok(boolean(truth(&value, context, mode.allows_null())?.map(|value| !value)))))
     }
 
     fn between(&self, value: &Expression, low: &Expression, high: &Expression) -> Result<Node, TypeError> {
         let value = self.compile(value)?;
-        let is_standard = self.is_standard();
-        let (least, low) = comparison(Operator::GreaterOrEqual, &value, self.compile(low)?, is_standard)?;
-        let (greatest, high) = comparison(Operator::LessOrEqual, &value, self.compile(high)?, is_standard)?;
+        let mode = self.mode();
+        let (least, low) = comparison(Operator::GreaterOrEqual, &value, self.compile(low)?, mode)?;
+        let (greatest, high) = comparison(Operator::LessOrEqual, &value, self.compile(high)?, mode)?;
         let value = value.node;
         Ok(Box::new(move |context| {
             let value = value(context)?;
-            let above = least.truth(Operator::GreaterOrEqual, &value, &low(context)?, is_standard)?;
-            connect(true, above, || greatest.truth(Operator::LessOrEqual, &value, &high(context)?, is_standard))
+            let above = least.truth(Operator::GreaterOrEqual, &value, &low(context)?, mode)?;
+            connect(true, above, || greatest.truth(Operator::LessOrEqual, &value, &high(context)?, mode))
         }))
     }
 
@@ -60,7 +61,7 @@ impl Compiler<'_> {
         let value = self.compile(value)?;
         let is_null = |element: &&Expression| matches!(element, Expression::Literal(Value::Null));
         let has_null = list.contains(&Expression::Literal(Value::Null));
-        let unknown = if self.is_standard() { None } else { Some(false) };
+        let unknown = if self.mode().is_standard() { None } else { Some(false) };
         let list = list.iter().filter(|element| !is_null(element)).map(|element| self.compile(element));
         let list = list.collect::<Result<Vec<_>, _>>()?;
         let Some(common) = common_type([&value].into_iter().chain(&list).map(|typed| &typed.shape))? else {
@@ -69,7 +70,7 @@ impl Compiler<'_> {
         let value = value.converted(&common)?;
         let (mut constants, mut others) = (HashSet::new(), Vec::new());
         for element in list {
-            match element.literal().map(|literal| converted(&element, literal, &common, self.conversions())) {
+            match element.literal().map(|literal| converted(&element, literal, &common, self.mode().conversions())) {
                 Some(literal) => {
                     constants.insert(literal?);
                 }
@@ -95,9 +96,10 @@ impl Compiler<'_> {
 
     fn like(&self, value: &Expression, pattern: &Expression, escape: Option<char>) -> Result<Node, TypeError> {
         let value = operand(self.compile(value)?, &SqlType::String)?;
-        let is_standard = self.is_standard();
-        let missing =
-            move || if is_standard { Ok(Value::Null) } else { Err(FunctionError::new("An operand of LIKE is null")) };
+        let mode = self.mode();
+        let missing = move || {
+            if mode.allows_null() { Ok(Value::Null) } else { Err(FunctionError::new("An operand of LIKE is null")) }
+        };
         if let Expression::Literal(Value::String(pattern)) = pattern {
             let pattern = Pattern::parse(pattern, escape);
             return Ok(Box::new(move |context| match value(context)? {
@@ -124,13 +126,13 @@ impl Compiler<'_> {
     ) -> Result<Typed<'e>, TypeError> {
         let operand = operand.map(|operand| self.compile(operand)).transpose()?;
         let (mut common, mut nodes) = (None, Vec::with_capacity(branches.len()));
-        let (mut compiled, is_standard) = (Vec::with_capacity(branches.len()), self.is_standard());
+        let (mut compiled, mode) = (Vec::with_capacity(branches.len()), self.mode());
         for (condition, result) in branches {
             compiled.push((self.condition(operand.as_ref(), condition)?, self.compile(result)?));
         }
         let otherwise = otherwise.map(|otherwise| self.compile(otherwise)).transpose()?;
         let types = compiled.iter().map(|(_, result)| result).chain(&otherwise).filter_map(Typed::sql_type);
-        let number = common_number(&Vec::from_iter(types)).filter(|_| is_standard);
+        let number = common_number(&Vec::from_iter(types)).filter(|_| mode.is_analytic);
         for (condition, result) in compiled {
             let result = result.coerced(number.as_ref())?;
             match (&common, result.sql_type()) {
@@ -157,7 +159,7 @@ impl Compiler<'_> {
             let operand = operand(context)?;
             for (condition, result) in &nodes {
                 let is_met = match condition {
-                    Condition::True(condition) => truth(condition, context, is_standard)? == Some(true),
+                    Condition::True(condition) => truth(condition, context, mode.allows_null())? == Some(true),
                     Condition::Equal(comparison, value) => {
                         comparison.holds(Operator::Equal, &operand, &value(context)?)?
                     }
@@ -174,7 +176,7 @@ impl Compiler<'_> {
     fn condition(&self, operand: Option<&Typed<'_>>, condition: &Expression) -> Result<Condition, TypeError> {
         let typed = self.compile(condition)?;
         if let Some(operand) = operand {
-            let (comparison, value) = comparison(Operator::Equal, operand, typed, self.is_standard())?;
+            let (comparison, value) = comparison(Operator::Equal, operand, typed, self.mode())?;
             return Ok(Condition::Equal(comparison, value));
         }
         if typed.sql_type() == Some(&SqlType::Boolean) {
@@ -217,11 +219,11 @@ pub(super) fn logical<'e>(
     is_and: bool,
     left: Typed<'e>,
     right: Typed<'e>,
-    is_standard: bool,
+    mode: Mode,
 ) -> Result<Typed<'e>, TypeError> {
     let (left, right) = (operand(left, &SqlType::Boolean)?, operand(right, &SqlType::Boolean)?);
     let node: Node = Box::new(move |context| {
-        connect(is_and, truth(&left, context, is_standard)?, || truth(&right, context, is_standard))
+        connect(is_and, truth(&left, context, mode.allows_null())?, || truth(&right, context, mode.allows_null()))
     });
     Ok(Typed::new(expression, SqlType::Boolean, node))
 }
@@ -232,25 +234,24 @@ pub(super) fn compare<'e>(
     operator: Operator,
     left: Typed<'e>,
     right: Typed<'e>,
-    is_standard: bool,
+    mode: Mode,
 ) -> Result<Typed<'e>, TypeError> {
-    let left = adapted(left, &right, is_standard)?;
-    let (comparison, right) = comparison(operator, &left, right, is_standard)?;
+    let left = adapted(left, &right, mode)?;
+    let (comparison, right) = comparison(operator, &left, right, mode)?;
     let left = left.node;
-    let node: Node = Box::new(move |context| {
-        comparison.truth(operator, &left(context)?, &right(context)?, is_standard).map(boolean)
-    });
+    let node: Node =
+        Box::new(move |context| comparison.truth(operator, &left(context)?, &right(context)?, mode).map(boolean));
     Ok(Typed::new(expression, SqlType::Boolean, node))
 }
 
 /// Converts an operand that ksqlDB cannot compare with the other one.
-fn adapted<'e>(operand: Typed<'e>, other: &Typed<'_>, is_standard: bool) -> Result<Typed<'e>, TypeError> {
+fn adapted<'e>(operand: Typed<'e>, other: &Typed<'_>, mode: Mode) -> Result<Typed<'e>, TypeError> {
     let is_instant = |typed: &Typed<'_>| matches!(typed.sql_type(), Some(SqlType::Date | SqlType::Timestamp));
     let is_number_or_boolean = other.sql_type().is_some_and(|own| own.is_number() || *own == SqlType::Boolean);
     match operand.literal() {
         _ if operand.is_time_column() && is_instant(other) => Ok(operand.into_time(SqlType::Timestamp)),
         _ if other.is_time_column() && is_instant(&operand) => Ok(operand.into_time(SqlType::Bigint)),
-        Some(Value::String(_)) if is_standard && is_number_or_boolean => {
+        Some(Value::String(_)) if mode.is_analytic && is_number_or_boolean => {
             let common = common_type([&other.shape, &operand.shape])?;
             operand.coerced(common.as_ref())
         }
@@ -263,9 +264,9 @@ fn comparison(
     operator: Operator,
     left: &Typed<'_>,
     right: Typed<'_>,
-    is_standard: bool,
+    mode: Mode,
 ) -> Result<(Comparison, Node), TypeError> {
-    let right = adapted(right, left, is_standard)?;
+    let right = adapted(right, left, mode)?;
     let (Some(left_type), Some(right_type)) = (left.sql_type(), right.sql_type()) else {
         let name = |typed: &Typed<'_>| typed.sql_type().map_or("NULL", SqlType::base_name);
         return Err(TypeError::NullComparison {
@@ -275,7 +276,7 @@ fn comparison(
         });
     };
     let side = |typed: &Typed<'_>| format!("{} ({})", typed.shape.expression, typed.type_name());
-    let mut comparison = Comparison::new(operator, left_type, right_type, is_standard).ok_or_else(|| {
+    let mut comparison = Comparison::new(operator, left_type, right_type, mode).ok_or_else(|| {
         TypeError::Comparison { left: side(left), right: side(&right), operator: comparison::name(operator) }
     })?;
     let settled = right.literal().and_then(|value| comparison.settle_right(value));
@@ -291,9 +292,10 @@ enum Condition {
 }
 
 /// A literal of a list with the common type.
-fn converted(element: &Typed<'_>, literal: &Value, to: &SqlType, conversion: Conversions) -> Result<Value, TypeError> {
+fn converted(element: &Typed<'_>, literal: &Value, to: &SqlType, conversions: Conversions) -> Result<Value, TypeError> {
     let Some(from) = element.sql_type() else { return Ok(Value::Null) };
-    let convert = conversion(from, to).ok_or_else(|| TypeError::Cast { from: from.clone(), to: to.clone() })?;
+    let convert =
+        conversions.between(from, to).ok_or_else(|| TypeError::Cast { from: from.clone(), to: to.clone() })?;
     let invalid = |_| TypeError::Literal { sql_type: to.base_name(), text: super::to_text(literal, from) };
     convert(literal).map_err(invalid)
 }

@@ -1,51 +1,90 @@
 //! Conversions of standard SQL, where ksqlDB wraps around, guesses or refuses.
 
-use bigdecimal::ToPrimitive;
+use bigdecimal::{RoundingMode, ToPrimitive};
 
 use super::cast::{self, Conversion};
 use super::{decimal, to_text};
 use crate::functions::FunctionError;
-use crate::time::iso_timestamp;
+use crate::time::{iso_date, iso_timestamp};
 use crate::types::SqlType;
 use crate::value::Value;
 
-/// As [`cast::conversion`], but a value that the type cannot represent is an error, and all ISO timestamps are read.
-pub(super) fn conversion(from: &SqlType, to: &SqlType) -> Option<Conversion> {
-    let convert = cast::conversion(from, to)?;
-    let range = match to {
-        SqlType::Integer => i128::from(i32::MIN)..=i128::from(i32::MAX),
-        SqlType::Bigint => i128::from(i64::MIN)..=i128::from(i64::MAX),
-        SqlType::Timestamp | SqlType::Boolean if *from == SqlType::String => return Some(parsing(to.clone(), convert)),
-        _ => return Some(convert),
-    };
-    let (from, to) = (from.clone(), to.clone());
-    Some(Box::new(move |value| {
-        let whole = match value {
-            Value::Bigint(number) => Some(i128::from(*number)),
-            Value::Double(number) => number.to_i128(),
-            Value::Decimal(number) => number.to_i128(),
-            _ => return convert(value),
-        };
-        match whole.is_some_and(|whole| range.contains(&whole)) {
-            true => convert(value),
-            false => Err(FunctionError(format!("{} overflows {to}", to_text(value, &from)))),
-        }
-    }))
+/// How conversions differ from ksqlDB's, which are the default.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Conversions {
+    /// Every ISO 8601 timestamp is accepted.
+    pub(super) iso_timestamps: bool,
+    /// The text of a timestamp converts to its date, regardless of its offset.
+    pub(super) dates_with_time: bool,
+    /// `'1'` is true, and an unknown word is an error instead of false.
+    pub(super) standard_booleans: bool,
+    /// A number that does not fit an integer type is an error.
+    pub(super) checks_range: bool,
+    /// With `checks_range`, a fraction is rounded instead of truncated.
+    pub(super) rounds: bool,
 }
 
-/// Converts strings to `TIMESTAMP` or `BOOLEAN`.
-fn parsing(to: SqlType, otherwise: Conversion) -> Conversion {
-    Box::new(move |value| {
-        let Value::String(text) = value else { return otherwise(value) };
-        match cast::trimmed(text) {
-            text if to == SqlType::Timestamp => {
-                iso_timestamp(text).map_or_else(|| otherwise(value), |(ms, _)| Ok(Value::Timestamp(ms)))
+impl Conversions {
+    pub(super) const CHECKED: Self = Self {
+        iso_timestamps: true,
+        dates_with_time: false,
+        standard_booleans: true,
+        checks_range: true,
+        rounds: false,
+    };
+
+    pub(super) fn between(self, from: &SqlType, to: &SqlType) -> Option<Conversion> {
+        use SqlType::{Bigint, Boolean, Date, Decimal, Double, Integer, String, Timestamp};
+        let convert = cast::conversion(from, to)?;
+        Some(match (from, to) {
+            (String, Timestamp) if self.iso_timestamps => {
+                parsing(convert, |text| iso_timestamp(text).map(|(ms, _)| Ok(Value::Timestamp(ms))))
             }
-            text if text == "1" || cast::is_short_for(text, true) => Ok(Value::Boolean(true)),
-            text if text == "0" || cast::is_short_for(text, false) => Ok(Value::Boolean(false)),
-            text => Err(FunctionError(format!("\"{text}\" is not a valid BOOLEAN"))),
-        }
+            (String, Date) if self.dates_with_time => parsing(convert, |text| {
+                iso_timestamp(text)?;
+                iso_date(text.get(.."2000-01-01".len())?).map(|day| Ok(Value::Date(day)))
+            }),
+            (String, Boolean) if self.standard_booleans => parsing(convert, |text| Some(boolean(text))),
+            (Bigint | Double | Decimal { .. }, Integer | Bigint) if self.checks_range => {
+                self.integer(from.clone(), to.clone())
+            }
+            _ => convert,
+        })
+    }
+
+    fn integer(self, from: SqlType, to: SqlType) -> Conversion {
+        Box::new(move |value| {
+            let whole = match value {
+                Value::Bigint(number) => Some(*number),
+                Value::Double(number) if self.rounds => number.round_ties_even().to_i64(),
+                Value::Double(number) => number.to_i64(),
+                Value::Decimal(number) if self.rounds => number.with_scale_round(0, RoundingMode::HalfUp).to_i64(),
+                Value::Decimal(number) => number.to_i64(),
+                _ => return Ok(Value::Null),
+            };
+            let converted = match to {
+                SqlType::Integer => whole.and_then(|whole| whole.to_i32()).map(Value::Integer),
+                _ => whole.map(Value::Bigint),
+            };
+            converted.ok_or_else(|| FunctionError(format!("{} overflows {to}", to_text(value, &from))))
+        })
+    }
+}
+
+/// Converts the strings for which `parse` has a result, and passes other values to `otherwise`.
+fn parsing(otherwise: Conversion, parse: fn(&str) -> Option<Result<Value, FunctionError>>) -> Conversion {
+    Box::new(move |value| {
+        let parsed = if let Value::String(text) = value { parse(cast::trimmed(text)) } else { None };
+        parsed.unwrap_or_else(|| otherwise(value))
     })
+}
+
+fn boolean(text: &str) -> Result<Value, FunctionError> {
+    match text {
+        _ if text == "1" || cast::is_short_for(text, true) => Ok(Value::Boolean(true)),
+        _ if text == "0" || cast::is_short_for(text, false) => Ok(Value::Boolean(false)),
+        _ => Err(FunctionError(format!("\"{text}\" is not a valid BOOLEAN"))),
+    }
 }
 
 /// The type that holds the numbers of all types; `None` unless all are numeric.

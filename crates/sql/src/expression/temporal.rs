@@ -3,7 +3,7 @@
 use super::compiler::Typed;
 use super::error::TypeError;
 use super::node::Node;
-use super::standard;
+use super::standard::Conversions;
 use crate::ast::{Expression, Operator};
 use crate::catalog::schema::is_time_column;
 use crate::functions::{milliseconds, time_of_type};
@@ -118,7 +118,7 @@ pub(super) fn arithmetic<'e>(
     }
     let unsupported = || TypeError::Arithmetic { expression: expression.to_string(), left: names.0, right: names.1 };
     let (operand, result, compute) = operation(&left, operator, &right).ok_or_else(unsupported)?;
-    let (left, right) = (left.node, right.converted_by(&operand, standard::conversion)?);
+    let (left, right) = (left.node, right.converted_by(&operand, Conversions::CHECKED)?);
     let node: Node = Box::new(move |context| match (left(context)?, right(context)?) {
         (Value::Null, _) | (_, Value::Null) => Ok(Value::Null),
         (left, right) => Ok(compute(&left, &right, operator).ok_or_else(TimeError::out_of_range)?),

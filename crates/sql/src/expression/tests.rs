@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use super::{Scope, compile, to_text};
-use crate::functions::Registry;
+use crate::functions::{Registry, Rules};
 use crate::parser::{Types, parse_expression};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -41,9 +41,13 @@ fn row() -> Row {
 
 /// The type and the text of a value, or an error.
 pub(crate) fn evaluate(text: &str) -> String {
+    evaluate_with(text, Rules::Latest)
+}
+
+fn evaluate_with(text: &str, rules: Rules) -> String {
     let (row, registry) = (row(), Registry::standard().unwrap());
     let expression = parse_expression(text, &Types::new()).unwrap();
-    let compiled = match compile(&expression, &row, &registry) {
+    let compiled = match compile(&expression, &row, registry.with_rules(rules)) {
         Ok(compiled) => compiled,
         Err(error) => return format!("type error: {error}"),
     };
@@ -85,7 +89,8 @@ fn arithmetic_has_the_wider_type() {
         ("I / 0", "error: Division by zero"),
         ("M / 0.0", "error: Division by zero"),
         ("M % 0", "error: Division by zero"),
-        ("I + N", "error: An operand of an arithmetic expression is null"),
+        ("TRANSFORM(A, X => X + N)", "error: An operand of an arithmetic expression is null"),
+        ("I + N", "INTEGER null"),
         ("false + 0.25", "type error: The operator in (false + 0.25) is not defined for BOOLEAN and DECIMAL."),
         ("-S", "type error: The sign in -S requires a number, not STRING."),
     ]);
@@ -134,9 +139,9 @@ fn comparisons_with_null_are_false() {
         ("N IS NOT DISTINCT FROM N", "BOOLEAN true"),
         ("N IN (1, 7)", "BOOLEAN false"),
         ("N NOT IN (1, 7)", "BOOLEAN true"),
-        ("B AND NB", "error: A condition is null"),
+        ("B AND NB", "BOOLEAN null"),
         ("B OR NB", "BOOLEAN true"),
-        ("NOT NB", "error: A condition is null"),
+        ("NOT NB", "BOOLEAN null"),
         ("I AND B", "type error: Type error in I: expected BOOLEAN, got INTEGER."),
     ]);
 }
@@ -219,7 +224,7 @@ fn parts_of_values_are_found() {
         ("A[-1]", "INTEGER 3"),
         ("A[0]", "INTEGER null"),
         ("A[4]", "INTEGER null"),
-        ("A[N]", "error: The subscript of an array is null"),
+        ("A[N]", "INTEGER null"),
         ("P['a']", "INTEGER 1"),
         ("P['b']", "INTEGER null"),
         ("R->NAME", "STRING Ada"),
@@ -237,7 +242,7 @@ fn case_takes_the_first_branch() {
         ("CASE WHEN I < 5 THEN 'few' WHEN I < 10 THEN 'some' ELSE 'many' END", "STRING some"),
         ("CASE WHEN I > 5 THEN null WHEN I / 0 = 1 THEN 1 END", "INTEGER null"),
         ("CASE I WHEN 6.0 THEN 'six' WHEN 7.0 THEN 'seven' END", "STRING seven"),
-        ("CASE WHEN NB THEN 1 ELSE 2 END", "error: A condition is null"),
+        ("CASE WHEN NB THEN 1 ELSE 2 END", "INTEGER 2"),
         (
             "CASE WHEN B THEN null ELSE null END",
             "type error: Cannot determine a type: every CASE result is NULL. CAST one of them.",
@@ -285,4 +290,39 @@ fn the_deepest_expressions_fit_on_a_stack() {
     assert_eq!(deepest(case), "BOOLEAN true");
     let lambda = |depth| format!("{}1{}", "REDUCE(ARRAY[1], 1, (S, X) => ".repeat(depth), ")".repeat(depth));
     assert!(deepest(lambda).starts_with("INTEGER 1"));
+}
+
+/// The latest values are those of PostgreSQL 15, or of DuckDB for `INTERVAL (n)`.
+#[test]
+fn standard_syntax_has_the_standard_value_except_in_version_1() {
+    for (text, latest, first) in [
+        ("'1'::BOOL", "BOOLEAN true", "BOOLEAN false"),
+        ("'maybe'::BOOL", "BOOLEAN null", "BOOLEAN false"),
+        ("(-2.5)::INT", "INTEGER -3", "INTEGER -2"),
+        ("D::INT + (D + 1)::BIGINT", "BIGINT 6", "BIGINT 5"),
+        ("TRY_CAST(2.7 AS INT)", "INTEGER 3", "INTEGER 2"),
+        ("L::INT", "INTEGER null", "INTEGER 705032704"),
+        ("COALESCE(N + 1, 0)", "INTEGER 0", "error"),
+        ("NB OR B", "BOOLEAN true", "error"),
+        ("'2026-03-05 23:00:00-05'::DATE", "DATE 2026-03-05", "DATE null"),
+        ("'2026-03-05 23:00'::TIMESTAMP", "TIMESTAMP 2026-03-05T23:00", "TIMESTAMP null"),
+        ("(INTERVAL '1.3 years')->MONTHS", "INTEGER 16", "INTEGER 15"),
+        ("TO_INTERVAL('-1.3' || 'y')->MONTHS", "INTEGER -16", "INTEGER -15"),
+        ("EPOCH(INTERVAL '1.5' DAY)", "DOUBLE 86400.0", "DOUBLE 129600.0"),
+        ("EPOCH(INTERVAL (D) MINUTE + INTERVAL '1.5' SECOND)", "DOUBLE 121.5", "DOUBLE 151.5"),
+        ("INTERVAL '1' MONTH = INTERVAL '30' DAY", "BOOLEAN true", "BOOLEAN false"),
+        ("TO_DATE('2026-03-05 10:00:00', 'YYYY-MM-DD')", "DATE 2026-03-05", "error"),
+        ("TO_DATE('2026/03/05', 'YYYY-MM-DD')", "DATE 2026-03-05", "error"),
+        ("TO_DATE('01-01-69', 'DD-MM-YY')", "DATE 2069-01-01", "DATE 1969-01-01"),
+        ("TO_DATE('2026 10', 'IYYY IW')", "DATE 2026-03-02", "error"),
+        ("TO_DATE('20260230', 'YYYYMMDD')", "error", "error"),
+        ("TO_TIMESTAMP('5Mar2026 1 pm', 'DDMonYYYY HH AM MI')", "TIMESTAMP 2026-03-05T13:00", "error"),
+    ] {
+        for (rules, expected) in [(Rules::Latest, latest), (Rules::Standard, latest), (Rules::Version1, first)] {
+            let actual = evaluate_with(text, rules);
+            assert!(actual.starts_with(expected), "{text} under {rules:?}: {actual}");
+        }
+        let parsed = parse_expression(text, &Types::new()).unwrap();
+        assert_eq!(parse_expression(&parsed.to_string(), &Types::new()).unwrap(), parsed);
+    }
 }

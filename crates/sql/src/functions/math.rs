@@ -74,7 +74,7 @@ pub(crate) const SCALARS: &[Function] = &[
     function("RADIANS", "Converts degrees to radians.", &[Overload::new(DOUBLE, |call| double(call, f64::to_radians))]),
     function(
         "ROUND",
-        "Rounds a number, optionally to a given number of decimal places. Halves are rounded up; in a pull query that follows standard SQL, away from zero.",
+        "Rounds a number, optionally to a given number of decimal places. As in ksqlDB, halves are rounded up, so -2.5 becomes -2.",
         &[
             Overload::new("INTEGER -> BIGINT", |call| rounded(call, true)),
             Overload::new("BIGINT -> BIGINT", |call| rounded(call, true)),
@@ -180,16 +180,8 @@ fn whole_type(types: &[SqlType]) -> Result<SqlType, FunctionError> {
 
 /// `ROUND`, or else `TRUNC`. As in ksqlDB, halves are rounded toward positive infinity.
 fn rounded(call: &Call<'_>, is_round: bool) -> Result<Value, FunctionError> {
-    round_with(call, if is_round { RoundingMode::HalfDown } else { RoundingMode::Down })
-}
-
-/// `ROUND` of standard SQL.
-pub(crate) fn round_away_from_zero(call: &Call<'_>) -> Result<Value, FunctionError> {
-    round_with(call, RoundingMode::HalfUp)
-}
-
-/// `mode` is that of negative numbers.
-fn round_with(call: &Call<'_>, mode: RoundingMode) -> Result<Value, FunctionError> {
+    // The mode for negative numbers.
+    let mode = if is_round { RoundingMode::HalfDown } else { RoundingMode::Down };
     let integer = |value: i64, digits: i32| {
         let rounded = to_digits(&value.into(), digits.into(), mode).to_i64();
         rounded.map(Value::Bigint).ok_or_else(|| FunctionError::new("The rounded number overflows BIGINT"))
@@ -197,7 +189,6 @@ fn round_with(call: &Call<'_>, mode: RoundingMode) -> Result<Value, FunctionErro
     Ok(match call.arguments {
         [Value::Integer(value), Value::Integer(digits)] => integer((*value).into(), *digits)?,
         [Value::Bigint(value), Value::Integer(digits)] => integer(*value, *digits)?,
-        [Value::Double(value)] if mode == RoundingMode::HalfUp => Value::Bigint(value.round() as i64),
         [Value::Integer(value)] => Value::Bigint((*value).into()),
         [Value::Bigint(value)] => Value::Bigint(*value),
         [Value::Double(value)] if mode == RoundingMode::HalfDown => {

@@ -28,6 +28,7 @@ mod names;
 mod other;
 mod regex;
 mod registry;
+mod rules;
 mod signature;
 mod standard_string;
 mod standard_time;
@@ -44,13 +45,13 @@ use std::fmt::Debug;
 
 pub use aggregates::AGGREGATES;
 pub(crate) use aggregates::{CHECKED_SUMS, average};
-pub(crate) use math::round_away_from_zero;
 pub(crate) use names::{canonical, unknown};
 pub use registry::{CallError, Described, Match, Registry};
+pub(crate) use rules::{EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION, Rules};
 pub(crate) use signature::decimal_of;
 pub use signature::{Argument, Pattern, Signature, SignatureError, Variables};
 pub(crate) use standard_string::fold_case;
-pub(crate) use standard_time::{WITHOUT_PARENTHESES, check_constants, milliseconds, time_of_type};
+pub(crate) use standard_time::{WITHOUT_PARENTHESES, check_constants, milliseconds, time_of_type, version_1_body};
 
 use ottla_env::diagnostic::Diagnostic;
 

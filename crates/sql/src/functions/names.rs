@@ -4,12 +4,12 @@ use super::{AGGREGATES, SCALARS, TABLES};
 
 /// Names in PostgreSQL or DuckDB, each with the function that has the same meaning.
 #[rustfmt::skip]
-pub(super) const ALIASES: [(&str, &str); 24] = [
-    ("CEILING", "CEIL"), ("CHARACTER_LENGTH", "LEN"), ("CHAR_LENGTH", "LEN"), ("CORR", "CORRELATION"),
+pub(super) const ALIASES: [(&str, &str); 22] = [
+    ("CEILING", "CEIL"), ("CHARACTER_LENGTH", "LEN"), ("CHAR_LENGTH", "LEN"),
     ("CURRENT_TIMESTAMP", "NOW"), ("DATEDIFF", "DATE_DIFF"), ("DATEPART", "DATE_PART"), ("DATETRUNC", "DATE_TRUNC"),
     ("DAYOFMONTH", "DAY"), ("LENGTH", "LEN"), ("LOCALTIMESTAMP", "NOW"), ("LOWER", "LCASE"), ("POW", "POWER"),
     ("QUANTILE_CONT", "PERCENTILE_CONT"), ("QUANTILE_DISC", "PERCENTILE_DISC"), ("REGEXP_MATCHES", "REGEXP_LIKE"),
-    ("STDDEV", "STDDEV_SAMPLE"), ("STRING_SPLIT", "SPLIT"), ("STRLEN", "OCTET_LENGTH"), ("TODAY", "CURRENT_DATE"),
+    ("STRING_SPLIT", "SPLIT"), ("STRLEN", "OCTET_LENGTH"), ("TODAY", "CURRENT_DATE"),
     ("UNNEST", "EXPLODE"), ("UPPER", "UCASE"), ("VARIANCE", "VAR_SAMP"), ("WEEKDAY", "DAYOFWEEK"),
 ];
 

@@ -1,10 +1,12 @@
 //! [`Registry`]: finds the overload that a call means, and describes the functions.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use super::names::{ALIASES, unknown};
 use super::signature::{Argument, Signature, SignatureError, Variables};
-use super::{AGGREGATES, Aggregate, AggregateOverload, Function, Overload, SCALARS, TABLES};
+use super::{AGGREGATES, Aggregate, AggregateOverload, Function, Overload, Rules, SCALARS, TABLES};
+use crate::ast::cast_target;
 use crate::time::Zone;
 
 /// Functions whose times are in the zone of the server, unless a third argument names another one.
@@ -17,6 +19,9 @@ pub struct Registry {
     tables: Functions<Overload>,
     aggregates: Functions<AggregateOverload>,
     zone: Option<Zone>,
+    rules: Rules,
+    /// The results of [`Self::with_rules`].
+    variants: [OnceLock<Box<Self>>; Rules::ALL.len()],
 }
 
 type Functions<O> = BTreeMap<&'static str, Entry<O>>;
@@ -110,6 +115,8 @@ impl Registry {
             tables: functions(tables)?,
             aggregates: aggregates.collect::<Result<_, _>>()?,
             zone: None,
+            rules: Rules::Latest,
+            variants: Default::default(),
         })
     }
 
@@ -117,7 +124,28 @@ impl Registry {
     /// `STRINGTOTIMESTAMP` and `TIMESTAMPTOSTRING`.
     #[must_use]
     pub fn with_time_zone(self, zone: Option<Zone>) -> Self {
-        Self { zone, ..self }
+        Self { zone, variants: Default::default(), ..self }
+    }
+
+    /// The same functions, for expressions that follow `rules`.
+    pub(crate) fn with_rules(&self, rules: Rules) -> &Self {
+        if rules == self.rules {
+            return self;
+        }
+        self.variants[rules as usize].get_or_init(|| {
+            Box::new(Self {
+                scalars: self.scalars.clone(),
+                tables: self.tables.clone(),
+                aggregates: self.aggregates.clone(),
+                zone: self.zone.clone(),
+                rules,
+                variants: Default::default(),
+            })
+        })
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        self.rules
     }
 
     /// The time zone for times without a zone.
@@ -135,7 +163,7 @@ impl Registry {
     /// Whether a function has the name.
     #[must_use]
     pub fn is_known(&self, name: &str) -> bool {
-        self.describe(name).is_some()
+        self.describe(name).is_some() || cast_target(name).is_some()
     }
 
     /// Whether a table function has the name.

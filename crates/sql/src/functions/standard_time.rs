@@ -3,7 +3,7 @@
 use ottla_env::time::wall_clock_ms;
 
 use super::datetime::function;
-use super::{Call, Function, FunctionError, Overload};
+use super::{Body, Call, Function, FunctionError, Overload};
 use crate::time::{DAY_MS, Day, Interval, Part, Template, TimeError};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -134,19 +134,23 @@ pub(crate) const SCALARS: &[Function] = &[
     ),
     function(
         "TO_DATE",
-        "Parses a string with a format of TO_CHAR.",
-        &[Overload::new("STRING, STRING -> DATE", |call| parse(call, Template::postgresql))],
+        "Parses a string with a format of TO_CHAR. As in PostgreSQL, any separator matches, and trailing text is ignored.",
+        &[Overload::new("STRING, STRING -> DATE", parse_leniently)],
     ),
     function(
         "TO_INTERVAL",
-        "Parses an interval such as '1 day 2 hours'. Also written as INTERVAL '1 day' or INTERVAL 1 DAY.",
-        &[Overload::new(concat!("STRING -> ", interval!()), |call| Ok(Interval::parse(format(call)?)?.to_value()))],
+        "Parses an interval such as '1 day 2 hours', or takes a number and a unit. Also written as INTERVAL '1 day' or INTERVAL 1 DAY.",
+        &[
+            Overload::new(concat!("STRING -> ", interval!()), |call| Ok(Interval::parse(format(call)?)?.to_value())),
+            Overload::new(concat!("DOUBLE, STRING -> ", interval!()), interval_of_units),
+            Overload::new(concat!("STRING, STRING -> ", interval!()), interval_of_units),
+        ],
     ),
     function(
         "TO_TIMESTAMP",
-        "Parses a string with a format of TO_CHAR, or converts the seconds since 1970-01-01 UTC.",
+        "Parses a string like TO_DATE, or converts the seconds since 1970-01-01 UTC.",
         &[
-            Overload::new("STRING, STRING -> TIMESTAMP", |call| parse(call, Template::postgresql)),
+            Overload::new("STRING, STRING -> TIMESTAMP", parse_leniently),
             Overload::new("DOUBLE -> TIMESTAMP", |call| match call.arguments {
                 [Value::Double(seconds)] if seconds.abs() < 9e15 => result(call, (seconds * 1e3).round() as i64),
                 _ => Err(TimeError::out_of_range().into()),
@@ -159,7 +163,9 @@ pub(crate) const SCALARS: &[Function] = &[
 pub(crate) fn check_constants(name: &str, constants: &[Option<&str>]) -> Result<(), TimeError> {
     match (name, constants) {
         ("DATE_PART", [Some(part), _]) => Part::parse(part).map(drop),
-        ("DATE_TRUNC" | "DATE_DIFF", [Some(part), ..]) => Part::parse(part)?.length().map(drop),
+        ("DATE_TRUNC" | "DATE_DIFF", [Some(part), ..]) | ("TO_INTERVAL", [_, Some(part)]) => {
+            Part::parse(part)?.length().map(drop)
+        }
         ("TO_CHAR" | "TO_DATE" | "TO_TIMESTAMP", [_, Some(format)]) => Template::postgresql(format).map(drop),
         ("STRFTIME" | "STRPTIME", [_, Some(format)]) | ("STRFTIME", [Some(format), _]) => {
             Template::strftime(format).map(drop)
@@ -246,4 +252,29 @@ fn print(call: &Call<'_>, template: Result<Template, TimeError>) -> Result<Value
 fn parse(call: &Call<'_>, template: fn(&str) -> Result<Template, TimeError>) -> Result<Value, FunctionError> {
     let [Value::String(text), Value::String(format)] = call.arguments else { return Err(call.mismatch()) };
     result(call, template(format)?.parse(text)?)
+}
+
+fn parse_leniently(call: &Call<'_>) -> Result<Value, FunctionError> {
+    let [Value::String(text), Value::String(format)] = call.arguments else { return Err(call.mismatch()) };
+    result(call, Template::postgresql(format)?.parse_leniently(text)?)
+}
+
+fn interval_of_units(call: &Call<'_>) -> Result<Value, FunctionError> {
+    let count = match call.arguments {
+        [Value::Double(count), _] => *count,
+        [Value::String(text), _] => {
+            text.trim().parse().map_err(|_| FunctionError(format!("'{text:.100}' is not a number")))?
+        }
+        _ => return Err(call.mismatch()),
+    };
+    Ok(Interval::of_units(count, part(call)?)?.to_value())
+}
+
+/// The implementation of a function under [`super::Rules::Version1`], if that differs.
+pub(crate) fn version_1_body(name: &str, arguments: usize) -> Option<Body> {
+    match (name, arguments) {
+        ("TO_DATE" | "TO_TIMESTAMP", 2) => Some(|call| parse(call, Template::postgresql)),
+        ("TO_INTERVAL", 1) => Some(|call| Ok(Interval::parse_with(format(call)?, f64::trunc)?.to_value())),
+        _ => None,
+    }
 }

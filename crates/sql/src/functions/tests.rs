@@ -126,7 +126,7 @@ fn numbers() {
 fn choices() {
     check(&[
         ("COALESCE(N, NULL, I, 1)", "INTEGER 7"),
-        ("IFNULL(N + 1, 1)", "error: An operand of an arithmetic expression is null"),
+        ("IFNULL(N + 1, 1)", "INTEGER 1"),
         ("IFNULL(NR->X, 1)", "INTEGER 1"),
         ("NULLIF(I, 7)", "INTEGER null"),
         ("NULLIF(I, N)", "INTEGER 7"),

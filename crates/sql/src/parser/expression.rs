@@ -214,7 +214,7 @@ impl Parser<'_> {
                 base = Expression::Field(Box::new(base), self.name()?);
             } else if self.is(0, "::") {
                 self.advance();
-                base = self.cast_of(base)?;
+                base = self.cast_of(base).map(Expression::with_double_colon)?;
             } else {
                 self.depth = depth;
                 self.operand_start = start;

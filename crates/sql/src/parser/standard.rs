@@ -77,8 +77,11 @@ impl Parser<'_> {
         if self.is(0, "(") && self.peek(1).kind == Kind::Integer && self.is(2, ")") {
             self.skip(3);
         }
-        let interval = call("TO_INTERVAL", [text(format!("{count} {unit}"))]);
-        Ok(factor.into_iter().fold(interval, |interval, factor| binary(Operator::Multiply, interval, factor)))
+        Ok(match factor {
+            Some(factor) => call("TO_INTERVAL", [factor, text(unit)]),
+            None if count.trim().parse::<i64>().is_ok() => call("TO_INTERVAL", [text(format!("{count} {unit}"))]),
+            None => call("TO_INTERVAL", [text(count), text(unit)]),
+        })
     }
 
     /// Whether a keyword occurs directly within the next parentheses, before any comma.

@@ -7,7 +7,7 @@ use crate::ast::{Expression, Operator, Query, Statement};
 use crate::catalog::Catalog;
 use crate::catalog::schema::is_time_column;
 use crate::expression::{Scope, compile};
-use crate::functions::{Registry, canonical};
+use crate::functions::{Registry, Rules, canonical};
 use crate::time::{format_date, parse_date};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -55,6 +55,8 @@ impl Mistakes {
         }
         if let Some(query) = query {
             let all = query.select_and_filter().chain(&query.group_by).chain(&query.partition_by).chain(&query.having);
+            let is_topic = catalog.source(&query.from.source).is_none();
+            let functions = if is_topic { functions.with_rules(Rules::Standard) } else { functions };
             mistakes.check(all, &Sources(query, catalog), functions);
         }
         mistakes.warnings
@@ -74,6 +76,7 @@ impl Mistakes {
         for expression in all {
             visit(expression, &mut |part| {
                 let found = call(part)
+                    .or_else(|| squared_deviation(part, functions))
                     .or_else(|| unquoted_column(part, scope, functions))
                     .or_else(|| partial_date(part, &mut type_of))
                     .or_else(|| lost_fraction(part, &mut type_of))
@@ -116,6 +119,12 @@ fn call(expression: &Expression) -> Option<String> {
         ("LOG", [_]) => Some("LOG is the natural logarithm. Write LN, or LOG10 for base 10".to_owned()),
         _ => None,
     }
+}
+
+fn squared_deviation(expression: &Expression, functions: &Registry) -> Option<String> {
+    let Expression::Call { name, .. } = expression else { return None };
+    (canonical(name) == "STDDEV_SAMP" && functions.rules() != Rules::Standard)
+        .then(|| "As in ksqlDB, STDDEV_SAMP returns the variance. Write STDDEV for the standard deviation".to_owned())
 }
 
 /// An aggregate of a number that is also the name of a column, as in a table with a column for each year.

@@ -34,6 +34,7 @@ mod step;
 mod text;
 mod tools;
 mod upgrade;
+mod version_1;
 mod walk;
 mod with;
 
@@ -233,7 +234,7 @@ impl<'a> Planner<'a> {
     /// Plans a statement that changes the catalog or starts a query. `number` is unique for a statement: ids of queries
     /// end with it.
     pub fn plan(&self, parsed: &Parsed, number: u64) -> Result<Plan, StatementError> {
-        match &parsed.statement {
+        match &*version_1::statement(&parsed.statement, self.settings) {
             Statement::CreateSource(create) => create::plan(self, create, &parsed.text, number),
             Statement::CreateAs(create) => sink::create_as(self, create, &parsed.text, number),
             Statement::InsertInto { target, properties, query } => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::catalog::StatementError;
 use crate::formats::FormatName;
-use crate::functions::OF_KSQLDB;
+use crate::functions::{EXPRESSION_VERSION, OF_KSQLDB, Rules};
 
 /// The format of keys for statements that name none.
 const KEY_FORMAT: &str = "ksql.persistence.default.format.key";
@@ -99,10 +99,15 @@ impl Settings {
             true => drop(settings.properties.insert(name.to_owned(), value.to_owned())),
             false => drop(settings.properties.remove(name)),
         }
-        if let Some(value) = earlier.get(OF_KSQLDB) {
-            settings.properties.insert(OF_KSQLDB.to_owned(), value.to_owned());
+        for name in [OF_KSQLDB, EXPRESSION_VERSION] {
+            settings.properties.extend(earlier.get(name).map(|value| (name.to_owned(), value.to_owned())));
         }
         settings
+    }
+
+    /// The meaning of expressions on streams and tables.
+    pub(crate) fn rules(&self) -> Rules {
+        Rules::of(&self.properties)
     }
 
     /// How long windows stay without `RETENTION`; `None`: until they close.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{List, Literal, Names, Text, Type};
-use crate::ast::{Expression, Operator, TimeUnit, split_filter};
+use crate::ast::{Expression, Operator, TimeUnit, cast_target, split_filter};
 use crate::parser::Name;
 
 impl fmt::Display for Expression {
@@ -34,6 +34,7 @@ impl fmt::Display for Expression {
             Self::Cast(value, sql_type) => write!(f, "CAST({value} AS {})", Type(sql_type)),
             Self::Call { name, arguments } if is_constructor(name) => write!(f, "`{name}`({})", List(arguments)),
             Self::Call { name, arguments } => match split_filter(arguments) {
+                ([value], None) if cast_target(name).is_some() => write!(f, "{}{name}", Base(value)),
                 (arguments, None) => write!(f, "{}({})", Name(name), List(arguments)),
                 (arguments, Some(condition)) => {
                     write!(f, "{}({}) FILTER (WHERE {condition})", Name(name), List(arguments))

@@ -7,7 +7,7 @@ use crate::ast::{Expression, Operator, SourceKind};
 use crate::catalog::Source;
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME};
 use crate::expression::compile;
-use crate::functions::{Registry, milliseconds};
+use crate::functions::{Registry, Rules, milliseconds};
 use crate::planner::visit;
 use crate::value::Value;
 
@@ -29,7 +29,7 @@ pub(crate) struct Limits {
     pub(crate) timestamps: RangeInclusive<i64>,
 }
 
-/// The value of an integer or time expression that is the same for all rows.
+/// The value of an integer or time expression that is the same for all rows, and under all rules that define it.
 fn constant(expression: &Expression, functions: &Registry) -> Option<i64> {
     let mut is_random = false;
     visit(expression, &mut |part| {
@@ -37,11 +37,14 @@ fn constant(expression: &Expression, functions: &Registry) -> Option<i64> {
             matches!(part, Expression::Call { name, .. } if matches!(name.to_uppercase().as_str(), "RANDOM" | "UUID"));
         !is_random
     });
-    let scope = Columns { fields: Vec::new(), functions, is_standard: true };
-    match compile(expression, &scope, functions).ok().filter(|_| !is_random)?.evaluate(&[]).ok()? {
-        Value::Integer(number) => Some(number.into()),
-        other => milliseconds(&other),
-    }
+    let scope = Columns { fields: Vec::new(), functions, is_analytic: false };
+    let mut values = Rules::ALL.into_iter().filter_map(|rules| {
+        match compile(expression, &scope, functions.with_rules(rules)).ok()?.evaluate(&[]).ok()? {
+            Value::Integer(number) => Some(number.into()),
+            other => milliseconds(&other),
+        }
+    });
+    values.next().filter(|first| !is_random && values.all(|other| other == *first))
 }
 
 impl Bounds {

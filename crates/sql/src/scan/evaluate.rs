@@ -14,7 +14,7 @@ use crate::value::Value;
 pub(super) struct Columns<'a> {
     pub(super) fields: Vec<Field>,
     pub(super) functions: &'a Registry,
-    pub(super) is_standard: bool,
+    pub(super) is_analytic: bool,
 }
 
 impl Scope for Columns<'_> {
@@ -23,8 +23,8 @@ impl Scope for Columns<'_> {
         Some((index, field.sql_type.clone()))
     }
 
-    fn is_standard(&self) -> bool {
-        self.is_standard
+    fn is_analytic(&self) -> bool {
+        self.is_analytic
     }
 }
 
@@ -62,7 +62,7 @@ pub(super) fn type_of(compiled: &Compiled) -> SqlType {
 
 pub(super) struct Evaluator {
     /// Whether an error fails the query. Otherwise the value is null, as in ksqlDB.
-    pub(super) is_standard: bool,
+    pub(super) is_analytic: bool,
     /// The partition and offset of the current record.
     pub(super) position: Option<(i32, i64)>,
     pub(super) errors: Causes,
@@ -80,7 +80,7 @@ impl Evaluator {
         let value = expression.evaluate_reporting(row, &report).inspect_err(report).unwrap_or(Value::Null);
         match failure.into_inner() {
             None => {}
-            Some(cause) if self.is_standard => return Err(self.located(&cause)),
+            Some(cause) if self.is_analytic => return Err(self.located(&cause)),
             Some(cause) => self.errors.add(&cause, self.position),
         }
         Ok(value)
@@ -97,7 +97,7 @@ impl Evaluator {
         for expression in expressions {
             values.push(match self.value(expression, row)? {
                 // The addition turns -0.0 into 0.0, so that both are one group.
-                Value::Double(number) if self.is_standard => Value::Double(number + 0.0),
+                Value::Double(number) if self.is_analytic => Value::Double(number + 0.0),
                 other => other,
             });
         }

@@ -1,4 +1,4 @@
-//! [`Groups`]: hash aggregation with the accumulators of persistent queries, and the results of standard SQL.
+//! [`Groups`]: hash aggregation with the accumulators of persistent queries.
 
 use bigdecimal::{BigDecimal, ToPrimitive};
 
@@ -11,7 +11,7 @@ use crate::ast::{DISTINCT, Expression, split_filter};
 use crate::catalog::{Schema, StatementError};
 use crate::expression::Compiled;
 use crate::functions::average::DecimalAverage;
-use crate::functions::{Accumulator, FunctionError, canonical};
+use crate::functions::{Accumulator, FunctionError, Rules, canonical};
 use crate::planner::{ScanPlan, Settings, accumulator, aggregate_column, argument_column, columns};
 use crate::time::Interval;
 use crate::types::{Field, SqlType};
@@ -19,6 +19,9 @@ use crate::value::Value;
 
 /// Holds any sum of integers.
 const INTEGER_SUM: SqlType = SqlType::Decimal { precision: 38, scale: 0 };
+
+/// The aggregates of ksqlDB that have a value even if a group has too few non-null inputs.
+const NEVER_NULL: [&str; 6] = ["SUM", "SUM_LIST", "AVG", "STDDEV_SAMP", "STDDEV_SAMPLE", "CORRELATION"];
 
 /// How the result follows from that of the accumulator.
 enum Finish {
@@ -59,6 +62,8 @@ struct Aggregate {
     widened: Option<SqlType>,
     /// With fewer non-null inputs, the result is null.
     min_inputs: i64,
+    /// Whether `min_inputs` applies only if there are no rows, where a persistent query has no result.
+    is_never_null: bool,
     finish: Finish,
     /// The arguments that each group has seen, for `DISTINCT`.
     seen: Option<KeySet>,
@@ -94,6 +99,8 @@ impl Aggregate {
             )));
         }
         let collected = Collected::new(&name, input_type, written.get(1..).unwrap_or_default())?;
+        let is_standard = input.functions.rules() == Rules::Standard;
+        let is_never_null = !is_standard && filter.is_none() && seen.is_none() && NEVER_NULL.contains(&name.as_str());
         // An average is computed from a sum, whose state needs no allocation.
         let (name, widened, min_inputs, finish) = match (name.as_str(), first) {
             _ if let Some(collected) = collected => {
@@ -118,8 +125,10 @@ impl Aggregate {
                 ("COUNT", None, 0, Finish::Same)
             }
             // ksqlDB's STDDEV_SAMP returns the variance.
-            ("STDDEV_SAMP" | "STDDEV_SAMPLE", Some(_)) => ("STDDEV_SAMPLE", Some(SqlType::Double), 2, Finish::Same),
-            (name @ ("CORRELATION" | "VAR_SAMP"), Some(_)) => (name, Some(SqlType::Double), 2, Finish::Same),
+            ("STDDEV_SAMP", Some(_)) if is_standard => ("STDDEV_SAMPLE", Some(SqlType::Double), 2, Finish::Same),
+            (name @ ("CORR" | "CORRELATION" | "STDDEV" | "STDDEV_SAMP" | "STDDEV_SAMPLE" | "VAR_SAMP"), Some(_)) => {
+                (name, Some(SqlType::Double), 2, Finish::Same)
+            }
             (name @ ("STDDEV_POP" | "VAR_POP"), Some(_)) => (name, Some(SqlType::Double), 1, Finish::Same),
             (name, _) => (name, None, i64::from(matches!(name, "SUM" | "SUM_LIST")), Finish::Same),
         };
@@ -150,7 +159,7 @@ impl Aggregate {
             ("SUM", SqlType::Decimal { scale, .. }) => FastPath::Sum { scale: scale.into() },
             _ => FastPath::None,
         };
-        Ok(Self { accumulator, arguments, filter, widened, min_inputs, finish, seen, grows, fast_path })
+        Ok(Self { accumulator, arguments, filter, widened, min_inputs, is_never_null, finish, seen, grows, fast_path })
     }
 
     fn result_type(&self) -> SqlType {
@@ -225,10 +234,12 @@ impl Aggregate {
             (FastPath::Sum { .. }, sum) => self.accumulator.add(sum, &[Value::Bigint(*subtotal)])?,
         };
         match &mut self.finish {
-            _ if *inputs < self.min_inputs => Ok(Value::Null),
+            _ if *inputs < self.min_inputs && !self.is_never_null => Ok(Value::Null),
             Finish::Collected(collected) => Ok(collected.result(group)),
             Finish::Same => self.accumulator.result(state),
-            Finish::DoubleAverage => Ok(double(state).map_or(Value::Null, |sum| Value::Double(sum / *inputs as f64))),
+            Finish::DoubleAverage => {
+                Ok(double(state).map_or(Value::Null, |sum| Value::Double(sum / (*inputs).max(1) as f64)))
+            }
             Finish::DecimalAverage(average) => {
                 average.result(&Value::Struct([state.clone(), Value::Bigint(*inputs)].into()))
             }
@@ -332,6 +343,7 @@ impl Groups {
         if self.by.is_empty() && self.keys.count() == 0 {
             self.keys.insert(&[], memory, "groups")?;
             self.add_group(0, memory)?;
+            self.aggregates.iter_mut().for_each(|aggregate| aggregate.is_never_null = false);
         }
         if self.returned == self.keys.count() {
             return Ok(None);

@@ -35,7 +35,7 @@ use crate::ast::SourceKind;
 use crate::catalog::{Source, StatementError};
 use crate::causes::Causes;
 use crate::formats::ReadError;
-use crate::functions::limit;
+use crate::functions::{Rules, limit};
 use crate::planner::{Mistakes, ScanPlan};
 use crate::topology::{Environment, Key, Row};
 use crate::types::Field;
@@ -51,7 +51,7 @@ use stage::Stage;
 const OUTPUT_BYTES: usize = 512 << 10;
 
 pub(crate) struct Options {
-    /// Whether expressions follow standard SQL instead of ksqlDB.
+    /// Whether ksqlDB lacks this kind of query. An overflow or another error then fails it.
     pub(crate) is_standard: bool,
     /// Whether a record that cannot be deserialized fails the query.
     pub(crate) fails_on_invalid: bool,
@@ -69,6 +69,7 @@ pub(crate) struct Scan {
     fails_on_row_time: bool,
     /// Whether the source is a topic without a stream or table.
     is_topic: bool,
+    rules: Rules,
     row: Row,
     /// For a table, the offset and the used columns of each key's latest record in the current partition.
     latest: Option<HashMap<Key, (i64, Row)>>,
@@ -114,8 +115,15 @@ impl Scan {
     ) -> Result<Self, StatementError> {
         let Options { is_standard, fails_on_invalid, inferred, memory, retention } = options;
         let mut mistakes = Mistakes::default();
+        let rules = match environment.settings.rules() {
+            _ if inferred.is_some() => Rules::Standard,
+            // In version 1, the meaning did depend on the kind of query.
+            Rules::Version1 if is_standard => Rules::Standard,
+            rules => rules,
+        };
         Ok(Self {
-            first: Stage::new(plan, environment, is_standard, &mut mistakes)?,
+            rules,
+            first: Stage::new(plan, environment, rules, is_standard, &mut mistakes)?,
             outer: Vec::new(),
             mistakes,
             skipped: Causes::default(),
@@ -128,7 +136,7 @@ impl Scan {
             pending: Vec::new(),
             placement: Placement::default(),
             retention: retention.map(|retention| Retention::new(retention, source)),
-            evaluator: Evaluator { is_standard, position: None, errors: Causes::default() },
+            evaluator: Evaluator { is_analytic: is_standard, position: None, errors: Causes::default() },
             memory,
         })
     }
@@ -136,7 +144,7 @@ impl Scan {
     /// Makes the query so far a subquery of another one.
     pub(crate) fn enclose(&mut self, plan: &ScanPlan, environment: &Environment<'_>) -> Result<(), StatementError> {
         self.outer.last_mut().unwrap_or(&mut self.first).output.is_subquery = true;
-        self.outer.push(Stage::new(plan, environment, true, &mut self.mistakes)?);
+        self.outer.push(Stage::new(plan, environment, self.rules, true, &mut self.mistakes)?);
         Ok(())
     }
 
@@ -304,7 +312,7 @@ impl Scan {
     }
 
     pub(crate) fn is_standard(&self) -> bool {
-        self.evaluator.is_standard
+        self.evaluator.is_analytic
     }
 
     /// The warnings about inferred columns and expressions, which are known before the first record.

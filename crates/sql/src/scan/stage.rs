@@ -7,7 +7,7 @@ use super::output::Output;
 use crate::ast::Expression;
 use crate::catalog::StatementError;
 use crate::expression::{Compiled, compile_table_function};
-use crate::functions::limit;
+use crate::functions::{Rules, limit};
 use crate::planner::{Mistakes, ScanPlan, table_function_column};
 use crate::time::Interval;
 use crate::topology::{Environment, Row};
@@ -27,22 +27,24 @@ impl Stage {
     pub(super) fn new(
         plan: &ScanPlan,
         environment: &Environment<'_>,
-        is_standard: bool,
+        rules: Rules,
+        is_analytic: bool,
         mistakes: &mut Mistakes,
     ) -> Result<Self, StatementError> {
-        let mut scope = Columns { fields: plan.input.clone(), functions: environment.functions, is_standard };
+        let functions = environment.functions.with_rules(rules);
+        let mut scope = Columns { fields: plan.input.clone(), functions, is_analytic };
         let filter = scope.condition("WHERE", plan.filter.as_ref())?;
         let mut table_functions = Vec::new();
         for (index, call) in plan.table_functions.iter().enumerate() {
-            let compiled = compile_table_function(call, &scope, environment.functions)?;
+            let compiled = compile_table_function(call, &scope, functions)?;
             scope.fields.push(Field { name: table_function_column(index), sql_type: type_of(&compiled) });
             table_functions.push(compiled);
         }
-        mistakes.check(plan.over_input(), &scope, environment.functions);
+        mistakes.check(plan.over_input(), &scope, functions);
         let groups = plan.is_grouped.then(|| Groups::new(plan, &scope, environment.settings)).transpose()?;
         if let Some(groups) = &groups {
             scope.fields = groups.fields();
-            mistakes.check(plan.outputs.iter().chain(&plan.having), &scope, environment.functions);
+            mistakes.check(plan.outputs.iter().chain(&plan.having), &scope, functions);
         }
         let mut outputs = scope.compile(&plan.outputs)?;
         let field = |(name, output): (&String, _)| Field { name: name.clone(), sql_type: type_of(output) };

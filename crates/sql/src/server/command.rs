@@ -12,7 +12,7 @@ use super::session;
 use crate::ast::{QueryChange, SourceKind, Statement};
 use crate::catalog::schema::quoted;
 use crate::formats::STANDARD_TEXT;
-use crate::functions::CHECKED_SUMS;
+use crate::functions::{CHECKED_SUMS, EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION};
 use crate::planner::LATEST_DEFAULTS;
 
 /// The version of a record that ksqlDB's servers read.
@@ -73,6 +73,7 @@ impl Command {
         for (name, value) in [LATEST_DEFAULTS, CHECKED_SUMS, STANDARD_TEXT] {
             self.original_properties.insert(name.to_owned(), value.to_owned());
         }
+        self.original_properties.entry(EXPRESSION_VERSION.to_owned()).or_insert_with(|| LATEST_VERSION.to_owned());
         self
     }
 
@@ -87,7 +88,8 @@ impl Command {
         let session = self.streams_properties.iter();
         let session = session.filter_map(|(name, value)| Some((name.clone(), session::stored(name, &text(value))?)));
         let original = self.original_properties.clone().into_iter().filter(|(name, _)| !name.starts_with(STREAMS));
-        original.chain(session).collect()
+        let default = (EXPRESSION_VERSION.to_owned(), FIRST_VERSION.to_owned());
+        std::iter::once(default).chain(original).chain(session).collect()
     }
 }
 
@@ -155,6 +157,8 @@ mod tests {
             ("0", "x_")
         );
         assert_eq!(command.query_id(), Some("CSAS_A_5"));
+        assert_eq!(command.properties()[EXPRESSION_VERSION], FIRST_VERSION);
+        assert_eq!(command.with_latest_defaults().properties()[EXPRESSION_VERSION], LATEST_VERSION);
     }
 
     #[test]
@@ -164,7 +168,7 @@ mod tests {
         original.insert("ksql.schema.registry.url".to_owned(), "http://user:secret@registry:8081".to_owned());
         original.insert("ksql.schema.registry.bearer.auth.token".to_owned(), "x".to_owned());
         let command = Command::new("SHOW TYPES;".to_owned(), &BTreeMap::new(), original);
-        assert_eq!(command.properties().into_keys().collect::<Vec<_>>(), ["ksql.service.id"]);
+        assert_eq!(command.original_properties.into_keys().collect::<Vec<_>>(), ["ksql.service.id"]);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use super::policy::Policy;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
 use super::standby;
 use super::status::SqlStatus;
+use crate::functions::{EXPRESSION_VERSION, Rules};
 use crate::time::Zone;
 
 /// Port of ksqlDB.
@@ -130,6 +131,7 @@ impl SqlConfig {
         match name {
             "ksql.internal.listener" => self.listener.set_internal_listener(value).map_err(invalid)?,
             members::ALLOWED => self.members.set(value).map_err(invalid)?,
+            EXPRESSION_VERSION if !Rules::is_version(value) => return Err(invalid("1 or 2")),
             _ if is_of_statements(name) => drop(self.properties.insert(name.to_owned(), value.to_owned())),
             _ => {
                 if let Some(row) = PARTS.iter().find(|row| row.name == name) {

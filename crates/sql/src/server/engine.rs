@@ -222,7 +222,7 @@ impl Engine {
 
     pub(crate) fn environment<'a>(&'a self, settings: &'a Settings) -> Environment<'a> {
         Environment {
-            functions: &self.functions,
+            functions: self.functions.with_rules(settings.rules()),
             settings,
             schemas: self.schemas.clone(),
             log: Arc::clone(&self.log) as _,

@@ -10,6 +10,7 @@ use ottla_streams::runtime::StreamsConfig;
 
 use super::fault::Fault;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
+use crate::functions::{EXPRESSION_VERSION, Rules};
 use crate::scan::{MEMORY_MAX, SAMPLE_RECORDS};
 
 /// How long a pull query waits for each stage of the queries that write its source.
@@ -118,6 +119,9 @@ fn allowed(name: &str) -> Result<Option<u64>, ()> {
     if plain.starts_with("ksql.") {
         return if OF_SERVER.iter().any(is_of_server) { Err(()) } else { Ok(None) };
     }
+    if name == EXPRESSION_VERSION {
+        return Ok(None);
+    }
     // A scan checks these values when it starts.
     if [LAG_WAIT, MEMORY_MAX, SAMPLE_RECORDS].contains(&name) {
         return Ok(None);
@@ -176,6 +180,9 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
     if plain(name) == GUARANTEE {
         let checked = StreamsConfig::new("queries").set(GUARANTEE, current(name, value));
         checked.map_err(|error| Fault::request(error.to_string()))?;
+    }
+    if name == EXPRESSION_VERSION && !Rules::is_version(value) {
+        return Err(Fault::request(format!("{name}={value}: expected 1 or 2")));
     }
     if plain(name) == super::standby::NAME {
         super::standby::check(value).map_err(Fault::request)?;

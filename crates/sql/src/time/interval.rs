@@ -36,6 +36,17 @@ impl Interval {
 
     /// Reads a text such as `1 year 2 months`, `1.5h` or `3 days 04:05:06`.
     pub(crate) fn parse(text: &str) -> Result<Self, TimeError> {
+        Self::parse_with(text, f64::round_ties_even)
+    }
+
+    /// `INTERVAL count unit`, in which only seconds and milliseconds can have a fraction.
+    pub(crate) fn of_units(count: f64, unit: Part) -> Result<Self, TimeError> {
+        let count = if matches!(unit, Part::Second | Part::Millisecond) { count } else { count.trunc() };
+        unit.length()?.times(count).ok_or_else(TimeError::out_of_range)
+    }
+
+    /// As [`Self::parse`]. `round` converts a fraction of a quarter, year or decade to whole months.
+    pub(crate) fn parse_with(text: &str, round: fn(f64) -> f64) -> Result<Self, TimeError> {
         let invalid = || TimeError(format!("Cannot read '{text:.100}' as an interval. Write it like '1 day 2 hours'."));
         let (mut sum, mut words) = (None::<Self>, text.split_whitespace());
         while let Some(word) = words.next() {
@@ -45,9 +56,11 @@ impl Interval {
                 let (count, unit) = word.split_at(word.find(char::is_alphabetic).unwrap_or(word.len()));
                 let unit = if unit.is_empty() { words.next().unwrap_or_default() } else { unit };
                 Part::parse(unit).and_then(Part::length).ok().and_then(|one| {
-                    // A fraction of a year gives whole months.
-                    one.times(count.parse().ok()?)
-                        .map(|term| if one.months > 1 { Self { ms: 0, ..term } } else { term })
+                    let count: f64 = count.parse().ok()?;
+                    match one.months {
+                        ..=1 => one.times(count),
+                        months => Self { months: 1, ms: 0 }.times(round(count * f64::from(months))),
+                    }
                 })
             };
             sum = Some(term.and_then(|term| sum.unwrap_or_default().plus(term)).ok_or_else(invalid)?);

@@ -1,10 +1,13 @@
 //! [`Template`]: the formats of PostgreSQL's `TO_CHAR` and of DuckDB's `STRFTIME`, translated for `jiff`.
 
+mod lenient;
+
 use jiff::fmt::strtime::{self, BrokenDownTime};
 use jiff::{Timestamp, tz};
 
 use super::TimeError;
 use super::names::starts_with_ignoring_case;
+use lenient::Token;
 
 /// The maximum length of a format, which is translated for each row.
 const MAX_BYTES: usize = 1_000;
@@ -26,6 +29,7 @@ struct Piece {
     /// PostgreSQL pads the names of months and days with spaces.
     width: usize,
     is_lowercase: bool,
+    token: Token,
 }
 
 /// A format for timestamps in UTC.
@@ -37,8 +41,8 @@ fn bounded(text: &str) -> Result<&str, TimeError> {
 }
 
 impl Template {
-    fn push(&mut self, format: String) {
-        self.0.push(Piece { format, width: 0, is_lowercase: false });
+    fn push(&mut self, format: String, token: Token) {
+        self.0.push(Piece { format, width: 0, is_lowercase: false, token });
     }
 
     /// Reads a format such as `YYYY-MM-DD HH24:MI`.
@@ -51,7 +55,9 @@ impl Template {
                     Some(quoted) => quoted.split_once('"').unwrap_or((quoted, "")),
                     None => rest.split_at(first.len_utf8()),
                 };
-                template.push(literal.replace('%', "%%"));
+                let is_separator = first != '"' && (first.is_ascii_punctuation() || first.is_ascii_whitespace());
+                let token = if is_separator { Token::Separator } else { Token::Text(literal.chars().count()) };
+                template.push(literal.replace('%', "%%"), token);
                 continue;
             }
             let is_padded = !starts_with_ignoring_case(rest, "FM");
@@ -74,7 +80,8 @@ impl Template {
             };
             let width = if is_padded && matches!(*specifier, "B" | "A") { "September".len() } else { 0 };
             let is_lowercase = written.starts_with(char::is_lowercase);
-            template.0.push(Piece { format: format!("%{flag}{specifier}"), width, is_lowercase });
+            let token = Token::Pattern { name: pattern, is_padded };
+            template.0.push(Piece { format: format!("%{flag}{specifier}"), width, is_lowercase, token });
         }
         Ok(template)
     }
@@ -99,12 +106,12 @@ impl Template {
                 other => return Err(TimeError(format!("The format '{text}' has the unsupported specifier %{other}."))),
             }
         }
-        Ok(Self(vec![Piece { format, width: 0, is_lowercase: false }]))
+        Ok(Self(vec![Piece { format, width: 0, is_lowercase: false, token: Token::Text(0) }]))
     }
 
     pub(crate) fn print(&self, timestamp: i64) -> Result<String, TimeError> {
         let time = BrokenDownTime::from(Timestamp::from_millisecond(timestamp).map_err(|_| TimeError::out_of_range())?);
-        let piece = |Piece { format, width, is_lowercase }: &Piece| {
+        let piece = |Piece { format, width, is_lowercase, .. }: &Piece| {
             let text = time.to_string(format).map_err(|error| TimeError(error.to_string()))?;
             Ok(format!("{:width$}", if *is_lowercase { text.to_lowercase() } else { text }))
         };

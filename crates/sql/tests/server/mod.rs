@@ -7,6 +7,7 @@ mod cases;
 mod cluster;
 mod compare;
 mod event_time;
+mod expression_rules;
 mod limits;
 mod outages;
 mod policy;

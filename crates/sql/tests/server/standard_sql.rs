@@ -115,7 +115,7 @@ fn pull_queries_have_subqueries_offsets_filters_and_percentiles() {
                 r#"[7,4,"2|3|3"]"#,
             ),
             ("MEDIAN(x), STDDEV(size), STDDEV_POP(size) FROM t WHERE size = '10'", "[null,null,0.0]"),
-            ("ROUND(x), ROUND(x, 0), ROUND(x::DOUBLE), LPAD('', days, '*') FROM t LIMIT 1", r#"[-3,-3,-3,"**"]"#),
+            ("ROUND(x), ROUND(x, 0), ROUND(x::DOUBLE), LPAD('', days, '*') FROM t LIMIT 1", r#"[-2,-2,-2,"**"]"#),
             ("MAX(q.n) FROM (SELECT days, COUNT(*) n FROM t GROUP BY days) q WHERE days IS NOT NULL", "[2]"),
             ("SUM(size) FROM (SELECT size FROM t LIMIT 2)", "[8]"),
             ("COUNT(*) FROM (SELECT * FROM (SELECT size FROM t ORDER BY size) LIMIT 0)", "[0]"),

@@ -3,19 +3,29 @@
 mod correlation;
 
 use super::{average, unfit};
-use crate::functions::{Accumulator, Aggregate, AggregateCall, AggregateOverload, FunctionError, Undo};
+use crate::functions::{Accumulator, Aggregate, AggregateCall, AggregateOverload, FunctionError, Rules, Undo};
 use crate::types::SqlType;
 use crate::value::Value;
 
 /// The overloads of a function that converts its argument to a double.
 macro_rules! of_numbers {
-    ($sums:expr) => {
-        &[
-            overload("INTEGER -> DOUBLE", |_| Ok(Box::new($sums))),
-            overload("BIGINT -> DOUBLE", |_| Ok(Box::new($sums))),
-            overload("DOUBLE -> DOUBLE", |_| Ok(Box::new($sums))),
-        ]
-    };
+    ($sums:expr, $min_rows:expr) => {{
+        const MAKE: Make = |call| Ok(Box::new(Sums { min_rows: min_rows(call, $min_rows), ..$sums }));
+        &[overload("INTEGER -> DOUBLE", MAKE), overload("BIGINT -> DOUBLE", MAKE), overload("DOUBLE -> DOUBLE", MAKE)]
+    }};
+}
+
+const fn of_pairs(make: Make) -> [AggregateOverload; 3] {
+    [
+        overload("INTEGER, INTEGER -> DOUBLE", make),
+        overload("BIGINT, BIGINT -> DOUBLE", make),
+        overload("DOUBLE, DOUBLE -> DOUBLE", make),
+    ]
+}
+
+/// The number of rows below which a standard aggregate is null. In version 1, it is never null.
+fn min_rows(call: &AggregateCall<'_>, standard: u64) -> u64 {
+    if Rules::of(call.properties) == Rules::Version1 { 0 } else { standard }
 }
 
 pub(super) const AGGREGATES: &[Aggregate] = &[
@@ -32,29 +42,39 @@ pub(super) const AGGREGATES: &[Aggregate] = &[
     Aggregate {
         name: "CORRELATION",
         description: "Pearson's correlation coefficient of two columns.",
-        overloads: &[
-            overload("INTEGER, INTEGER -> DOUBLE", |_| Ok(Box::new(correlation::Correlation))),
-            overload("BIGINT, BIGINT -> DOUBLE", |_| Ok(Box::new(correlation::Correlation))),
-            overload("DOUBLE, DOUBLE -> DOUBLE", |_| Ok(Box::new(correlation::Correlation))),
-        ],
+        overloads: &of_pairs(|_| Ok(Box::new(correlation::Correlation { min_rows: 0 }))),
+    },
+    Aggregate {
+        name: "CORR",
+        description: "Like CORRELATION, but NULL for fewer than two rows.",
+        overloads: &of_pairs(|call| Ok(Box::new(correlation::Correlation { min_rows: min_rows(call, 2) }))),
+    },
+    Aggregate {
+        name: "STDDEV",
+        description: "The sample standard deviation, or NULL for fewer than two values.",
+        overloads: of_numbers!(DEVIATION, 2),
     },
     Aggregate {
         name: "STDDEV_SAMP",
-        description: "The sample standard deviation in a pull query. As in ksqlDB, other queries return its square; use STDDEV there.",
-        overloads: of_numbers!(VARIANCE),
+        description: "On streams and tables, the square of the sample standard deviation, as in ksqlDB. Use STDDEV.",
+        overloads: of_numbers!(VARIANCE, 0),
     },
     Aggregate {
         name: "STDDEV_SAMPLE",
         description: "The sample standard deviation.",
-        overloads: of_numbers!(DEVIATION),
+        overloads: of_numbers!(DEVIATION, 0),
     },
     Aggregate {
         name: "STDDEV_POP",
         description: "The population standard deviation.",
-        overloads: of_numbers!(POPULATION_DEVIATION),
+        overloads: of_numbers!(POPULATION_DEVIATION, 1),
     },
-    Aggregate { name: "VAR_SAMP", description: "The sample variance.", overloads: of_numbers!(VARIANCE) },
-    Aggregate { name: "VAR_POP", description: "The population variance.", overloads: of_numbers!(POPULATION_VARIANCE) },
+    Aggregate { name: "VAR_SAMP", description: "The sample variance.", overloads: of_numbers!(VARIANCE, 2) },
+    Aggregate {
+        name: "VAR_POP",
+        description: "The population variance.",
+        overloads: of_numbers!(POPULATION_VARIANCE, 1),
+    },
 ];
 
 type Make = fn(&AggregateCall<'_>) -> Result<Box<dyn Accumulator>, FunctionError>;
@@ -76,9 +96,12 @@ struct Sums<const N: usize> {
     /// What two states have in their sums beyond those of both.
     surplus: fn(left: Counted<'_, N>, right: Counted<'_, N>) -> [f64; N],
     result: fn(sums: &[f64; N], count: f64) -> f64,
+    /// With fewer rows, the result is null.
+    min_rows: u64,
 }
 
 const AVERAGE: Sums<1> = Sums {
+    min_rows: 0,
     names: ["SUM"],
     share: |_, _, row| [argument(row, 0)],
     surplus: |_, _| [0.0],
@@ -87,6 +110,7 @@ const AVERAGE: Sums<1> = Sums {
 
 /// The sum, and the sum of the squared distances from the mean, as Youngs and Cramer compute it.
 const VARIANCE: Sums<2> = Sums {
+    min_rows: 0,
     names: ["SUM", "M2"],
     share: |[sum, _], count, row| {
         let value = argument(row, 0);
@@ -113,6 +137,7 @@ const DEVIATION: Sums<2> = Sums { result: |sums, count| (VARIANCE.result)(sums, 
 
 /// The state of [`correlation::Correlation`] while sums of squares are accurate.
 const CORRELATION: Sums<5> = Sums {
+    min_rows: 0,
     names: ["X_SUM", "Y_SUM", "X_SQUARED_SUM", "Y_SQUARED_SUM", "XY_SUM"],
     share: |_, _, row| {
         let (x, y) = (argument(row, 0), argument(row, 1));
@@ -192,6 +217,9 @@ impl<const N: usize> Accumulator for Sums<N> {
 
     fn result(&self, state: &Value) -> Result<Value, FunctionError> {
         let (sums, count) = self.read(state)?;
+        if count.unsigned_abs() < self.min_rows {
+            return Ok(Value::Null);
+        }
         Ok(Value::Double((self.result)(&sums, count as f64)))
     }
 }

@@ -30,6 +30,7 @@ use crate::catalog::schema::ROWTIME;
 use crate::catalog::{Change, Coding, Source};
 use crate::causes::Causes;
 use crate::formats::{Access, FormatError, FormatName, Layout, Part, ReaderSchema, RowSerde};
+use crate::functions::Rules;
 use crate::parser::spellings;
 use crate::planner::{Plan, Planner, Settings};
 use crate::scan::{KEY, ROWKEY, Sample, VALUE};
@@ -108,8 +109,11 @@ impl Engine {
         let plan = plan.query.ok_or_else(|| Fault::server("a SELECT has no query"))?;
         let columns = columns_of(&plan, &table);
         let log = Arc::new(ResultLog::new(&self.log));
-        let selection =
-            Selection::new(&plan, &Environment { log: Arc::clone(&log) as _, ..self.environment(&settings) })?;
+        let functions = self.functions.with_rules(Rules::Standard);
+        let selection = Selection::new(
+            &plan,
+            &Environment { functions, log: Arc::clone(&log) as _, ..self.environment(&settings) },
+        )?;
         if let Some(key) = query.filter.as_ref().and_then(|filter| mismatched_struct(filter, &table.schema)) {
             return Err(Fault::statement(format!("The key of {topic} is a {key}: specify exactly these fields")));
         }
@@ -238,7 +242,8 @@ impl Engine {
             }
             (catalog, table) = declare(&create)?;
         }
-        let plan = Planner { catalog: &catalog, ..planner }.plan(&coerced(parsed, &table.schema), 0)?;
+        let functions = self.functions.with_rules(Rules::Standard);
+        let plan = Planner { catalog: &catalog, functions, ..planner }.plan(&coerced(parsed, &table.schema), 0)?;
         let serde = |part: Part, coding: &Coding, columns, id: Option<i32>| {
             let subject = part.subject(topic);
             let mut format = coding.format.clone().with_subject(&subject);

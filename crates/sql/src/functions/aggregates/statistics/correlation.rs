@@ -63,7 +63,10 @@ fn is_accurate(([x, y, xx, yy, _], count): ([f64; 5], i64)) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Correlation;
+pub(super) struct Correlation {
+    /// With fewer rows, the result is null.
+    pub(super) min_rows: u64,
+}
 
 impl Accumulator for Correlation {
     fn state_type(&self) -> SqlType {
@@ -113,6 +116,9 @@ impl Accumulator for Correlation {
     }
 
     fn result(&self, state: &Value) -> Result<Value, FunctionError> {
+        if SUMS.read(state)?.1.unsigned_abs() < self.min_rows {
+            return Ok(Value::Null);
+        }
         match SUMS.read(state)? {
             (_, 0..) => SUMS.result(state),
             ([_, _, xx, yy, xy], _) if xx > 0.0 && yy > 0.0 => {
@@ -139,20 +145,21 @@ impl Undo for Correlation {
 mod tests {
     use super::*;
 
+    const PLAIN: Correlation = Correlation { min_rows: 0 };
+
     #[test]
     fn a_large_offset_does_not_change_the_result() {
         for offset in [0.0, 0.5, 1e6, 4e7, 1e9, 1.8e12] {
             let rows = [(1.0, 2.0), (2.0, 1.0), (3.0, 4.0), (4.0, 3.0), (5.0, 5.0)];
             let rows = rows.map(|(x, y)| [Value::Double(x + offset), Value::Double(y)]);
-            let state = |rows: &[[Value; 2]]| {
-                rows.iter().fold(Correlation.initial(), |state, row| Correlation.add(state, row).unwrap())
-            };
+            let state =
+                |rows: &[[Value; 2]]| rows.iter().fold(PLAIN.initial(), |state, row| PLAIN.add(state, row).unwrap());
             for (state, expected) in [
                 (state(&rows), 0.8),
-                (Correlation.merge(state(&rows[..2]), state(&rows[2..])).unwrap(), 0.8),
-                (Undo::undo(&Correlation, state(&rows), &rows[4]).unwrap(), 0.6),
+                (PLAIN.merge(state(&rows[..2]), state(&rows[2..])).unwrap(), 0.8),
+                (Undo::undo(&PLAIN, state(&rows), &rows[4]).unwrap(), 0.6),
             ] {
-                let found = Correlation.result(&state).unwrap();
+                let found = PLAIN.result(&state).unwrap();
                 assert!(matches!(found, Value::Double(r) if (r - expected).abs() < 1e-9), "{offset}: {found:?}");
             }
         }
@@ -161,7 +168,7 @@ mod tests {
     #[test]
     fn the_removal_of_an_outlier_is_reported() {
         let rows = [0.0, 1e9 + 1.0, 1e9 + 2.0, 1e9 + 3.0].map(|x| [Value::Double(x), Value::Double(x)]);
-        let state = rows.iter().fold(Correlation.initial(), |state, row| Correlation.add(state, row).unwrap());
-        assert_eq!(rows.map(|row| Correlation.undo_warning(&state, &row).is_some()), [true, false, false, false]);
+        let state = rows.iter().fold(PLAIN.initial(), |state, row| PLAIN.add(state, row).unwrap());
+        assert_eq!(rows.map(|row| PLAIN.undo_warning(&state, &row).is_some()), [true, false, false, false]);
     }
 }

@@ -1,0 +1,66 @@
+//! An expression has the same value in every kind of query, and a stored query keeps its meaning.
+
+use serde_json::json;
+
+use crate::server::scans::{check, response, topic};
+use crate::server::support::with_node;
+
+const ROW: &str = r#"{"x":-2.5,"f":"1"}"#;
+const STREAM: &str =
+    "CREATE STREAM s (x DOUBLE, f STRING, n INT, e STRING) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
+
+#[test]
+fn the_kind_of_query_does_not_change_a_value() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        topic(&cluster, "t", &[ROW]).await;
+        sql.execute(STREAM).await;
+        let scalars =
+            "ROUND(x), f::BOOL, CAST(f AS BOOLEAN), NOT n = 1, f || e, COALESCE(n + 1, 0), e LIKE 'a' OR x < 0";
+        sql.execute(&format!("CREATE STREAM copy AS SELECT {scalars} FROM s;")).await;
+        let patient = json!({ "ottla.sql.query.lag.wait.ms": 60_000 });
+        let sources = ["s", "s ORDER BY x", "s GROUP BY ALL", "(SELECT * FROM s)", "s EMIT CHANGES LIMIT 1"];
+        for query in sources.map(|source| format!("{scalars} FROM {source}")).into_iter().chain(["* FROM copy".into()])
+        {
+            let body = response(&sql, &query, &patient).await;
+            assert!(body.contains(r#"[-2,true,false,true,"1",0,true]"#), "{query}: {body}");
+        }
+        let groups = "f::INT, SUM(n), AVG(n), STDDEV_SAMP(x), STDDEV(x), VAR_POP(n), CORR(x, x) FROM s GROUP BY f::INT";
+        sql.execute(&format!("CREATE TABLE totals AS SELECT {groups};")).await;
+        check(&sql, patient, &[groups, "* FROM totals"].map(|query| (query, "[1,0,0.0,0.0,null,null,null]"))).await;
+        for (source, warns) in [("s", true), ("t", false)] {
+            let body = response(&sql, &format!("STDDEV_SAMP(x) FROM {source}"), &json!({})).await;
+            assert_eq!(body.contains("Write STDDEV"), warns, "{body}");
+        }
+
+        cluster.create("keyed", 1).await;
+        cluster.produce("keyed", &[("a", ROW.to_owned())]).await;
+        let lookup = "ROUND(-2.55, 1), NOT key = NULLIF(key, 'a'), '1'::BOOL FROM keyed WHERE key = 'a'";
+        let sorted = format!("{lookup} ORDER BY key");
+        check(&sql, json!({}), &[lookup, &sorted].map(|query| (query, "[-2.5,null,true]"))).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_stored_query_keeps_its_version() {
+    with_node(async |cluster| {
+        let old = cluster.sql(&[("ottla.sql.expression.version", "1")]).await;
+        cluster.create("t", 1).await;
+        let select = "SELECT f::BOOL a, 2.7::INT b, COALESCE(n + 1, 0) c, EPOCH(INTERVAL '1.5' MINUTE) d FROM s";
+        old.execute(&format!("{STREAM} CREATE STREAM kept AS {select}; CREATE STREAM replaced AS {select};")).await;
+        old.execute("CREATE TABLE totals AS SELECT f::INT k, STDDEV(x) FROM s GROUP BY CAST(f AS INT);").await;
+        old.server.stop().await;
+
+        let sql = cluster.sql(&[]).await;
+        sql.execute(&format!("CREATE OR REPLACE STREAM replaced AS {select}; CREATE STREAM added AS {select};")).await;
+        cluster.produce("t", &[("a", ROW.to_owned())]).await;
+        for name in ["kept", "replaced"] {
+            sql.has(&format!("SELECT * FROM {name} LIMIT 1;"), &[json!([false, 2, null, 90.0])]).await;
+        }
+        sql.has("SELECT * FROM added;", &[json!([true, 3, 0, 60.0])]).await;
+        sql.has("SELECT * FROM totals;", &[json!([1, 0.0])]).await;
+        assert!(sql.ksql("SET 'ottla.sql.expression.version'='3';").await.is_err());
+        sql.server.stop().await;
+    });
+}
