@@ -6,11 +6,12 @@ Column names, values, their types, the scale of decimals and the order of ORDER 
   as doubles, and Ottla rounds to 12 places.
 - Without ORDER BY, rows can have any order, and LIMIT can return any rows of the full result.
 - DuckDB runs with integer_division, because dividing integers truncates in ksqlDB and PostgreSQL.
-- A query on a stream or table that neither aggregates nor sorts keeps ksqlDB's rules for NULL: a comparison with NULL
-  is false, and a NULL operand of arithmetic, AND, OR or WHEN is an error. Its conditions therefore only compare columns
-  and literals, without NOT.
+- Streams and tables have ksqlDB's rules for NULL, which DuckDB gets as macros: a comparison with NULL is false, and the
+  SUM or AVG of only NULLs is 0.
 - In DuckDB, ROWTIME, ROWPARTITION and ROWOFFSET are ordinary columns, an ISO time that is compared with ROWTIME is
   converted to milliseconds, and a->b is written a.b.
+
+It then compares the values of generated expressions between pull, push and persistent queries.
 """
 
 import argparse
@@ -29,7 +30,8 @@ from typing import Any
 
 import duckdb
 from query_data import METADATA, Source, load, sources
-from query_generator import Generator, Query
+from query_generator import MACROS, Generator, Query
+from query_kinds import check_kinds
 from query_node import Failure, Node
 
 TOLERANCE = 1e-12
@@ -89,10 +91,12 @@ def check_export(node: Node, database: duckdb.DuckDBPyConnection, source: Source
     compare(query, rows, database.sql(query.text).fetchall())
 
 
-def run(node: Node, seed: int, numbers: Sequence[int]) -> int:
+def run(node: Node, seed: int, numbers: Sequence[int], rounds: int) -> int:
     """Returns the number of failures."""
     database = duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False})
     database.execute("SET integer_division = true")
+    for macro in MACROS:
+        database.execute(f"CREATE MACRO {macro}")
     all_sources = sources()
     for source in all_sources:
         load(node, database, source, Random(f"{seed} {source.name}"))
@@ -113,7 +117,8 @@ def run(node: Node, seed: int, numbers: Sequence[int]) -> int:
     if len(numbers) >= 1000 and not covered["partial scans"]:
         raise Failure("no condition on time, partition or offset limited a scan")
     check_export(node, database, all_sources[0])
-    return failed
+    named = {source.name: source for source in all_sources}
+    return failed + check_kinds(node, named["avro_stream"], named["avro_table"], seed, rounds)
 
 
 def main() -> None:
@@ -121,11 +126,13 @@ def main() -> None:
     parser.add_argument("binary")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=1000, help="number of queries")
+    parser.add_argument("--rounds", type=int, default=3, help="comparisons between the kinds of query")
     parser.add_argument("--only", type=int, nargs="+", metavar="NUMBER", help="run only these queries")
     parser.add_argument("--port", type=int, default=0, help="first of four ports; by default, any free ones")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
-        failed = run(Node(args.binary, Path(directory), stack, args.port), args.seed, args.only or range(args.count))
+        node = Node(args.binary, Path(directory), stack, args.port)
+        failed = run(node, args.seed, args.only or range(args.count), 0 if args.only else args.rounds)
     sys.exit(1 if failed else 0)
 
 

@@ -17,8 +17,8 @@ NUMBERS = ["id", "qty", "big", "price", "total", "ratio"]
 # Expressions by the column that they need. None of them overflows or divides by zero.
 NUMERIC_EXPRESSIONS = {
     "qty": ["qty % 3", "qty / 2", "-qty", "ABS(qty)", "COALESCE(qty, 0)", "id + qty", "CAST(qty AS DOUBLE)"],
-    "price": ["price * qty", "price + total", "price - 0.005", "price * 1.19", "ABS(price)"],
-    "ratio": ["ratio * qty", "ratio + 1"],
+    "price": ["price * qty", "price + total", "price - 0.005", "price * 1.19", "ABS(price)", "price::INT"],
+    "ratio": ["ratio * qty", "ratio + 1", "(ratio * 512)::BIGINT"],
     "paid": ["CASE WHEN paid THEN 1 ELSE 0 END", "CASE WHEN qty > 2 THEN qty END"],
     "address": ["address->zip"],
 }
@@ -27,12 +27,18 @@ OTHER_EXPRESSIONS = {
     "region": ["UCASE(region)", "SUBSTRING(region, 2, 2)", "LEN(region)", "CAST(big AS VARCHAR)"],
     "seen": ["CAST(seen AS DATE)"],
 }
+# ksqlDB's rules for NULL, which apply to streams and tables, as macros of DuckDB.
+MACROS = [
+    "_KSQL(comparison) AS COALESCE(comparison, FALSE)",
+    "SUM_KSQL(x) AS CASE WHEN COUNT(*) > 0 THEN COALESCE(SUM(x), 0) END",
+    "AVG_KSQL(x) AS CASE WHEN COUNT(*) > 0 THEN COALESCE(AVG(x), 0) END",
+]
 
 
 @dataclass
 class Query:
     source: Source
-    # Without LIMIT. MS('…') marks an ISO time that is compared with ROWTIME.
+    # Without LIMIT. MS('…') marks an ISO time that is compared with ROWTIME, and the suffix _KSQL one of MACROS.
     text: str
     is_ordered: bool = False
     limit: int | None = None
@@ -40,7 +46,8 @@ class Query:
     averages: list[int] = field(default_factory=list)
 
     def for_ottla(self) -> str:
-        return re.sub(r"MS\((.*?)\)", r"\1", self.text) + ("" if self.limit is None else f" LIMIT {self.limit}")
+        text = re.sub(r"MS\((.*?)\)", r"\1", self.text).replace("_KSQL", "")
+        return text + ("" if self.limit is None else f" LIMIT {self.limit}")
 
     def for_duckdb(self) -> str:
         text = self.text.replace("MS(", "epoch_ms(TIMESTAMP ").replace("address->", "address.")
@@ -54,7 +61,7 @@ class Generator:
         self.columns = [name for name in source.columns if name != "address"]
         # As in ksqlDB, a table's state has no partitions or offsets.
         self.metadata = METADATA[:1] if source.is_table else METADATA
-        self.has_standard_nulls = True
+        self.suffix = "" if source.kind == "TOPIC" else "_KSQL"
 
     def chance(self, probability: float) -> bool:
         return self.r.random() < probability
@@ -65,8 +72,7 @@ class Generator:
         if self.chance(0.7):
             return self.r.choice([name for name in self.columns + self.metadata if not is_numeric or name in NUMBERS])
         choices = NUMERIC_EXPRESSIONS if is_numeric else NUMERIC_EXPRESSIONS | OTHER_EXPRESSIONS
-        chosen = self.r.choice([text for name in self.source.columns for text in choices.get(name, [])])
-        return chosen if self.has_standard_nulls else chosen.replace("WHEN paid", "WHEN paid = TRUE")
+        return self.r.choice([text for name in self.source.columns for text in choices.get(name, [])])
 
     def expressions(self, most: int) -> list[str]:
         return list(dict.fromkeys(self.expression() for _ in range(self.r.randint(1, most))))
@@ -89,36 +95,39 @@ class Generator:
     def predicate(self) -> str:
         r = self.r
         column = r.choice(self.metadata if self.chance(0.35) else self.columns)
-        negation, operator = "NOT " if self.has_standard_nulls and self.chance(0.3) else "", r.choice(OPERATORS)
+        negation, operator = "NOT " if self.chance(0.3) else "", r.choice(OPERATORS)
         a, b, c = (self.literal(column) for _ in range(3))
         if self.chance(0.1):
             return f"{column} IS {r.choice(['', 'NOT '])}NULL"
         if column == "paid":
-            alone = f"{negation}paid" if self.has_standard_nulls else "paid = TRUE"
-            return r.choice([alone, f"paid = {a}", f"paid <> {a}"])
+            return r.choice([f"{negation}paid", f"{self.suffix}(paid = {a})", f"{self.suffix}(paid <> {a})"])
         if column == "item" and self.chance(0.5):
             like = r.choice(["LIKE", "ILIKE"])
             return f"item {negation}{like} '{r.choice(['tea%', '%a%', '_ea', '%', '%ü%', '東_', 'a_b'])}'"
-        return r.choice(
+        before, negation = (negation, "") if self.suffix else ("", negation)
+        comparison = r.choice(
             [
                 f"{column} {operator} {a}",
                 f"{column} {operator} {b}",
                 f"{a} {operator} {column}",
                 f"{column} {negation}BETWEEN {min(a, b)} AND {max(a, b)}",
                 f"{column} {negation}IN ({a}, {b}, {c})",
-                f"{self.expression(is_numeric=True) if self.has_standard_nulls else 'ratio'} {operator} qty",
+                f"{self.expression(is_numeric=True)} {operator} qty",
             ]
         )
+        return f"{before}{self.suffix}({comparison})"
 
     def condition(self, depth: int = 2) -> str:
         if depth == 0 or self.chance(0.5):
             return self.predicate()
         text = f"({self.condition(depth - 1)} {self.r.choice(['AND', 'OR'])} {self.condition(depth - 1)})"
-        return f"NOT {text}" if self.has_standard_nulls and self.chance(0.2) else text
+        return f"NOT {text}" if self.chance(0.2) else text
 
     def aggregate(self) -> str:
         call = self.statistic() if self.chance(0.25) else self.basic_aggregate()
-        return f"{call} FILTER (WHERE {self.condition(1)})" if self.chance(0.2) else call
+        if self.chance(0.2):
+            return f"{call} FILTER (WHERE {self.condition(1)})"
+        return re.sub(r"^(SUM|AVG)\((?!DISTINCT)", rf"\1{self.suffix}(", call)
 
     def statistic(self) -> str:
         r = self.r
@@ -138,7 +147,7 @@ class Generator:
 
     def having(self, items: list[str]) -> str:
         aliases = [f"c{index}" for index, item in enumerate(items) if item.startswith(("COUNT", "SUM"))]
-        subject = self.r.choice(["COUNT(*)", "SUM(qty)", "MAX(qty) - MIN(qty)", *aliases])
+        subject = self.r.choice(["COUNT(*)", f"SUM{self.suffix}(qty)", "MAX(qty) - MIN(qty)", *aliases])
         return f" HAVING {subject} {self.r.choice(OPERATORS)} {self.r.randrange(12)}"
 
     def order(self, keys: list[str]) -> str:
@@ -154,8 +163,6 @@ class Generator:
         r = self.r
         shape = r.choices(["star", "rows", "distinct", "total", "groups"], [1, 4, 2, 4, 8])[0]
         is_ordered, is_plain = shape != "total" and self.chance(0.6), shape in ("star", "rows")
-        # See the allowance for NULL in query_check.py.
-        self.has_standard_nulls = is_ordered or not is_plain or self.source.kind == "TOPIC"
         items = [] if shape in ("star", "total") else self.expressions(5 if is_plain else 3)
         clauses = f" WHERE {self.condition()}" if self.chance(0.75) else ""
         if shape == "groups":
@@ -172,7 +179,7 @@ class Generator:
             clauses += f" OFFSET {r.choice([0, 1, 5, 500])}" if self.chance(0.2) else ""
         selected = ", ".join(f"{item} AS c{index}" for index, item in enumerate(items)) or "*"
         prefix, source = "", self.source.name
-        if shape != "star" and self.has_standard_nulls and self.chance(0.2):
+        if shape != "star" and self.chance(0.2):
             prefix, source = r.choice([("", self.subquery()), (f"WITH part AS {self.subquery()} ", "part")])
         text = f"{prefix}SELECT {'DISTINCT ' * (shape == 'distinct')}{selected} FROM {source}{clauses}"
         limit = r.choice([0, 1, 1, 3, 3, 10, 10, 50, 1000]) if self.chance(0.35) else None

@@ -101,9 +101,10 @@ class Node:
     def execute(self, statement: str) -> Any:
         return json.loads(post(f"{self.sql}/ksql", {"ksql": statement}))[0]
 
-    def query(self, statement: str) -> Result:
+    def query(self, statement: str, properties: dict[str, Any] | None = None) -> Result:
         """Fails unless the server reports a complete result."""
-        body = post(f"{self.sql}/query-stream?warnings=true&progress=true", {"sql": f"{statement};"})
+        request = {"sql": f"{statement};", "properties": properties or {}}
+        body = post(f"{self.sql}/query-stream?warnings=true&progress=true", request)
         items = [json.loads(line, parse_float=Decimal) for line in body.splitlines() if line]
         others = {name: value for item in items if isinstance(item, dict) for name, value in item.items()}
         if "message" in others or not isinstance(others.get("summary"), dict):

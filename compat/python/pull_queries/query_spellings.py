@@ -10,12 +10,15 @@ SPECIFIERS = [*"aAbBdGHIjmMpSuUVwWyYgfxXc", "-d", "-m", "-H"]
 def interval(r: Random) -> str:
     count, unit = r.choice([0, 1, 1, 2, 11, 13, 400]), r.choice(UNITS)
     forms = [f"'{count}' {unit}", f"{count} {unit}", f"'-{count} {unit}s 3 hours'", f"(qty) {unit}"]
+    if unit != "millisecond":
+        forms += [f"'{count}.5' {unit}", f"(qty / 4e0) {unit}"]
     return f"INTERVAL {r.choice(forms)}"
 
 
 def time(r: Random, depth: int = 2) -> str:
     if depth == 0 or r.random() < 0.4:
-        return r.choice(["due", "seen", "seen::DATE", f"(due + {r.randrange(-800, 800)})"])
+        with_offset = "STRFTIME(seen, '%Y-%m-%d %H:%M:%S-05')::DATE"
+        return r.choice(["due", "seen", "seen::DATE", with_offset, f"(due + {r.randrange(-800, 800)})"])
     inner = time(r, depth - 1)
     shifted = f"({inner} {r.choice('+-')} {interval(r)})"
     # The type of DATE_TRUNC depends on its unit in DuckDB 1.4, and on its argument in Ottla.
@@ -62,3 +65,26 @@ def of_text(r: Random) -> str:
     tests = [f"{name}({inner}, 't')" for name in ["STRPOS", "CONTAINS", "STARTS_WITH", "REGEXP_MATCHES"]]
     others = [f"LENGTH({inner})", f"STRLEN({inner})", f"POSITION('d' IN {inner})", "TRY_CAST(item AS INT)"]
     return r.choice([inner, r.choice(tests + others)])
+
+
+def disputed(r: Random) -> str:
+    """An expression that ksqlDB and standard SQL can evaluate differently. It never fails."""
+    number = r.choice(["(qty / 2e0)", "(qty * 0.25)", "price", "ratio", "(-qty)"])
+    flag, stamp = "CAST(ABS(qty) % 2 AS STRING)", "STRFTIME(seen, '%Y-%m-%d %H:%M:%S+02')"
+    value = r.choice(
+        [
+            f"ROUND({number}{r.choice(['', ', 1', ', -1'])})",
+            r.choice([f"{number}::INT", f"CAST({number} AS INT)", f"TRY_CAST({number} AS BIGINT)"]),
+            r.choice([f"{flag}::BOOL", f"CAST({flag} AS BOOLEAN)"]),
+            f"CAST({stamp} AS {r.choice(['DATE', 'TIMESTAMP'])})",
+            f"TO_DATE({stamp}, 'YYYY/MM/DD')",
+            f"({text(r)} || {r.choice(['item', 'qty'])})",
+            f"({number} / {r.choice(['7', '3.00', '7000000000', '0e0'])})",
+            "GREATEST(price, total)",
+            f"({number} = ratio)",
+            "(INTERVAL (qty) MONTH = INTERVAL 30 DAY)",
+            "ARRAY[1, 2][qty]",
+        ]
+    )
+    # The text shows the scale of a decimal, and COALESCE tells a null from an error.
+    return r.choice([f"CAST({value} AS STRING)", f"COALESCE(({value} IS NULL), FALSE)", f"({value})::TEXT"])
