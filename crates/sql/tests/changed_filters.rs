@@ -191,16 +191,18 @@ fn an_aggregation_of_a_table_keeps_its_filter_and_arguments() {
 }
 
 #[test]
-fn only_a_stored_aggregation_of_a_table_may_be_volatile() {
-    for select in [
-        "SELECT g, COUNT(*) AS v FROM a WHERE FROM_UNIXTIME(v) > now() GROUP BY g",
-        "SELECT g, COUNT(*) AS v FROM a WHERE FROM_UNIXTIME(v) > CURRENT_TIMESTAMP GROUP BY g",
-        "SELECT g, SUM(UNIX_TIMESTAMP() - v) AS v FROM a GROUP BY g",
-        "SELECT UNIX_DATE() - a.g AS age, COUNT(*) AS v FROM a JOIN b ON a.k = b.k GROUP BY UNIX_DATE() - a.g",
-    ] {
-        let error = Query::new(false).define(select).unwrap_err().to_string();
-        assert!(error.contains("cannot be used to aggregate a table"), "{error}");
-        Query { is_replay: true, ..Query::new(false) }.define(select).unwrap();
+fn a_volatile_aggregation_of_a_table_subtracts_what_it_has_added() {
+    let selects = [
+        "SELECT g, SUM(v) AS v FROM a WHERE RANDOM() < 0.5 GROUP BY g",
+        "SELECT g, SUM(UNIX_TIMESTAMP() + CAST(RANDOM() * v AS INT)) AS v FROM a GROUP BY g",
+        "SELECT CAST(RANDOM() * a.v AS INT), COUNT(*) AS v FROM a JOIN b ON a.k = b.k GROUP BY CAST(RANDOM() * a.v AS INT)",
+    ];
+    for (select, has_caches) in selects.into_iter().flat_map(|select| [(select, false), (select, true)]) {
+        let mut query = Query::new(has_caches);
+        query.define(select).unwrap();
+        (1..100).for_each(|value| query.write(&["a", "b"], value % 50, Some(value)));
+        assert!(query.rows.values().any(|sum| *sum > 0), "{select}");
+        (0..50).for_each(|key| query.write(&["a", "b"], key, None));
+        assert!(query.rows.values().all(|sum| *sum == 0), "{select}: {:?}", query.rows);
     }
-    Query::new(false).define("SELECT g, SUM(UNIX_TIMESTAMP(FROM_UNIXTIME(v))), NOW() FROM a GROUP BY g").unwrap();
 }

@@ -148,11 +148,11 @@ pub(super) fn create_as(
     let mut steps = write(result, name, &topic, with.timestamp);
     let id = query_id(planner, create, number, &steps)?;
     let replaced = planner.catalog.writers(name).find_map(|id| Some(&*planner.catalog.queries().get(id)?.steps));
-    // Stored commands must replay, including those that only an earlier release accepted.
-    if planner.topics.is_some() {
-        upgrade::check_subtraction(replaced, &steps)?;
-    }
     if let Some(replaced) = replaced {
+        // Stored commands must replay, including those that only an earlier release accepted.
+        if planner.topics.is_some() {
+            upgrade::check_subtraction(replaced, &steps)?;
+        }
         upgrade::inherit_filters(replaced, Arc::make_mut(&mut steps));
     }
     let change = Change::Create { source: Box::new(source), or_replace: create.or_replace, if_not_exists: false };

@@ -35,7 +35,7 @@ pub(super) struct Table<K> {
 }
 
 /// The expressions of a group, and the serdes of its keys and rows.
-type Groups = (Vec<Evaluator>, (LoggedSerde, LoggedSerde));
+pub(super) type Groups = (Vec<Evaluator>, (LoggedSerde, LoggedSerde));
 
 /// What a step makes.
 pub(super) enum Node {
@@ -275,7 +275,7 @@ impl Build<'_> {
         Ok(())
     }
 
-    fn store<K: QueryKey>(
+    pub(super) fn store<K: QueryKey>(
         &self,
         step: &Step,
         name: Option<String>,
@@ -384,6 +384,12 @@ impl Build<'_> {
         rows: &KTable<K, Row>,
     ) -> Result<KGroupedTable<Key, Row>, StatementError> {
         match self.group_by(step, input)? {
+            // A query of an earlier release must keep its topology.
+            Some(groups)
+                if step.has_volatile_groups() && self.settings.rules() != crate::functions::Rules::Version1 =>
+            {
+                self.group_stored((step, input), rows, groups)
+            }
             Some((by, serdes)) => Ok(aggregate::group_table(rows, &step.operation_name(), by, serdes)),
             None => unfit(step),
         }

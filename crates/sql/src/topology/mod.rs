@@ -14,6 +14,7 @@ mod select;
 mod serde;
 mod source;
 mod stateless;
+mod stored_groups;
 mod usage;
 mod view;
 

@@ -169,7 +169,7 @@ pub(super) struct Store<K> {
 }
 
 impl<K: QueryKey> Store<K> {
-    fn materialized(self) -> Materialized<K, Row> {
+    pub(super) fn materialized(self) -> Materialized<K, Row> {
         let materialized = self.name.map_or_else(Materialized::default, Materialized::in_store);
         materialized.with_serdes(self.key, self.value)
     }

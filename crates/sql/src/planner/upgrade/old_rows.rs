@@ -3,7 +3,7 @@
 //! A query stores the rows of a source table, but not what it computed from them. When a row changes, the query
 //! evaluates the old row again to retract it. The result can differ if `CREATE OR REPLACE` has changed the expression,
 //! or if the expression is volatile. A filter then emits a tombstone for every row that may have passed. An aggregation
-//! needs the exact value to subtract, so its statement is refused.
+//! needs the exact value to subtract, so it stores the results of volatile expressions, and refuses changed ones.
 
 use crate::ast::{Expression, Operator, SourceKind};
 use crate::catalog::StatementError;
@@ -25,22 +25,24 @@ const VOLATILE: [&str; 7] = ["CURRENT_DATE", "CURRENT_TIME", "NOW", "RANDOM", "U
 
 const TRUE: Expression = Expression::Literal(Value::Boolean(true));
 
-/// The name of a volatile function that an expression calls.
-fn volatile_call(expression: &Expression) -> Option<String> {
-    let mut found = None;
+fn is_volatile(expression: &Expression) -> bool {
+    let mut found = false;
     visit(expression, &mut |part| {
-        if let Expression::Call { name, arguments } = part
-            && arguments.is_empty()
-            && VOLATILE.contains(&canonical(name).as_str())
-        {
-            found = Some(name.clone());
+        if let Expression::Call { name, arguments } = part {
+            found |= arguments.is_empty() && VOLATILE.contains(&canonical(name).as_str());
         }
-        found.is_none()
+        !found
     });
     found
 }
 
 impl Step {
+    /// Whether this grouping of a table cannot compute from an old row what it has added for it.
+    pub(crate) fn has_volatile_groups(&self) -> bool {
+        let Subtraction { terms, values } = Subtraction::of(self);
+        terms.into_iter().chain(values).any(is_volatile)
+    }
+
     /// The conditions in this step, if it is the history of the next filter.
     pub(crate) fn filter_history(&self) -> Option<&[Expression]> {
         match &self.operation {
@@ -55,7 +57,7 @@ impl Step {
     pub(crate) fn earlier_conditions(&self) -> Vec<Expression> {
         let Operation::Filter { input, condition } = &self.operation else { return Vec::new() };
         let all = input.filter_history().unwrap_or(std::slice::from_ref(condition));
-        if all.iter().any(|condition| volatile_call(condition).is_some()) {
+        if all.iter().any(is_volatile) {
             return vec![TRUE];
         }
         all.iter().filter(|earlier| *earlier != condition).cloned().collect()
@@ -139,15 +141,8 @@ impl<'a> Subtraction<'a> {
 }
 
 /// Refuses an aggregation of a table that could subtract other values than were added. `old` is the replaced query.
-pub(in crate::planner) fn check_subtraction(old: Option<&Step>, new: &Step) -> Result<(), StatementError> {
-    let new = Subtraction::of(new);
-    let Some(old) = old.map(Subtraction::of) else {
-        let Some(name) = new.terms.iter().chain(&new.values).copied().find_map(volatile_call) else { return Ok(()) };
-        return Err(StatementError::new(format!(
-            "{name}() cannot be used to aggregate a table, because it has another value when an updated or deleted row \
-             is subtracted. Use it in a separate CREATE TABLE … AS SELECT, and aggregate that table."
-        )));
-    };
+pub(in crate::planner) fn check_subtraction(old: &Step, new: &Step) -> Result<(), StatementError> {
+    let (old, new) = (Subtraction::of(old), Subtraction::of(new));
     let changed = if !old.has_terms_of(&new) || !new.has_terms_of(&old) {
         "WHERE"
     } else if old.values != new.values {
