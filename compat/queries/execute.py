@@ -90,6 +90,7 @@ class Run:
             self.next_step += 1
 
     def replace_filters(self) -> None:
+        self.cache.clear()
         for index, running in enumerate(self.queries):
             if running.query.new_where:
                 try:
