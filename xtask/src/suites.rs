@@ -19,6 +19,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::binaries::{self, Run, SIMULATION};
 use crate::compat::pipelines::{self, Pipelines};
+use crate::compat::queries;
 use crate::count::Count;
 use crate::packages::{self, Package, test_command};
 use crate::prepare::{self, Prepared};
@@ -143,6 +144,7 @@ fn all_steps(total: &mut Count) {
     if let Some(pipelines) = pipelines {
         step(total, pipelines::NAME, |count| pipelines.quick(count));
     }
+    step(total, queries::NAME, queries::quick);
 }
 
 fn in_parallel(

@@ -10,6 +10,9 @@ use crate::suites::{Build, alone};
 /// Its name on the command line.
 pub(crate) const NAME: &str = "queries";
 
+/// A replaced table filter, a cluster of two servers with a restoration and a kill, and a foreign-key join.
+const QUICK_SEEDS: [&str; 3] = ["31", "81-95", "104"];
+
 /// The seeds of each part of the deep tests. Each part has every kind of disruption.
 pub(crate) const DEEP_SEEDS: [&str; 2] = ["1-100", "101-200"];
 
@@ -25,6 +28,12 @@ pub(crate) fn unit_tests(count: &mut Count) -> Result<()> {
         count.passed += 1;
     }
     Ok(())
+}
+
+/// Runs the unit tests, and the seeds of the quick suite against the debug build.
+pub(crate) fn quick(count: &mut Count) -> Result<()> {
+    unit_tests(count)?;
+    run(count, Build::Debug, &QUICK_SEEDS)
 }
 
 /// Counts each seed as one test.
