@@ -14,6 +14,8 @@ pub(crate) struct Input {
     pub(crate) source: Option<usize>,
     /// The highest timestamp of its records; -1 before the first one.
     pub(crate) time_ms: i64,
+    /// The offset of the last record with a usable timestamp since the task started, or -1.
+    pub(crate) timed_offset: i64,
     records: VecDeque<InputRecord>,
     /// The timestamp that the source chooses for the first record that waits; `None` if nobody has asked for it.
     pub(crate) first_ms: Option<i64>,
@@ -55,7 +57,10 @@ impl Inputs {
         self.last = place.unwrap_or_else(|place| {
             let source = source_of(topic);
             let (topic, records) = (topic.clone(), VecDeque::new());
-            self.all.insert(place, Input { topic, partition, source, time_ms: -1, records, first_ms: None });
+            self.all.insert(
+                place,
+                Input { topic, partition, source, time_ms: -1, timed_offset: -1, records, first_ms: None },
+            );
             place
         });
         self.last

@@ -37,6 +37,8 @@ pub(crate) struct TaskState {
     /// For each store of windows that are emitted when they close, up to which time they were.
     pub(crate) emitted_ms: BTreeMap<String, i64>,
     pub(crate) time: EventTime,
+    /// Whether an earlier instance of the task has processed records.
+    pub(crate) has_resumed: bool,
 }
 
 /// Where the record came from that is processed, and its bytes, for the dead letter queue.

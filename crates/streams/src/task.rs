@@ -135,6 +135,7 @@ impl Task {
             emits_all_closed: topology.emits_all_closed,
             emitted_ms: BTreeMap::new(),
             time: EventTime::default(),
+            has_resumed: false,
         };
         Ok(Self { state, sources, inputs: Inputs::default(), is_transient: topology.is_transient })
     }
@@ -211,6 +212,7 @@ impl Task {
             (input.time_ms, input.first_ms) = (partition_time_ms, None);
         }
         self.state.stream_time_ms = self.state.stream_time_ms.max(partition_time_ms);
+        self.state.has_resumed |= partition_time_ms >= 0;
         for (name, time_ms) in processor_metadata {
             let Some(observer) = name.strip_suffix(OBSERVED) else {
                 let emitted_ms = self.state.emitted_ms.entry(name).or_insert(time_ms);
@@ -240,22 +242,20 @@ impl Task {
 
     fn process_of(&mut self, number: usize, record: &InputRecord, wall_clock_ms: i64) -> Result<(), StreamsError> {
         let input = self.inputs.get_mut(number);
-        let Some((source, time_ms)) =
-            input.and_then(|input| Some((self.sources.get(input.source?)?, &mut input.time_ms)))
-        else {
+        let Some((source, input)) = input.and_then(|input| Some((self.sources.get(input.source?)?, input))) else {
             return Err(StreamsError::UnknownTopic { task: self.state.id, topic: record.topic.to_string() });
         };
         let (node, state) = (source.node, &mut self.state);
         state.wall_clock_ms = wall_clock_ms;
         state.current.begin(record);
-        let before_ms = *time_ms;
+        let before_ms = input.time_ms;
         let outcome = source.source.read(record, before_ms, &mut |read| {
             if read.timestamp_ms < 0 {
                 tracing::warn!(topic = %record.topic, partition = record.partition, offset = record.offset, "skipping a record with a negative timestamp");
                 return Ok(());
             }
             if state.check_timestamp(read.timestamp_ms, source.is_repartitioned) {
-                *time_ms = read.timestamp_ms.max(before_ms);
+                (input.time_ms, input.timed_offset) = (read.timestamp_ms.max(before_ms), record.offset);
                 state.stream_time_ms = state.stream_time_ms.max(read.timestamp_ms);
             }
             state.current.timestamp_ms = read.timestamp_ms;

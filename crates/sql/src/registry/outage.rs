@@ -13,7 +13,7 @@ use ottla_connect_api::framing::SchemaId;
 use ottla_connect_api::{DataError, SchemaStore, StoredSchema, Versions, Work};
 use ottla_env::share::work_memory::independent_io;
 use ottla_env::task::{self, JoinHandle};
-use ottla_env::time;
+use ottla_env::time::{self, Instant};
 use ottla_registry_client::Registry;
 use ottla_schemas::SchemaType;
 use parking_lot::Mutex;
@@ -69,13 +69,16 @@ pub(crate) struct QueryRegistry {
     client: Arc<Registry>,
     schemas: Pending<Option<StoredSchema>>,
     versions: Pending<Versions>,
+    /// The last ID that the registry did not have. A record that fails is read a second time, with fewer columns, and
+    /// with a slow registry both attempts would never complete together.
+    missing: Mutex<Option<(SchemaId, Instant)>>,
     waiting_threads: AtomicUsize,
 }
 
 impl QueryRegistry {
     pub(crate) fn new(client: Arc<Registry>) -> Arc<Self> {
         let (schemas, versions) = (Pending(Mutex::default()), Pending(Mutex::default()));
-        Arc::new(Self { client, schemas, versions, waiting_threads: 0.into() })
+        Arc::new(Self { client, schemas, versions, missing: Mutex::default(), waiting_threads: 0.into() })
     }
 
     /// Delays the restart of a failed thread during an outage. Without exactly-once processing, each restart would
@@ -103,7 +106,17 @@ impl SchemaStore for QueryRegistry {
 
     fn schema_of_record(&self, id: SchemaId) -> Request<'_, Option<StoredSchema>> {
         let client = Arc::clone(&self.client);
-        Box::pin(self.schemas.run(id.to_string(), Box::pin(async move { client.schema_of_record(id).await })))
+        Box::pin(async move {
+            if self.missing.lock().is_some_and(|(missing, at)| missing == id && at.elapsed() < WAIT) {
+                return Ok(None);
+            }
+            let found =
+                self.schemas.run(id.to_string(), Box::pin(async move { client.schema_of_record(id).await })).await?;
+            if found.is_none() {
+                *self.missing.lock() = Some((id, Instant::now()));
+            }
+            Ok(found)
+        })
     }
 
     fn recent_versions<'a>(&'a self, subject: &'a str) -> Request<'a, Versions> {

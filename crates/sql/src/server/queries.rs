@@ -191,7 +191,7 @@ impl Queries {
             let (group, known) =
                 (writer.application(), self.get(&writer.plan.id).and_then(|found| found.flows.clone()));
             let has_watermarks = streams_config(&self.client, &self.settings_of(writer), &group).watermark_enable;
-            let unknown = || vec![Flow { group, inputs: [].into(), output: topic.to_owned(), is_delayed: false }];
+            let unknown = || vec![Flow { group, output: topic.to_owned(), ..Flow::default() }];
             has_watermarks.then(|| known.unwrap_or_else(unknown))
         };
         if let Ok(streams) = &running.streams {

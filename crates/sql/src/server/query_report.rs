@@ -8,7 +8,10 @@ use super::running::Running;
 /// A query on one server.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct QueryReport {
+    /// `ERROR` for a waiting query, because servers of earlier releases do not know `WAITING`.
     pub(super) state: String,
+    #[serde(default)]
+    is_waiting: bool,
     pub(super) error: Option<String>,
     /// Why the number of standby replicas is not in effect.
     pub(super) standby_error: Option<String>,
@@ -37,6 +40,11 @@ pub(super) enum TaskState {
 }
 
 impl QueryReport {
+    /// The state in words of `SHOW QUERIES`.
+    pub(super) fn status(&self) -> &str {
+        if self.is_waiting { "WAITING" } else { &self.state }
+    }
+
     pub(super) fn of(running: &Running) -> Self {
         let restorations = running.streams.as_ref().map(KafkaStreams::restorations).unwrap_or_default();
         let task = |task: TaskStatus| {
@@ -55,8 +63,11 @@ impl QueryReport {
             }
         };
         let tasks = running.streams.iter().flat_map(KafkaStreams::tasks).map(task).collect();
+        let status = running.status();
+        let is_waiting = status == "WAITING";
         Self {
-            state: running.status().to_owned(),
+            state: if is_waiting { "ERROR" } else { status }.to_owned(),
+            is_waiting,
             error: running.error(),
             standby_error: running.standby.error(),
             changelog_warnings: running.streams.iter().flat_map(KafkaStreams::changelog_warnings).collect(),

@@ -50,7 +50,7 @@ impl Reports {
     /// The state of a query on every server.
     pub(super) fn states(&self, id: &str) -> impl Iterator<Item = (&str, &str)> {
         self.servers.iter().map(move |(host, queries)| match queries {
-            Some(queries) => (host.as_str(), queries.get(id).map_or("STARTING", |query| query.state.as_str())),
+            Some(queries) => (host.as_str(), queries.get(id).map_or("STARTING", |query| query.status())),
             None => (host.as_str(), "UNRESPONSIVE"),
         })
     }
@@ -80,8 +80,8 @@ impl Reports {
             let restoring = Vec::from_iter(restoring.map(|task| task.id.as_str())).join(", ");
             let done = restored_percent(&query.tasks).map(|percent| format!(" ({percent}% done)"));
             let (code, message) = match &query.error {
-                Some(error) if query.state == "ERROR" => ("query_failed", format!("{id} cannot continue: {error}")),
-                Some(error) if query.state == "WAITING" => ("query_waiting", format!("{id} is waiting: {error}")),
+                Some(error) if query.status() == "ERROR" => ("query_failed", format!("{id} cannot continue: {error}")),
+                Some(error) if query.status() == "WAITING" => ("query_waiting", format!("{id} is waiting: {error}")),
                 _ if restoring.is_empty() => {
                     ("standby_not_configured", format!("{id}: {}", query.standby_error.as_ref()?))
                 }

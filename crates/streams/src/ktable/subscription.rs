@@ -254,8 +254,10 @@ impl<K: 'static, V: 'static, KO: 'static, VO: 'static, VR: 'static> Parts<K, V, 
                 wishes.push((&old_foreign, subscription(Instruction::Delete)?));
                 wishes.push((&new_foreign, subscription(Instruction::Propagate)?));
             }
+            // A task does not know which subscriptions it canceled before a restart.
             (None, Some(_))
                 if repeat.is_some()
+                    || state.has_resumed
                     || retries.has_canceled()
                         && retries.was_canceled(&key_bytes, &bytes(&new_foreign)?.unwrap_or_default()) =>
             {

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use ottla_client::streams_group::{EndpointPartitions, Member, TaskOffsets, Topology as GroupTopology};
 use ottla_client::{Cluster, TopicPartition};
 use ottla_env::log_limit::LogLimit;
+use ottla_env::time;
 use ottla_metrics::{Counter, Exposition, Kind, Labels};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -23,6 +24,7 @@ use super::watermark::poll::EventTimeStatus;
 use super::window_changelogs::WindowChangelogs;
 use crate::global::GlobalStores;
 use crate::store::DiskStores;
+use crate::window::millis;
 use crate::{Subtopology, TaskConfig, TaskId, Topology};
 
 /// What the threads of an application share.
@@ -125,7 +127,8 @@ impl Application {
             let all_run =
                 threads.len() == self.config.num_stream_threads && threads.values().all(|thread| thread.is_running);
             if all_run {
-                self.failure.lock().check(|tp| threads.values().find_map(|thread| thread.unfinished.get(tp).copied()));
+                let committed = |tp: &_| threads.values().find_map(|thread| thread.unfinished.get(tp).copied());
+                self.failure.lock().check(time::monotonic_ms(), millis(self.config.commit_interval()), committed);
             }
             all_run
         };

@@ -18,6 +18,8 @@ use crate::task::CommittedTime;
 
 /// `offset.metadata.max.bytes`: brokers refuse longer metadata by default.
 const MAX_LENGTH: usize = 4096;
+/// Versions without watermarks discard an entry with this suffix.
+const TIMED_OFFSET: &str = "/offset/observed";
 
 /// The times of a task that belong to a committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,12 +28,14 @@ pub(crate) struct OffsetTimes {
     pub(crate) partition_ms: i64,
     /// What [`Task::processor_metadata`](crate::Task::processor_metadata) returns.
     pub(crate) processors: BTreeMap<String, i64>,
+    /// See [`Task::timed_offset`](crate::Task::timed_offset).
+    pub(crate) timed_offset: Option<i64>,
     pub(crate) task: CommittedTime,
 }
 
 impl Default for OffsetTimes {
     fn default() -> Self {
-        Self { partition_ms: -1, processors: BTreeMap::new(), task: CommittedTime::default() }
+        Self { partition_ms: -1, processors: BTreeMap::new(), timed_offset: None, task: CommittedTime::default() }
     }
 }
 
@@ -46,7 +50,8 @@ impl OffsetTimes {
         self.encode_entries(self.task.entries().collect())
     }
 
-    fn encode_entries(&self, entries: Vec<(String, i64)>) -> String {
+    fn encode_entries(&self, mut entries: Vec<(String, i64)>) -> String {
+        entries.extend(self.timed_offset.map(|offset| (TIMED_OFFSET.to_owned(), offset)));
         let mut bytes = Vec::new();
         bytes.put_u8(2);
         bytes.put_i64(self.partition_ms);
@@ -88,7 +93,8 @@ impl OffsetTimes {
                 processors.insert(name.to_owned(), i64::from_be_bytes(take(&mut rest)?));
             }
         }
-        Ok(Self { partition_ms, task: CommittedTime::take(&mut processors), processors })
+        let timed_offset = processors.remove(TIMED_OFFSET);
+        Ok(Self { partition_ms, timed_offset, task: CommittedTime::take(&mut processors), processors })
     }
 }
 
@@ -112,7 +118,7 @@ mod tests {
         let many = (0..200).map(|number| (format!("a store with the number {number}"), 1)).collect();
         let counts = crate::RecordCounts { late: 3, future: 4 };
         let task = CommittedTime { watermark_ms: Some(9), output_ms: Some(-1), counts };
-        let oversized = OffsetTimes { partition_ms: 258, processors: many, task };
+        let oversized = OffsetTimes { partition_ms: 258, processors: many, timed_offset: None, task };
         assert_eq!(OffsetTimes::decode(&oversized.encode()), OffsetTimes { task, ..partition_only });
     }
 

@@ -64,7 +64,7 @@ impl LiveTask {
         let mut latest = CommittedTime::default();
         for tp in self.sources.partitions() {
             let Some(at) = committed.get(tp) else { continue };
-            let OffsetTimes { partition_ms, processors, task } = OffsetTimes::decode(&at.metadata);
+            let OffsetTimes { partition_ms, processors, task, .. } = OffsetTimes::decode(&at.metadata);
             self.task.resume(&tp.topic, tp.partition, partition_ms, processors);
             latest =
                 std::cmp::max_by_key(latest, task, |time| (time.watermark_ms, time.counts.late, time.counts.future));
@@ -80,7 +80,8 @@ impl LiveTask {
         let (offsets, task) = (BTreeMap::from_iter(self.sources.offsets(position)), self.task.committed_time());
         self.sources.partitions().map(move |tp| {
             let partition_ms = self.task.partition_time_ms(&tp.topic, tp.partition);
-            (tp, Position { offset: offsets.get(tp).copied().unwrap_or(0), partition_ms, task })
+            let timed_offset = self.task.timed_offset(&tp.topic, tp.partition);
+            (tp, Position { offset: offsets.get(tp).copied().unwrap_or(0), partition_ms, timed_offset, task })
         })
     }
 
@@ -92,7 +93,8 @@ impl LiveTask {
         let (processors, task) = (self.task.processor_metadata(), self.task.committed_time());
         self.sources.offsets(position).map(move |(tp, offset)| {
             let partition_ms = self.task.partition_time_ms(&tp.topic, tp.partition);
-            let metadata = OffsetTimes { partition_ms, processors: processors.clone(), task }.encode();
+            let timed_offset = self.task.timed_offset(&tp.topic, tp.partition);
+            let metadata = OffsetTimes { partition_ms, processors: processors.clone(), timed_offset, task }.encode();
             (tp.clone(), OffsetAndMetadata { metadata, ..OffsetAndMetadata::new(offset) })
         })
     }

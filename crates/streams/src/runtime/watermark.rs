@@ -9,21 +9,24 @@
 //! of a topic's writers, every later record stems from input beyond these commits. A mark pairs such an end offset with
 //! the lowest time among the writers. No record carries a watermark, and the writers need not know about their readers.
 
+mod idle;
 pub(super) mod poll;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ottla_client::TopicPartition;
+use ottla_client::{OffsetAndMetadata, TopicPartition};
 
 use super::config::StreamsConfig;
+use super::metadata::OffsetTimes;
 use crate::task::{CommittedTime, UNLIMITED};
 use crate::topology::WindowInputs;
 use crate::window::millis;
 use crate::{Flow, TaskId, Topology};
+use idle::{Sample, Silence};
 
-/// The marks that a partition keeps for readers that lag. Beyond this, every second one is dropped.
+/// The marks that a partition keeps for readers that lag.
 const MAX_MARKS: usize = if cfg!(test) { 4 } else { 256 };
 
 /// How far a task has processed a partition.
@@ -32,12 +35,22 @@ pub(crate) struct Position {
     pub(crate) offset: i64,
     /// The highest timestamp before the offset, or -1.
     pub(crate) partition_ms: i64,
+    /// The offset of the last record with a usable timestamp, if the task reports it.
+    pub(crate) timed_offset: Option<i64>,
     pub(crate) task: CommittedTime,
+}
+
+impl Position {
+    fn of(committed: &OffsetAndMetadata) -> Self {
+        let OffsetTimes { partition_ms, timed_offset, task, .. } =
+            OffsetTimes::read(&committed.metadata).unwrap_or_default();
+        Self { offset: committed.offset, partition_ms, timed_offset, task }
+    }
 }
 
 impl Default for Position {
     fn default() -> Self {
-        Self { offset: 0, partition_ms: -1, task: CommittedTime::default() }
+        Self { offset: 0, partition_ms: -1, timed_offset: None, task: CommittedTime::default() }
     }
 }
 
@@ -61,13 +74,6 @@ fn lowest(times: impl Iterator<Item = Held>) -> Option<Held> {
     times.min_by_key(|held| (held.time_ms, held.by.is_none()))
 }
 
-/// A source partition whose reader has committed its end offset.
-#[derive(Debug, Clone, Copy)]
-struct CaughtUp {
-    end: i64,
-    since_ms: i64,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Watermarks {
     group: String,
@@ -81,14 +87,11 @@ pub(crate) struct Watermarks {
     partitions: BTreeMap<String, i32>,
     committed: BTreeMap<String, Positions>,
     /// By group.
-    caught_up: BTreeMap<String, BTreeMap<TopicPartition, CaughtUp>>,
+    silences: BTreeMap<String, BTreeMap<TopicPartition, Silence>>,
     all_are_idle: bool,
     marks: BTreeMap<TopicPartition, VecDeque<Mark>>,
     /// The lowest time among the writers of each intermediate topic.
     written: BTreeMap<String, Held>,
-    /// The highest time of any partition, which idle partitions adopt.
-    highest_ms: i64,
-    updated_ms: i64,
 }
 
 impl Watermarks {
@@ -100,7 +103,6 @@ impl Watermarks {
             idle_ms: millis(config.watermark_idle),
             windows: topology.window_inputs(&config.application_id),
             own_flows: topology.flows(&config.application_id),
-            highest_ms: -1,
             ..Self::default()
         };
         watermarks.set_upstream(&[]);
@@ -193,9 +195,9 @@ impl Watermarks {
         ends: &BTreeMap<TopicPartition, i64>,
         monotonic_ms: i64,
     ) {
-        (self.committed, self.updated_ms) = (committed, monotonic_ms);
+        self.committed = committed;
         let readers = self.readers();
-        self.update_sources(&readers, ends);
+        self.update_sources(&readers, ends, monotonic_ms);
         for (topic, flows) in self.stages.clone() {
             let Some(written) = lowest(flows.iter().map(|flow| self.output_time(flow))) else { continue };
             for tp in self.partitions_of(&topic) {
@@ -209,32 +211,34 @@ impl Watermarks {
         }
     }
 
-    fn update_sources(&mut self, readers: &BTreeSet<(String, String)>, ends: &BTreeMap<TopicPartition, i64>) {
-        let (before, now_ms, mut all_are_idle) = (std::mem::take(&mut self.caught_up), self.updated_ms, true);
-        self.highest_ms = -1;
-        for (group, topic) in readers {
-            let (is_source, mut caught_up) = (self.writers(topic).is_none(), BTreeMap::new());
-            for tp in self.partitions_of(topic) {
-                let position = self.position(group, &tp);
-                // Intermediate topics count because other producers can write to them while their writers are idle.
-                self.highest_ms = self.highest_ms.max(position.partition_ms);
-                let state = ends.get(&tp).filter(|end| is_source && position.offset >= **end).map(|&end| {
-                    let known = before.get(group).and_then(|known| known.get(&tp)).filter(|known| known.end == end);
-                    known.copied().unwrap_or(CaughtUp { end, since_ms: now_ms })
-                });
-                all_are_idle &= !is_source || state.is_some_and(|state| self.is_idle(state));
-                caught_up.extend(state.map(|state| (tp, state)));
-            }
-            self.caught_up.entry(group.clone()).or_default().append(&mut caught_up);
+    fn update_sources(
+        &mut self,
+        readers: &BTreeSet<(String, String)>,
+        ends: &BTreeMap<TopicPartition, i64>,
+        monotonic_ms: i64,
+    ) {
+        let all = readers.iter().flat_map(|(group, topic)| self.partitions_of(topic).map(move |tp| (group, tp)));
+        let all = Vec::from_iter(all.map(|(group, tp)| (group, self.position(group, &tp), tp)));
+        // Intermediate topics count because other producers can write to them while their writers are idle.
+        let highest_ms = all.iter().map(|(_, position, _)| position.partition_ms).max().unwrap_or(-1);
+        let (before, mut all_are_idle) = (std::mem::take(&mut self.silences), true);
+        for (group, position, tp) in all {
+            let Some(&end_offset) = ends.get(&tp).filter(|_| self.is_source(&tp.topic)) else { continue };
+            let now = Sample { end_offset, monotonic_ms, highest_ms };
+            let known = before.get(group).and_then(|known| known.get(&tp));
+            let mut silence = known.copied().unwrap_or(Silence::new(position, now));
+            silence.update(position, now, self.idle_ms);
+            all_are_idle &= silence.adopted_ms(position).is_some();
+            self.silences.entry(group.clone()).or_default().insert(tp, silence);
         }
         // A bulk load after a pause does not reach all partitions at the same moment.
         if std::mem::replace(&mut self.all_are_idle, all_are_idle) && !all_are_idle {
-            self.caught_up.values_mut().flat_map(BTreeMap::values_mut).for_each(|state| state.since_ms = now_ms);
+            self.silences.values_mut().flat_map(BTreeMap::values_mut).for_each(|silence| silence.restart(monotonic_ms));
         }
     }
 
-    fn is_idle(&self, state: CaughtUp) -> bool {
-        self.updated_ms - state.since_ms >= self.idle_ms
+    fn is_source(&self, topic: &str) -> bool {
+        self.writers(topic).is_none_or(|flows| flows.iter().any(|flow| flow.is_shared))
     }
 
     fn position(&self, group: &str, tp: &TopicPartition) -> Position {
@@ -243,13 +247,20 @@ impl Watermarks {
 
     /// The time that a reader has reached at a position.
     fn time_at(&self, group: &str, tp: &TopicPartition, position: Position) -> Held {
-        if self.writers(&tp.topic).is_none() {
-            let state = self.caught_up.get(group).and_then(|partitions| partitions.get(tp));
-            return match state.is_some_and(|state| state.end == position.offset && self.is_idle(*state)) {
-                true => Held { time_ms: self.highest_ms, by: None },
-                false => Held { time_ms: position.partition_ms, by: Some(tp.clone()) },
-            };
+        let own = self.is_source(&tp.topic).then(|| self.source_time(group, tp, position));
+        let marked = self.writers(&tp.topic).map(|_| self.marked_time(tp, position));
+        lowest(marked.into_iter().chain(own)).unwrap_or(Held { time_ms: -1, by: None })
+    }
+
+    fn source_time(&self, group: &str, tp: &TopicPartition, position: Position) -> Held {
+        let silence = self.silences.get(group).and_then(|partitions| partitions.get(tp));
+        match silence.and_then(|silence| Some((silence.adopted_ms(position)?, silence.has_unread_records(position)))) {
+            Some((time_ms, is_behind)) => Held { time_ms, by: is_behind.then(|| tp.clone()) },
+            None => Held { time_ms: position.partition_ms, by: Some(tp.clone()) },
         }
+    }
+
+    fn marked_time(&self, tp: &TopicPartition, position: Position) -> Held {
         let passed = self.marks.get(tp).into_iter().flatten().take_while(|mark| mark.offset <= position.offset);
         let time_ms = passed.last().map_or(-1, |mark| mark.time_ms);
         match self.written.get(&*tp.topic).filter(|written| written.time_ms <= time_ms) {
@@ -321,6 +332,8 @@ fn add_mark(marks: &mut VecDeque<Mark>, new: Mark, slowest: i64) {
         marks.pop_front();
     }
     if marks.len() > MAX_MARKS {
-        *marks = marks.iter().copied().step_by(2).collect();
+        // Keeping the marks evenly spaced lets a reader advance whatever its lag is.
+        let gaps = marks.iter().zip(marks.iter().skip(2)).map(|(before, after)| after.offset - before.offset);
+        marks.remove(gaps.zip(1..).min().map_or(1, |(_, index)| index));
     }
 }

@@ -142,13 +142,20 @@ pub(crate) async fn delete_expired(
 ) {
     // The next purge repeats a request that fails as a whole.
     let found = admin.list_offsets(&expired).await.into_iter().flatten();
-    let offsets = found.filter_map(|(tp, found)| Some((tp, found.ok()?.offset)));
+    let found = BTreeMap::from_iter(found.filter_map(|(tp, found)| Some((tp, found.ok()?))));
+    let offsets = found.iter().map(|(tp, first)| (tp.clone(), first.offset));
     let before = BTreeMap::from_iter(offsets.filter(|(_, offset)| *offset > 0));
-    if before.is_empty() {
-        return;
+    let Ok(outcomes) = admin.delete_records(&before).await else { return };
+    let (mut errors, tomorrow_ms) = (BTreeMap::new(), time::wall_clock_ms() + ADDITIONAL_RETENTION_MS);
+    for (tp, first) in &found {
+        let error: &mut Option<String> = errors.entry(&tp.topic).or_default();
+        match outcomes.get(tp) {
+            Some(Err(refusal)) if !refusal.is_retriable() => *error = Some(refusal.to_string()),
+            _ if first.timestamp_ms > tomorrow_ms => *error = Some("its first record is in the future".to_owned()),
+            _ => {}
+        }
     }
-    for (tp, outcome) in admin.delete_records(&before).await.into_iter().flatten() {
-        let deletion_error = outcome.err().filter(|error| !error.is_retriable()).map(|error| error.to_string());
-        changelogs.lock().set(&tp.topic, Retention::Unlimited { deletion_error });
+    for (topic, deletion_error) in errors {
+        changelogs.lock().set(topic, Retention::Unlimited { deletion_error });
     }
 }

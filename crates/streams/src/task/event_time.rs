@@ -125,6 +125,12 @@ impl Task {
         CommittedTime { watermark_ms: limited(watermark_ms), output_ms: limited(output_ms), counts }
     }
 
+    /// The offset of the last record with a usable timestamp, or -1. `None` without watermarks.
+    pub(crate) fn timed_offset(&self, topic: &str, partition: i32) -> Option<i64> {
+        let offset = self.inputs.find(topic, partition).map_or(-1, |input| input.timed_offset);
+        self.state.time.settings.has_watermarks.then_some(offset)
+    }
+
     /// Continues at a commit. If that has no watermark, windows were closed by the stream time.
     pub(crate) fn resume_time(&mut self, committed: CommittedTime) {
         let state = &mut self.state;

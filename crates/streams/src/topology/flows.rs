@@ -7,7 +7,7 @@ use crate::store::StoreKind;
 
 /// The tasks of an application that read some topics and write records with the same timestamps to another topic.
 #[doc(hidden)]
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Flow {
     /// The group in which the tasks commit their offsets.
     pub group: String,
@@ -16,6 +16,8 @@ pub struct Flow {
     pub output: String,
     /// Whether an outer join emits records after their windows have closed.
     pub is_delayed: bool,
+    /// Whether other producers are expected to write the output too, so that it is also a source.
+    pub is_shared: bool,
 }
 
 /// The topics whose records reach the windows of a sub-topology.
@@ -39,6 +41,7 @@ impl Topology {
                 inputs: self.topics_of(&path, application_id),
                 output: self.decorate(topic, application_id),
                 is_delayed: !path.is_disjoint(&outer_joins),
+                is_shared: false,
             })
         });
         flows.collect()

@@ -10,7 +10,6 @@ use ottla_env::time;
 use super::{Position, Positions};
 use crate::RecordCounts;
 use crate::runtime::application::Application;
-use crate::runtime::metadata::OffsetTimes;
 
 /// The limits of the poll interval, which otherwise is the commit interval.
 const MIN_INTERVAL: Duration = Duration::from_millis(250);
@@ -100,11 +99,7 @@ async fn poll(application: &Application, admin: &Admin) -> Result<(), Error> {
 }
 
 async fn positions(admin: &Admin, group: &str) -> Result<Positions, Error> {
-    let positions = admin.group_offsets(group).await?.into_iter().map(|(tp, at)| {
-        let OffsetTimes { partition_ms, task, .. } = OffsetTimes::read(&at.metadata).unwrap_or_default();
-        (tp, Position { offset: at.offset, partition_ms, task })
-    });
-    Ok(positions.collect())
+    Ok(admin.group_offsets(group).await?.into_iter().map(|(tp, at)| (tp, Position::of(&at))).collect())
 }
 
 /// The sum over all tasks. A task commits its counts with each of its partitions.

@@ -5,7 +5,7 @@ use crate::{StreamsBuilder, TimeWindows};
 
 fn flow(inputs: &[&str], output: &str) -> Flow {
     let inputs = inputs.iter().map(|topic| (*topic).to_owned()).collect();
-    Flow { group: "writer".to_owned(), inputs, output: output.to_owned(), is_delayed: false }
+    Flow { group: "writer".to_owned(), inputs, output: output.to_owned(), ..Flow::default() }
 }
 
 /// Windows over `middle`, which another application writes from `source`.
@@ -26,7 +26,10 @@ fn update(watermarks: &mut Watermarks, now_ms: i64, sources: [(i64, i64, i64); 2
     let (mut committed, mut ends) =
         (Positions::new(), BTreeMap::from([(TopicPartition::new("middle", 0), middle_end)]));
     for (tp, (offset, partition_ms, end)) in watermarks.partitions_of("source").zip(sources) {
-        committed.insert(tp.clone(), Position { offset, partition_ms, ..Position::default() });
+        committed.insert(
+            tp.clone(),
+            Position { offset, partition_ms, timed_offset: Some(partition_ms), ..Position::default() },
+        );
         ends.insert(tp, end);
     }
     watermarks.update([("writer".to_owned(), committed)].into(), &ends, now_ms);
@@ -82,4 +85,32 @@ fn one_source_partition_or_a_cycle_sets_no_limit_and_an_unknown_writer_holds() {
     watermarks.set_upstream(&[flow(&["source"], "middle"), flow(&[], "middle")]);
     update(&mut watermarks, 0, [(1, 5, 1); 2], 0);
     assert_eq!(at(&watermarks, 0), -1);
+}
+
+#[test]
+fn a_reader_with_a_constant_lag_keeps_advancing() {
+    let (mut marks, lag) = (VecDeque::new(), 1_000);
+    for offset in 0..10 * lag {
+        add_mark(&mut marks, Mark { offset, time_ms: offset }, offset - lag);
+        assert!(marks[0].time_ms >= offset - 2 * lag, "{offset}: {marks:?}");
+    }
+}
+
+#[test]
+fn a_partition_with_only_skipped_records_becomes_idle() {
+    let mut watermarks = chained(2);
+    for step in 1..=40 {
+        update(&mut watermarks, step * 1_000, [(step, step, step), (step, -1, step + 1)], 0);
+        assert_eq!(at(&watermarks, 0), if step < 32 { -1 } else { step - 1 });
+    }
+}
+
+#[test]
+fn a_topic_with_other_producers_also_waits_for_its_own_time() {
+    let mut watermarks = chained(2);
+    watermarks.set_upstream(&[Flow { is_shared: true, ..flow(&["source"], "middle") }]);
+    for (now_ms, expected) in [(0, -1), (30_000, 5)] {
+        update(&mut watermarks, now_ms, [(1, 5, 1); 2], 0);
+        assert_eq!(at(&watermarks, 0), expected);
+    }
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use ottla_client::producer::partition_of_key;
 use ottla_client::{OffsetAndMetadata, TopicPartition};
 
-use crate::runtime::metadata::OffsetTimes;
 use crate::runtime::sources::Sources;
 use crate::runtime::tasks::{LiveTask, TaskPhase};
 use crate::runtime::watermark::{Position, Watermarks};
@@ -164,10 +163,7 @@ impl Model {
     fn poll(&mut self) {
         let topics = Vec::from_iter(self.watermarks.readers().into_iter().map(|(_, topic)| topic));
         self.watermarks.set_partitions(topics.iter().map(|topic| (topic.clone(), PARTITIONS)).collect());
-        let positions = self.committed.iter().map(|(tp, at)| {
-            let OffsetTimes { partition_ms, task, .. } = OffsetTimes::decode(&at.metadata);
-            (tp.clone(), Position { offset: at.offset, partition_ms, task })
-        });
+        let positions = self.committed.iter().map(|(tp, at)| (tp.clone(), Position::of(at)));
         let partitions = topics.iter().flat_map(|topic| self.watermarks.partitions_of(topic));
         let ends = partitions.map(|tp| (tp.clone(), self.logs.get(&tp).map_or(0, Vec::len) as i64)).collect();
         self.now_ms += 10_000;
