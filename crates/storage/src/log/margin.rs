@@ -22,7 +22,7 @@ impl Log {
     #[must_use]
     pub fn should_retry_append(&self, bytes: u64) -> bool {
         // If other records happen to have the size of markers, the append refuses them again.
-        self.dir().should_retry(bytes, self.space_use(bytes.is_multiple_of(MARKER_BYTES)))
+        self.dir().should_retry_for(bytes, self.space_use(bytes.is_multiple_of(MARKER_BYTES)))
     }
 
     fn space_use(&self, are_markers: bool) -> SpaceUse {

@@ -104,7 +104,14 @@ impl LogDir {
     }
 
     /// Whether to repeat a failed append of `bytes` now. Does no I/O.
-    pub(crate) fn should_retry(&self, bytes: u64, purpose: SpaceUse) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn should_retry(&self, bytes: u64) -> bool {
+        self.should_retry_for(bytes, SpaceUse::Records)
+    }
+
+    /// As [`Self::should_retry`], for a write that may use a part of the margin.
+    pub(crate) fn should_retry_for(&self, bytes: u64, purpose: SpaceUse) -> bool {
         self.space.lock().should_retry(bytes, purpose)
     }
 

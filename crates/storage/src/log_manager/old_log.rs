@@ -14,7 +14,7 @@ use crate::error::{ReadError, StorageError};
 use crate::file_names::{LOG, parse_offset_file};
 use crate::log::{Log, OpenOptions};
 use crate::log_dir::LogDir;
-use crate::log_folder::LogFolder;
+use crate::log_folder::{LogFolder, is_missing};
 use crate::removal::Reason;
 
 pub(super) const FILE_NAME: &str = ".ottla-rebuild";
@@ -104,13 +104,14 @@ impl OldLog {
     }
 
     fn has_skipped_batches(&self) -> bool {
-        fs::exists(self.path().join(SKIPPED_MARKER))
+        !is_missing(&self.path().join(SKIPPED_MARKER))
     }
 
     /// Prevents the deletion of this log if it may have committed batches at offsets that `copy` is about to skip.
     pub(super) fn check_gap(&self, copy: &Log, gap: Range<i64>) -> Result<(), StorageError> {
         let (start, end) = (gap.start.max(self.committed().start), gap.end.min(self.committed().end));
-        if start >= end || self.has_skipped_batches() {
+        // Only a marker that certainly exists need not be written.
+        if start >= end || fs::exists(self.path().join(SKIPPED_MARKER)) {
             return Ok(());
         }
         match self.reader(copy)?.read_verified(start, 1, end, true) {
@@ -123,7 +124,7 @@ impl OldLog {
     /// Permission to delete the records of an incomplete copy. If the replica `is_elected`, no leader can supply the
     /// damaged records again.
     pub(super) fn redundant_in_copy(&self, is_elected: bool) -> Reason {
-        if fs::exists(self.path().join(PARTIAL_MARKER)) {
+        if !is_missing(&self.path().join(PARTIAL_MARKER)) {
             return Reason::EMPTY;
         }
         Reason::in_old_log(0..self.damaged_at.filter(|_| is_elected).unwrap_or(self.end.1))

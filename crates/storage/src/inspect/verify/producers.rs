@@ -147,10 +147,12 @@ impl ProducerCheck {
     }
 
     /// Whether a last stable offset contradicts the batches. A transaction from before the log start offset may have
-    /// kept it lower.
+    /// kept it lower. A repair writes 0 if the offset is unknown, which is always safe.
     fn hides(&self, noted: &AbortedTransaction, known: &AbortedTransaction) -> bool {
         let stable = noted.last_stable_offset;
-        stable != known.last_stable_offset && self.first.is_none_or(|first| stable >= first || stable < 0)
+        stable != 0
+            && stable != known.last_stable_offset
+            && self.first.is_none_or(|first| stable >= first || stable < 0)
     }
 
     /// Compares the snapshots up to `offset` with the producer state.
