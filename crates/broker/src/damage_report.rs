@@ -10,6 +10,8 @@
 //! KIND is `tiered`, `compacted` if DeleteRecords does not apply, or `plain`. The offsets are those of the first
 //! unreadable range, or -1 if they are unknown.
 
+use std::ops::Range;
+
 use ottla_storage::Log;
 
 use crate::replica::manager::ReplicaManager;
@@ -40,10 +42,26 @@ fn replica(log: &Log) -> String {
         (None, false) => "compacted",
         (None, true) => "plain",
     };
-    let ranges = log.damaged_offsets().into_iter().map(|range| (range.start, range.end));
-    // The end of a range is readable only if no other range continues there, as with two missing segments.
-    let join =
-        |first: (i64, i64), next: (i64, i64)| if next.0 <= first.1 { (first.0, next.1.max(first.1)) } else { first };
-    let (first, end) = ranges.filter(|(first, end)| first < end).reduce(join).unwrap_or((-1, -1));
+    let (first, end) = join_adjacent(&log.damaged_offsets()).first().map_or((-1, -1), |range| (range.start, range.end));
     format!("replica {} {} {kind} {first} {end}\n", log.topic(), log.partition())
+}
+
+/// Joins ascending damaged ranges, such as those of consecutive segments, so that the end of each is readable.
+pub(crate) fn join_adjacent(ranges: &[Range<i64>]) -> Vec<Range<i64>> {
+    let mut joined: Vec<Range<i64>> = Vec::new();
+    for range in ranges.iter().filter(|range| !range.is_empty()) {
+        match joined.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            _ => joined.push(range.clone()),
+        }
+    }
+    joined
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_end_of_a_joined_range_is_readable() {
+        assert_eq!(super::join_adjacent(&[1..1, 2..4, 4..6, 7..8, 8..9]), [2..6, 7..9]);
+    }
 }

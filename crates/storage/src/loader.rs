@@ -170,11 +170,15 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
     let (plan, manifest) = &apply_manifest(plan, &mut files)?;
     let epochs_path = plan.folder.file(leader_epoch_cache::FILE_NAME);
     let (mut epochs, mut broken) = leader_epoch_cache::load(&epochs_path)?;
-    let lost = if manifest.is_none() { operator_changes::recreate_start(plan, &epochs, &mut files)? } else { None };
+    let mut lost = Vec::new();
+    if manifest.is_none() {
+        lost.extend(operator_changes::recreate_compacted_segments(plan, &mut files)?);
+        lost.extend(operator_changes::recreate_start(plan, &epochs, &mut files)?);
+    }
     let snapshots = SnapshotFiles::new(Arc::clone(plan.folder), offsets_with(&files, SNAPSHOT));
     let mut segments = open_segments(plan, &files)?;
-    if let Some((empty, next)) = lost.and_then(|start| segments.first().zip(segments.after(start))) {
-        empty.record_lost_range(empty.base_offset(), next.base_offset(), "the first segments are missing".to_owned());
+    for (empty, next) in lost.iter().filter_map(|base| segments.floor(*base).zip(segments.after(*base))) {
+        empty.record_lost_range(empty.base_offset(), next.base_offset(), "segments are missing".to_owned());
     }
     let (mut findings, mut are_epochs_corrected) = (Findings::default(), false);
     if let Some(manifest) = &manifest {
@@ -524,9 +528,17 @@ pub(crate) fn replay(
 ) -> Result<(), StorageError> {
     let size = segment.size();
     let file = segment.file()?;
-    let Some(first) = segment.find(&file, *from, size, Access::MayWait)? else { return Ok(()) };
-    let mut scanner = segment.scanner(&file, first.position, size);
-    while let Some(at) = scanner.next()? {
+    let first = segment.find(&file, *from, size, Access::MayWait)?.map_or(size, |at| at.position);
+    let mut scanner = segment.scanner(&file, first, size);
+    // The transaction index can outlive an abort marker.
+    let indexed = if segment.is_damaged() { segment.all_aborted()? } else { None };
+    let mut unreadable = indexed.iter().flatten().filter(|t| segment.damage_at(t.last_offset).is_some()).peekable();
+    loop {
+        let next = scanner.next()?;
+        while let Some(aborted) = unreadable.next_if(|t| next.is_none_or(|at| t.last_offset < at.header.base_offset)) {
+            state.end_aborted(aborted);
+        }
+        let Some(at) = next else { break };
         if !at.header.has_producer_id() || at.header.next_offset() <= *from {
             continue;
         }

@@ -27,6 +27,7 @@ mod key_records;
 mod keys;
 mod lookup;
 mod loss;
+mod lost_markers;
 mod manifest;
 mod margin;
 mod mirror;
@@ -56,6 +57,7 @@ mod verify;
 
 pub use active_producers::ActiveProducer;
 pub use health::LogEnd;
+pub use lost_markers::UncommittedTransactions;
 pub use repair::Supply;
 pub use segment_repair::{RepairError, SegmentRepair};
 pub(crate) use set_aside::copy_bytes;

@@ -471,6 +471,40 @@ impl ProducerState {
         self.doubt_open_transactions();
     }
 
+    /// Moves the first offset of a known producer's transaction, or ends the transaction without a marker.
+    pub(crate) fn set_transaction_start(&mut self, producer_id: i64, start: Option<i64>) {
+        let Some(entry) = self.producers.get_mut(&producer_id) else { return };
+        if let Some(old) = std::mem::replace(&mut entry.transaction_start, start) {
+            self.ongoing.remove(&old);
+        }
+        self.ongoing.extend(start.map(|start| (start, producer_id)));
+    }
+
+    /// Ends a transaction whose abort marker is unreadable, unless the producer has written since.
+    pub(crate) fn end_aborted(&mut self, aborted: &AbortedTransaction) {
+        let last = self.entry(aborted.producer_id).and_then(ProducerEntry::last);
+        if last.is_some_and(|batch| batch.last_offset < aborted.last_offset) {
+            self.set_transaction_start(aborted.producer_id, None);
+        }
+    }
+
+    /// Opens the transactions of `replayed` that this state lacks, or knows only from a later offset on. Returns
+    /// whether there were any.
+    pub(crate) fn include_transactions(&mut self, replayed: &Self) -> bool {
+        let mut is_changed = false;
+        for (id, entry) in replayed.in_transaction() {
+            let own = self.entry(id).and_then(|own| own.transaction_start);
+            if own.is_none() || own > entry.transaction_start {
+                self.set_transaction_start(id, None);
+                self.producers.insert(id, entry.clone());
+                self.set_transaction_start(id, entry.transaction_start);
+                self.unconfirmed.insert(id);
+                is_changed = true;
+            }
+        }
+        is_changed
+    }
+
     /// Removes the ended transactions whose marker is below the high watermark.
     pub(crate) fn set_high_watermark(&mut self, high_watermark: i64) {
         self.unreplicated.retain(|_, marker| *marker >= high_watermark);

@@ -82,6 +82,11 @@ impl SnapshotFiles {
         }
     }
 
+    /// Reads the snapshot at `offset`, if there is a valid one.
+    pub(crate) fn at(&self, offset: i64) -> Result<Option<ProducerState>, StorageError> {
+        Ok(if self.has(offset) { producer_snapshot::decode(&self.read(offset)?).ok() } else { None })
+    }
+
     /// Reads the newest valid snapshot at or below `offset`.
     pub(crate) fn newest_up_to(&self, offset: i64) -> Result<Option<(i64, ProducerState)>, StorageError> {
         for at in self.offsets().into_iter().rev().filter(|at| *at <= offset) {

@@ -26,6 +26,8 @@ mod cut_short;
 mod full_disk;
 #[path = "sim_storage/key_stories.rs"]
 mod key_stories;
+#[path = "sim_storage/lost_markers.rs"]
+mod lost_markers;
 #[path = "sim_storage/manifest_stories.rs"]
 mod manifest_stories;
 #[path = "sim_storage/many.rs"]

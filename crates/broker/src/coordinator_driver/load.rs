@@ -1,6 +1,7 @@
 //! Loads a slot: replays the partition's log into a coordinator on the blocking pool. The slot serves requests once the
 //! high watermark has reached the end of what was replayed. A load that fails is repeated.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -97,6 +98,7 @@ fn replay<S: CoordinatorShard>(partition: &Partition, coordinator: &mut Coordina
     let end = log.log_end_offset();
     let mut offset = log.log_start_offset();
     let mut scratch = Vec::new();
+    let mut in_transaction = BTreeSet::new();
     while offset < end {
         let found = log.read_verified(offset, READ_BYTES, end, true);
         if found.is_err() && partition.was_replaced(&log) {
@@ -114,6 +116,13 @@ fn replay<S: CoordinatorShard>(partition: &Partition, coordinator: &mut Coordina
                 end_offset,
                 "loading the coordinator without records that no replica has"
             );
+            for producer_id in in_transaction.clone() {
+                // Its offsets would stay pending forever. Older offsets repeat records, but aborted ones skip them.
+                if log.has_lost_marker(producer_id, first_offset..end_offset).map_err(ReadError::from)? {
+                    in_transaction.remove(&producer_id);
+                    coordinator.replay_marker(producer_id, false);
+                }
+            }
             offset = end_offset;
             continue;
         }
@@ -125,6 +134,11 @@ fn replay<S: CoordinatorShard>(partition: &Partition, coordinator: &mut Coordina
             if header.next_offset() > offset {
                 replay_batch(&header, batch, offset, coordinator, &mut scratch)?;
                 offset = header.next_offset();
+                if header.is_control() {
+                    in_transaction.remove(&header.producer_id);
+                } else if header.is_transactional() {
+                    in_transaction.insert(header.producer_id);
+                }
             }
         }
         if offset == before {

@@ -17,7 +17,7 @@
 //!   on the cluster, else CLUSTER_AUTHORIZATION_FAILED.
 
 use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_env::time;
@@ -28,7 +28,7 @@ use ottla_protocol::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
     PartitionData,
 };
-use ottla_storage::LogReadResult;
+use ottla_storage::{EpochEnd, LogReadResult};
 
 use super::{fetch_for_repair, fetch_isolation, node_endpoints};
 use crate::context::{BrokerRequest, CloseReason, FromContext, HandlerResult, RecordSlice, RequestContext, hole_for};
@@ -210,6 +210,7 @@ fn answer(
     let summaries: Vec<_> = result.partitions.iter().map(FetchPartitionData::summary).collect();
     let listed = plan.listed(&summaries);
     idle::update(cx, plan, params, &result, &listed);
+    let skips = if is_follower { damage_to_skip(cx, plan, &result) } else { BTreeMap::new() };
     let (mut slices, mut leaders) = (Vec::new(), BTreeSet::new());
     let mut responses: Vec<FetchableTopicResponse<'_>> = Vec::with_capacity(1);
     for (index, ((partition, data), listed)) in plan.partitions.iter().zip(&result.partitions).zip(listed).enumerate() {
@@ -235,10 +236,8 @@ fn answer(
             response.error_code = code.code();
             cx.count_error(code);
             // Other followers ignore a diverging epoch beside an error.
-            if is_follower
-                && code == ErrorCode::CorruptMessage
-                && let Some(end) = replica().ok().and_then(|replica| replica.end_of_damage(partition.fetch_offset))
-            {
+            if let Some((end, transactions)) = skips.get(&index).filter(|_| code == ErrorCode::CorruptMessage) {
+                let _ = response.unknown_tagged_fields.push(repair::source::TRANSACTIONS_TAG, transactions);
                 (response.diverging_epoch.epoch, response.diverging_epoch.end_offset) = (end.epoch, end.end_offset);
             }
             if let Some((id, epoch)) = node_endpoints::current_leader(&image, topic, partition.index, code)
@@ -347,4 +346,18 @@ fn partition_response<'a>(
 fn with_offsets(data: PartitionData<'_>, offsets: SentOffsets) -> PartitionData<'_> {
     let SentOffsets { high_watermark, last_stable_offset, log_start_offset } = offsets;
     PartitionData { high_watermark, last_stable_offset, log_start_offset, ..data }
+}
+
+/// Where a follower may continue in each partition whose next records no replica can supply, by index in the plan.
+fn damage_to_skip(cx: &BrokerRequest, plan: &FetchPlan, result: &FetchResult) -> BTreeMap<usize, (EpochEnd, Vec<u8>)> {
+    let mut skips = BTreeMap::new();
+    for (index, (partition, data)) in plan.partitions.iter().zip(&result.partitions).enumerate() {
+        if data.error() == Some(ErrorCode::CorruptMessage)
+            && let Ok(replica) =
+                cx.broker.replicas.find(partition.topic.as_deref().unwrap_or_default(), partition.index)
+        {
+            skips.extend(replica.end_of_damage(partition.fetch_offset).map(|skip| (index, skip)));
+        }
+    }
+    skips
 }

@@ -15,7 +15,7 @@ use ottla_storage::{FileSlice, Log, LogManager, ReadError};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult, RecordSlice, hole_for};
 use crate::replica::partition::Partition;
 use crate::replica::partition_errors;
-use crate::replica::repair::source::{Report, TAG};
+use crate::replica::repair::source::{Report, TAG, TRANSACTIONS_TAG};
 use crate::security::authorizer::{Operation, Resource};
 
 /// Longest delay by `leader.replication.throttled.rate`. The request must not time out.
@@ -54,7 +54,11 @@ pub(super) async fn answer(cx: BrokerRequest, wanted: Wanted) -> Result<HandlerR
     let max_bytes = u32::try_from(rate().unwrap_or(i64::MAX).min(max_bytes.into())).unwrap_or(0);
     let (log, logs) = (partition.log(), Arc::clone(cx.broker.replicas.logs()));
     let dir = Arc::clone(log.dir());
-    let found = dir.reads.run("read for a repair", move || read(&log, &logs, offset, max_bytes)).await;
+    let read = move || {
+        let found = read(&log, &logs, offset, max_bytes);
+        (found, log.is_damaged().then(|| log.uncommitted_at_damage(offset).unwrap_or_default().encode()))
+    };
+    let (found, transactions) = dir.reads.run("read for a repair", read).await;
     let (error, slice, report) = match found {
         Ok((slice, report)) => (ErrorCode::None, slice, Some(report.encode())),
         Err(code) => (code, None, None),
@@ -66,8 +70,9 @@ pub(super) async fn answer(cx: BrokerRequest, wanted: Wanted) -> Result<HandlerR
     let records = hole_for(slice.map(RecordSlice::File), &mut slices);
     let mut data =
         PartitionData { partition_index: partition.index, error_code: error.code(), records, ..Default::default() };
-    // The only unknown field cannot be out of order.
+    // The tags ascend.
     let _ = report.as_ref().map(|report| data.unknown_tagged_fields.push(TAG, report.as_flattened()));
+    let _ = transactions.as_ref().map(|field| data.unknown_tagged_fields.push(TRANSACTIONS_TAG, field));
     let topic = FetchableTopicResponse { topic_id: partition.topic_id, partitions: vec![data], ..Default::default() };
     Ok(cx.answer_with_slices(&FetchResponse { responses: vec![topic], ..Default::default() }, slices)?.exempt())
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ottla_env::task;
 use ottla_protocol::record_batch;
 use ottla_storage::removal::Reason;
-use ottla_storage::{AppendError, EpochEnd, Log, RemoteState, StorageError};
+use ottla_storage::{AppendError, EpochEnd, Log, RemoteState, StorageError, UncommittedTransactions};
 use parking_lot::RwLockReadGuard;
 
 use super::fetcher_link::FetcherId;
@@ -177,9 +177,14 @@ impl Partition {
     }
 
     /// Continues after offsets that the leader cannot supply. A later [repair](super::repair) can still fill them.
-    pub(super) fn skip_damage(&self, leader_epoch: i32, end: EpochEnd) -> Result<(), FollowError> {
+    pub(super) fn skip_damage(
+        &self,
+        leader_epoch: i32,
+        end: EpochEnd,
+        of_leader: &UncommittedTransactions,
+    ) -> Result<(), FollowError> {
         let _role = self.following(leader_epoch)?;
-        Ok(self.log().append_damage(end)?)
+        Ok(self.log().append_damage(end, of_leader)?)
     }
 
     /// Applies the range of the leader's log after an OFFSET_OUT_OF_RANGE error.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_env::sync::Mutex;
-use ottla_env::time;
+use ottla_env::{task, time};
 use ottla_metadata::image::PartitionRegistration;
 use ottla_storage::removal::{COMPACTED_ON_LEADER, UNCLEAN_ELECTION};
 use ottla_storage::{EpochEnd, Log, LogEnd};
@@ -19,7 +19,7 @@ use ottla_storage::{EpochEnd, Log, LogEnd};
 use super::partition::{NotLeader, Partition};
 use super::repair_state::{Attempt, Outcome};
 use super::role::{Leadership, Role};
-use super::succession::{self, Broker, Damage, Decision, Divergence, Eligibility, End, Position};
+use super::succession::{self, Broker, Damage, Decision, Divergence, Eligibility, End, LastBatch, Position};
 
 /// The tagged field of a Fetch request with the [reports](super::reports) of followers about their logs.
 pub(crate) const TAG: u32 = 10_001;
@@ -59,6 +59,8 @@ struct State {
     suspended_ms: Option<i64>,
     /// Followers whose logs diverge, and that have not been told to truncate them; with their log start offsets.
     diverged: BTreeMap<i32, (i64, End)>,
+    /// Whether each of them has the last batch of this log, and when it first diverged.
+    last_batches: BTreeMap<i32, (LastBatch, i64)>,
     /// The last report of each follower, and when it expires.
     reports: BTreeMap<i32, (u8, i64)>,
 }
@@ -75,6 +77,19 @@ impl State {
             Some(&(_, end)) if self.has_reported(id, OBJECTS) => Position::Diverged(end, Divergence::Committed),
             Some(&(start, end)) if start < log_start_offset => Position::Diverged(end, Divergence::UnprovenWithDeleted),
             Some(&(_, end)) => Position::Diverged(end, Divergence::Unproven),
+        }
+    }
+
+    /// A follower that does not answer in time counts as having another batch.
+    fn last_batch_of(&self, id: i32) -> LastBatch {
+        match self.last_batches.get(&id) {
+            Some(&(LastBatch::Unknown, since_ms))
+                if time::monotonic_ms() - since_ms >= succession::WAIT_FOR_REPLICAS_MS =>
+            {
+                LastBatch::Different
+            }
+            Some(&(result, _)) => result,
+            None => LastBatch::Different,
         }
     }
 
@@ -160,14 +175,17 @@ impl Partition {
     }
 
     /// Where a follower continues that has reached damage at `offset`, if no running replica has the records.
+    /// Also returns the encoded transactions that it cannot learn from the remaining batches.
     #[cold]
-    pub(crate) fn end_of_damage(&self, offset: i64) -> Option<EpochEnd> {
+    pub(crate) fn end_of_damage(&self, offset: i64) -> Option<(EpochEnd, Vec<u8>)> {
         // A follower that joins the ISR can complete a reassignment, which must not remove the only intact replica.
         let image = self.context.metadata.current();
         let keeps_replicas = image.topics.partition(&self.topic, self.index)?.removing_replicas.is_empty();
         let outcome = self.repair_outcome()?;
         let is_final = outcome == Outcome::Lost || outcome == Outcome::NoSource && keeps_replicas;
-        self.log().end_of_damage(offset).filter(|_| is_final && !self.log().is_remote())
+        let log = self.log();
+        let end = log.end_of_damage(offset).filter(|_| is_final && !log.is_remote())?;
+        Some((end, task::blocking_here(|| log.uncommitted_at_damage(offset)).ok()?.encode()))
     }
 
     /// Prepares for a role, before any request sees it.
@@ -212,8 +230,28 @@ impl Partition {
             leader.followers.get_mut(&id).filter(|f| f.log_end_offset < 0 && end.0 < leader.leader_epoch)
         {
             follower.broker_epoch = broker_epoch;
-            self.health.state.lock().diverged.insert(id, (start, end));
+            let mut state = self.health.state.lock();
+            state.diverged.insert(id, (start, end));
+            state.last_batches.entry(id).or_insert((LastBatch::Unknown, time::monotonic_ms()));
         }
+    }
+
+    /// The leader epoch, and the diverging followers that were not compared with the last batch of this leader yet.
+    pub(super) fn followers_to_compare(&self) -> Option<(i32, Vec<i32>)> {
+        let role = self.role.read();
+        let Role::Leader(leader) = &*role else { return None };
+        let state = self.health.state.lock();
+        let unknown = state.diverged.keys().copied().filter(|id| state.last_batch_of(*id) == LastBatch::Unknown);
+        Some((leader.leader_epoch, unknown.collect()))
+    }
+
+    pub(super) fn record_comparison(self: &Arc<Self>, leader_epoch: i32, id: i32, result: LastBatch) {
+        let role = self.role.read();
+        if matches!(&*role, Role::Leader(leader) if leader.leader_epoch == leader_epoch) {
+            self.health.state.lock().last_batches.entry(id).and_modify(|(known, _)| *known = result);
+        }
+        drop(role);
+        self.review_health();
     }
 
     /// Suspends or resumes the replica, and resigns if it has a successor. Returns whether it is suspended.
@@ -252,7 +290,7 @@ impl Partition {
     fn update_suspension(&self, role: &Role) -> Option<Decision> {
         let (log, mut state) = (self.log(), self.health.state.lock());
         let is_damaged = log.is_damaged();
-        if is_damaged {
+        if is_damaged || !state.diverged.is_empty() && log.unconfirmed_epoch_start().is_some() {
             self.context.isr_updates.repairs.add(&self.topic, self.index);
         }
         let decision = match role {
@@ -285,6 +323,7 @@ impl Partition {
             id,
             position: state.position_of(id, follower.log_end_offset, log.log_start_offset()),
             damage: state.damage_of(id),
+            last_batch: state.last_batch_of(id),
             eligibility: match registration {
                 _ if leader.isr.contains(&id) => Eligibility::Isr,
                 Some(registration) if registration.elr.contains(&id) => Eligibility::Elr,
@@ -299,6 +338,7 @@ impl Partition {
         let own = succession::Leader {
             end_state: log.end_state(),
             elected_at: (log.epoch_at(leader.start_offset - 1).unwrap_or(-1), leader.start_offset),
+            confirmed_end: log.unconfirmed_epoch_start().map(|start| (log.epoch_at(start - 1).unwrap_or(-1), start)),
             readable_end: log.gap_before_end().map_or_else(|| log.readable_end(leader.start_offset), |gap| gap + 1),
             // No successor has records that are lost on all replicas.
             damage_end: (log.is_damaged() && !log.is_loss_confirmed())

@@ -26,6 +26,7 @@ use super::partition::Partition;
 use super::repair_state::{Attempt, Outcome};
 use super::replication_throttles::ReplicationThrottles;
 use crate::broker_context::BrokerContext;
+use crate::damage_report::join_adjacent;
 use source::{Found, Sources};
 
 /// Segments that a broker repairs at the same time.
@@ -76,9 +77,20 @@ impl Repairs {
         // A partition is queued while a metadata change is applied, which must be visible first.
         time::sleep(Duration::from_millis(1)).await;
         if let Ok(partition) = self.replicas.find(&topic, index) {
+            self.compare_last_batch(&partition).await;
             self.attempt(partition).await;
         }
         (topic, index)
+    }
+
+    /// Finds out which diverging followers have the last batch of this leader under another leader epoch.
+    async fn compare_last_batch(&self, partition: &Arc<Partition>) {
+        let Some((leader_epoch, followers)) = partition.followers_to_compare() else { return };
+        for id in followers {
+            if let Some(result) = self.sources.compare_last_batch(id, partition).await {
+                partition.record_comparison(leader_epoch, id, result);
+            }
+        }
     }
 
     async fn attempt(&self, partition: Arc<Partition>) {
@@ -128,6 +140,7 @@ impl Repairs {
             let lost = missing.start..self.end_of_loss(partition, log, missing).await?;
             if !lost.is_empty() && leads() {
                 // Report it first, because nothing shows the loss after the log start offset has risen.
+                count_loss(partition, &lost);
                 report_loss(partition, &lost, "raising the log start offset to end_offset");
                 let log = Arc::clone(log);
                 task::blocking("give up lost segments", move || log.give_up_start(lost.end)).await?;
@@ -147,12 +160,17 @@ impl Repairs {
             other => return Ok(other),
         }
         let mut lost = damaged.to_vec();
+        // Offsets above the high watermark may never have had records, if the recovery point is corrupt. Either they
+        // are truncated, or a later attempt reports them.
+        lost.retain(|range| range.start < log.high_watermark() || log.is_lost(range));
         if log.is_remote() {
             // Only the leader knows which offsets remote storage has.
             let is_known = leads() && !partition.awaits_remote_segments();
             lost.retain(|range| is_known && range.end > log.highest_offset_in_remote_storage() + 1);
         }
-        for range in lost.iter().filter(|range| !log.is_lost(range)) {
+        let new = Vec::from_iter(lost.iter().filter(|range| !log.is_lost(range)));
+        new.iter().for_each(|range| count_loss(partition, range));
+        for range in join_adjacent(&lost).iter().filter(|joined| new.iter().any(|new| joined.contains(&new.start))) {
             report_loss(partition, range, "consumers must seek to end_offset");
         }
         let confirming = Arc::clone(log);
@@ -236,8 +254,11 @@ impl Repairs {
     }
 }
 
-fn report_loss(partition: &Partition, lost: &Range<i64>, consequence: &str) {
+fn count_loss(partition: &Partition, lost: &Range<i64>) {
     partition.context.counters.lost_offsets.add(lost.end.abs_diff(lost.start));
+}
+
+fn report_loss(partition: &Partition, lost: &Range<i64>, consequence: &str) {
     tracing::error!(event = "records_lost", topic = %partition.topic, partition = partition.index,
         first_offset = lost.start, end_offset = lost.end, consequence, "no replica has these records");
 }

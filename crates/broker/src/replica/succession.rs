@@ -3,6 +3,7 @@
 //! | The leader | Successors |
 //! |---|---|
 //! | has lost the end of its log, and has committed nothing since its election | the follower with the longest log |
+//! | has a corrupt leader epoch in its last batch | the same, among those that have that batch |
 //! | has damaged records | the in-sync followers that report no damage |
 //!
 //! Without a successor, the leader serves what it can read.
@@ -22,7 +23,9 @@ pub(super) struct Leader {
     pub(super) end_state: LogEnd,
     /// The end of the log at the election.
     pub(super) elected_at: End,
-    /// The end of the readable records before that offset.
+    /// The end before the last batch, if only that batch's header shows its leader epoch. No checksum covers that.
+    pub(super) confirmed_end: Option<End>,
+    /// The end of the readable records at the election.
     pub(super) readable_end: i64,
     /// The end of the last damaged range, if the log is damaged.
     pub(super) damage_end: Option<i64>,
@@ -38,6 +41,7 @@ pub(super) struct Follower {
     pub(super) id: i32,
     pub(super) position: Position,
     pub(super) damage: Damage,
+    pub(super) last_batch: LastBatch,
     pub(super) eligibility: Eligibility,
     pub(super) broker: Broker,
 }
@@ -73,6 +77,17 @@ pub(super) enum Damage {
     BeforeEnd,
     /// The last offsets are unreadable.
     AtEnd,
+}
+
+/// What a diverging log has in place of the leader's batch after [`Leader::confirmed_end`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum LastBatch {
+    #[default]
+    Unknown,
+    /// Only the leader epoch differs, so the follower has every record of the leader.
+    Same,
+    /// Other records, as after an unclean election.
+    Different,
 }
 
 /// Whether a clean election can choose the follower.
@@ -121,6 +136,13 @@ fn for_lost_end(leader: &Leader, followers: &[Follower]) -> Option<Decision> {
     if leader.is_unclean || leader.high_watermark > leader.elected_at.1 {
         return None;
     }
+    let awaits_comparison = |f: &Follower| {
+        let if_same = Follower { last_batch: LastBatch::Same, ..*f };
+        f.last_batch == LastBatch::Unknown && longer_log(leader, &if_same) > longer_log(leader, f)
+    };
+    if followers.iter().any(awaits_comparison) {
+        return Some(Decision::AwaitLongerLog);
+    }
     let longer = followers.iter().filter_map(|follower| Some((longer_log(leader, follower)?, follower)));
     let longest = longer.max_by_key(|(position, f)| (*position, f.broker, f.is_intact())).map(|(_, follower)| follower);
     let is_awaited = |f: &Follower| {
@@ -145,8 +167,12 @@ fn longer_log(leader: &Leader, follower: &Follower) -> Option<End> {
     use Divergence::{Committed, Unproven, UnprovenWithDeleted};
     use Position::{Diverged, Prefix, Unknown};
 
-    let (epoch, elected_end) = leader.elected_at;
-    let if_later = |end: End| (end > leader.elected_at).then_some(end);
+    let is_at_stake = leader.end_state >= LogEnd::Doubtful || matches!(follower.position, Diverged(_, Committed));
+    let has_false_epoch =
+        is_at_stake && matches!((follower.position, follower.last_batch), (Diverged(..), LastBatch::Same));
+    let own_end = leader.confirmed_end.filter(|_| has_false_epoch).unwrap_or(leader.elected_at);
+    let (epoch, elected_end) = (own_end.0, leader.elected_at.1);
+    let if_later = |end: End| (end > own_end).then_some(end);
     let end = match (follower.position, follower.damage, follower.eligibility, leader.end_state) {
         (Unknown, ..) | (Prefix(_), Damage::BeforeEnd, ..) => None,
         // The position overstates what the follower has.
@@ -188,6 +214,7 @@ mod tests {
     const HEALTHY: Leader = Leader {
         end_state: LogEnd::Complete,
         elected_at: (3, 100),
+        confirmed_end: None,
         readable_end: 100,
         damage_end: None,
         high_watermark: 90,
@@ -239,6 +266,16 @@ mod tests {
         assert_eq!(decide(&lost, &[Follower { eligibility: Eligibility::Elr, ..longer }, absent]), YieldToLongerLog(2));
         assert_eq!(decide(&Leader { elected_ms_ago: WAIT_FOR_REPLICAS_MS, ..lost }, &[absent]), Lead);
         assert_eq!(decide(&Leader { high_watermark: 101, log_end_offset: 101, ..lost }, &[longer]), Lead);
+    }
+
+    #[test]
+    fn an_unconfirmed_epoch_yields_only_to_a_log_with_the_same_batch() {
+        let crashed = Leader { end_state: LogEnd::Unconfirmed, confirmed_end: Some((2, 99)), ..HEALTHY };
+        let older = with(Divergence::Committed, diverged(2, (2, 100)));
+        assert_eq!(decide(&crashed, &[older]), AwaitLongerLog);
+        assert_eq!(decide(&crashed, &[Follower { last_batch: LastBatch::Same, ..older }]), YieldToLongerLog(2));
+        assert_eq!(decide(&crashed, &[Follower { last_batch: LastBatch::Different, ..older }]), Lead);
+        assert_eq!(decide(&crashed, &[diverged(2, (2, 100))]), Lead, "an ordinary failover does not wait");
     }
 
     #[test]

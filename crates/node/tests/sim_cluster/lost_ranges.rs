@@ -5,15 +5,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_client::admin::{ConfigChange, ConfigResource, ElectionType, NewTopic};
-use ottla_client::{Admin, ErrorCode, ProducerRecord, TopicPartition, Uuid};
+use ottla_client::{Admin, ConsumerGroupMetadata, ErrorCode, OffsetAndMetadata, ProducerRecord, TopicPartition, Uuid};
 use ottla_env::polling::Polling;
 use ottla_env::{fs, random, time};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use ottla_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use ottla_protocol::record_batch::BatchHeader;
 
 use crate::cluster::{Cluster, DATA, NODES, Voters, admin};
 use crate::config::partition;
 use crate::damage::files::{self, Damage};
+use crate::damage::history::EVENTS;
 use crate::damage::{Stop, Trial};
 use crate::workload::until;
 use crate::{load, nodes, simulate};
@@ -308,5 +310,61 @@ fn a_coordinator_loads_the_records_that_remain() {
         }
         let latest = async || trial.history.admin.group_offsets("6").await.ok()?.values().next().map(|o| o.offset);
         until("the latest offset is served", async || latest().await == Some(6)).await;
+    });
+}
+
+#[test]
+fn a_lost_abort_marker_blocks_neither_a_new_replica_nor_a_group() {
+    simulate(1, || async {
+        let mut trial = Trial::start(Voters::Apart, Stop::Graceful).await;
+        let producer = load::producer(&[("transactional.id", "lost")]).await;
+        producer.init_transactions().await.expect("a healthy cluster");
+        producer.begin_transaction().expect("no transaction is open");
+        let record = ProducerRecord::new(EVENTS, b"v").with_key(b"aborted");
+        let offset = producer.send(record).await.expect("room").wait().await.expect("written").offset;
+        let group = ConsumerGroupMetadata {
+            group_id: "6".to_owned(),
+            generation: -1,
+            member_id: String::new(),
+            instance_id: None,
+        };
+        let offsets = [(TopicPartition::new(EVENTS, 0), OffsetAndMetadata::new(99))].into();
+        producer.send_offsets_to_transaction(&offsets, &group).await.expect("pending");
+        // Each marker gets a segment of its own, which compaction must not reach.
+        let lag = [("min.compaction.lag.ms".to_owned(), ConfigChange::Set("3600000".to_owned()))];
+        let topic = ConfigResource::Topic("__consumer_offsets".to_owned());
+        trial.history.admin.alter_configs(&topic, &lag, false).await.expect("a valid change");
+        time::sleep(Duration::from_secs(1)).await;
+        producer.abort_transaction().await.expect("aborted");
+        time::sleep(Duration::from_secs(1)).await;
+        let hosts = trial.cluster.hosts.clone();
+        let markers = [EVENTS, "__consumer_offsets"].map(|t| files::segments(&hosts[0], t).pop().expect("a segment"));
+        trial.history.round().await;
+        trial.stop(Stop::Graceful).await;
+        trial.cluster.replace_disk(2);
+        for host in &hosts[..2] {
+            markers.iter().for_each(|path| Damage::Deleted.apply(host, path, None));
+        }
+        (0..NODES).for_each(|node| trial.cluster.run(node));
+        trial.history.elect(3).await;
+
+        let topic_id = trial.history.admin.describe_topics(&[EVENTS.to_owned()]).await.expect("described")[0].id;
+        let aborted_from = async || {
+            let partitions =
+                vec![FetchPartition { fetch_offset: offset, partition_max_bytes: 1, ..Default::default() }];
+            let topics = vec![FetchTopic { topic_id, partitions, ..Default::default() }];
+            let request = FetchRequest { isolation_level: 1, topics, ..Default::default() };
+            let response = nodes::connect(3).await?.send(&request).await.ok()?;
+            let data = response.decode().expect("a response").responses.remove(0).partitions.remove(0);
+            data.aborted_transactions?.first().map(|aborted| aborted.first_offset)
+        };
+        until("the transaction is aborted", async || aborted_from().await == Some(offset)).await;
+        let stable_offset = async || {
+            let groups = vec![OffsetFetchRequestGroup { group_id: "6", topics: None, ..Default::default() }];
+            let request = OffsetFetchRequest { groups, require_stable: true, ..Default::default() };
+            let response = nodes::connect(3).await?.send(&request).await.ok()?;
+            Some(response.decode().expect("a response").groups[0].topics.first()?.partitions[0].committed_offset)
+        };
+        until("the earlier offset is stable", async || stable_offset().await == Some(6)).await;
     });
 }

@@ -1,10 +1,13 @@
 //! Damage that goes beyond one file of a stopped node: several damaged replicas, and leaders
 //! that lack committed records.
 
+use std::time::Duration;
+
 use ottla_client::admin::ElectionType;
 use ottla_client::{ErrorCode, ProducerRecord, TopicPartition};
-use ottla_env::fs;
 use ottla_env::sim::Host;
+use ottla_env::{fs, random, time};
+use ottla_protocol::record_batch;
 
 use crate::cluster::{NODES, Voters};
 use crate::damage::files::{self, Damage};
@@ -127,6 +130,46 @@ fn an_unclean_election_truncates_the_former_leader() {
         until_in_sync(&trial).await;
         trial.history.check_replicas(1..=NODES).await;
         assert!(!trial.cluster.hosts.iter().any(files::has_strays));
+    });
+}
+
+/// The only batch of the new leader epoch looks like one whose epoch is corrupt.
+#[test]
+fn a_batch_after_an_unclean_election_survives_a_crash() {
+    simulate(2, || async {
+        let mut trial = Trial::start(Voters::Apart, Stop::Graceful).await;
+        trial.cluster.kill(2);
+        write(TABLE).await;
+        trial.stop(Stop::Graceful).await;
+        trial.cluster.run(2);
+        elect_uncleanly(&trial, TABLE, 3).await;
+        write(TABLE).await;
+        let hosts = trial.cluster.hosts.clone();
+        let last_segment = |host| files::list(host)[&files::segments(host, TABLE).pop().expect("a segment")].clone();
+        let acknowledged = last_segment(&hosts[2]);
+        trial.cluster.kill(2);
+        (0..NODES).rev().for_each(|node| trial.cluster.run(node));
+        until_in_sync(&trial).await;
+        assert!(hosts.iter().all(|host| last_segment(host).ends_with(&acknowledged)) && !files::has_strays(&hosts[2]));
+    });
+}
+
+#[test]
+fn a_leader_with_a_raised_epoch_in_its_last_batches_yields_to_its_followers() {
+    simulate(4, || async {
+        let mut trial = stopped(Stop::PowerFailure).await;
+        let hosts = trial.cluster.hosts.clone();
+        let path = files::segments(&hosts[0], EVENTS).pop().expect("a segment");
+        let content = files::list(&hosts[0])[&path].clone();
+        let sizes = Vec::from_iter(record_batch::batches(&content).flatten().map(|(_, batch)| batch.len()));
+        let epoch_at = sizes.iter().rev().skip(1 + random::below(2) as usize).sum::<usize>() + 15;
+        hosts[0].rot_file(&path, epoch_at as u64, &[content[epoch_at] + 1]).expect("the file is there");
+        trial.cluster.run(0);
+        time::sleep(Duration::from_secs(2)).await;
+        (1..NODES).for_each(|node| trial.cluster.run(node));
+        until_in_sync(&trial).await;
+        trial.history.check_replicas(1..=NODES).await;
+        assert!(!hosts[1..].iter().any(files::has_strays));
     });
 }
 

@@ -9,7 +9,7 @@ use ottla_protocol::record_batch::BatchHeader;
 
 use super::{Plan, offsets_with, segment_of};
 use crate::error::StorageError;
-use crate::file_names::{INDEX, LOG, TXN_INDEX, offset_file};
+use crate::file_names::{INDEX, LOG, TIME_INDEX, TXN_INDEX, offset_file};
 use crate::leader_epoch_cache::LeaderEpochCache;
 use crate::log::copy_bytes;
 use crate::manifest::{self, Manifest};
@@ -36,6 +36,10 @@ pub(super) fn set_stale_segments_aside(
             // It is as old as these segments.
             manifest::remove(&plan.folder.path())?;
         }
+        if !overlapped.is_empty() {
+            tracing::warn!(event = "outdated_log_restored", path = %plan.folder.path().display(),
+                "segments from before a compaction have returned; those that overlap no other one may have deleted or aborted records");
+        }
         stale.extend(overlapped);
     }
     if stale.is_empty() {
@@ -44,7 +48,12 @@ pub(super) fn set_stale_segments_aside(
     let path = plan.folder.dir.path().join(Doubt::Stale.dir_name(plan.name.0, plan.name.1));
     fs::create_dir_all(&path)?;
     partition_metadata::write_unsynced(&path, plan.topic_id)?;
-    for name in stale.iter().map(|base| offset_file(*base, LOG)) {
+    for base in &stale {
+        // Indexes that remain would look like those of a lost segment.
+        if let Some((index, _)) = files.remove_entry(&offset_file(*base, TIME_INDEX)) {
+            fs::remove_file(plan.folder.file(&index))?;
+        }
+        let name = offset_file(*base, LOG);
         fs::rename(plan.folder.file(&name), path.join(&name))?;
         files.remove(&name);
     }
@@ -141,10 +150,49 @@ pub(super) fn recreate_start(
     if is_complete || !is_evidence || plan.is_remote || plan.topic_id == Uuid::METADATA_TOPIC {
         return Ok(None);
     }
-    let name = offset_file(start, LOG);
+    create_empty(plan, start, files)?;
+    Ok(Some(start))
+}
+
+/// Without a manifest, examines the gaps between the segments of a compacted log. Creates an empty segment where
+/// indexes have outlived their `.log` file, which a completed compaction never leaves behind. Returns the base offsets.
+pub(super) fn recreate_compacted_segments(plan: &Plan<'_>, files: &mut Files) -> Result<Vec<i64>, StorageError> {
+    let mut lost = Vec::new();
+    if !plan.compacted {
+        return Ok(lost);
+    }
+    let (bases, mut orphans) = (offsets_with(files, LOG), offsets_with(files, INDEX));
+    // A crash can interrupt the deletion of a segment, and an operator gives up a confirmed loss by deleting its file.
+    let is_evidence = plan.clean_shutdown && !files.contains_key(lost_offsets::RANGES);
+    orphans
+        .retain(|base| is_evidence && !bases.contains(base) && files.get(&offset_file(*base, TIME_INDEX)) > Some(&0));
+    let mut unexplained = Vec::new();
+    for (&base, &next) in bases.iter().zip(bases.iter().skip(1)) {
+        let is_needed = plan.log_start_offset < next && next <= plan.recovery_point;
+        if !is_needed || next <= plan.cleaned_to && orphans.range(base..next).next().is_none() {
+            continue;
+        }
+        let end = segment_of(plan, files, base, next).last_below(next)?.map_or(base, |at| at.header.next_offset());
+        let before = lost.len();
+        lost.extend(orphans.range(end.clamp(base, next)..next));
+        if lost.len() == before && end.max(plan.cleaned_to) < next {
+            unexplained.push(end..next);
+        }
+    }
+    if let Some(first) = unexplained.first() {
+        tracing::warn!(event = "gap_above_cleaner_checkpoint", path = %plan.folder.path().display(), from = first.start,
+            to = first.end, gaps = unexplained.len(),
+            "offsets are missing that this replica is not known to have compacted: a leader compacted them, or a segment is lost");
+    }
+    lost.iter().try_for_each(|base| create_empty(plan, *base, files))?;
+    Ok(lost)
+}
+
+fn create_empty(plan: &Plan<'_>, base_offset: i64, files: &mut Files) -> Result<(), StorageError> {
+    let name = offset_file(base_offset, LOG);
     File::create_briefly(plan.folder.file(&name)).map_err(StorageError::Open)?;
     files.insert(name, 0);
-    Ok(Some(start))
+    Ok(())
 }
 
 /// The lower log start offset of a log whose [lost start](lost_offsets::START) was restored. Removes the manifest then.

@@ -138,6 +138,10 @@ impl Log {
         if findings.has_altered_segment {
             self.distrust("the size of a compacted segment has changed since it was synced");
         }
+        if self.is_damaged() {
+            // The next process may have no other evidence of a segment that was recreated empty.
+            self.request_manifest();
+        }
         let end = self.log_end_offset();
         let last = self.segments.read().active().and_then(|active| active.last_recovered());
         *self.health.unsynced_end.lock() =

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use ottla_env::time;
 
-use super::Log;
+use super::{Log, UncommittedTransactions};
 use crate::error::StorageError;
 use crate::leader_epoch_cache::EpochEnd;
 use crate::lost_offsets;
@@ -90,7 +90,11 @@ impl Log {
     }
 
     /// Extends the log of a follower by offsets that are damaged on its leader. They count as damaged here too.
-    pub fn append_damage(&self, EpochEnd { epoch, end_offset }: EpochEnd) -> Result<(), StorageError> {
+    pub fn append_damage(
+        &self,
+        EpochEnd { epoch, end_offset }: EpochEnd,
+        of_leader: &UncommittedTransactions,
+    ) -> Result<(), StorageError> {
         let mut appender = self.appender.lock();
         self.check_usable()?;
         let (start, config, now_ms) = (self.log_end_offset(), self.config(), time::wall_clock_ms());
@@ -104,9 +108,19 @@ impl Log {
         self.or_offline_unless_full(self.begin_segment(&mut appender, &empty, end_offset, &config, now_ms))?;
         empty.record_lost_range(start, end_offset, "the leader lacks the records".to_owned());
         self.assign_epoch(epoch, start);
+        let indexed = of_leader.skip(start..end_offset, &mut appender.producers, &empty);
+        self.update_first_unstable(&appender);
+        // No batch shows which transactions have ended, so recovery must begin with this snapshot.
+        let snapshot = appender.snapshot();
+        let written = self.snapshots.write_synced(end_offset, &snapshot, |_| true);
+        appender.pending_snapshots.retain(|(offset, _)| *offset != end_offset);
+        appender.pending_snapshots.extend(written.is_err().then_some((end_offset, snapshot)));
+        self.names_dirty.store(true, Ordering::Release);
         self.log_end_offset.store(end_offset, Ordering::Release);
         drop(appender);
+        self.or_offline_unless_full(indexed.and(written))?;
         self.flush()?;
+        self.checkpoint_recovery_point()?;
         self.update_manifest().map(drop)
     }
 }

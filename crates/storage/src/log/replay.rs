@@ -4,6 +4,9 @@
 //! State that was derived while batches were missing can be wrong up to the end of the log. The replay therefore begins
 //! at the snapshot before the changed segments, and ends at the first later snapshot that agrees with it. Usually that
 //! is the very next one.
+//!
+//! After offsets that are still damaged, the replay knows too little to replace the stored state. It then corrects only
+//! the transactions that the readable batches contradict.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,7 +20,7 @@ use crate::access::Access;
 use crate::batch_scan::read_batch;
 use crate::error::StorageError;
 use crate::producer_snapshot;
-use crate::producer_state::{Marker, ProducerEntry, ProducerState};
+use crate::producer_state::{Marker, ProducerState};
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
 
@@ -31,15 +34,26 @@ pub(super) struct Replay<'a> {
     /// The state before `offset`.
     state: ProducerState,
     offset: i64,
-    /// Whether the replay has skipped damage, so that it can only add to the stored transaction indexes.
+    /// Whether the replay has skipped damage, so that it can only amend the stored state.
     has_gap: bool,
+    /// The last marker of each producer.
+    markers: BTreeMap<i64, LastMarker>,
     is_done: bool,
     /// The stored snapshots below this offset are outdated, if they follow a changed segment.
     outdated_end: i64,
     /// A snapshot after the changed segments, so that the repair of the next one need not replay them again.
     snapshot: Option<(i64, Vec<u8>)>,
+    /// The amended versions of stored snapshots after a gap.
+    amended: Vec<(i64, Vec<u8>)>,
     /// The transaction indexes that must be replaced.
     indexes: Vec<(Arc<Segment>, Vec<AbortedTransaction>)>,
+}
+
+#[derive(Clone, Copy)]
+struct LastMarker {
+    offset: i64,
+    /// The producer's first transactional batch after it.
+    next_start: Option<i64>,
 }
 
 impl Log {
@@ -71,6 +85,8 @@ impl<'a> Replay<'a> {
             state,
             offset,
             has_gap: false,
+            markers: BTreeMap::new(),
+            amended: Vec::new(),
             is_done: false,
             outdated_end: 0,
             snapshot: None,
@@ -86,14 +102,20 @@ impl<'a> Replay<'a> {
             }
             self.segment(segment)?;
             self.offset = next;
+            if next <= self.changed.start {
+                continue;
+            }
+            let stored = self.log.snapshots.at(next)?;
             if self.has_gap {
-                // Only the markers of transactions with records in the changed segments are still of interest.
-                let has_records = |(_, entry): (_, &ProducerEntry)| entry.transaction_start < Some(self.changed.end);
-                self.is_done = next >= self.changed.end && !self.state.in_transaction().any(has_records);
-            } else if next > self.changed.start {
-                let stored = self.log.snapshots.newest_up_to(next)?.filter(|(offset, _)| *offset == next);
+                let Some(mut stored) = stored else { continue };
+                if self.amend(&mut stored) {
+                    self.amended.push((next, producer_snapshot::encode(&stored)));
+                } else {
+                    self.is_done = next >= self.changed.end;
+                }
+            } else {
                 self.is_done = next >= self.changed.end
-                    && stored.is_some_and(|(_, stored)| stored.agrees_with(&self.state, self.active_ms));
+                    && stored.is_some_and(|stored| stored.agrees_with(&self.state, self.active_ms));
                 self.outdated_end = next + i64::from(!self.is_done);
                 if !self.is_done && next <= self.changed.end {
                     self.snapshot = Some((next, producer_snapshot::encode(&self.state)));
@@ -103,14 +125,33 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
+    /// Corrects the open transactions of a stored state at the replayed offset. Returns whether any was wrong.
+    fn amend(&self, stored: &mut ProducerState) -> bool {
+        let ended = Vec::from_iter(stored.in_transaction().filter_map(|(id, entry)| {
+            let marker = self.markers.get(&id).filter(|marker| entry.transaction_start < Some(marker.offset))?;
+            Some((id, marker.next_start))
+        }));
+        ended.iter().for_each(|(id, start)| stored.set_transaction_start(*id, *start));
+        stored.include_transactions(&self.state) || !ended.is_empty()
+    }
+
     /// Whether a transaction stays open although compaction has passed it. One replica can keep an empty batch of a
     /// transaction whose marker another one has removed. Call this after [`Self::closed_segments`].
-    pub(super) fn has_lost_a_marker(&self) -> bool {
+    pub(super) fn has_lost_a_marker(&self) -> Result<bool, StorageError> {
         let removed = self.log.tombstones_removed();
         let open = self.log.open_transactions();
-        let is_unfinished = |start| !self.is_done || open.iter().any(|producer| producer.transaction_start == start);
-        let mut starts = self.state.in_transaction().map(|(_, entry)| entry.transaction_start);
-        !self.has_gap && starts.any(|start| start < Some(removed) && is_unfinished(start))
+        let starts = self.state.in_transaction().map(|(id, entry)| (id, entry.transaction_start));
+        for (id, start) in starts.filter(|(_, start)| !self.has_gap && *start < Some(removed)) {
+            let is_unfinished = if self.is_done {
+                open.iter().any(|producer| producer.transaction_start == start)
+            } else {
+                !self.log.has_marker(id, self.offset..i64::MAX)?
+            };
+            if is_unfinished {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Replays the rest of the log if necessary, and stores the result. The caller holds `flushing`.
@@ -127,17 +168,22 @@ impl<'a> Replay<'a> {
             segment.set_aborted(aborted)?;
             log.replacements.fetch_add(1, Ordering::AcqRel);
         }
-        log.snapshots
-            .remove_at(&Vec::from_iter(log.snapshots.offsets().into_iter().filter(|o| outdated.contains(o))))?;
-        appender.pending_snapshots.retain(|(offset, _)| !outdated.contains(offset));
-        if let Some((offset, bytes)) = &self.snapshot {
+        let is_amended = self.has_gap && !self.is_done && self.amend(&mut appender.producers);
+        // The replay has compared neither pending snapshots nor those within a segment.
+        let has_corrections = is_amended || !self.amended.is_empty();
+        let is_unchecked = |offset| has_corrections && (self.changed.start + 1..=self.offset).contains(&offset);
+        let is_outdated = |offset: &i64| outdated.contains(offset) || is_unchecked(*offset) && !log.is_base(*offset);
+        log.snapshots.remove_at(&Vec::from_iter(log.snapshots.offsets().into_iter().filter(is_outdated)))?;
+        appender.pending_snapshots.retain(|(offset, _)| !outdated.contains(offset) && !is_unchecked(*offset));
+        // A replay that is repeated after a crash ends at the first correct snapshot, so that one is written last.
+        for (offset, bytes) in self.amended.iter().rev().chain(&self.snapshot) {
             log.snapshots.write(*offset, bytes, |_| true)?;
         }
         if outdated.end == i64::MAX && !appender.producers.agrees_with(&self.state, self.active_ms) {
             appender.producers.correct(self.state);
             appender.producers.set_high_watermark(log.high_watermark());
-            log.update_first_unstable(&appender);
         }
+        log.update_first_unstable(&appender);
         log.names_dirty.store(true, Ordering::Release);
         log.request_flush();
         Ok(())
@@ -145,15 +191,16 @@ impl<'a> Replay<'a> {
 
     fn segment(&mut self, segment: &Arc<Segment>) -> Result<(), StorageError> {
         let (log, base_offset, mut aborted) = (self.log, segment.base_offset(), Vec::new());
-        segment.with_verification(|| log.bounds(segment), || self.batches(segment, &mut aborted))?;
+        let stored = segment.all_aborted()?;
+        let mut merged = BTreeMap::from_iter(stored.iter().flatten().map(|entry| (entry.last_offset, *entry)));
+        segment.with_verification(|| log.bounds(segment), || self.batches(segment, &mut merged, &mut aborted))?;
         self.state.set_high_watermark(log.high_watermark());
         self.state.expire(self.active_ms, 0);
         if base_offset < self.changed.start {
             return Ok(());
         }
-        let stored = segment.all_aborted()?;
         if self.has_gap {
-            let mut merged = BTreeMap::from_iter(stored.iter().flatten().map(|entry| (entry.last_offset, *entry)));
+            merged.retain(|_, entry| entry.first_offset < entry.last_offset);
             for replayed in aborted {
                 // A transaction from before the gap may still be open.
                 let new = AbortedTransaction { last_stable_offset: 0, ..replayed };
@@ -169,7 +216,13 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    fn batches(&mut self, segment: &Segment, aborted: &mut Vec<AbortedTransaction>) -> Result<(), StorageError> {
+    /// Adds the replayed aborts to `aborted`, and shortens the `stored` ones that include an earlier transaction.
+    fn batches(
+        &mut self,
+        segment: &Segment,
+        stored: &mut BTreeMap<i64, AbortedTransaction>,
+        aborted: &mut Vec<AbortedTransaction>,
+    ) -> Result<(), StorageError> {
         let (file, size, from) = (segment.file()?, segment.size(), self.offset);
         let first = segment.find(&file, from, size, Access::MayWait)?.map_or(size, |at| at.position);
         let mut scanner = segment.scanner(&file, first, size);
@@ -181,8 +234,22 @@ impl<'a> Replay<'a> {
                 self.state = ProducerState::default();
                 self.has_gap |= end > self.log.log_start_offset();
             }
+            let end = next.map_or(i64::MAX, |at| at.header.next_offset());
+            for (_, entry) in stored.range_mut(self.offset.min(end)..end) {
+                let earliest = self.markers.get(&entry.producer_id).map_or(0, |marker| marker.offset + 1);
+                entry.first_offset = entry.first_offset.max(earliest);
+            }
             let Some(at) = next else { return Ok(()) };
             let marker = if at.header.is_control() { Marker::read(&read_batch(&file, &at)?) } else { None };
+            let (id, offset) = (at.header.producer_id, at.header.base_offset);
+            if marker.is_some() {
+                self.markers.insert(id, LastMarker { offset, next_start: None });
+            } else if at.header.is_transactional()
+                && !at.header.is_control()
+                && let Some(last) = self.markers.get_mut(&id)
+            {
+                last.next_start.get_or_insert(offset);
+            }
             aborted.extend(self.state.replay(&at.header, marker));
             self.offset = at.header.next_offset();
         }

@@ -192,7 +192,7 @@ impl SegmentRepair {
         let replaced = |segment| if Arc::ptr_eq(&segment, &old) { self.new.clone() } else { vec![segment] };
         let mut replay = Replay::new(&log, offsets)?;
         replay.closed_segments(&Vec::from_iter(log.all_segments().into_iter().flat_map(replaced)))?;
-        if replay.has_lost_a_marker() {
+        if replay.has_lost_a_marker()? {
             return Err(RepairError::Inconsistent);
         }
         let no_truncation = log.flushing.lock();

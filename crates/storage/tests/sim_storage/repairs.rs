@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use ottla_env::fs::{self, File};
 use ottla_env::sim::{Host, die_at_effect, is_dying, note, seeds};
 use ottla_protocol::record_batch;
-use ottla_storage::{LogConfig, RepairError, SegmentRepair, Supply};
+use ottla_storage::{LogConfig, RepairError, SegmentRepair, Supply, UncommittedTransactions};
 
 use crate::replica::{Replica, write};
 use crate::{chance, many};
@@ -391,7 +391,10 @@ fn a_partial_repair_exposes_no_aborted_record() {
                     let epoch = source.log.end_offset_for_epoch(source.log.epoch_at(offset).expect("an epoch"));
                     replica
                         .log
-                        .append_damage(ottla_storage::EpochEnd { end_offset: epoch.end_offset.min(skipped), ..epoch })
+                        .append_damage(
+                            ottla_storage::EpochEnd { end_offset: epoch.end_offset.min(skipped), ..epoch },
+                            &UncommittedTransactions::default(),
+                        )
                         .expect("skipped");
                 } else {
                     replica.log.append_as_follower(&batch).expect("appended");
@@ -410,5 +413,24 @@ fn a_partial_repair_exposes_no_aborted_record() {
             }
         });
         assert_eq!(replica.committed(), source.committed().split_off(&supplied));
+    });
+}
+
+#[test]
+fn indexes_reveal_a_lost_compacted_segment_without_a_manifest() {
+    many::all(&seeds(30), || {
+        let (source, replica) = pair(true);
+        while replica.files(".log").len() < 4 {
+            write(1, &source, &[&replica]);
+        }
+        let (segments, manifest) = (replica.files(".log"), replica.log.path().join(MANIFEST));
+        let lost = (chance(3) > 0).then(|| &segments[segments.len() - 2]);
+        replica.host.enter(|| replica.manager.stop(1)).expect("stopped");
+        let replica = replica.restart_after(|host| {
+            host.kill();
+            host.enter(|| lost.into_iter().chain([&manifest]).try_for_each(fs::remove_file)).expect("removed");
+        });
+        assert_eq!(replica.log.is_damaged(), lost.is_some());
+        assert_repairable(replica.restart(|| {}), &source);
     });
 }

@@ -9,7 +9,7 @@ use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::fetch_request::FetchPartition;
 use ottla_protocol::messages::fetch_response::PartitionData;
 use ottla_storage::removal::Reason;
-use ottla_storage::{AppendError, EpochEnd, Log, LogEnd, LogManager};
+use ottla_storage::{AppendError, EpochEnd, Log, LogEnd, LogManager, UncommittedTransactions};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::Parts;
@@ -17,6 +17,7 @@ use crate::broker_context::BrokerContext;
 use crate::replica::follow::{FetchedRecords, FollowError};
 use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, REASON_TAG, RECEIVED_CORRUPT};
 use crate::replica::partition::Partition;
+use crate::replica::repair::source::TRANSACTIONS_TAG;
 use crate::replica::repair_state::Outcome;
 
 /// Pause after the first failure. It doubles up to `replica.fetch.backoff.ms`.
@@ -193,7 +194,9 @@ impl Followed {
             self.failed_rebuild = Some((time::monotonic_ms(), offset));
         } else if data.diverging_epoch.epoch >= 0 {
             let end = EpochEnd { epoch: data.diverging_epoch.epoch, end_offset: data.diverging_epoch.end_offset };
-            let skipped = task::blocking_here(|| self.partition.skip_damage(self.leader_epoch, end));
+            let field = data.unknown_tagged_fields.get(TRANSACTIONS_TAG);
+            let of_leader = field.and_then(UncommittedTransactions::decode).unwrap_or_default();
+            let skipped = task::blocking_here(|| self.partition.skip_damage(self.leader_epoch, end, &of_leader));
             return skipped.map_err(|cause| cause.to_string());
         }
         Err(ErrorCode::CorruptMessage.to_string())

@@ -12,17 +12,21 @@ use bytes::Bytes;
 use ottla_env::{task, time};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use ottla_protocol::record_batch::BatchHeader;
 use ottla_protocol::{ErrorCode, record_batch};
-use ottla_storage::{CompactedOffsets, Log, RepairError, Supply};
+use ottla_storage::{CompactedOffsets, Log, RepairError, Supply, UncommittedTransactions};
 use parking_lot::Mutex;
 
 use crate::broker_context::BrokerContext;
 use crate::peers::{PeerError, Peers};
 use crate::replica::partition::Partition;
 use crate::replica::repair_state::Outcome;
+use crate::replica::succession::LastBatch;
 
 /// An empty tagged field of the request, and the tagged field with the [`Report`] in the partition of the response.
 pub(crate) const TAG: u32 = 10_002;
+/// The tagged field with [`UncommittedTransactions`] in the same partition, and beside a follower's CORRUPT_MESSAGE.
+pub(crate) const TRANSACTIONS_TAG: u32 = 10_003;
 const DEBUGGING_CONSUMER: i32 = -2;
 /// The ListOffsets timestamps for the log start offset and the log end offset.
 const EARLIEST: i64 = -2;
@@ -106,7 +110,7 @@ impl Sources {
         for id in self.of(partition)? {
             let answer = self.fetch(id, partition, log, wanted, max_bytes).await.unwrap_or_else(|cause| {
                 tracing::debug!(broker = id, %cause, "could not fetch records for a repair");
-                self.unreachable.lock().insert(id, time::monotonic_ms() + UNREACHABLE_MS);
+                self.mark_unreachable(id);
                 Answer::Unknown
             });
             match answer {
@@ -130,7 +134,7 @@ impl Sources {
         wanted: &Range<i64>,
         max_bytes: i32,
     ) -> Result<Answer, PeerError> {
-        if !partition.context.is_alive(id) || self.unreachable.lock().get(&id) > Some(&time::monotonic_ms()) {
+        if !partition.context.is_alive(id) || self.is_unreachable(id) {
             return Ok(Answer::Unknown);
         }
         let response = self.peers.request(id, &request(partition, wanted.start, max_bytes), self.timeout()).await?;
@@ -139,6 +143,12 @@ impl Sources {
             return Ok(Answer::Unknown);
         };
         let (batches, report) = (data.records.bytes(), data.unknown_tagged_fields.get(TAG).and_then(Report::decode));
+        if let Some(known) = data.unknown_tagged_fields.get(TRANSACTIONS_TAG).and_then(UncommittedTransactions::decode)
+            && let Err(cause) = task::blocking_here(|| log.adopt_aborted(&known))
+        {
+            tracing::warn!(event = "repair_failed", topic = %partition.topic, partition = partition.index, %cause,
+                "could not store the aborted transactions of another replica");
+        }
         let lacks_until =
             |end: Option<i64>| end.filter(|end| *end > wanted.start).map_or(Answer::Unknown, Answer::LacksUntil);
         let compaction = report.map(|report| report.compaction);
@@ -169,6 +179,37 @@ impl Sources {
         })
     }
 
+    /// Compares the batch with an [unconfirmed epoch](Log::unconfirmed_epoch_start) with the log of another replica.
+    /// Returns `None` if that replica cannot answer now.
+    pub(super) async fn compare_last_batch(&self, id: i32, partition: &Partition) -> Option<LastBatch> {
+        let log = partition.log();
+        let start = log.unconfirmed_epoch_start()?;
+        // An equal epoch at the offset before proves that the logs agree up to the batch.
+        if let Some(epoch) = log.epoch_at(start - 1) {
+            let before = self.header_at(id, partition, start - 1).await?;
+            if before.is_none_or(|header| header.partition_leader_epoch != epoch) {
+                return Some(LastBatch::Different);
+            }
+        }
+        let identity = |header: BatchHeader| (header.base_offset, header.size_bytes(), header.crc);
+        let other = self.header_at(id, partition, start).await?.map(identity);
+        let read = move || BatchHeader::read(&log.read(start, 1, i64::MAX, true).ok()?.slice?.read().ok()?).ok();
+        let own = task::blocking("read the last batch", read).await.map(identity);
+        Some(if own.is_some() && own == other { LastBatch::Same } else { LastBatch::Different })
+    }
+
+    /// The header of another replica's batch, if it supplies one. The outer `None` means that it cannot answer now.
+    async fn header_at(&self, id: i32, partition: &Partition, offset: i64) -> Option<Option<BatchHeader>> {
+        if self.is_unreachable(id) {
+            return None;
+        }
+        let response = self.peers.request(id, &request(partition, offset, 1), self.timeout()).await;
+        let response = response.inspect_err(|_| self.mark_unreachable(id)).ok()?;
+        let decoded = response.decode().ok()?;
+        let data = decoded.responses.first()?.partitions.first()?;
+        Some(BatchHeader::read(data.records.bytes()).ok())
+    }
+
     /// How far a replica without a [`Report`] lacks the records from `offset` on. An older release of Ottla with a
     /// short log may have them in the old log of a rebuild.
     async fn end_of_absence(&self, id: i32, partition: &Partition, offset: i64) -> Result<Option<i64>, PeerError> {
@@ -187,6 +228,14 @@ impl Sources {
         let response = response.decode()?;
         let found = response.topics.first().and_then(|topic| topic.partitions.first());
         Ok(found.filter(|found| found.error_code == ErrorCode::None.code()).map(|found| found.offset))
+    }
+
+    fn is_unreachable(&self, id: i32) -> bool {
+        self.unreachable.lock().get(&id) > Some(&time::monotonic_ms())
+    }
+
+    fn mark_unreachable(&self, id: i32) {
+        self.unreachable.lock().insert(id, time::monotonic_ms() + UNREACHABLE_MS);
     }
 
     fn timeout(&self) -> Duration {
