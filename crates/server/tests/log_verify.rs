@@ -346,8 +346,6 @@ fn transaction_indexes_are_held_against_the_markers() {
     fs::write_atomically(&index, &whole).unwrap();
     edit(&index, |bytes| bytes[33] ^= 1);
     one(&written, "repairable", ".txnindex", (Some(0), Some(first)), "records a last stable offset of");
-    edit(&index, |bytes| bytes[26..34].fill(0));
-    assert!(findings(written.dir.path()).1.is_empty(), "a repair writes 0 for an unknown last stable offset");
     fs::remove_file(&index).unwrap();
     let (code, found) = findings(written.dir.path());
     assert_eq!((code, found.len()), (DAMAGED, 2), "both aborted transactions: {found:#?}");

@@ -56,6 +56,11 @@ impl Manifest {
         self.segments.last().map_or(0, |last| last.base_offset)
     }
 
+    /// The number and the checksum of the synced entries in a segment's transaction index.
+    pub(crate) fn aborted_of(&self, base_offset: i64) -> Option<(u64, u32)> {
+        self.segments.iter().find(|listed| listed.base_offset == base_offset).map(|listed| listed.aborted)
+    }
+
     /// Identifies the content in the inventory. Startup computes it for every log, so it avoids formatting text.
     pub(crate) fn checksum(&self) -> u32 {
         let mut bytes = Vec::with_capacity(128);

@@ -12,7 +12,7 @@ use ottla_protocol::compression::Compression;
 use ottla_protocol::control_record::ControlRecordType;
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_storage::inspect::{self, Finding, Severity, Totals, Watcher};
-use ottla_storage::{AppendOrigin, Log, LogConfig, LogDir, OpenOptions};
+use ottla_storage::{AppendOrigin, EpochEnd, Log, LogConfig, LogDir, OpenOptions, UncommittedTransactions};
 use support::*;
 
 /// Number of random bit flips for each kind of file.
@@ -232,4 +232,22 @@ fn at_most_twenty_findings_are_listed_for_a_file() {
     });
     let of_log = found.iter().filter(|f| f.path == log).count();
     assert!((1..=20).contains(&of_log), "{of_log}");
+}
+
+#[test]
+fn a_last_stable_offset_of_zero_is_accepted_if_the_manifest_confirms_it() {
+    let temp = tempfile::tempdir().expect("a directory");
+    written(temp.path());
+    let index = by_kind(temp.path())["txnindex"][0].clone();
+    let (zeroed, found) = with_damage(temp.path(), &index, |bytes| bytes[26..34].fill(0));
+    assert!(found.iter().any(|finding| finding.path == index));
+    put(&index, &zeroed);
+    let holder = LogDir::open(temp.path()).expect("locked");
+    let log = open(&holder, &Arc::default(), OpenOptions { clean_shutdown: true, ..OpenOptions::default() });
+    // This writes the manifest.
+    let end = EpochEnd { epoch: 2, end_offset: log.log_end_offset() + 1 };
+    log.append_damage(end, &UncommittedTransactions::default()).expect("skipped");
+    drop((log, holder));
+    assert_eq!(fs::read(&index).expect("read"), zeroed);
+    assert!(verify(temp.path()).0.iter().all(|finding| finding.path != index));
 }

@@ -9,11 +9,13 @@ use std::path::{Path, PathBuf};
 use super::reporter::Reporter;
 use crate::batch_scan::BatchAt;
 use crate::error::StorageError;
+use crate::file_names::parse_offset_file;
 use crate::inspect::finding::{Finding, Severity, Watcher};
 use crate::inspect::index_files::TransactionIndexFile;
 use crate::inspect::producers::{SnapshotProducer, read_producers};
+use crate::manifest::Manifest;
 use crate::producer_state::{Marker, ProducerEntry, ProducerState};
-use crate::transaction_index::{AbortedTransaction, ENTRY_BYTES};
+use crate::transaction_index::{AbortedTransaction, ENTRY_BYTES, encode};
 
 /// Largest number of producers that are tracked. With more, only the batches are checked.
 pub(super) const PRODUCERS_MAX: usize = 1_000_000;
@@ -40,6 +42,8 @@ pub(super) struct ProducerCheck {
 pub(super) struct TransactionCheck {
     path: PathBuf,
     entries: VecDeque<(u64, AbortedTransaction)>,
+    /// The number of first entries that match the checksum in the manifest.
+    confirmed: u64,
 }
 
 impl ProducerCheck {
@@ -115,6 +119,8 @@ impl ProducerCheck {
                     index.complain(n, &t, Severity::Damage, problem, reporter);
                 }
             }
+            // A repair writes 0 if the offset is unknown. Only the manifest distinguishes that from zeroed bytes.
+            (Some((n, t)), Some(_)) if t.last_stable_offset == 0 && n < index.confirmed => {}
             (Some((n, t)), Some(known)) if !self.lenient && self.hides(&t, &known) => {
                 let problem = format!(
                     "entry {n} records a last stable offset of {}, but it was {}",
@@ -147,12 +153,10 @@ impl ProducerCheck {
     }
 
     /// Whether a last stable offset contradicts the batches. A transaction from before the log start offset may have
-    /// kept it lower. A repair writes 0 if the offset is unknown, which is always safe.
+    /// kept it lower.
     fn hides(&self, noted: &AbortedTransaction, known: &AbortedTransaction) -> bool {
         let stable = noted.last_stable_offset;
-        stable != 0
-            && stable != known.last_stable_offset
-            && self.first.is_none_or(|first| stable >= first || stable < 0)
+        stable != known.last_stable_offset && self.first.is_none_or(|first| stable >= first || stable < 0)
     }
 
     /// Compares the snapshots up to `offset` with the producer state.
@@ -271,11 +275,21 @@ impl ProducerCheck {
 impl TransactionCheck {
     /// Reads the index of a segment. A missing index is empty.
     pub(super) fn open(path: PathBuf, exists: bool, running: bool, reporter: &mut Reporter<'_>) -> Self {
-        let mut check = Self { path, entries: VecDeque::new() };
+        let mut check = Self { path, entries: VecDeque::new(), confirmed: 0 };
         if exists && let Err(error) = check.load(reporter) {
             reporter.unreadable(&check.path, &error, running);
         }
+        if check.entries.iter().any(|(_, t)| t.last_stable_offset == 0) {
+            check.confirmed = check.entries_in_manifest().unwrap_or(0);
+        }
         check
+    }
+
+    fn entries_in_manifest(&self) -> Option<u64> {
+        let (base_offset, _) = parse_offset_file(self.path.file_name()?.to_str()?)?;
+        let (count, checksum) = Manifest::read(self.path.parent()?).ok()??.aborted_of(base_offset)?;
+        let listed = self.entries.iter().take_while(|(n, _)| *n < count).flat_map(|(_, t)| encode(t));
+        (crc_fast::crc32_iscsi(&Vec::from_iter(listed)) == checksum).then_some(count)
     }
 
     fn load(&mut self, reporter: &mut Reporter<'_>) -> std::io::Result<()> {
