@@ -25,8 +25,9 @@ impl Mode {
     pub(super) fn allows_null(self) -> bool {
         match self.rules {
             Rules::Version1 => false,
-            // ksqlDB specifies that the whole result of TRANSFORM or FILTER is null in this case.
-            Rules::Latest => !self.is_in_lambda,
+            // ksqlDB specifies that the whole result of TRANSFORM or FILTER is null in this case. An analytic query
+            // cannot report that and continue, so it accepts the operand.
+            Rules::Latest => !self.is_in_lambda || self.is_analytic,
             Rules::Standard => true,
         }
     }

@@ -105,6 +105,13 @@ impl Settings {
         settings
     }
 
+    /// The same properties with the expression version of an earlier statement.
+    pub(crate) fn with_rules_of(&self, earlier: &Self) -> Self {
+        let version =
+            earlier.get(EXPRESSION_VERSION).map(|version| (EXPRESSION_VERSION.to_owned(), version.to_owned()));
+        self.properties.clone().into_iter().chain(version).collect()
+    }
+
     /// The meaning of expressions on streams and tables.
     pub(crate) fn rules(&self) -> Rules {
         Rules::of(&self.properties)

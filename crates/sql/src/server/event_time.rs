@@ -7,21 +7,7 @@ use ottla_streams::runtime::EventTimeStatus;
 use serde_json::{Value as Json, json};
 
 use super::engine::Engine;
-
-/// The warnings for the counts of a query.
-pub(super) fn count_warnings(id: &str, RecordCounts { late, future }: RecordCounts) -> Vec<Diagnostic> {
-    let late_message = format!("{id}: late records that are missing from closed windows: {late}");
-    let future_message = format!("{id}: records with timestamps far in the future: {future}");
-    let warnings = [
-        Diagnostic::warning("late_records", id, late_message)
-            .with_count(late)
-            .with_remedy("A longer GRACE PERIOD accepts such records"),
-        Diagnostic::warning("future_records", id, future_message)
-            .with_count(future)
-            .with_remedy("They close all earlier windows unless ksql.streams.watermark.future.ignore is true"),
-    ];
-    warnings.into_iter().filter(|warning| warning.count > 0).collect()
-}
+use super::warnings::count_warnings;
 
 impl Engine {
     fn event_time(&self, id: &str) -> Option<EventTimeStatus> {

@@ -90,6 +90,13 @@ impl Metastore {
         topics: Option<&Topics>,
         number: u64,
     ) -> Result<crate::planner::Plan, StatementError> {
+        // The expressions of a replacement have the meaning that they had in the replaced query.
+        let replaced = match &parsed.statement {
+            Statement::CreateAs(create) => self.catalog.writers(&create.name).find_map(|id| self.queries.get(id)),
+            _ => None,
+        };
+        let inherited = replaced.map(|earlier| settings.with_rules_of(&earlier.settings));
+        let settings = inherited.as_ref().unwrap_or(settings);
         Planner { catalog: &self.catalog, functions: &self.functions, settings, topics }.plan(parsed, number)
     }
 
@@ -240,5 +247,10 @@ mod tests {
         assert_eq!(execute("CREATE OR REPLACE STREAM b AS SELECT * FROM a;", true), Some(false));
         assert_eq!(execute("CREATE STREAM c AS SELECT * FROM a;", true), Some(true));
         assert_eq!(execute("CREATE OR REPLACE STREAM c AS SELECT * FROM a;", true), Some(true));
+        for (name, is_new) in [("d", false), ("e", true)] {
+            let text =
+                format!("CREATE OR REPLACE TABLE {name} AS SELECT v::BIGINT, COUNT(*) FROM a GROUP BY v::BIGINT;");
+            assert_eq!(execute(&text, is_new), execute(&text, !is_new), "the meaning of :: is inherited");
+        }
     }
 }

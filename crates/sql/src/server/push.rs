@@ -21,13 +21,12 @@ use tokio::sync::{mpsc, watch};
 
 use super::access;
 use super::engine::{Engine, Session};
-use super::event_time::count_warnings;
 use super::fault::Fault;
 use super::log::ServerLog;
 use super::queries::streams_config;
 use super::rest::{End, Item, Rows};
 use super::waiting::{self, Peak};
-use super::warnings::prefixed;
+use super::warnings::{count_warnings, prefixed};
 use crate::ast::{Expression, Parsed, Statement};
 use crate::catalog::schema::{WINDOWEND, WINDOWSTART};
 use crate::catalog::{Column, Place};

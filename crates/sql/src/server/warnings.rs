@@ -1,11 +1,27 @@
 //! The JSON of diagnostics in responses, which other servers also read. ksqlDB's clients ignore unknown members.
 
 use ottla_env::diagnostic::Diagnostic;
+use ottla_streams::RecordCounts;
 use serde_json::{Value as Json, json};
 
 /// Says which query or server a warning comes from.
 pub(super) fn prefixed(origin: &str, warning: Diagnostic) -> Diagnostic {
     Diagnostic { message: format!("{origin}: {}", warning.message), ..warning }
+}
+
+/// The warnings for the counts of a query.
+pub(super) fn count_warnings(id: &str, RecordCounts { late, future }: RecordCounts) -> Vec<Diagnostic> {
+    let late_message = format!("{id}: late records that are missing from closed windows: {late}");
+    let future_message = format!("{id}: records with timestamps far in the future: {future}");
+    let warnings = [
+        Diagnostic::warning("late_records", id, late_message)
+            .with_count(late)
+            .with_remedy("A longer GRACE PERIOD accepts such records"),
+        Diagnostic::warning("future_records", id, future_message)
+            .with_count(future)
+            .with_remedy("They close all earlier windows unless ksql.streams.watermark.future.ignore is true"),
+    ];
+    warnings.into_iter().filter(|warning| warning.count > 0).collect()
 }
 
 fn details(warning: &Diagnostic) -> Json {

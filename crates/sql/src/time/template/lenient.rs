@@ -52,6 +52,8 @@ fn value(pattern: &str, text: &str, has_fixed_width: bool) -> Option<(i64, usize
         ("YY", ..4, _) => number + 1000,
         ("MS", 1, _) => number * 100,
         ("MS", 2, _) => number * 10,
+        // PostgreSQL rejects such microseconds, but earlier releases accepted them.
+        ("MS", 4.., _) => digits[..3].parse().ok()?,
         _ => number,
     };
     Some((number, digits.len()))
@@ -123,7 +125,7 @@ impl Template {
         while let Some(token) = tokens.next().filter(|_| !rest.is_empty()) {
             rest = match token {
                 Token::Separator if rest.starts_with(' ') && matches!(tokens.peek(), Some(Token::Text(_))) => {
-                    &rest[1..]
+                    rest.trim_start()
                 }
                 Token::Separator => {
                     let trimmed = rest.trim_start();
