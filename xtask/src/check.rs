@@ -11,6 +11,7 @@ use crate::tidy;
 /// The Python files that have type annotations. Add every new file.
 const TYPED_PYTHON: &[&str] = &[
     "bench/delayed.py",
+    "bench/event_time.py",
     "bench/link.py",
     "bench/lookup_partitions.py",
     "bench/apply_plan.py",

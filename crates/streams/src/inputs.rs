@@ -17,6 +17,8 @@ pub(crate) struct Input {
     /// The offset of the last record with a usable timestamp since the task started, or -1.
     pub(crate) timed_offset: i64,
     records: VecDeque<InputRecord>,
+    /// The size of `records`.
+    bytes: usize,
     /// The timestamp that the source chooses for the first record that waits; `None` if nobody has asked for it.
     pub(crate) first_ms: Option<i64>,
 }
@@ -59,7 +61,7 @@ impl Inputs {
             let (topic, records) = (topic.clone(), VecDeque::new());
             self.all.insert(
                 place,
-                Input { topic, partition, source, time_ms: -1, timed_offset: -1, records, first_ms: None },
+                Input { topic, partition, source, time_ms: -1, timed_offset: -1, records, bytes: 0, first_ms: None },
             );
             place
         });
@@ -68,11 +70,7 @@ impl Inputs {
 
     /// Bytes of the records that wait, in some topics.
     pub(crate) fn bytes(&self, is_wanted: impl Fn(&str) -> bool) -> usize {
-        let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-        let size = |record: &InputRecord| {
-            size_of_val(record) + size_of_val(&*record.headers) + length(&record.key) + length(&record.value)
-        };
-        self.all.iter().filter(|input| is_wanted(&input.topic)).flat_map(|input| &input.records).map(size).sum()
+        self.all.iter().filter(|input| is_wanted(&input.topic)).map(|input| input.bytes).sum()
     }
 
     /// A partition that has had records.
@@ -86,25 +84,27 @@ impl Inputs {
 
     pub(crate) fn push(&mut self, number: usize, record: InputRecord) {
         if let Some(input) = self.all.get_mut(number) {
+            input.bytes += size(&record);
             input.records.push_back(record);
         }
     }
 
     pub(crate) fn extend(&mut self, number: usize, records: impl Iterator<Item = InputRecord>) {
         if let Some(input) = self.all.get_mut(number) {
-            input.records.extend(records);
+            input.records.extend(records.inspect(|record| input.bytes += size(record)));
         }
     }
 
     pub(crate) fn pop(&mut self, number: usize) -> Option<InputRecord> {
         let input = self.all.get_mut(number)?;
         input.first_ms = None;
-        input.records.pop_front()
+        input.records.pop_front().inspect(|record| input.bytes -= size(record))
     }
 
     /// Reverts [`Self::pop`].
     pub(crate) fn put_back(&mut self, number: usize, record: InputRecord) {
         if let Some(input) = self.all.get_mut(number) {
+            input.bytes += size(&record);
             input.records.push_front(record);
         }
     }
@@ -119,4 +119,9 @@ impl Inputs {
         let has_records = |input: &Input| !input.records.is_empty();
         Some((self.all.iter().position(has_records)?, self.all.iter().rposition(has_records)?))
     }
+}
+
+fn size(record: &InputRecord) -> usize {
+    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
+    size_of_val(record) + size_of_val(&*record.headers) + length(&record.key) + length(&record.value)
 }

@@ -37,6 +37,7 @@ mod builder;
 mod config;
 mod driver;
 mod error;
+mod event_time;
 mod global;
 mod graph;
 mod inputs;
@@ -62,6 +63,8 @@ pub use config::{
 };
 pub use driver::{TestInputTopic, TestOutputTopic, TestRecord, TopologyTestDriver};
 pub use error::{BoxError, ProcessingError, StreamsError, TopologyError};
+#[doc(hidden)]
+pub use event_time::RecordCounts;
 pub use global::{GlobalStores, GlobalTask};
 pub use graph::Optimization;
 pub use kstream::{
@@ -79,8 +82,6 @@ pub use processor::{
 };
 pub use record::{Header, InputRecord, OutputRecord, Record, RecordMetadata, TargetPartition};
 pub use store::{StateStore, StoreBuilder, ValueAndTimestamp};
-#[doc(hidden)]
-pub use task::RecordCounts;
 pub use task::Task;
 pub use task_id::TaskId;
 #[doc(hidden)]

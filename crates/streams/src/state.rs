@@ -7,11 +7,11 @@ use bytes::Bytes;
 
 use crate::config::{ErrorAction, ErrorContext, TaskConfig};
 use crate::error::ProcessingError;
+use crate::event_time::EventTime;
 use crate::global::GlobalStores;
 use crate::processor::{AnyProcessor, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
 use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, StoreFailure, Unsent};
-use crate::task::EventTime;
 use crate::{BoxError, Header, InputRecord, OutputRecord, RecordMetadata, TaskId};
 
 /// What the processors of a task act on.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use crate::config::{ErrorAction, ErrorContext, TaskConfig};
 use crate::error::{ProcessingError, StreamsError, TopologyError};
+use crate::event_time::{EventTime, UNLIMITED};
 use crate::global::GlobalStores;
 use crate::inputs::Inputs;
 use crate::processor::{Punctuation, PunctuationType};
@@ -16,8 +17,6 @@ use crate::state::{CurrentRecord, TaskNode, TaskState};
 use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec, Unsent};
 use crate::topology::{AnySource, Node, NodeKind, ReadError, Topics, changelog_name};
 use crate::{BoxError, InputRecord, OutputRecord, TaskId, Topology};
-pub use event_time::RecordCounts;
-pub(crate) use event_time::{CommittedTime, EventTime, TimeSettings, UNLIMITED};
 pub(crate) use queue::Progress;
 
 /// Follows the name of a node in the processor metadata. Names of stores, which Kafka Streams has there, contain no

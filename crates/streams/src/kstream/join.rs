@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::event_time::UNLIMITED;
 use crate::ktable::StoreRef;
 use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
 use crate::serde::{BytesSerde, ListSerde, Serde, take};
 use crate::state::TaskState;
 use crate::store::{BATCH_BYTES, StoreAccess, row_bytes};
-use crate::task::UNLIMITED;
 use crate::{BoxError, JoinWindows};
 
 /// Joins a value with that of the other side. `None` is no record.

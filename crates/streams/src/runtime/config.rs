@@ -10,8 +10,8 @@ use ottla_config::typed::{millis, optional};
 use ottla_config::{ConfigError, Unserved, properties};
 use ottla_env::memory::scaled;
 
+use crate::event_time::TimeSettings;
 use crate::store::StateBudget;
-use crate::task::TimeSettings;
 
 const JAVA: &str = "Java classes cannot be loaded";
 const SERDES: &str = "serdes are specified in the topology";

@@ -13,8 +13,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::BufMut;
 
 use crate::BoxError;
+use crate::event_time::CommittedTime;
 use crate::serde::{take, take_slice};
-use crate::task::CommittedTime;
 
 /// `offset.metadata.max.bytes`: brokers refuse longer metadata by default.
 const MAX_LENGTH: usize = 4096;

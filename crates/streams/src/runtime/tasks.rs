@@ -15,8 +15,9 @@ use super::metadata::OffsetTimes;
 use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
 use super::watermark::{Position, Watermarks};
+use crate::event_time::CommittedTime;
 use crate::store::{StateBudget, Taken, Unsent, resize};
-use crate::task::{CommittedTime, Progress};
+use crate::task::Progress;
 use crate::{InputRecord, OutputRecord, PunctuationType, RecordCounts, StateStore, StreamsError, Task, TaskId};
 
 /// Records that tasks may write before the thread hands them to the producer.

@@ -20,7 +20,7 @@ use ottla_client::{OffsetAndMetadata, TopicPartition};
 
 use super::config::StreamsConfig;
 use super::metadata::OffsetTimes;
-use crate::task::{CommittedTime, UNLIMITED};
+use crate::event_time::{CommittedTime, UNLIMITED};
 use crate::topology::WindowInputs;
 use crate::window::millis;
 use crate::{Flow, TaskId, Topology};
@@ -254,8 +254,8 @@ impl Watermarks {
 
     fn source_time(&self, group: &str, tp: &TopicPartition, position: Position) -> Held {
         let silence = self.silences.get(group).and_then(|partitions| partitions.get(tp));
-        match silence.and_then(|silence| Some((silence.adopted_ms(position)?, silence.has_unread_records(position)))) {
-            Some((time_ms, is_behind)) => Held { time_ms, by: is_behind.then(|| tp.clone()) },
+        match silence.and_then(|silence| silence.adopted_ms(position)) {
+            Some(time_ms) => Held { time_ms, by: None },
             None => Held { time_ms: position.partition_ms, by: Some(tp.clone()) },
         }
     }

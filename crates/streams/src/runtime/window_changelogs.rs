@@ -1,8 +1,8 @@
 //! Retains the changelog of a window for as long as its store does.
 //!
-//! Changelog records have event timestamps, but brokers delete them by the wall clock, which would lose the open windows
-//! of historical input. So the application sets `retention.ms=-1`, and deletes the records of expired windows itself.
-//! The topology keeps the value of Kafka Streams, because a group rejects a member whose topology differs.
+//! Changelog records have event timestamps, but brokers delete them by the wall clock, which would lose the open
+//! windows of historical input. So the application sets `retention.ms=-1`, and deletes the records of expired windows
+//! itself. The topology keeps the value of Kafka Streams, because a group rejects a member whose topology differs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

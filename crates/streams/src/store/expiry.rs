@@ -1,12 +1,13 @@
 //! How stores of windows follow a watermark. Rows do not expire until it has passed them, so a store can span any
 //! number of segments, and no read may visit them all.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Bound;
 
 use bytes::Bytes;
 
+use super::segments::LongSessions;
 use super::{StateStore, StoreKind};
 use crate::serde::split_session_key;
 use crate::{BoxError, Window};
@@ -23,10 +24,6 @@ pub(crate) type Row = (Bytes, Bytes);
 pub(crate) fn row_bytes((key, value): &Row) -> usize {
     ROW_BYTES + key.len() + value.len()
 }
-
-/// The sessions that end far beyond both their start and the watermark, by the hash of their key, their end and their
-/// start. Rows are ordered by their ends, so a record within such a session could not find it otherwise.
-pub(super) type LongSessions = BTreeSet<(u64, i64, i64)>;
 
 fn hash(key: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();

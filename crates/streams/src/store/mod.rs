@@ -45,9 +45,9 @@ pub(crate) use buffer::{Buffered, TimeOrderedBuffer};
 pub(crate) use builder::{StoreKind, StoreSpec};
 pub(crate) use cache::{RecordCache, Update};
 pub(crate) use disk::{StoreFailure, resize};
-use expiry::LongSessions;
 pub(crate) use expiry::{BATCH_BYTES, row_bytes};
 use join_times::JoinTimes;
+use segments::LongSessions;
 pub(crate) use segments::Segments;
 pub(crate) use unsent::Unsent;
 

@@ -5,6 +5,8 @@
 //! ```
 //! A segment expires as a whole, when the retention time has passed since its last timestamp.
 
+use std::collections::BTreeSet;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 /// Kafka Streams makes no segments shorter than this.
@@ -26,7 +28,7 @@ pub(crate) struct Segments {
 impl Segments {
     pub(crate) fn new(retention_ms: i64) -> Self {
         let interval_ms = (retention_ms / 2).max(MIN_INTERVAL_MS);
-        Self { retention_ms, interval_ms, observed_ms: -1, watermark_ms: crate::task::UNLIMITED, first_kept: 0 }
+        Self { retention_ms, interval_ms, observed_ms: -1, watermark_ms: crate::event_time::UNLIMITED, first_kept: 0 }
     }
 
     /// Takes note of a timestamp. Answers with the key below which all rows have expired, if that has changed.
@@ -74,6 +76,10 @@ impl Segments {
         self.segment(self.clock_ms().saturating_sub(self.retention_ms))
     }
 }
+
+/// The sessions that end far beyond both their start and the watermark, by the hash of their key, their end and their
+/// start. Rows are ordered by their ends, so a record within such a session could not find it otherwise.
+pub(super) type LongSessions = BTreeSet<(u64, i64, i64)>;
 
 pub(crate) fn row_key(segment: u64, key: &[u8]) -> Bytes {
     let mut row = BytesMut::with_capacity(8 + key.len());

@@ -19,6 +19,7 @@ pub(super) struct Sample {
 pub(super) struct Silence {
     start: Position,
     since_ms: i64,
+    committed: i64,
     /// The oldest sample whose end offset the reader had not reached.
     pending: Sample,
     adopted_ms: Option<i64>,
@@ -26,7 +27,7 @@ pub(super) struct Silence {
 
 impl Silence {
     pub(super) fn new(start: Position, now: Sample) -> Self {
-        Self { start, since_ms: now.monotonic_ms, pending: now, adopted_ms: None }
+        Self { start, since_ms: now.monotonic_ms, committed: start.offset, pending: now, adopted_ms: None }
     }
 
     fn lasts(&self, position: Position) -> bool {
@@ -38,13 +39,14 @@ impl Silence {
         if !self.lasts(committed) {
             *self = Self::new(committed, now);
         }
-        if let Some(passed) = [now, self.pending].into_iter().find(|sample| committed.offset >= sample.end_offset) {
-            self.adopted_ms = (passed.monotonic_ms - self.since_ms >= idle_ms).then_some(passed.highest_ms);
+        let passed = [now, self.pending].into_iter().find(|sample| committed.offset >= sample.end_offset);
+        let idle = passed.filter(|passed| passed.monotonic_ms - self.since_ms >= idle_ms);
+        // Unread records are assumed to be usable, unless the reader has just skipped others.
+        let keeps_up = committed.offset >= now.end_offset || committed.offset > self.committed;
+        self.adopted_ms = idle.filter(|_| keeps_up).map(|idle| idle.highest_ms);
+        self.committed = committed.offset;
+        if passed.is_some() {
             self.pending = now;
-        }
-        // Unread records are assumed to be usable, unless the ones before them were not.
-        if committed.offset < now.end_offset && committed.offset == self.start.offset {
-            self.adopted_ms = None;
         }
     }
 
@@ -55,9 +57,5 @@ impl Silence {
     /// The time that the partition has adopted, if it is idle.
     pub(super) fn adopted_ms(&self, position: Position) -> Option<i64> {
         self.adopted_ms.filter(|_| position.offset >= self.start.offset && self.lasts(position))
-    }
-
-    pub(super) fn has_unread_records(&self, position: Position) -> bool {
-        position.offset < self.pending.end_offset
     }
 }

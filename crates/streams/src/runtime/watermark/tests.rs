@@ -114,3 +114,14 @@ fn a_topic_with_other_producers_also_waits_for_its_own_time() {
         assert_eq!(at(&watermarks, 0), expected);
     }
 }
+
+#[test]
+fn unread_records_end_the_idle_state_even_after_a_skipped_one() {
+    let mut watermarks = chained(2);
+    for (now_ms, (offset, end), expected) in
+        [(0, (1, 1), 7), (1_000, (2, 2), 7), (30_000, (2, 2), 30_100), (31_000, (2, 3), 7)]
+    {
+        update(&mut watermarks, now_ms, [(now_ms, now_ms + 100, now_ms), (offset, 7, end)], 0);
+        assert_eq!(watermarks.written["middle"].time_ms, expected, "{now_ms}");
+    }
+}

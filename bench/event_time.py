@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""Measures the CPU time of windowed SQL queries: live beside a baseline binary, and over growing history.
+
+Needs Linux and kcat. Prints Markdown tables. The figures are those of the SQL server's process, without the broker.
+"""
+
+import argparse
+import json
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "compat/python/pull_queries"))
+from query_node import Failure, Node, post
+
+PARTITIONS = 4
+GRACE = "GRACE PERIOD 10 MINUTES"
+COUNT = "TABLE {sink} AS SELECT g, COUNT(*) AS n FROM s WINDOW {window} GROUP BY g"
+QUERIES = {
+    "hourly count": COUNT.replace("{window}", f"TUMBLING (SIZE 1 HOUR, {GRACE})"),
+    "final sessions": COUNT.replace("{window}", f"SESSION (5 MINUTES, {GRACE})") + " EMIT FINAL",
+    "left join": f"STREAM {{sink}} AS SELECT s.g, r.ts AS n FROM s LEFT JOIN r WITHIN 1 SECOND {GRACE} ON s.g = r.g",
+}
+
+
+class Server:
+    """A SQL server with its own service, and one query."""
+
+    def __init__(self, binary: str, node: Node, name: str, query: str, stack: ExitStack) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            self.url = f"http://127.0.0.1:{free.getsockname()[1]}"
+        file = node.log.with_name(f"{name}.properties")
+        properties = {
+            "listeners": self.url,
+            "bootstrap.servers": node.bootstrap,
+            "ksql.service.id": name,
+            "ksql.streams.state.dir": node.log.with_name(name),
+            "ksql.streams.auto.offset.reset": "earliest",
+            "ottla.sql.state.memory.max.bytes": 64 << 20,
+        }
+        file.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
+        self.process = subprocess.Popen([binary, "sql-server", file], stdout=subprocess.DEVNULL, stderr=subprocess.STDOUT)
+        stack.callback(self.process.wait)
+        stack.callback(self.process.kill)
+        node.retry(lambda: self.execute("SHOW STREAMS"))
+        for topic in "sr":
+            options = f"KAFKA_TOPIC='{topic}', VALUE_FORMAT='JSON', TIMESTAMP='ts'"
+            self.execute(f"CREATE STREAM {topic} (g INT, ts BIGINT) WITH ({options})")
+        self.query = self.execute("CREATE " + query.format(sink=name))["commandStatus"]["queryId"]
+        self.idle_seconds = 0.0
+        self.idle_seconds = self.cpu_seconds()
+
+    def execute(self, statement: str) -> Any:
+        return json.loads(post(f"{self.url}/ksql", {"ksql": f"{statement};"}))[0]
+
+    def cpu_seconds(self) -> float:
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().split()
+        return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK") - self.idle_seconds
+
+    def peak_mib(self) -> float:
+        return int(Path(f"/proc/{self.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
+
+    def await_watermark(self, time_ms: int) -> None:
+        for _ in range(1_000):
+            status = self.execute(f"EXPLAIN {self.query}")["queryDescription"]
+            if status["state"] != "RUNNING" or status["eventTime"]["lateRecords"]:
+                raise Failure(f"{status['queryErrors']}, {status['eventTime']}")
+            if (status["eventTime"]["watermark"] or 0) >= time_ms:
+                return
+            time.sleep(2)
+        raise Failure("the query did not catch up")
+
+
+def start_node(binary: str, stack: ExitStack) -> Node:
+    directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    node = Node(binary, directory, stack, extra={"group.streams.initial.rebalance.delay.ms": 0})
+    for topic in "sr":
+        node.create_topic(topic, PARTITIONS)
+    return node
+
+
+def produce(node: Node, times_ms: range) -> None:
+    """Writes a record for each time to `s`, and for every ninth one to `r`."""
+    for topic, times in [("s", times_ms), ("r", times_ms[::9])]:
+        lines = "".join(f'{ts}|{{"g":{ts % 997},"ts":{ts}}}\n' for ts in times)
+        subprocess.run(["kcat", "-P", "-K|", "-b", node.bootstrap, "-t", topic], input=lines, text=True, check=True)
+
+
+def history(binary: str, records: int) -> None:
+    print("| query | records | CPU s | peak MiB |\n|---|---|---|---|")
+    for name, query in QUERIES.items():
+        for count in [records // 10, records]:
+            with ExitStack() as stack:
+                node, times_ms = start_node(binary, stack), range(0, count * 30_000, 30_000)
+                produce(node, times_ms)
+                server = Server(binary, node, "history", query, stack)
+                server.await_watermark(times_ms[-500])
+                print(f"| {name} | {count:,} | {server.cpu_seconds():.1f} | {server.peak_mib():.0f} |", flush=True)
+
+
+def live(binary: str, baseline: str, rate: int, seconds: int) -> None:
+    """Both servers read the same topics at the same time. The rate must be one that they keep up with."""
+    print("| query | CPU s of the baseline | CPU s | ratio |\n|---|---|---|---|")
+    for name, query in QUERIES.items():
+        with ExitStack() as stack:
+            node = start_node(binary, stack)
+            servers = [Server(baseline, node, "baseline", query, stack), Server(binary, node, "current", query, stack)]
+            for second in range(seconds):
+                produce(node, range(second * rate * 50, (second + 1) * rate * 50, 50))
+                time.sleep(1)
+            servers[1].await_watermark((seconds * rate - 500) * 50)
+            before, after = (server.cpu_seconds() for server in servers)
+            print(f"| {name} | {before:.1f} | {after:.1f} | {after / before:.2f} |", flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary")
+    parser.add_argument("--baseline", help="measure live input beside this binary, instead of history")
+    parser.add_argument("--records", type=int, default=1_000_000)
+    options = parser.parse_args()
+    if options.baseline:
+        live(options.binary, options.baseline, options.records // 30, 30)
+    else:
+        history(options.binary, options.records)
+
+
+if __name__ == "__main__":
+    main()
