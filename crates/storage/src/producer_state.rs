@@ -490,9 +490,10 @@ impl ProducerState {
 
     /// Opens the transactions of `replayed` that this state lacks, or knows only from a later offset on. Returns
     /// whether there were any.
-    pub(crate) fn include_transactions(&mut self, replayed: &Self) -> bool {
+    pub(crate) fn include_transactions(&mut self, replayed: &Self, first_offset: i64) -> bool {
         let mut is_changed = false;
-        for (id, entry) in replayed.in_transaction() {
+        for (id, entry) in replayed.in_transaction().filter(|(_, entry)| entry.transaction_start >= Some(first_offset))
+        {
             let own = self.entry(id).and_then(|own| own.transaction_start);
             if own.is_none() || own > entry.transaction_start {
                 self.set_transaction_start(id, None);

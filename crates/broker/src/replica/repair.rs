@@ -56,6 +56,8 @@ impl Repairs {
         let queue = &self.replicas.partition_context().isr_updates.repairs;
         // The partitions that are waiting or running.
         let (mut known, mut waiting, mut running) = (BTreeSet::new(), VecDeque::new(), FuturesUnordered::new());
+        // A leader serves no clients during a comparison, so that must not wait for the repairs of other partitions.
+        let (mut compared, mut comparing) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
             while running.len() < CONCURRENT_REPAIRS
                 && let Some(key) = waiting.pop_front()
@@ -68,7 +70,14 @@ impl Repairs {
                 Some(key) = running.next() => {
                     known.remove(&key);
                 }
-                damaged = queue.take() => waiting.extend(damaged.into_iter().filter(|key| known.insert(key.clone()))),
+                Some(key) = comparing.next() => {
+                    compared.remove(&key);
+                }
+                damaged = queue.take() => {
+                    let new = damaged.iter().filter(|key| compared.insert((*key).clone()));
+                    comparing.extend(new.map(|key| self.compare_last_batch(key.clone())));
+                    waiting.extend(damaged.into_iter().filter(|key| known.insert(key.clone())));
+                }
             }
         }
     }
@@ -77,20 +86,21 @@ impl Repairs {
         // A partition is queued while a metadata change is applied, which must be visible first.
         time::sleep(Duration::from_millis(1)).await;
         if let Ok(partition) = self.replicas.find(&topic, index) {
-            self.compare_last_batch(&partition).await;
             self.attempt(partition).await;
         }
         (topic, index)
     }
 
     /// Finds out which diverging followers have the last batch of this leader under another leader epoch.
-    async fn compare_last_batch(&self, partition: &Arc<Partition>) {
-        let Some((leader_epoch, followers)) = partition.followers_to_compare() else { return };
+    async fn compare_last_batch(&self, key: (Arc<str>, i32)) -> (Arc<str>, i32) {
+        let Ok(partition) = self.replicas.find(&key.0, key.1) else { return key };
+        let Some((leader_epoch, followers)) = partition.followers_to_compare() else { return key };
         for id in followers {
-            if let Some(result) = self.sources.compare_last_batch(id, partition).await {
+            if let Some(result) = Box::pin(self.sources.compare_last_batch(id, &partition)).await {
                 partition.record_comparison(leader_epoch, id, result);
             }
         }
+        key
     }
 
     async fn attempt(&self, partition: Arc<Partition>) {

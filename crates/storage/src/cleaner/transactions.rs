@@ -71,7 +71,15 @@ impl CleanedTransactions {
 
     fn advance_to(&mut self, offset: i64) {
         while let Some(transaction) = self.ahead.pop_front_if(|t| t.first_offset <= offset) {
+            self.end_before(transaction.producer_id, transaction.first_offset);
             self.aborted.entry(transaction.producer_id).or_insert(Aborted { transaction, seen: false });
+        }
+    }
+
+    /// Ends the aborted transaction of a producer if its marker should have preceded `offset`.
+    fn end_before(&mut self, producer_id: i64, offset: i64) {
+        if self.aborted.get(&producer_id).is_some_and(|aborted| aborted.transaction.last_offset < offset) {
+            self.aborted.remove(&producer_id);
         }
     }
 
@@ -81,6 +89,7 @@ impl CleanedTransactions {
         if !header.is_transactional() {
             return false;
         }
+        self.end_before(header.producer_id, header.base_offset);
         if let Some(aborted) = self.aborted.get_mut(&header.producer_id) {
             aborted.seen = true;
             return true;
@@ -153,6 +162,13 @@ mod tests {
         assert!(!pass.on_data(&batch(7, 31, false)), "a later transaction of the same producer");
         assert_eq!(pass.on_control(&batch(9, 32, true), marker(true)), MarkerNeed::Needed);
         assert_eq!(pass.on_control(&batch(8, 50, true), marker(false)), MarkerNeed::Done, "its data went before");
+    }
+
+    #[test]
+    fn an_entry_without_its_marker_does_not_abort_later_transactions() {
+        let mut pass = CleanedTransactions::new(vec![aborted(7, 1, 3), aborted(8, 2, 4), aborted(8, 6, 9)], true);
+        assert!(!pass.on_data(&batch(7, 5, false)));
+        assert!(pass.on_data(&batch(8, 6, false)));
     }
 
     #[test]

@@ -143,8 +143,12 @@ impl Log {
                 && self.epoch_at(marker_offset).map(i64::from) == Some(marker_epoch)
                 && damaged.iter().any(|range| range.contains(&first_offset) || range.contains(&marker_offset))
                 && !self.aborted_transactions(marker_offset, marker_offset)?.iter().any(is_known);
+            // An entry whose marker compaction has removed would hide the producer's later records.
+            let is_needed = is_new
+                && (damaged.iter().any(|range| range.contains(&marker_offset))
+                    || self.find_marker(producer_id, marker_offset..marker_offset + 1)? == Some(true));
             // A replica that has missed a marker takes two transactions for one.
-            if is_new && !self.has_marker(producer_id, first_offset..marker_offset)? {
+            if is_needed && !self.may_have_marker(producer_id, first_offset..marker_offset)? {
                 self.or_offline_unless_full(self.insert_aborted(transaction.index_entry()))?;
                 is_changed = true;
             }
@@ -172,7 +176,7 @@ impl Log {
             return Ok(has_ended(&state));
         }
         let is_closed = has_ended(&self.appender.lock().producers);
-        Ok(is_closed && !self.has_marker(producer_id, gap.end..i64::MAX)?)
+        Ok(is_closed && !self.may_have_marker(producer_id, gap.end..i64::MAX)?)
     }
 
     /// The caller holds `flushing`.
@@ -199,16 +203,21 @@ impl Log {
         Ok(())
     }
 
-    /// Whether a readable batch at these offsets ends a transaction of the producer.
-    pub(super) fn has_marker(&self, producer_id: i64, offsets: Range<i64>) -> Result<bool, StorageError> {
-        let mut is_found = false;
+    /// Whether a readable batch at these offsets may end a transaction of the producer.
+    pub(super) fn may_have_marker(&self, producer_id: i64, offsets: Range<i64>) -> Result<bool, StorageError> {
+        Ok(self.find_marker(producer_id, offsets)?.unwrap_or(true))
+    }
+
+    /// `None` if the search has stopped at damage that is not recorded yet.
+    fn find_marker(&self, producer_id: i64, offsets: Range<i64>) -> Result<Option<bool>, StorageError> {
+        let (mut is_found, mut is_complete) = (false, true);
         for segment in self.segments_with(offsets.clone()) {
-            segment.each_head(|header| {
+            is_complete &= segment.each_head(|header| {
                 let is_marker = header.is_control() && header.record_count > 0;
                 is_found |= is_marker && header.producer_id == producer_id && offsets.contains(&header.base_offset);
             })?;
         }
-        Ok(is_found)
+        Ok((is_found || is_complete).then_some(is_found))
     }
 
     fn segments_with(&self, offsets: Range<i64>) -> Vec<Arc<Segment>> {

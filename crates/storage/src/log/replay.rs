@@ -132,7 +132,8 @@ impl<'a> Replay<'a> {
             Some((id, marker.next_start))
         }));
         ended.iter().for_each(|(id, start)| stored.set_transaction_start(*id, *start));
-        stored.include_transactions(&self.state) || !ended.is_empty()
+        // Below this offset, a transaction only seems open because compaction has removed its marker.
+        stored.include_transactions(&self.state, self.log.tombstones_removed()) || !ended.is_empty()
     }
 
     /// Whether a transaction stays open although compaction has passed it. One replica can keep an empty batch of a
@@ -145,7 +146,7 @@ impl<'a> Replay<'a> {
             let is_unfinished = if self.is_done {
                 open.iter().any(|producer| producer.transaction_start == start)
             } else {
-                !self.log.has_marker(id, self.offset..i64::MAX)?
+                !self.log.may_have_marker(id, self.offset..i64::MAX)?
             };
             if is_unfinished {
                 return Ok(true);

@@ -207,7 +207,11 @@ impl Sources {
         let response = response.inspect_err(|_| self.mark_unreachable(id)).ok()?;
         let decoded = response.decode().ok()?;
         let data = decoded.responses.first()?.partitions.first()?;
-        Some(BatchHeader::read(data.records.bytes()).ok())
+        let transient = [ErrorCode::ReplicaNotAvailable, ErrorCode::NotLeaderOrFollower, ErrorCode::UnknownLeaderEpoch];
+        transient
+            .iter()
+            .all(|code| code.code() != data.error_code)
+            .then(|| BatchHeader::read(data.records.bytes()).ok())
     }
 
     /// How far a replica without a [`Report`] lacks the records from `offset` on. An older release of Ottla with a
