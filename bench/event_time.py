@@ -45,7 +45,9 @@ class Server:
             "ottla.sql.state.memory.max.bytes": 64 << 20,
         }
         file.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
-        self.process = subprocess.Popen([binary, "sql-server", file], stdout=subprocess.DEVNULL, stderr=subprocess.STDOUT)
+        self.process = subprocess.Popen(
+            [binary, "sql-server", file], stdout=subprocess.DEVNULL, stderr=subprocess.STDOUT
+        )
         stack.callback(self.process.wait)
         stack.callback(self.process.kill)
         node.retry(lambda: self.execute("SHOW STREAMS"))

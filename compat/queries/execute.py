@@ -171,7 +171,10 @@ class Run:
                 self.check_pull_query(query, expected.pull_rows)
 
     def check_late_records(self, running: RunningQuery, expected: range) -> None:
-        running.late_records = (self.describe(running).get("eventTime") or {}).get("lateRecords", 0)
+        late_records = (self.describe(running).get("eventTime") or {}).get("lateRecords", 0)
+        if late_records is None:
+            raise Pending(f"{running.id} has not read its committed offsets yet")
+        running.late_records = late_records
         if running.late_records not in expected:
             count = f"{expected[0]} to {expected[-1]}" if len(expected) > 1 else expected[0]
             kind = Pending if running.late_records < expected[0] else Mismatch

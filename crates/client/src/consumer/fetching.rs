@@ -189,11 +189,18 @@ impl Consumer {
         }
     }
 
+    /// The last partition that was reset since the previous call, and its offset that was out of range.
+    #[doc(hidden)]
+    pub fn take_reset(&mut self) -> Option<(TopicPartition, i64)> {
+        self.last_reset.take()
+    }
+
     /// Resets a partition whose log does not contain the offset.
     pub(super) fn out_of_range(&mut self, tp: &TopicPartition, offset: i64) {
         match ResetTo::of(self.config.auto_offset_reset) {
             Some(reset) => {
                 tracing::info!(partition = %tp, offset, ?reset, "fetch offset is out of range; resetting");
+                self.last_reset = Some((tp.clone(), offset));
                 self.assignment.move_to(tp, Place::Reset(reset));
             }
             None => {

@@ -94,6 +94,7 @@ pub struct Consumer {
     driven_at: Instant,
     /// An error that the next poll returns.
     failed: Option<Error>,
+    last_reset: Option<(TopicPartition, i64)>,
 }
 
 impl fmt::Debug for Consumer {
@@ -148,6 +149,7 @@ impl Consumer {
             committed_at: Instant::now(),
             driven_at: Instant::now(),
             failed,
+            last_reset: None,
         }
     }
 

@@ -38,15 +38,17 @@ impl Engine {
         count_warnings(id, counts.unwrap_or_default()).into_iter().chain(outdated).collect()
     }
 
-    /// Warnings about the late records of the queries upstream of a topic.
+    /// Warnings about the late and future records of the queries upstream of a topic.
     pub(super) fn late_warnings(&self, topic: &str, actor: &Actor) -> Vec<Diagnostic> {
-        let late = self.queries.of_each(|streams| Some(streams.event_time()?.counts?.late).filter(|late| *late > 0));
+        let late = self
+            .queries
+            .of_each(|streams| streams.event_time()?.counts.filter(|counts| *counts != RecordCounts::default()));
         // Most pull queries need not traverse the catalog.
         if late.is_empty() {
             return Vec::new();
         }
         let writers = self.writers_of(&[topic.to_owned()].into(), actor);
         let upstream = late.into_iter().filter(|(id, _)| writers.contains(id));
-        upstream.flat_map(|(id, late)| count_warnings(&id, RecordCounts { late, future: 0 })).collect()
+        upstream.flat_map(|(id, counts)| count_warnings(&id, counts)).collect()
     }
 }

@@ -177,8 +177,8 @@ fn maximum(name: &str) -> Result<Option<u64>, Fault> {
 pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
     let most = maximum(name)?;
     // A query does not run with a weaker guarantee than the one that is asked for.
-    if plain(name) == GUARANTEE {
-        let checked = StreamsConfig::new("queries").set(GUARANTEE, current(name, value));
+    if plain(name) == GUARANTEE || plain(name).starts_with("watermark.") {
+        let checked = StreamsConfig::new("queries").set(plain(name), current(name, value));
         checked.map_err(|error| Fault::request(error.to_string()))?;
     }
     if name == EXPRESSION_VERSION && !Rules::is_version(value) {

@@ -17,9 +17,9 @@ pub(super) fn count_warnings(id: &str, RecordCounts { late, future }: RecordCoun
         Diagnostic::warning("late_records", id, late_message)
             .with_count(late)
             .with_remedy("A longer GRACE PERIOD accepts such records"),
-        Diagnostic::warning("future_records", id, future_message)
-            .with_count(future)
-            .with_remedy("They close all earlier windows unless ksql.streams.watermark.future.ignore is true"),
+        Diagnostic::warning("future_records", id, future_message).with_count(future).with_remedy(
+            "They hide earlier windows from scans, and close them unless ksql.streams.watermark.future.ignore is true",
+        ),
     ];
     warnings.into_iter().filter(|warning| warning.count > 0).collect()
 }

@@ -28,6 +28,11 @@ pub(super) async fn explain(sql: &Sql) -> Json {
     sql.execute(&format!("EXPLAIN {};", id.as_str().unwrap())).await.remove(0)
 }
 
+async fn changelog(sql: &Sql) -> String {
+    let group = explain(sql).await["queryDescription"]["consumerGroupId"].take();
+    format!("{}-Aggregate-Aggregate-Materialize-changelog", group.as_str().unwrap())
+}
+
 async fn shows(sql: &Sql, member: &str, expected: Json) {
     let is_shown = async || explain(sql).await["queryDescription"]["eventTime"][member] == expected;
     eventually(&format!("{member} is {expected}"), is_shown).await;
@@ -95,6 +100,7 @@ fn a_future_record_is_reported_and_can_be_ignored_for_the_watermark() {
             .sql(&[("ksql.streams.watermark.future.ms", "0"), ("ksql.streams.watermark.future.ignore", "true")])
             .await;
         sql.execute(&format!("{STREAM} CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY};")).await;
+        assert!(sql.ksql("SET 'ksql.streams.watermark.future.ignore'='yes';").await.is_err());
         let future_ms = time::wall_clock_ms() + DAY / 48;
         write(&cluster, &[(0, future_ms), (1, future_ms), (0, DAY), (1, DAY)]).await;
         shows(&sql, "futureRecords", json!(2)).await;
@@ -114,8 +120,7 @@ fn a_changelog_keeps_open_windows_and_loses_expired_ones() {
         sql.execute(&format!("{stream} CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY};")).await;
         write(&cluster, &[(0, DAY), (0, 9 * DAY), (0, 9 * DAY)]).await;
         sql.has("SELECT n FROM t WHERE g = 1;", &[json!([2])]).await;
-        let group = explain(&sql).await["queryDescription"]["consumerGroupId"].take();
-        let name = format!("{}-Aggregate-Aggregate-Materialize-changelog", group.as_str().unwrap());
+        let name = changelog(&sql).await;
         let (topic, partition) = (ConfigResource::Topic(name.clone()), TopicPartition::new(name.as_str(), 0));
         let retention = async || {
             let configs = admin.describe_configs(&topic).await.unwrap();
@@ -137,6 +142,29 @@ fn a_changelog_keeps_open_windows_and_loses_expired_ones() {
         sql.has("SELECT n FROM t WHERE g = 1;", &[json!([3])]).await;
         assert!(explain(&sql).await["warnings"].to_string().contains("changelog_retention"));
         assert_eq!(retention().await, explicit);
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn transaction_markers_do_not_keep_expired_windows_in_a_changelog() {
+    with_node(async |cluster| {
+        let sql = cluster
+            .sql(&[
+                ("ksql.streams.repartition.purge.interval.ms", "0"),
+                ("ksql.streams.processing.guarantee", "exactly_once_v2"),
+            ])
+            .await;
+        let (stream, admin) = (STREAM.replace("PARTITIONS=2", "PARTITIONS=1"), cluster.admin().await);
+        sql.execute(&format!("{stream} CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY};")).await;
+        for day in [10, 20, 30] {
+            write(&cluster, &[(0, day * DAY)]).await;
+            sql.has("SELECT MAX(WINDOWSTART) FROM t;", &[json!([day * DAY])]).await;
+        }
+        let partition = TopicPartition::new(changelog(&sql).await.as_str(), 0);
+        let start = async || state_topic::offset(&admin, &partition, OffsetSpec::Earliest).await.unwrap();
+        eventually("two windows and a marker are deleted", async || start().await >= 3).await;
+        assert_eq!(cluster.records(&partition.topic, 1).await[0].timestamp_ms, 30 * DAY);
         sql.server.stop().await;
     });
 }

@@ -79,6 +79,7 @@ fn a_restart_loop_is_an_error_until_it_ends_and_repeats_no_record() {
         state_becomes(&sql, "RUNNING").await;
         sql.has("SELECT SUM(n) FROM t;", &[json!([2])]).await;
         assert_eq!(explain(&sql).await["queryDescription"]["queryErrors"], json!([]));
+        assert_eq!(explain(&sql).await["warnings"][0]["code"], "input_deleted");
         sql.server.stop().await;
     });
 }

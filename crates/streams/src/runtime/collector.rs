@@ -94,7 +94,7 @@ pub(crate) struct Collector {
     /// `None` if only `buffer.memory` limits the producer.
     memory: Option<BufferMemory>,
     /// The offset after the last acknowledged record of partitions that tasks choose by number, as those of changelogs:
-    /// for the checkpoints of stores on disk.
+    /// for the checkpoints of stores on disk, and to delete expired windows.
     written: BTreeMap<TopicPartition, i64>,
     transaction: Transaction,
     application: Arc<Application>,
@@ -307,7 +307,10 @@ impl Collector {
         self.release(reserved);
         match outcome {
             Ok(written) => {
-                if is_numbered && written.offset >= 0 && self.application.disk.is_some() {
+                if is_numbered
+                    && written.offset >= 0
+                    && (self.application.disk.is_some() || self.application.has_windows)
+                {
                     let tp = TopicPartition { topic: written.topic, partition: written.partition };
                     self.written.insert(tp, written.offset + 1);
                 }

@@ -21,7 +21,7 @@ use super::config::StreamsConfig;
 use super::error::RuntimeError;
 use super::handlers::Handlers;
 use super::relay::Relay;
-use super::sources::{Sources, seek_to_reset};
+use super::sources::{Sources, report_reset, seek_to_reset};
 use super::streams::task_config;
 use super::tasks::{LiveTask, TaskPhase, Tasks, Work};
 use super::thread::{WATERMARK_INTERVAL, lag};
@@ -134,6 +134,7 @@ impl LocalStreams {
         let records = self.consumer.poll(timeout).await?;
         self.tasks.enqueue(records, &self.consumer);
         self.tasks.count_input(false);
+        report_reset(&mut self.consumer);
         Ok(())
     }
 

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use ottla_client::{Consumer, Error, OffsetAndMetadata, TopicPartition};
+use ottla_env::diagnostic::Diagnostics;
 use ottla_env::time;
 use ottla_protocol::Uuid;
 
@@ -193,6 +194,21 @@ impl Sources {
             let position = position(tp).filter(|_| source.queued == 0);
             Some((tp, position.or(source.next)?))
         })
+    }
+}
+
+/// Reports that a source partition no longer had the offset at which its task was.
+pub(crate) fn report_reset(consumer: &mut Consumer) {
+    let Some((tp, offset)) = consumer.take_reset() else { return };
+    tracing::warn!(partition = %tp, offset, "records of a source may have been deleted before they were processed");
+    if let Some(diagnostics) = Diagnostics::current() {
+        diagnostics.report("input_deleted", &tp.topic, |first| {
+            first
+                .with_message(format!(
+                    "records may be missing, because offset {offset} of {tp} was deleted before it was read"
+                ))
+                .with_remedy("Raise retention.ms of the topic above the age of its timestamps")
+        });
     }
 }
 

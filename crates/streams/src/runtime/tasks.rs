@@ -317,6 +317,9 @@ impl Tasks {
         let mut output = Vec::new();
         for live in self.live.values_mut().filter(|live| live.phase == TaskPhase::Running) {
             guarded(|| live.task.commit())?;
+        }
+        // If a task fails, the others keep their output for a later commit.
+        for live in self.live.values_mut().filter(|live| live.phase == TaskPhase::Running) {
             live.task.write_outbox(&mut output);
         }
         self.cached.set(0);

@@ -4,7 +4,7 @@
 //! windows of historical input. So the application sets `retention.ms=-1`, and deletes the records of expired windows
 //! itself. The topology keeps the value of Kafka Streams, because a group rejects a member whose topology differs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ const UNLIMITED: &str = "-1";
 /// How long the start of a task waits for the change.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+/// The number of end offsets that are remembered per retention period, and in all, for a partition.
+const ENDS_PER_RETENTION: i64 = 32;
+const MAX_ENDS: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Retention {
@@ -34,9 +37,21 @@ enum Retention {
     Limited(String),
 }
 
-/// The changelogs of windows for which the topology sets no retention, each with the value that it is created with.
+/// The changelogs of windows for which the topology sets no retention.
 #[derive(Debug)]
-pub(crate) struct WindowChangelogs(BTreeMap<String, (i64, Retention)>);
+pub(crate) struct WindowChangelogs {
+    /// Each with the `retention.ms` that it is created with.
+    topics: BTreeMap<String, (i64, Retention)>,
+    /// Earlier end offsets, each with the newest window before it. A lookup by timestamp is not enough for historical
+    /// input, because it stops at the first transaction marker, which has the wall-clock time.
+    ends: BTreeMap<TopicPartition, VecDeque<(i64, i64)>>,
+}
+
+/// The records of a changelog that can be deleted: those before a timestamp, and those before an offset.
+pub(crate) struct Expired {
+    before_ms: i64,
+    offset: i64,
+}
 
 impl WindowChangelogs {
     pub(crate) fn new(topology: &Topology, application_id: &str) -> Self {
@@ -50,32 +65,54 @@ impl WindowChangelogs {
             let initial_ms = spec.kind.retention_ms().saturating_add(ADDITIONAL_RETENTION_MS);
             Some((topology.changelog(spec, application_id)?, (initial_ms, Retention::Unknown)))
         });
-        Self(topics.collect())
+        Self { topics: topics.collect(), ends: BTreeMap::new() }
     }
 
     /// Describes the changelogs that can lose open windows, or that grow without limit.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.0.iter().filter_map(|(topic, (_, retention))| warning(topic, retention)).collect()
+        self.topics.iter().filter_map(|(topic, (_, retention))| warning(topic, retention)).collect()
     }
 
     fn set(&mut self, topic: &str, retention: Retention) {
-        let Some((_, known)) = self.0.get_mut(topic) else { return };
+        let Some((_, known)) = self.topics.get_mut(topic) else { return };
         if let (None, Some(detail)) = (warning(topic, known), warning(topic, &retention)) {
             tracing::warn!(topic, detail, "cannot manage the retention of a changelog");
         }
         *known = retention;
     }
 
-    /// For each changelog of a task, the timestamp before which records can be deleted. The task must be committed.
-    pub(crate) fn expired(&self, task: &Task, wall_clock_ms: i64) -> Vec<(TopicPartition, OffsetSpec)> {
+    /// To be called when a task starts, because its changelogs may have been recreated.
+    pub(crate) fn forget_ends(&mut self, changelogs: &[TopicPartition]) {
+        changelogs.iter().for_each(|tp| drop(self.ends.remove(tp)));
+    }
+
+    /// What can be deleted from each changelog of a committed task. `written` returns their end offsets.
+    pub(crate) fn expired(
+        &mut self,
+        task: &Task,
+        wall_clock_ms: i64,
+        written: impl Fn(&TopicPartition) -> Option<i64>,
+    ) -> Vec<(TopicPartition, Expired)> {
         let stores = task.stores().iter().filter_map(|store| {
             let topic = store.changelog()?;
-            let (initial_ms, Retention::Unlimited { .. }) = self.0.get(&**topic)? else { return None };
+            let (initial_ms, Retention::Unlimited { .. }) = self.topics.get(&**topic)? else { return None };
             // Never earlier than the brokers would delete them.
             let by_age_ms = wall_clock_ms.min(task.stream_time_ms()).saturating_sub(*initial_ms);
             let before_ms = store.segments.earliest_ms().saturating_sub(ADDITIONAL_RETENTION_MS).min(by_age_ms);
             let tp = TopicPartition::new(Arc::clone(topic), task.id().partition);
-            (before_ms > 0).then_some((tp, OffsetSpec::Timestamp(before_ms)))
+            let (ends, newest_ms) = (self.ends.entry(tp.clone()).or_default(), store.segments.observed_ms);
+            while ends.get(1).is_some_and(|(_, time_ms)| *time_ms < before_ms) {
+                ends.pop_front();
+            }
+            if ends
+                .back()
+                .is_none_or(|(_, last_ms)| newest_ms.saturating_sub(*last_ms) >= initial_ms / ENDS_PER_RETENTION)
+            {
+                ends.truncate(MAX_ENDS - 1);
+                ends.extend(written(&tp).map(|offset| (offset, newest_ms)));
+            }
+            let offset = ends.front().filter(|(_, time_ms)| *time_ms < before_ms).map_or(0, |(offset, _)| *offset);
+            (before_ms > 0).then_some((tp, Expired { before_ms, offset }))
         });
         stores.collect()
     }
@@ -96,7 +133,7 @@ fn warning(topic: &str, retention: &Retention) -> Option<String> {
 
 /// Removes the time limit from a topic if it is such a changelog. A failure becomes a warning.
 pub(crate) async fn retain(application: &Application, admin: &Admin, topic: &str) {
-    let Some((initial_ms, _)) = application.window_changelogs.lock().0.get(topic).cloned() else { return };
+    let Some((initial_ms, _)) = application.window_changelogs.lock().topics.get(topic).cloned() else { return };
     let retention = match time::timeout(TIMEOUT, Box::pin(remove_limit(admin, topic, initial_ms))).await {
         Ok(outcome) => outcome.unwrap_or_else(|error| Retention::Limited(error.to_string())),
         Err(_) => Retention::Limited("the request timed out".to_owned()),
@@ -125,7 +162,7 @@ pub(crate) async fn run(application: &Application) {
     let admin = Admin::with_cluster(application.cluster.clone());
     loop {
         time::sleep(RETRY_INTERVAL).await;
-        let all = application.window_changelogs.lock().0.clone();
+        let all = application.window_changelogs.lock().topics.clone();
         for (topic, (_, retention)) in all {
             if matches!(retention, Retention::Limited(_)) {
                 retain(application, &admin, &topic).await;
@@ -134,23 +171,26 @@ pub(crate) async fn run(application: &Application) {
     }
 }
 
-/// Deletes the records before the first one with at least the given timestamp, if there is one.
 pub(crate) async fn delete_expired(
     admin: Admin,
     changelogs: Arc<Mutex<WindowChangelogs>>,
-    expired: BTreeMap<TopicPartition, OffsetSpec>,
+    expired: BTreeMap<TopicPartition, Expired>,
 ) {
+    let wanted = expired.iter().map(|(tp, expired)| (tp.clone(), OffsetSpec::Timestamp(expired.before_ms))).collect();
     // The next purge repeats a request that fails as a whole.
-    let found = admin.list_offsets(&expired).await.into_iter().flatten();
+    let found = admin.list_offsets(&wanted).await.into_iter().flatten();
     let found = BTreeMap::from_iter(found.filter_map(|(tp, found)| Some((tp, found.ok()?))));
-    let offsets = found.iter().map(|(tp, first)| (tp.clone(), first.offset));
+    let offsets =
+        expired.iter().filter_map(|(tp, expired)| Some((tp.clone(), found.get(tp)?.offset.max(expired.offset))));
     let before = BTreeMap::from_iter(offsets.filter(|(_, offset)| *offset > 0));
     let Ok(outcomes) = admin.delete_records(&before).await else { return };
     let (mut errors, tomorrow_ms) = (BTreeMap::new(), time::wall_clock_ms() + ADDITIONAL_RETENTION_MS);
     for (tp, first) in &found {
         let error: &mut Option<String> = errors.entry(&tp.topic).or_default();
         match outcomes.get(tp) {
-            Some(Err(refusal)) if !refusal.is_retriable() => *error = Some(refusal.to_string()),
+            Some(Err(refusal)) if !refusal.is_retriable() => {
+                *error = Some(format!("{refusal}. This requires the Delete permission"))
+            }
             _ if first.timestamp_ms > tomorrow_ms => *error = Some("its first record is in the future".to_owned()),
             _ => {}
         }

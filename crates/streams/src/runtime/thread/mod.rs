@@ -35,7 +35,7 @@ use super::changelogs::Changelogs;
 use super::collector::Collector;
 use super::error::{Fault, RuntimeError};
 use super::group::group_task;
-use super::sources::Readiness;
+use super::sources::{Readiness, report_reset};
 use super::stale::SyncTimes;
 use super::tasks::{MAX_OUTPUT, TaskPhase, Tasks, Work};
 use crate::{OutputRecord, StreamsError};
@@ -134,6 +134,9 @@ impl StreamThread {
     /// Runs until the application stops, or an error ends the thread.
     pub(crate) async fn run(mut self) -> Result<(), RuntimeError> {
         let outcome = self.work_until_stopped().await.inspect_err(|error| self.record_failure(error));
+        if let Err(error) = &outcome {
+            Box::pin(self.commit_other_tasks(error.clone())).await;
+        }
         let closed = self.close(outcome.is_ok()).await;
         outcome.and(closed)
     }
@@ -162,6 +165,7 @@ impl StreamThread {
             is_busy |= self.fetch(lacks_memory).await?;
             is_busy |= self.process(lacks_memory).await?;
         }
+        report_reset(&mut self.consumer);
         self.commit_if_due().await?;
         self.checkpoint_if_due().await?;
         self.report(has_started);

@@ -36,7 +36,10 @@ impl StreamThread {
     fn purge_changelogs(&self) {
         let (changelogs, now_ms) = (&self.application.window_changelogs, time::wall_clock_ms());
         let running = self.tasks.in_phase(TaskPhase::Running);
-        let expired = BTreeMap::from_iter(running.flat_map(|(_, live)| changelogs.lock().expired(&live.task, now_ms)));
+        let expired = BTreeMap::from_iter(
+            running
+                .flat_map(|(_, live)| changelogs.lock().expired(&live.task, now_ms, |tp| self.collector.written(tp))),
+        );
         if !expired.is_empty() {
             let admin = Admin::with_cluster(self.application.cluster.clone());
             drop(task::spawn("streams-purge", delete_expired(admin, changelogs.clone(), expired)));

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use ottla_env::{random, task, time};
 
 use super::{StreamThread, connect_collector};
-use crate::TaskId;
 use crate::runtime::error::{Fault, RuntimeError};
 use crate::runtime::tasks::TaskPhase;
+use crate::{StreamsError, TaskId};
 
 impl StreamThread {
     /// Goes back to the last commit.
@@ -58,6 +58,20 @@ impl StreamThread {
         let positions = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.positions());
         let offsets = positions.map(|(tp, next)| (tp.clone(), next.unwrap_or(-1)));
         self.application.failure.lock().record(error.clone(), offsets);
+    }
+
+    /// Commits the tasks whose processors have not failed. Without transactions, their output is already visible, and
+    /// each restart would write it again.
+    pub(super) async fn commit_other_tasks(&mut self, mut error: RuntimeError) {
+        while !self.application.config.is_exactly_once()
+            && let RuntimeError::Task(cause) = &error
+            && let StreamsError::Processing(failed) = &**cause
+            && self.tasks.live.contains_key(&failed.task)
+        {
+            task::blocking_here(|| self.tasks.close(&[failed.task].into()));
+            let Err(Fault::Fatal(next)) = self.commit().await else { return };
+            error = next;
+        }
     }
 
     /// Drops active tasks with all that they did since the last commit, and `all` others.

@@ -54,6 +54,7 @@ async fn find(
         abandoned::abort(&application).await;
     }
     let admin = Admin::with_cluster(application.cluster.clone());
+    application.window_changelogs.lock().forget_ends(&changelogs);
     for topic in BTreeSet::from_iter(changelogs.iter().map(|tp| &tp.topic)) {
         window_changelogs::retain(&application, &admin, topic).await;
     }
