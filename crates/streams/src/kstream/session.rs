@@ -34,10 +34,6 @@ impl<K: 'static, A: 'static> View<Windowed<K>, A> for SessionView {
         vec![self.0.clone()]
     }
 
-    fn getter(&self) -> Box<dyn Getter<Windowed<K>, A>> {
-        self.getter_at(Version::Latest)
-    }
-
     fn getter_at(&self, version: Version) -> Box<dyn Getter<Windowed<K>, A>> {
         Box::new(SessionGetter(StoreRef::new(&self.0), version))
     }

@@ -19,10 +19,6 @@ impl<K: 'static, A: 'static> View<Windowed<K>, A> for WindowView {
         vec![self.0.clone()]
     }
 
-    fn getter(&self) -> Box<dyn Getter<Windowed<K>, A>> {
-        self.getter_at(Version::Latest)
-    }
-
     fn getter_at(&self, version: Version) -> Box<dyn Getter<Windowed<K>, A>> {
         Box::new(WindowGetter(StoreRef::new(&self.0), version))
     }
@@ -94,7 +90,7 @@ pub(super) struct Due {
 }
 
 impl Due {
-    /// `None` if there are none. `wait_ms` is the time from the end of a window until it closes.
+    /// Returns `None` if no window is due. A window closes `wait_ms` milliseconds after its end.
     pub(super) fn of(
         state: &TaskState,
         node: usize,

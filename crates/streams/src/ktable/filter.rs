@@ -45,10 +45,6 @@ impl<K: 'static, V: 'static> View<K, V> for FilterView<K, V> {
         self.parent.stores()
     }
 
-    fn getter(&self) -> Box<dyn Getter<K, V>> {
-        self.getter_at(Version::Latest)
-    }
-
     fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>> {
         Box::new(FilterGetter { parent: self.parent.getter_at(version), predicate: self.predicate.clone() })
     }

@@ -137,10 +137,6 @@ impl<K: 'static, V: 'static, VO: 'static, VR: 'static> View<K, VR> for JoinView<
         hash_order(hash_order(stores, capacity), capacity_of_both)
     }
 
-    fn getter(&self) -> Box<dyn Getter<K, VR>> {
-        self.getter_at(Version::Latest)
-    }
-
     fn getter_at(&self, version: Version) -> Box<dyn Getter<K, VR>> {
         let (this, other) = (self.this.getter_at(version), self.other.getter_at(version));
         Box::new(JoinGetter { this, other, joiner: self.joiner.clone(), needs: self.needs })

@@ -92,10 +92,6 @@ impl<K: 'static, V: 'static, V2: 'static> View<K, V2> for RowsView<K, V, V2> {
         self.parent.stores()
     }
 
-    fn getter(&self) -> Box<dyn Getter<K, V2>> {
-        self.getter_at(Version::Latest)
-    }
-
     fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V2>> {
         Box::new(RowsGetter { parent: self.parent.getter_at(version), function: (self.function)() })
     }

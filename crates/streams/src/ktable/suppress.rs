@@ -40,10 +40,6 @@ impl<K: 'static, V: 'static> View<K, V> for SuppressedView<K, V> {
         stores
     }
 
-    fn getter(&self) -> Box<dyn Getter<K, V>> {
-        self.getter_at(Version::Latest)
-    }
-
     fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>> {
         Box::new(SuppressedGetter { parent: self.parent.getter_at(version), store: StoreRef::new(&self.store) })
     }

@@ -28,12 +28,12 @@ pub(crate) trait View<K, V>: Send + Sync {
     fn stores(&self) -> Vec<String>;
 
     /// What a task reads with.
-    fn getter(&self) -> Box<dyn Getter<K, V>>;
-
-    /// A getter for a specific version of the rows. By default, a view has only the latest one.
-    fn getter_at(&self, _: Version) -> Box<dyn Getter<K, V>> {
-        self.getter()
+    fn getter(&self) -> Box<dyn Getter<K, V>> {
+        self.getter_at(Version::Latest)
     }
+
+    /// A getter for a specific version of the rows.
+    fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>>;
 }
 
 /// Reads the rows of a table in a task.
@@ -257,10 +257,6 @@ pub(crate) struct StoreView(pub(crate) String);
 impl<K: 'static, V: 'static> View<K, V> for StoreView {
     fn stores(&self) -> Vec<String> {
         vec![self.0.clone()]
-    }
-
-    fn getter(&self) -> Box<dyn Getter<K, V>> {
-        self.getter_at(Version::Latest)
     }
 
     fn getter_at(&self, version: Version) -> Box<dyn Getter<K, V>> {

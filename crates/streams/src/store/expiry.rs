@@ -2,10 +2,10 @@
 //! number of segments, and no read may visit them all.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Bound;
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::segments::LongSessions;
 use super::{StateStore, StoreKind};
@@ -23,12 +23,6 @@ pub(crate) type Row = (Bytes, Bytes);
 
 pub(crate) fn row_bytes((key, value): &Row) -> usize {
     ROW_BYTES + key.len() + value.len()
-}
-
-fn hash(key: &[u8]) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    key.hash(&mut hasher);
-    hasher.finish()
 }
 
 fn segment_of(row_key: &[u8]) -> Result<u64, BoxError> {
@@ -81,7 +75,7 @@ impl StateStore {
 
     fn long_session(&self, key: &[u8], window: Window) -> Option<(u64, i64, i64)> {
         let is_long = self.segments.segment(window.end_ms) > self.last_near_segment(window.start_ms);
-        is_long.then(|| (hash(key), window.end_ms, window.start_ms))
+        is_long.then(|| (xxh3_64(key), window.end_ms, window.start_ms))
     }
 
     /// To be called when a session is written or removed.
@@ -101,7 +95,7 @@ impl StateStore {
         let near = self.last_near_segment(start_ms);
         let mut segments = self.segments_between(first, near)?;
         if !long.is_empty() {
-            let key = hash(key);
+            let key = xxh3_64(key);
             let later = long.range((key, end_ms, 0)..=(key, i64::MAX, i64::MAX));
             let overlapping = later.filter(|session| session.2 <= start_ms);
             segments.extend(overlapping.map(|session| self.segments.segment(session.1)).filter(|last| *last > near));
