@@ -106,7 +106,8 @@ impl Manifest {
                     record_lost_end(plan, segment, next)?;
                     findings.has_altered_segment |= plan.compacted && !segment.is_damaged();
                 }
-                (None, Some(next)) if segment.size() == 0 && next <= plan.recovery_point => {
+                // A listed segment had records. Recovery accepts every gap of a compacted log, even this one.
+                (None, Some(next)) if segment.size() == 0 && (plan.compacted || next <= plan.recovery_point) => {
                     record_lost_end(plan, segment, next)?;
                 }
                 (None, _) => findings.lacks_end = segment.size() == 0,

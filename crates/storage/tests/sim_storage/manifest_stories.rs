@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_env::sim::{Sim, crash, die_at_dir_sync, die_at_effect};
 use ottla_env::{fs, random};
-use ottla_storage::{AppendOrigin, Log, LogConfig, LogManager};
+use ottla_storage::{AppendOrigin, CleanupPolicy, Log, LogConfig, LogManager};
 
 use crate::model::read_all;
 use crate::stories::{NOW, TOPIC, formatted, process_of, record};
@@ -21,7 +21,11 @@ fn power_failures_neither_hide_nor_invent_a_loss() {
 }
 
 fn open() -> (Arc<LogManager>, Arc<Log>) {
-    let config = LogConfig { segment_bytes: 350, ..LogConfig::default() };
+    open_with(LogConfig::default())
+}
+
+fn open_with(config: LogConfig) -> (Arc<LogManager>, Arc<Log>) {
+    let config = LogConfig { segment_bytes: 350, ..config };
     let manager = process_of(&["/data"], config.clone());
     let log = manager.create(TOPIC.0, 0, TOPIC.1, Arc::new(config)).expect("opened");
     (manager, log)
@@ -92,6 +96,29 @@ pub(crate) fn records_are_set_aside() {
     let files = fs::read_dir(saved).expect("listed");
     let bytes: u64 = files.iter().filter(|file| file.name.ends_with(".log")).map(|file| file.len).sum();
     assert_eq!(bytes, size - record(NOW, 30).len() as u64);
+}
+
+/// The checkpointed recovery point is within the lost segment, which the manifest lists without a size.
+#[test]
+fn the_loss_of_the_last_listed_segment_does_not_look_like_compaction() {
+    Sim::new(1).run(async {
+        let (manager, log) = written(0);
+        let (path, listed) = (log.path(), log.segment_count());
+        (0..RECORDS).for_each(|_| append(&log, 0));
+        log.flush().expect("flushed");
+        drop((log, manager));
+        crash();
+        let files = fs::read_dir(&path).expect("listed").into_iter().map(|file| file.name);
+        let mut segments: Vec<_> = files.filter(|name| name.ends_with(".log")).collect();
+        segments.sort();
+        fs::remove_file(path.join(&segments[listed - 1])).expect("removed");
+        let cleanup_policy = CleanupPolicy { compact: true, delete: false };
+        for _ in 0..2 {
+            let (manager, log) = open_with(LogConfig { cleanup_policy, ..LogConfig::default() });
+            assert_eq!((log.log_end_offset(), log.is_damaged()), (2 * RECORDS, true));
+            manager.stop(1).expect("stopped");
+        }
+    });
 }
 
 /// Leader epochs fall when the cluster metadata is restored from an older copy.
