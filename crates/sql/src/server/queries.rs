@@ -103,8 +103,8 @@ impl Queries {
         }
     }
 
-    /// The error handlers of a query. `processing.exception.handler` cannot skip a row that an aggregate or the schema
-    /// registry fails on.
+    /// The error handlers of a query. `processing.exception.handler` cannot skip a row that an aggregate fails on, or
+    /// one that cannot be deserialized because of the schema registry.
     pub(super) fn handlers(&self, config: &StreamsConfig) -> Handlers {
         let skips = config.skips_failing_records;
         self.handlers.clone().on_processing_exception(move |_, cause| {
