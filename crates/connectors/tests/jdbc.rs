@@ -1,6 +1,7 @@
 //! Records into a table, and its rows into another topic.
 
 mod keys;
+mod multi_row;
 pub(crate) mod sink;
 mod source;
 

@@ -92,6 +92,16 @@ impl Cell {
         cell.ok_or_else(|| DataError::new(format!("the value does not match its type {logical:?}")))
     }
 
+    /// The approximate number of bytes.
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Array(elements) => elements.iter().map(Self::size).sum(),
+            _ => size_of::<u64>(),
+        }
+    }
+
     /// Writes the text from which PostgreSQL reads the value, whatever the type of its column. Null has none.
     pub(super) fn write_text(&self, out: &mut impl Write) -> fmt::Result {
         match self {

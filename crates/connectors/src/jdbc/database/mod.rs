@@ -1,5 +1,6 @@
 //! [`Database`]: a connection to one of the databases.
 
+mod multi_row;
 mod mysql;
 mod numeric;
 mod postgres;
@@ -39,6 +40,15 @@ pub(super) struct Write {
     pub(super) sql: Arc<str>,
     /// The values.
     pub(super) cells: Vec<Cell>,
+    /// PostgreSQL only: set if the row may be part of a multi-row INSERT. The rows of such a statement must differ in
+    /// this many of their first values, unless it is 0.
+    pub(super) multi_row_key: Option<usize>,
+}
+
+impl Write {
+    fn new(sql: &str, cells: Vec<Cell>) -> Self {
+        Self { sql: sql.into(), cells, multi_row_key: None }
+    }
 }
 
 /// By the places of their writes. MySQL has none, because its statements compare the keys themselves.
@@ -231,7 +241,7 @@ impl Database {
             Self::Postgres(database) => database.execute(sql).await,
             Self::Mysql(database) => database.execute(sql).await,
             Self::Sqlite(database) => {
-                let write = Arc::new([Write { sql: sql.into(), cells: Vec::new() }]);
+                let write = Arc::new([Write::new(sql, Vec::new())]);
                 database.write(write, 0..1, Probes::new()).await.map_err(|error| error.cause)?;
                 self.end(true).await.map_err(|error| error.cause)
             }

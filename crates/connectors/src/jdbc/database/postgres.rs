@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -16,15 +17,19 @@ use super::super::clock::Clock;
 use super::super::url::ServerUrl;
 use super::super::value::Cell;
 use super::numeric::numeric;
-use super::{Column, Credentials, DatabaseError, Kind, Probes, Selected, Violation, Write, WriteError};
+use super::{Column, Credentials, DatabaseError, Kind, Probes, Selected, Violation, Write, WriteError, multi_row};
 use crate::database::socket::{Tls, carried};
 
 /// Longest wait for a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Statements on their way at a time.
+/// Writes on their way at a time.
 const PIPELINE: usize = 500;
 /// Prepared statements of a connection: enough for an upsert and a delete in each of 1,000 tables.
 const MAX_PREPARED: usize = 2_048;
+/// Prepared multi-row statements of a connection, in addition to those.
+const MAX_MULTI_ROW: usize = 1_024;
+/// At a higher level, catalog queries would not see an ALTER TABLE for which the writes have waited.
+const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED";
 /// Days and microseconds from the Unix epoch to that of PostgreSQL, 1 January 2000.
 const EPOCH_DAYS: i32 = 10_957;
 const EPOCH_US: i64 = 946_684_800_000_000;
@@ -40,6 +45,8 @@ pub(crate) struct Postgres {
     client: Client,
     /// Prepared statements by their SQL.
     prepared: BTreeMap<Arc<str>, Statement>,
+    /// Prepared multi-row statements by the SQL for a single row.
+    multi_row: BTreeMap<Arc<str>, Statement>,
     clock: Clock,
     is_in_transaction: bool,
 }
@@ -79,7 +86,8 @@ impl Postgres {
         // Moments are read and written as UTC.
         client.batch_execute("SET TIME ZONE 'UTC'").await?;
         let _connection = connection.abort_on_drop();
-        Ok(Self { _connection, client, prepared: BTreeMap::new(), clock: Clock::default(), is_in_transaction: false })
+        let (prepared, multi_row) = (BTreeMap::new(), BTreeMap::new());
+        Ok(Self { _connection, client, prepared, multi_row, clock: Clock::default(), is_in_transaction: false })
     }
 
     /// Runs a statement without values.
@@ -89,10 +97,18 @@ impl Postgres {
 
     /// Runs statements in one transaction. `first` is the place of the first one.
     pub(super) async fn write(&mut self, writes: &[Write], first: usize, probes: &Probes) -> Result<(), WriteError> {
-        // At a higher level, catalog queries would not see an ALTER TABLE for which the writes have waited.
-        self.client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await.map_err(write_error)?;
+        self.client.batch_execute(BEGIN).await.map_err(write_error)?;
         self.is_in_transaction = true;
-        let outcome = self.write_all(writes, first, probes).await;
+        let mut outcome = self.write_all(writes, first, probes, true).await;
+        // Single rows show which record is at fault. They may also succeed, as two notations of the same key do.
+        if matches!(outcome, Err(WriteError { place: None, .. }))
+            && self.execute(&format!("ROLLBACK; {BEGIN}")).await.is_ok()
+        {
+            for probe in probes.values() {
+                probe.matches.store(0, Ordering::Relaxed);
+            }
+            outcome = self.write_all(writes, first, probes, false).await;
+        }
         if outcome.is_err() {
             return outcome.and(self.end("ROLLBACK").await);
         }
@@ -109,41 +125,71 @@ impl Postgres {
         self.client.batch_execute(sql).await.map_err(write_error)
     }
 
-    async fn write_all(&mut self, writes: &[Write], first: usize, probes: &Probes) -> Result<(), WriteError> {
-        let failed = |place, cause: Error| WriteError { place: Some(place), ..write_error(cause) };
-        for (chunk, start) in writes.chunks(PIPELINE).zip((first..).step_by(PIPELINE)) {
+    /// An error has no place if it is that of a multi-row statement.
+    async fn write_all(
+        &mut self,
+        writes: &[Write],
+        first: usize,
+        probes: &Probes,
+        combines: bool,
+    ) -> Result<(), WriteError> {
+        let failed = |place, cause: Error| WriteError { place, ..write_error(cause) };
+        let mut next = first;
+        for chunk in writes.chunks(PIPELINE) {
+            let groups = if combines { multi_row::groups(chunk) } else { chunk.chunks(1).collect() };
             // Each write holds its statement, because the cache can evict it while the next ones are prepared.
-            let mut statements = Vec::with_capacity(chunk.len());
-            for (write, place) in chunk.iter().zip(start..) {
-                if let Some(probe) = probes.get(&place) {
+            let mut statements = Vec::with_capacity(groups.len());
+            for rows in groups {
+                let place = (rows.len() == 1).then_some(next);
+                if let Some(probe) = probes.get(&next) {
                     let statement = self.prepare(&probe.sql).await.map_err(|cause| failed(place, cause))?;
-                    statements.push((
-                        statement,
-                        write.cells.get(..probe.parameters).unwrap_or_default(),
-                        place,
-                        Some(probe),
-                    ));
+                    statements.push((statement, rows, place, Some(probe)));
                 }
-                let statement = self.prepare(&write.sql).await.map_err(|cause| failed(place, cause))?;
-                statements.push((statement, write.cells.as_slice(), place, None));
+                let statement = match rows {
+                    [] => continue,
+                    [write] => self.prepare(&write.sql).await,
+                    [write, ..] => self.prepare_multi_row(write).await,
+                };
+                statements.push((statement.map_err(|cause| failed(place, cause))?, rows, place, None));
+                next += rows.len();
             }
             // The statements are sent in order without waiting for each other.
             let (mut sent, client, clock) = (Vec::with_capacity(statements.len()), &self.client, &self.clock);
-            for (statement, cells, ..) in &statements {
+            for (statement, rows, _, probe) in &statements {
                 sent.push(async move {
-                    let cells = clock.write(cells, true);
-                    client.execute_raw(statement, cells.iter()).await
+                    let rows: Vec<_> = rows.iter().map(|write| clock.write(&write.cells, true)).collect();
+                    let mut cells: Vec<&Cell> = Vec::with_capacity(statement.params().len());
+                    for row in &rows {
+                        cells.extend(row.iter());
+                    }
+                    if let Some(probe) = probe {
+                        cells.truncate(probe.parameters);
+                    }
+                    client.execute_raw(statement, cells).await
                 });
             }
             // The first error is the cause. The later ones only say that the transaction has failed.
             let outcomes = join_all(sent).await;
             for (outcome, &(_, _, place, probe)) in outcomes.into_iter().zip(&statements) {
-                if let (1.., Some(probe)) = (outcome.map_err(|cause| failed(place, cause))?, probe) {
+                let count = outcome.map_err(|cause| failed(place, cause))?;
+                if let (1.., Some(probe), Some(place)) = (count, probe, place) {
                     probe.record_match(place)?;
                 }
             }
         }
         Ok(())
+    }
+
+    async fn prepare_multi_row(&mut self, write: &Write) -> Result<Statement, Error> {
+        if let Some(statement) = self.multi_row.get(&write.sql) {
+            return Ok(statement.clone());
+        }
+        if self.multi_row.len() >= MAX_MULTI_ROW {
+            self.multi_row.pop_first();
+        }
+        let statement = self.client.prepare(&multi_row::sql(&write.sql, write.cells.len())).await?;
+        self.multi_row.insert(Arc::clone(&write.sql), statement.clone());
+        Ok(statement)
     }
 
     async fn prepare(&mut self, sql: &Arc<str>) -> Result<Statement, Error> {
@@ -161,6 +207,7 @@ impl Postgres {
 
     pub(super) fn invalidate(&mut self, quoted_table: &str) {
         self.prepared.retain(|sql, _| !sql.contains(quoted_table));
+        self.multi_row.retain(|sql, _| !sql.contains(quoted_table));
     }
 
     /// Runs a query for strings with a cached statement.

@@ -354,7 +354,7 @@ mod tests {
             let (mut database, other) = (Sqlite::open(path.to_str().unwrap()).await.unwrap(), open(&path).unwrap());
             let rows = || other.query_row("SELECT COUNT(*) FROM t", [], |row| row.get::<_, i64>(0)).unwrap();
             // COMMIT reveals statements that a rollback would hide.
-            let writes = ["INSERT INTO t VALUES (1)", "COMMIT"].map(|sql| Write { sql: sql.into(), cells: Vec::new() });
+            let writes = ["INSERT INTO t VALUES (1)", "COMMIT"].map(|sql| Write::new(sql, Vec::new()));
             let writes: Arc<[Write]> = writes.into();
             // The lock delays the write until it has been canceled.
             other.execute_batch("CREATE TABLE t (n); BEGIN IMMEDIATE").unwrap();

@@ -17,11 +17,18 @@ const POSTGRES_COLUMNS: &str = "SELECT attname, (\
       SELECT format_type(id, modifier) FROM types ORDER BY depth DESC LIMIT 1\
     ), concat_ws(' ', attrelid, attname, atttypid, atttypmod, attcollation), ''::text, attrelid::text \
     FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
-/// Returns the third column of [`POSTGRES_COLUMNS`], concatenated, for each of several tables.
-const POSTGRES_SIGNATURES: &str = "SELECT array_to_string(ARRAY(\
+/// Follows SELECT. Returns the third column of [`POSTGRES_COLUMNS`], concatenated, for each of several tables.
+const POSTGRES_SIGNATURES: &str = "array_to_string(ARRAY(\
       SELECT concat_ws(' ', attrelid, attname, atttypid, atttypmod, attcollation) \
       FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass(name) AND attnum > 0 AND NOT attisdropped ORDER BY attnum\
     ), ',') FROM unnest((SELECT $1::text[])) WITH ORDINALITY names(name, number) ORDER BY number";
+/// An expression for the prefix of the signature of the table `name`. It is empty unless [`Definition::is_plain`].
+/// Foreign keys and deferrable constraints are triggers. `pg_depend` omits built-in functions.
+const POSTGRES_PLAIN: &str = "coalesce((SELECT 'plain ' FROM pg_catalog.pg_class c \
+    WHERE c.oid = to_regclass(name) AND relkind = 'r' AND NOT (relhastriggers OR relhasrules OR relrowsecurity) \
+    AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_depend part JOIN pg_catalog.pg_depend used USING (classid, objid) \
+      WHERE part.refclassid = c.tableoid AND part.refobjid = c.oid \
+      AND used.refclassid = 'pg_catalog.pg_proc'::regclass)), '')";
 const MYSQL_TABLE: &str = "table_schema = COALESCE(?1, DATABASE()) AND table_name = ?2 \
     AND (@@lower_case_table_names <> 0 OR CAST(table_name AS BINARY) = CAST(?2 AS BINARY))";
 
@@ -48,6 +55,9 @@ pub(super) struct Definition {
     pub(super) unique_keys: Vec<Vec<(String, bool)>>,
     /// MySQL only: whether the table has partitions.
     pub(super) is_partitioned: bool,
+    /// PostgreSQL only: whether it is known to be an ordinary table without triggers, rules, row security or
+    /// user-defined functions. With these, a multi-row INSERT can have another result than one for each row.
+    pub(super) is_plain: bool,
     pub(super) collations: Collations,
 }
 
@@ -69,12 +79,16 @@ impl Definition {
         let is_postgres = sql.dialect == Dialect::Postgres;
         // The signature is read first, so that the next comparison detects a concurrent change.
         let mut signature =
-            if is_postgres { String::new() } else { signatures(database, sql, &[table]).await?.concat() };
+            if is_postgres { String::new() } else { signatures(database, sql, &[table], false).await?.concat() };
         let mut definition = Self::default();
         let rows = match sql.dialect {
             Dialect::Postgres => {
-                let rows = database.catalog(POSTGRES_COLUMNS, vec![Cell::Text(sql.table(table))]).await?;
-                signature = rows.iter().map(|row| text(row, 2)).collect::<Vec<_>>().join(",");
+                let name = vec![Cell::Text(sql.table(table))];
+                let rows = database.catalog(POSTGRES_COLUMNS, name.clone()).await?;
+                let query = format!("SELECT {POSTGRES_PLAIN} FROM (SELECT $1::text) names(name)");
+                signature = database.optional_catalog(&query, name).await?.unwrap_or_default().concat().concat();
+                definition.is_plain = !signature.is_empty();
+                signature.push_str(&rows.iter().map(|row| text(row, 2)).collect::<Vec<_>>().join(","));
                 rows
             }
             Dialect::Mysql => {
@@ -122,9 +136,10 @@ impl Definition {
         Ok((definition, signature))
     }
 
-    /// Whether it differs from an earlier definition only by added columns.
+    /// Whether it differs from an earlier definition only by added columns, or by having become plain.
     pub(super) fn extends(&self, earlier: &Self) -> bool {
         self.unique_keys == earlier.unique_keys
+            && (self.is_plain || !earlier.is_plain)
             && self.collations == earlier.collations
             && earlier.columns.iter().all(|column| self.columns.contains(column))
     }
@@ -142,10 +157,13 @@ impl Definition {
 }
 
 /// For each table, a string that changes with its definition and is cheaper to read. Empty if there is none.
+///
+/// `has_plain` tells whether one of them was plain. Otherwise the user may lack the privileges to check that.
 pub(super) async fn signatures(
     database: &mut Database,
     sql: Sql,
     tables: &[&TableName],
+    has_plain: bool,
 ) -> Result<Vec<String>, DatabaseError> {
     if tables.is_empty() {
         return Ok(Vec::new());
@@ -154,7 +172,9 @@ pub(super) async fn signatures(
     match database {
         Database::Postgres(_) => {
             let names = Cell::Array(names.map(Cell::Text).collect());
-            Ok(database.catalog(POSTGRES_SIGNATURES, vec![names]).await?.into_iter().flatten().collect())
+            let prefix = if has_plain { POSTGRES_PLAIN } else { "''" };
+            let query = format!("SELECT {prefix} || {POSTGRES_SIGNATURES}");
+            Ok(database.catalog(&query, vec![names]).await?.into_iter().flatten().collect())
         }
         Database::Mysql(mysql) => match mysql.show_create(&Vec::from_iter(names)).await {
             Ok(statements) => Ok(statements.into_iter().map(mysql_signature).collect()),

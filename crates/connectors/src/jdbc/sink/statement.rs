@@ -41,6 +41,8 @@ pub(super) struct Statement {
     /// In the order of the statement's parameters.
     types: Vec<ColumnType>,
     sql: Arc<str>,
+    /// See [`Write::multi_row_key`].
+    multi_row_key: Option<usize>,
     pub(super) probe: Option<Arc<Probe>>,
 }
 
@@ -68,7 +70,13 @@ impl Statement {
             }
             InsertMode::Update => sql.update(&table.name, &keys, &others) + &check.of_where(deletes),
         };
-        Ok(Self { table, name, layout, types, sql: text.into(), probe: None })
+        let multi_row_key = match settings.insert_mode {
+            _ if deletes || !table.definition.is_plain => None,
+            InsertMode::Insert => Some(0),
+            InsertMode::Upsert => Some(keys.len()),
+            InsertMode::Update => None,
+        };
+        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe: None })
     }
 
     /// Adds a probe if the table can treat different strings in the key as equal.
@@ -100,6 +108,8 @@ impl Statement {
         // The user may lack a privilege that only the probe needs.
         match database.catalog(&query, vec![Cell::Null; keys.len()]).await {
             Ok(_) => {
+                // Each probe must see the preceding rows.
+                self.multi_row_key = None;
                 self.probe =
                     Some(Arc::new(Probe { sql: query.into(), parameters: keys.len(), rejection, matches: 0.into() }))
             }
@@ -147,7 +157,7 @@ impl Statement {
         if selects_rows {
             self.check_notation(settings, &cells, record.record.value.value == Value::Null)?;
         }
-        Ok(Write { sql: Arc::clone(&self.sql), cells })
+        Ok(Write { sql: Arc::clone(&self.sql), cells, multi_row_key: self.multi_row_key })
     }
 
     fn empty_key(&self, settings: &Settings) -> StoredKey {

@@ -110,7 +110,9 @@ impl Tables {
         let (signed, mut changed): (Vec<&TableName>, Vec<&TableName>) = names
             .into_iter()
             .partition(|name| self.cached.get(*name).is_some_and(|cached| !cached.signature.is_empty()));
-        let signatures = catalog::signatures(database, sql, &signed).await?;
+        let has_plain =
+            signed.iter().filter_map(|name| self.cached.get(*name)).any(|cached| cached.table.definition.is_plain);
+        let signatures = catalog::signatures(database, sql, &signed, has_plain).await?;
         for (index, name) in signed.into_iter().enumerate() {
             if signatures.get(index) != self.cached.get(name).map(|cached| &cached.signature) {
                 changed.push(name);

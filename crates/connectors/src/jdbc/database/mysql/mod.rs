@@ -208,18 +208,10 @@ fn group(writes: &[Write]) -> usize {
     let mut bytes = 0;
     let most = MAX_VALUES / writes.first().map_or(1, |write| write.cells.len().max(1));
     let fitting = writes.iter().take(most.min(MAX_INSERTED)).take_while(|write| {
-        bytes += write.cells.iter().map(size).sum::<usize>();
+        bytes += write.cells.iter().map(Cell::size).sum::<usize>();
         bytes <= MAX_INSERTED_BYTES
     });
     1 << fitting.count().max(1).ilog2()
-}
-
-fn size(cell: &Cell) -> usize {
-    match cell {
-        Cell::Text(text) => text.len(),
-        Cell::Bytes(bytes) => bytes.len(),
-        _ => size_of::<u64>(),
-    }
 }
 
 /// Runs the same statement with each row of values. If the server refuses them together, one after the other shows
@@ -278,9 +270,9 @@ mod tests {
 
     #[test]
     fn rows_go_together_by_powers_of_two() {
-        let writes = |count: usize, cell: Cell| vec![Write { sql: "".into(), cells: vec![cell] }; count];
+        let writes = |count: usize, cell: Cell| vec![Write::new("", vec![cell]); count];
         assert_eq!(group(&writes(1_000, Cell::Null)), MAX_INSERTED);
-        assert_eq!(group(&vec![Write { sql: "".into(), cells: vec![Cell::Null; 200] }; 512]), 256);
+        assert_eq!(group(&vec![Write::new("", vec![Cell::Null; 200]); 512]), 256);
         assert_eq!(group(&writes(7, Cell::Null)), 4);
         assert_eq!(group(&writes(9, Cell::Text("x".repeat(400_000)))), 2);
         assert_eq!(group(&writes(9, Cell::Text("x".repeat(4_000_000)))), 1);
