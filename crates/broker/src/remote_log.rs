@@ -66,7 +66,7 @@ use ottla_storage::removal::remote::DeleteReason;
 use problems::Problems;
 use read_ahead::ReadAhead;
 use reads::RemoteReads;
-use slots::Slots;
+use slots::{DirectorySlots, Slots};
 
 /// Copies closed segments to remote storage, deletes expired ones there, and reads them for consumers.
 #[derive(Debug)]
@@ -76,8 +76,11 @@ pub struct RemoteLogManager {
     indexes: IndexCache,
     /// Counters.
     pub counters: RemoteLogCounters,
-    checkpoints: Slots,
-    copies: Slots,
+    checkpoints: DirectorySlots,
+    /// Copies, including their local preparation.
+    copies: DirectorySlots,
+    /// The remote part of copies. It keeps their limit if that is lower than the number of log directories.
+    uploads: Slots,
     expirations: Slots,
     readers: Slots,
     copy_throttle: Mutex<Throttle>,
@@ -145,8 +148,9 @@ impl RemoteLogManager {
             metadata,
             indexes: IndexCache::new(Path::new(log_dir), config.remote_log_index_file_cache_ttl_ms),
             counters: RemoteLogCounters::default(),
-            checkpoints: Slots::default(),
-            copies: Slots::default(),
+            checkpoints: DirectorySlots::new(&config.log_dirs),
+            copies: DirectorySlots::new(&config.log_dirs),
+            uploads: Slots::default(),
             expirations: Slots::default(),
             readers: Slots::default(),
             copy_throttle: Mutex::new(Throttle::with_burst(copy_burst_ms)),

@@ -45,6 +45,8 @@ mod requests_in_order;
 mod second_follower;
 mod share_groups;
 mod slow_consumer;
+#[cfg(debug_assertions)]
+mod slow_directories;
 mod streams_groups;
 mod telemetry;
 mod topic_ids_of_a_session;

@@ -19,6 +19,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use ottla_env::task::BlockingPool;
 use ottla_object_store::{Error, ObjectStoreConfig, proves_absence};
 
 use crate::{CustomMetadata, RemoteLogSegmentMetadata};
@@ -144,6 +145,13 @@ pub trait RemoteStorageManager: Debug + Send + Sync {
         &'a self,
         metadata: &'a RemoteLogSegmentMetadata,
     ) -> BoxFuture<'a, Result<(), RemoteStorageError>>;
+}
+
+/// Reads local files for a copy, outside the common blocking pool, which a slow log directory must not fill. A copy has
+/// one such read at a time, and the broker limits the copies.
+async fn read_local<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let own_pool = BlockingPool::default();
+    own_pool.run("remote copy", work).await
 }
 
 /// Names the bucket, container or directory of a store, without credentials.

@@ -14,7 +14,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ottla_env::log_limit::LogLimit;
-use ottla_env::task;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
 use ottla_protocol::messages::alter_replica_log_dirs_response::{
@@ -45,7 +44,7 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     let wanted: Vec<(Partition, Arc<str>)> = wanted.collect();
     let codes: Vec<(Partition, ErrorCode)> = if cx.authorized(Operation::Alter, Resource::Cluster) {
         let replicas = Arc::clone(&cx.broker.replicas);
-        task::blocking("alter replica log dirs", move || alter_all(&replicas, wanted)).await
+        cx.broker.replicas.across_dirs.run("alter replica log dirs", move || alter_all(&replicas, wanted)).await
     } else {
         wanted.into_iter().map(|(partition, _)| (partition, ErrorCode::ClusterAuthorizationFailed)).collect()
     };

@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ottla_env::task;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use ottla_protocol::messages::describe_log_dirs_response::{
@@ -70,7 +69,7 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     }
     // Reads the disk usage, which can block.
     let manager = Arc::clone(cx.broker.replicas.logs());
-    let dirs = task::blocking("describe log dirs", move || manager.dirs()).await;
+    let dirs = cx.broker.replicas.across_dirs.run("describe log dirs", move || manager.dirs()).await;
     let absolute = |dir: &DirStatus| std::path::absolute(&dir.path).unwrap_or_else(|_| dir.path.clone());
     let paths: Vec<String> = dirs.iter().map(|dir| absolute(dir).display().to_string()).collect();
     let results = dirs.iter().zip(&paths).map(|(dir, path)| result(dir, path, by_dir.get(&dir.path))).collect();

@@ -77,24 +77,22 @@ async fn copy_segments(leading: &mut Leading) -> Result<(), RemoteLogError> {
         leading.manager.follow_copies(&leading.id, &log)?;
     }
     let from = (log.highest_offset_in_remote_storage() + 1).max(log.log_start_offset());
-    let closed = task::blocking_here(|| log.closed_segments(from))?;
+    let listed = Arc::clone(&log);
+    let closed = leading.partition.maintain("list closed segments", move || listed.closed_segments(from)).await?;
+    let leading = &*leading;
     for segment in closed {
         let Some(config) = log.config().remote else { return Ok(()) };
         let is_committed = segment.next_offset <= log.last_stable_offset();
         if !is_committed || !is_due(&config, &segment, time::wall_clock_ms()) || !leading.is_current() {
             return Ok(());
         }
-        let dynamic_config = &leading.context.dynamic_config;
-        let limit = || dynamic_config.load().remote_log_manager_copier_thread_pool_size;
-        let _slot = leading.manager.copies.take(limit).await;
+        let _slot = leading.manager.copies.take(log.dir().path(), || leading.copiers()).await;
         keep_to_quota(leading, segment.size_bytes).await;
         if !leading.is_current() {
             return Ok(());
         }
-        let Leading { manager, id, .. } = &*leading;
-        let slow = SLOW + Duration::from_secs(segment.size_bytes / SLOW_BYTES_PER_SECOND);
-        let copied = manager.problems.watch(id, Problem::Copy, slow, copy(leading, &log, &segment)).await;
-        if let Err(cause) = copied {
+        let Leading { manager, id, .. } = leading;
+        if let Err(cause) = copy(leading, &log, &segment).await {
             manager.counters.copy_errors.add(1);
             // A damaged segment may never be copied, and would keep all later segments from expiring.
             let is_local = matches!(cause, RemoteLogError::Read(_) | RemoteLogError::Log(_));
@@ -188,8 +186,9 @@ fn prepare(
 }
 
 async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Result<(), RemoteLogError> {
-    let manager = &leading.manager;
+    let Leading { manager, id, .. } = leading;
     manager.counters.copy_requests.add(1);
+    let slow = SLOW + Duration::from_secs(closed.size_bytes / SLOW_BYTES_PER_SECOND);
     let is_only_replica = leading.partition.status().leader.is_some_and(|leader| leader.replicas == 1);
     let (data, rewritten, keys) = {
         let (log, closed) = (Arc::clone(log), closed.clone());
@@ -197,8 +196,25 @@ async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Resu
             prepare(&log, &closed, is_only_replica)
                 .map(|(data, rewritten)| (data, rewritten, keys::of_segment(&log, &closed)))
         };
-        task::blocking("prepare a copy", work).await?
+        manager.problems.watch(id, Problem::Copy, slow, leading.partition.maintain("prepare a copy", work)).await?
     };
+    let _slot = manager.uploads.take(|| leading.copiers()).await;
+    if !leading.is_current() {
+        return Ok(());
+    }
+    manager.problems.watch(id, Problem::Copy, slow, upload(leading, log, closed, data, rewritten, keys)).await
+}
+
+/// Copies a prepared segment to remote storage, and records both steps.
+async fn upload(
+    leading: &Leading,
+    log: &Log,
+    closed: &ClosedSegment,
+    data: SegmentData,
+    rewritten: Option<(u64, impl Send)>,
+    keys: Option<Vec<u8>>,
+) -> Result<(), RemoteLogError> {
+    let manager = &leading.manager;
     let mut closed = closed.clone();
     if let Some((size_bytes, _)) = &rewritten {
         closed.size_bytes = *size_bytes;

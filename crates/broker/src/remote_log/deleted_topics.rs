@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{io, slice};
 
 use ottla_env::log_limit::LogLimit;
 use ottla_env::sync::Mutex;
@@ -94,6 +94,8 @@ fn extend(pending: &mut LastLeaders, deleted: LastLeaders) {
 #[derive(Debug)]
 pub(super) struct DeletedTopics {
     path: PathBuf,
+    /// Held while the file is written. `state` is not, because the tasks of all log directories depend on it.
+    writing: Mutex<()>,
     state: Mutex<State>,
     /// Differs between brokers, so that one of them takes over first. It is the same for all partitions, so that their
     /// metadata is loaded together.
@@ -118,7 +120,8 @@ impl DeletedTopics {
         });
         let last_leaders = String::from_utf8_lossy(&bytes).lines().filter_map(parse).take(PARTITIONS_MAX).collect();
         let take_over_after = Duration::from_millis(TAKE_OVER_MS + random::below(TAKE_OVER_MS));
-        Self { path, state: Mutex::new(State { last_leaders, is_saved: true }), take_over_after }
+        let state = Mutex::new(State { last_leaders, is_saved: true });
+        Self { path, writing: Mutex::default(), state, take_over_after }
     }
 
     /// Records the tiered topics that a delta deletes. Blocks for a sync if there are any.
@@ -157,26 +160,27 @@ impl DeletedTopics {
 
     /// Writes the file if it is out of date. Blocks for a sync.
     pub(super) fn save(&self) {
+        let _one_at_a_time = self.writing.lock();
+        // Inside `writing`, so that an older list cannot replace a newer one.
         let mut state = self.state.lock();
-        if state.is_saved {
+        if std::mem::replace(&mut state.is_saved, true) {
             return;
         }
-        let written = self.write(&state.last_leaders);
-        state.is_saved = written.is_ok();
-        if let Err(cause) = written
-            && let Some(suppressed) = FAILED.allow("save")
-        {
+        let text = to_text(&state.last_leaders);
+        drop(state);
+        let Err(cause) = fs::write_atomically(&self.path, text) else { return };
+        self.state.lock().is_saved = false;
+        if let Some(suppressed) = FAILED.allow("save") {
             tracing::warn!(path = %self.path.display(), %cause, suppressed,
                 "could not write the pending deletions of remote segments; retrying");
         }
     }
+}
 
-    fn write(&self, last_leaders: &BTreeMap<TopicIdPartition, i32>) -> io::Result<()> {
-        let line = |(id, leader): (&TopicIdPartition, &i32)| {
-            format!("{} {} {} {leader}\n", id.topic_id, id.topic, id.partition)
-        };
-        fs::write_atomically(&self.path, last_leaders.iter().map(line).collect::<String>())
-    }
+fn to_text(last_leaders: &LastLeaders) -> String {
+    let line =
+        |(id, leader): (&TopicIdPartition, &i32)| format!("{} {} {} {leader}\n", id.topic_id, id.topic, id.partition);
+    last_leaders.iter().map(line).collect()
 }
 
 fn parse(line: &str) -> Option<(TopicIdPartition, i32)> {

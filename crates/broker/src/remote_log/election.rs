@@ -133,8 +133,9 @@ async fn lead(
 
 /// Stores the evidence with which this leader can return after a power failure without the segment metadata.
 pub(super) async fn checkpoint(leading: &Leading) {
-    let limit = || leading.context.dynamic_config.load().remote_log_manager_copier_thread_pool_size;
-    let _slot = leading.manager.checkpoints.take(limit).await;
+    // The limit keeps the checkpoints after a failover from queuing ahead of elections and coordinator loads.
+    let dir = Arc::clone(leading.partition.log().dir());
+    let _slot = leading.manager.checkpoints.take(dir.path(), || leading.copiers()).await;
     let log = leading.partition.log();
     if log.latest_epoch() == Some(leading.leader_epoch)
         && let Err(cause) =

@@ -272,8 +272,9 @@ impl RemoteLogManager {
             next = self.next_with_aborted(&lineage, id, at)?;
         }
         if !is_complete {
-            let log = Arc::clone(log);
-            found.extend(task::blocking("aborted transactions", move || log.aborted_transactions(from, to)).await?);
+            let local = Arc::clone(log);
+            let read = move || local.aborted_transactions(from, to);
+            found.extend(log.dir().reads.run("aborted transactions", read).await?);
         }
         found.sort_by_key(|aborted| (aborted.first_offset, aborted.producer_id));
         // Segments of two leaders may overlap.
@@ -301,7 +302,7 @@ impl RemoteLogManager {
 
 /// Reads the first local records: no remote segment has a batch between the offset and them.
 async fn read_local(log: &Arc<Log>, offset: i64, key: &Key) -> Result<RemoteRecords, RemoteLogError> {
-    let (log, key) = (Arc::clone(log), *key);
+    let (dir, log, key) = (log.dir(), Arc::clone(log), *key);
     let read = move || {
         let mut found = log.read_committed(offset, key.max_bytes, key.at_least_one_batch)?;
         log.verify(&mut found)?;
@@ -309,5 +310,5 @@ async fn read_local(log: &Arc<Log>, offset: i64, key: &Key) -> Result<RemoteReco
         let aborted_transactions = if key.is_committed { found.aborted_transactions } else { Vec::new() };
         Ok(RemoteRecords { records: records.unwrap_or_default().into(), aborted_transactions })
     };
-    task::blocking("read after remote records", read).await
+    dir.reads.run("read after remote records", read).await
 }

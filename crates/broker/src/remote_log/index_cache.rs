@@ -46,17 +46,18 @@ struct Files {
 struct CachedFile {
     path: PathBuf,
     bytes: u64,
-    used_ms: i64,
+    /// `None` if the segment is deleted.
+    used_ms: Option<i64>,
 }
 
 impl Files {
-    /// Removes what is too old or too much, and returns the paths.
+    /// Removes what is obsolete, too old or too much, and returns the paths.
     fn evict(&mut self, now_ms: i64, ttl_ms: i64, max_bytes: u64) -> Vec<PathBuf> {
-        let mut by_use: Vec<(i64, Key)> = self.by_key.iter().map(|(key, file)| (file.used_ms, *key)).collect();
+        let mut by_use: Vec<(Option<i64>, Key)> = self.by_key.iter().map(|(key, file)| (file.used_ms, *key)).collect();
         by_use.sort_unstable();
         let mut evicted = Vec::new();
         for (used_ms, key) in by_use {
-            let is_old = ttl_ms >= 0 && now_ms.saturating_sub(used_ms) > ttl_ms;
+            let is_old = used_ms.is_none_or(|used_ms| ttl_ms >= 0 && now_ms.saturating_sub(used_ms) > ttl_ms);
             if !is_old && self.total_bytes <= max_bytes {
                 break;
             }
@@ -82,7 +83,7 @@ impl IndexCache {
         let path = {
             let mut files = self.files.lock();
             let file = files.by_key.get_mut(key)?;
-            file.used_ms = time::monotonic_ms();
+            file.used_ms = Some(time::monotonic_ms());
             file.path.clone()
         };
         fs::read(path).ok().map(Bytes::from)
@@ -103,24 +104,28 @@ impl IndexCache {
         let bytes = content.len() as u64;
         let mut files = self.files.lock();
         files.remove(&key);
-        files.by_key.insert(key, CachedFile { path, bytes, used_ms: now_ms });
+        files.by_key.insert(key, CachedFile { path, bytes, used_ms: Some(now_ms) });
         files.total_bytes += bytes;
         let evicted = files.evict(now_ms, self.ttl_ms, max_bytes);
         drop(files);
         remove(&evicted);
     }
 
-    /// Removes what was not used for too long, and what exceeds `max_bytes`.
+    /// Removes the indexes of deleted segments, what was not used for too long, and what exceeds `max_bytes`.
     pub(super) fn expire(&self, max_bytes: u64) {
         let evicted = self.files.lock().evict(time::monotonic_ms(), self.ttl_ms, max_bytes);
         remove(&evicted);
     }
 
-    /// Removes the indexes of a deleted segment.
+    /// Marks the indexes of a deleted segment for the next eviction. The deletion must not wait for the disk of the
+    /// cache, because its partition may be in another log directory.
     pub(super) fn forget(&self, segment: Uuid) {
-        let kinds = [IndexType::Offset, IndexType::Timestamp, IndexType::Transaction];
-        let removed: Vec<_> = kinds.iter().filter_map(|kind| self.files.lock().remove(&(segment, *kind))).collect();
-        remove(&removed);
+        let mut files = self.files.lock();
+        for kind in [IndexType::Offset, IndexType::Timestamp, IndexType::Transaction] {
+            if let Some(file) = files.by_key.get_mut(&(segment, kind)) {
+                file.used_ms = None;
+            }
+        }
     }
 }
 
@@ -162,5 +167,28 @@ impl RemoteLogManager {
         let max_bytes = context.dynamic_config.load().remote_log_index_file_cache_total_size_bytes;
         task::blocking_here(|| self.indexes.put(segment, index, &content, max_bytes));
         Ok(content)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::lineage::tests::segment;
+    use super::*;
+
+    #[test]
+    fn the_indexes_of_a_deleted_segment_stay_on_disk_until_the_next_eviction() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = IndexCache::new(dir.path(), -1);
+        let keys = [1, 2].map(|id| {
+            let mut segment = segment(0, 9, &[(1, 0)]);
+            segment.id.id = Uuid([id; 16]);
+            cache.put(&segment, IndexType::Offset, b"index", u64::MAX);
+            (segment.id.id, IndexType::Offset)
+        });
+        let files = || fs::read_dir(&cache.dir).unwrap().len();
+        cache.forget(keys[1].0);
+        assert_eq!(files(), 2);
+        cache.expire(u64::MAX);
+        assert_eq!((files(), keys.map(|key| cache.get(&key).is_some())), (1, [true, false]));
     }
 }

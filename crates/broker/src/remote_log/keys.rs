@@ -10,7 +10,6 @@
 
 use std::sync::Arc;
 
-use ottla_env::task;
 use ottla_protocol::Uuid;
 use ottla_remote_log::{IndexType, RemoteLogSegmentState, RemoteStorageError};
 use ottla_storage::{ClosedSegment, Log};
@@ -48,7 +47,10 @@ pub(super) async fn run(mut leading: Leading) {
 async fn add_all(leading: &Leading, last: &mut Option<Uuid>) -> Result<(), RemoteLogError> {
     let log = leading.partition.log();
     let mut before = i64::MAX;
-    while let Some(range) = task::blocking_here(|| log.remote_range_without_keys()).filter(|range| range.end < before) {
+    loop {
+        let indexed = Arc::clone(&log);
+        let gap = leading.partition.maintain("gap in a key index", move || indexed.remote_range_without_keys()).await;
+        let Some(range) = gap.filter(|range| range.end < before) else { return Ok(()) };
         before = range.end;
         let lineage = Lineage::of(&log);
         let segments = leading.manager.metadata.list_remote_log_segments(&leading.id)?;
@@ -63,7 +65,7 @@ async fn add_all(leading: &Leading, last: &mut Option<Uuid>) -> Result<(), Remot
         };
         let log = Arc::clone(&log);
         let add = move || keys.map_or(Ok(false), |keys| log.add_keys_of_segment(&keys));
-        match task::blocking("index of a remote segment", add).await {
+        match leading.partition.maintain("index of a remote segment", add).await {
             Ok(true) => {}
             Err(cause) if cause.may_pass() => return Err(cause.into()),
             refused => {
@@ -72,5 +74,4 @@ async fn add_all(leading: &Leading, last: &mut Option<Uuid>) -> Result<(), Remot
             }
         }
     }
-    Ok(())
 }

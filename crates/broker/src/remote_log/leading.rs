@@ -32,7 +32,12 @@ pub(super) struct Leading {
 impl Leading {
     /// Whether this broker still leads in the same epoch.
     pub(super) fn is_current(&self) -> bool {
-        !*self.stopped.borrow() && self.partition.check_leader(-1) == Ok(self.leader_epoch)
+        !*self.stopped.borrow() && self.partition.epoch_as_leader() == Some(self.leader_epoch)
+    }
+
+    /// `remote.log.manager.copier.thread.pool.size`.
+    pub(super) fn copiers(&self) -> usize {
+        self.context.dynamic_config.load().remote_log_manager_copier_thread_pool_size
     }
 
     /// Waits until the metadata of the partition is known. Returns false if the role ends before.

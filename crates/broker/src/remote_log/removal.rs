@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ottla_env::{task, time};
+use ottla_env::time;
 use ottla_remote_log::{RemoteLogSegmentMetadata, RemoteLogSegmentMetadataUpdate, RemoteLogSegmentState};
 use ottla_storage::removal::remote::{DeleteReason, LogStartReason, Segment, State};
 
@@ -60,7 +60,7 @@ impl RemoteLogManager {
         let deleted = self.storage.delete_log_segment_data(segment).await;
         deleted.inspect_err(|_| self.counters.delete_errors.add(1))?;
         self.record(segment, RemoteLogSegmentState::DeleteSegmentFinished).await?;
-        task::blocking_here(|| self.indexes.forget(segment.id.id));
+        self.indexes.forget(segment.id.id);
         let id = &segment.id.partition;
         tracing::info!(topic = %id.topic, partition = id.partition, segment = %segment.id.id,
             start_offset = segment.start_offset, end_offset = segment.end_offset, ?reason, "deleted a remote segment");

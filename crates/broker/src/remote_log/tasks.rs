@@ -107,6 +107,8 @@ pub(crate) async fn run(
 ) {
     let interval = millis(context.config.remote_log_manager_task_interval_ms);
     let mut partitions = Partitions::default();
+    supervisor::spawn("remote log files", maintain_files(Arc::clone(&context), Arc::clone(&manager), stopping.clone()));
+    // This loop serves all log directories, so it uses no file, and no lock that is held during a file operation.
     loop {
         update(&context, &replicas, &manager, &mut partitions);
         begin_deletions(&context, &manager, &mut partitions, &stopping);
@@ -114,11 +116,6 @@ pub(crate) async fn run(
         manager.problems.expire(|id| partitions.has_task(id));
         manager.reads.expire();
         manager.ahead.expire();
-        let max_bytes = context.dynamic_config.load().remote_log_index_file_cache_total_size_bytes;
-        task::blocking_here(|| {
-            manager.indexes.expire(max_bytes);
-            manager.deleted_topics.save();
-        });
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => break,
@@ -127,6 +124,27 @@ pub(crate) async fn run(
         }
     }
     partitions.by_id.values().for_each(Tiered::stop);
+}
+
+/// Keeps the index cache and the list of pending deletions up to date, which are in the first log directory.
+async fn maintain_files(
+    context: Arc<BrokerContext>,
+    manager: Arc<RemoteLogManager>,
+    mut stopping: watch::Receiver<bool>,
+) {
+    let interval = millis(context.config.remote_log_manager_task_interval_ms);
+    loop {
+        let max_bytes = context.dynamic_config.load().remote_log_index_file_cache_total_size_bytes;
+        let manager = Arc::clone(&manager);
+        let work = move || {
+            manager.indexes.expire(max_bytes);
+            manager.deleted_topics.save();
+        };
+        task::blocking("remote log files", work).await;
+        if time::timeout(interval, stopping.wait_for(|stop| *stop)).await.is_ok() {
+            return;
+        }
+    }
 }
 
 /// Starts a task for each partition of a deleted topic whose other tasks have ended.
@@ -170,11 +188,11 @@ fn role_of(image: &MetadataImage, partition: &Partition) -> Option<Role> {
     }
     let log = partition.log();
     if !log.is_remote() {
-        let leader_epoch = disabled::is_disabled(image, &partition.topic).then(|| partition.check_leader(-1))?.ok()?;
+        let leader_epoch = partition.epoch_as_leader().filter(|_| disabled::is_disabled(image, &partition.topic))?;
         return Some(Role::Disabled { leader_epoch });
     }
     let copies = log.config().remote.is_some_and(|remote| !remote.copy_disable);
-    Some(partition.check_leader(-1).map_or(Role::Follower, |leader_epoch| Role::Leader { leader_epoch, copies }))
+    Some(partition.epoch_as_leader().map_or(Role::Follower, |leader_epoch| Role::Leader { leader_epoch, copies }))
 }
 
 /// Compares the roles with the running tasks.

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use ottla_env::collections::HashMap;
 use ottla_env::sync::Mutex;
+use ottla_env::task::BlockingPool;
 use ottla_metadata::MetadataView;
 use ottla_metadata::config::BrokerConfig;
 use ottla_protocol::Uuid;
@@ -130,6 +131,8 @@ pub struct ReplicaManager {
     assignments: Arc<DirectoryAssignments>,
     moves: Arc<ReplicaMoves>,
     fetchers: Arc<ReplicaFetchers>,
+    /// Runs work that uses several log directories. A slow one would otherwise let it fill the common pool.
+    pub(crate) across_dirs: BlockingPool,
 }
 
 impl ReplicaManager {
@@ -162,6 +165,7 @@ impl ReplicaManager {
             assignments,
             moves: Arc::new(moves),
             fetchers: Arc::default(),
+            across_dirs: BlockingPool::default(),
         }
     }
 

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_env::throttle::Throttle;
-use ottla_env::{task, time};
+use ottla_env::time;
 use ottla_protocol::Uuid;
 use ottla_storage::{AppendError, Copied, CopyError, Log, LogManager, ReadError, StorageError};
 use parking_lot::Mutex;
@@ -204,7 +204,7 @@ impl ReplicaMoves {
         let registered = registered_directory(context, &moving.partition);
         let (moves, moving_now) = (Arc::clone(self), moving.clone());
         let manager = Arc::clone(replicas);
-        let step = task::blocking("move a replica", move || {
+        let step = replicas.across_dirs.run("move a replica", move || {
             let partition = &moving_now.partition;
             let step = moves.step(&moving_now, registered, max_bytes);
             if matches!(step, Step::Abandoned) && moves.logs.get(&partition.topic, partition.index).is_none() {

@@ -9,7 +9,7 @@
 //! ISR, `follow.rs` appends what a follower fetched.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::task::Waker;
 
 use arc_swap::ArcSwap;
@@ -93,6 +93,8 @@ pub struct Partition {
     /// Replaced by the future log after a move to another log directory.
     pub(super) log: ArcSwap<Log>,
     pub(crate) role: RwLock<Role>,
+    /// The leader epoch of the role if this broker leads, otherwise -1. Written under the lock of the role.
+    epoch_as_leader: AtomicI32,
     pub(super) health: Health,
     pub(super) transfer: Mutex<Transfer>,
     /// Consumers that wait for the high watermark.
@@ -203,6 +205,7 @@ impl Partition {
             context,
             log: ArcSwap::new(log),
             role: RwLock::new(none),
+            epoch_as_leader: AtomicI32::new(-1),
             health: Health::default(),
             transfer: Mutex::default(),
             idle_fetches: IdleFetches::new([&readable, &appended]),
@@ -375,6 +378,7 @@ impl Partition {
             Role::Follower { .. } => log.retain_tombstones_from(None),
         }
         self.assign_health(&next, registration, is_new_epoch);
+        self.epoch_as_leader.store(if is_leader(&next) { next.leader_epoch() } else { -1 }, Ordering::Release);
         *role = next;
         self.fetcher.role_changed(self.id());
         drop(role);
@@ -391,6 +395,7 @@ impl Partition {
     /// nothing more is appended.
     pub fn retire(&self) {
         let mut role = self.role.write();
+        self.epoch_as_leader.store(-1, Ordering::Release);
         *role = Role::Follower { leader: -1, leader_epoch: role.leader_epoch() };
         self.fetcher.role_changed(self.id());
         drop(role);
@@ -412,6 +417,11 @@ impl Partition {
     /// When this broker does not lead in that epoch.
     pub fn check_leader(&self, current_leader_epoch: i32) -> Result<i32, NotLeader> {
         check_leader(&self.role.read(), current_leader_epoch)
+    }
+
+    /// The leader epoch if this broker leads. Does not wait for the lock of the role, which a slow disk can block.
+    pub(crate) fn epoch_as_leader(&self) -> Option<i32> {
+        Some(self.epoch_as_leader.load(Ordering::Acquire)).filter(|epoch| *epoch >= 0)
     }
 
     /// The high watermark, if this broker still leads in this epoch. After a later epoch it may have passed other

@@ -219,8 +219,8 @@ async fn read(
         from_any_replica: false,
         may_wait: true,
     };
-    let partition = Arc::clone(source);
-    let local = task::blocking("dead letters", move || {
+    let (partition, dir) = (Arc::clone(source), Arc::clone(source.log().dir()));
+    let local = dir.reads.run("dead letters", move || {
         partition.read(&request).map(|outcome| {
             let ReadOutcome::Records(mut info, log) = outcome else { return None };
             log.verify(&mut info).ok()?;

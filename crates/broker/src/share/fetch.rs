@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use ottla_protocol::ErrorCode;
 use ottla_storage::{AbortedTransaction, ReadError};
@@ -167,12 +166,12 @@ fn find_readable(
     readable
 }
 
-/// Reads all partitions on the blocking pool. Each gets an equal part of `max_bytes`.
+/// Reads all partitions on the pools of their log directories. Each gets an equal part of `max_bytes`.
 async fn read(
     leaders: &ShareLeaders,
     remote_log: Option<&RemoteLogReader>,
     fetch: &ShareFetch,
-    readable: Vec<Readable>,
+    mut readable: Vec<Readable>,
 ) -> Vec<(Readable, Result<Fetched, Unread>)> {
     if readable.is_empty() {
         return Vec::new();
@@ -180,14 +179,25 @@ async fn read(
     let reader = settings::reader(&leaders.context.image(), &fetch.key.0);
     let parts = u32::try_from(readable.len()).unwrap_or(u32::MAX);
     let max_bytes = (u32::try_from(fetch.max_bytes).unwrap_or(0) / parts).max(1);
-    let read = move || {
-        let read = |readable: Readable| {
-            let fetched = read_one(&readable, reader, max_bytes).transpose()?;
-            Some((readable, fetched))
+    let mut read: Vec<(Readable, Result<Fetched, Unread>)> = Vec::new();
+    while let Some(last) = readable.pop() {
+        let dir = Arc::clone(last.leader.partition.log().dir());
+        let in_dir: Vec<Readable> = readable
+            .extract_if(.., |other| Arc::ptr_eq(other.leader.partition.log().dir(), &dir))
+            .chain([last])
+            .collect();
+        let work = move || {
+            let read = |readable: Readable| {
+                let fetched = read_one(&readable, reader, max_bytes).transpose()?;
+                Some((readable, fetched))
+            };
+            in_dir.into_iter().filter_map(read).collect::<Vec<_>>()
         };
-        readable.into_iter().filter_map(read).collect()
-    };
-    let mut read: Vec<(Readable, Result<Fetched, Unread>)> = task::blocking("share fetch", read).await;
+        let found = dir.reads.run("share fetch", work).await;
+        read.extend(found);
+    }
+    // Records are acquired in the order of the request.
+    read.sort_unstable_by_key(|(readable, _)| readable.index);
     if read.iter().any(|(_, fetched)| matches!(fetched, Err(Unread::Remote(_)))) {
         read = join_all(read.into_iter().map(|read| read_remote(leaders, remote_log, read)))
             .await
@@ -354,7 +364,8 @@ async fn inspect(
     acquired: Vec<Acquired>,
 ) -> SharedRecords {
     let run = move || (inspection.run(&fetched, &acquired), fetched, acquired);
-    let (Ok(findings), fetched, mut acquired) = task::blocking("share inspection", run).await else {
+    let dir = Arc::clone(leader.partition.log().dir());
+    let (Ok(findings), fetched, mut acquired) = dir.reads.run("share inspection", run).await else {
         // The records are delivered again when their locks time out.
         return SharedRecords { error: ErrorCode::KafkaStorageError, ..SharedRecords::default() };
     };

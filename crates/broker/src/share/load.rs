@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use ottla_coordinator::share::api::{ShareOperation, SharePartition as Key, ShareRequest, ShareUpdate};
-use ottla_env::{task, time};
+use ottla_env::time;
 use ottla_metadata::config::ShareOffsetReset;
 use ottla_protocol::ErrorCode;
 use ottla_storage::Log;
@@ -90,9 +90,9 @@ async fn first_offset(reset: ShareOffsetReset, log: Arc<Log>) -> Result<i64, Err
         ShareOffsetReset::Latest => Ok(log.high_watermark()),
         ShareOffsetReset::ByDuration { ms } => {
             let timestamp = time::wall_clock_ms().saturating_sub(ms);
-            let found =
-                task::blocking("share offset", move || (log.offset_for_timestamp(timestamp), log.high_watermark()));
-            let (found, end) = found.await;
+            let dir = Arc::clone(log.dir());
+            let search = move || (log.offset_for_timestamp(timestamp), log.high_watermark());
+            let (found, end) = dir.reads.run("share offset", search).await;
             Ok(found.map_err(|cause| partition_errors::read(&cause))?.map_or(end, |found| found.offset))
         }
     }

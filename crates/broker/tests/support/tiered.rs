@@ -1,7 +1,7 @@
 //! Brokers with a topic in remote storage: real logs and sockets; remote storage in memory, and metadata from the test.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,7 +34,8 @@ use super::{Client, NobodyHome, TOPIC, TOPIC_ID, decode, fetch, simulated, temp_
 
 /// Resource type of topics in a ConfigRecord.
 const TOPIC_RESOURCE: i8 = 2;
-const DIRECTORY: Uuid = Uuid([9; 16]);
+/// The IDs of a broker's log directories. Only [`two_directories`] has the second.
+const DIRECTORIES: [Uuid; 2] = [Uuid([9; 16]), Uuid([10; 16])];
 const FLAGS: [&str; 8] = [
     "remote.log.storage.system.enable=true",
     "remote.log.storage.manager.class.name=of.the.Test",
@@ -57,6 +58,7 @@ pub struct Cluster {
     flags: Vec<String>,
     /// All metadata until now.
     records: Vec<MetadataRecord>,
+    second_dir: Option<tempfile::TempDir>,
 }
 
 /// A broker.
@@ -76,7 +78,7 @@ pub fn with_tiered<F: Future<Output = ()>>(
     topic_config: &[(&str, &str)],
     scenario: impl FnOnce(Cluster) -> F,
 ) {
-    Runtime::new(2).unwrap().block_on(async { scenario(cluster(flags, topic_config).await).await });
+    Runtime::new(2).unwrap().block_on(async { scenario(cluster(flags, topic_config, None).await).await });
 }
 
 /// As [`with_tiered`], in simulated time. Brokers cannot be restarted.
@@ -85,21 +87,35 @@ pub fn simulate_tiered<F: Future<Output = ()>>(
     topic_config: &[(&str, &str)],
     scenario: impl FnOnce(Cluster) -> F,
 ) {
-    simulated(async { scenario(cluster(flags, topic_config).await).await });
+    simulated(async { scenario(cluster(flags, topic_config, None).await).await });
 }
 
-async fn cluster(flags: &[&str], topic_config: &[(&str, &str)]) -> Cluster {
+/// Starts broker 1 with two log directories, and partition 0 in the first. No other broker can be started.
+#[cfg(debug_assertions)]
+pub async fn two_directories(flags: &[&str]) -> Cluster {
+    cluster(flags, &[], Some(formatted(1, DIRECTORIES[1]))).await
+}
+
+fn formatted(node_id: i32, directory_id: Uuid) -> tempfile::TempDir {
+    let (dir, directory_id) = (temp_dir(), Some(directory_id));
+    let properties = MetaProperties { version: 1, cluster_id: "a-cluster".into(), node_id, directory_id };
+    properties.write(dir.path()).unwrap();
+    dir
+}
+
+async fn cluster(flags: &[&str], topic_config: &[(&str, &str)], second_dir: Option<tempfile::TempDir>) -> Cluster {
     let mut cluster = Cluster {
         hosts: BTreeMap::new(),
         store: Arc::default(),
         segments: Arc::default(),
         flags: FLAGS.iter().chain(flags).map(|flag| (*flag).to_owned()).collect(),
         records: vec![TopicRecord { name: TOPIC.to_owned(), topic_id: TOPIC_ID }.into()],
+        second_dir,
     };
     for (name, value) in TOPIC_CONFIG.iter().chain(topic_config) {
         cluster.records.push(config_record(name, Some(value)));
     }
-    cluster.records.push(partition_record(0, 1, 0, &[1]));
+    cluster.records.push(partition_record(0, 1, 0, &[1], 0));
     cluster.start(1).await;
     cluster
 }
@@ -109,7 +125,7 @@ fn config_record(name: &str, value: Option<&str>) -> MetadataRecord {
     ConfigRecord { resource_type: TOPIC_RESOURCE, resource_name: TOPIC.to_owned(), name, value }.into()
 }
 
-fn partition_record(partition_id: i32, leader: i32, leader_epoch: i32, replicas: &[i32]) -> MetadataRecord {
+fn partition_record(partition_id: i32, leader: i32, leader_epoch: i32, replicas: &[i32], dir: usize) -> MetadataRecord {
     let partition = PartitionRecord {
         partition_id,
         topic_id: TOPIC_ID,
@@ -118,7 +134,7 @@ fn partition_record(partition_id: i32, leader: i32, leader_epoch: i32, replicas:
         leader,
         leader_epoch,
         partition_epoch: leader_epoch,
-        directories: vec![DIRECTORY; replicas.len()],
+        directories: vec![DIRECTORIES[dir]; replicas.len()],
         ..PartitionRecord::default()
     };
     partition.into()
@@ -142,27 +158,28 @@ impl Cluster {
 
     /// Elects a leader. All replicas are in sync.
     pub fn elect(&mut self, leader: i32, leader_epoch: i32, replicas: &[i32]) {
-        self.load(vec![partition_record(0, leader, leader_epoch, replicas)]);
+        self.load(vec![partition_record(0, leader, leader_epoch, replicas, 0)]);
     }
 
     /// Gives a partition to these replicas.
     pub fn assign(&mut self, index: i32, leader: i32, leader_epoch: i32, replicas: &[i32]) {
-        self.load(vec![partition_record(index, leader, leader_epoch, replicas)]);
+        self.load(vec![partition_record(index, leader, leader_epoch, replicas, 0)]);
     }
 
     /// Adds a partition that broker 1 leads.
     pub fn add_partition(&mut self, index: i32) -> Arc<Partition> {
-        self.load(vec![partition_record(index, 1, 0, &[1])]);
+        self.lead_in(0, index, 0)
+    }
+
+    /// Lets broker 1 lead a partition in one of its log directories.
+    pub fn lead_in(&mut self, dir: usize, index: i32, leader_epoch: i32) -> Arc<Partition> {
+        self.load(vec![partition_record(index, 1, leader_epoch, &[1], dir)]);
         self.host(1).broker.replicas.find(TOPIC, index).unwrap()
     }
 
     /// Starts a broker without logs.
     pub async fn start(&mut self, id: i32) {
-        let dir = temp_dir();
-        let directory_id = Some(DIRECTORY);
-        let properties = MetaProperties { version: 1, cluster_id: "a-cluster".into(), node_id: id, directory_id };
-        properties.write(dir.path()).unwrap();
-        self.start_on(id, dir).await;
+        self.start_on(id, formatted(id, DIRECTORIES[0])).await;
     }
 
     /// Ends a broker, and starts it again on its files. `kill -9` leaves them as they are at that moment.
@@ -183,7 +200,8 @@ impl Cluster {
     }
 
     async fn start_on(&mut self, id: i32, dir: tempfile::TempDir) {
-        let config = config(id, dir.path(), &self.flags);
+        let dirs: Vec<_> = [&dir].into_iter().chain(&self.second_dir).map(|dir| dir.path().to_owned()).collect();
+        let config = config(id, &dirs, &self.flags);
         let socket = TcpListener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
         let port = socket.local_addr().unwrap().port();
         let listener = config.broker_listeners().next().unwrap().clone();
@@ -193,7 +211,7 @@ impl Cluster {
         loader.load_batches([CommittedBatch { last_offset, epoch: 1, records: self.records.clone() }]).unwrap();
         let (view, topic_config) = (loader.view(), Arc::clone(&config));
         let logs = LogManager::open(LogManagerOptions {
-            dirs: vec![dir.path().to_owned()],
+            dirs,
             config_of: Box::new(move |topic| Arc::new(log_config(&topic_config, &view.current(), topic))),
             ..LogManagerOptions::default()
         });
@@ -243,10 +261,11 @@ impl Cluster {
     }
 }
 
-fn config(id: i32, dir: &Path, flags: &[String]) -> Arc<BrokerConfig> {
+fn config(id: i32, dirs: &[PathBuf], flags: &[String]) -> Arc<BrokerConfig> {
+    let dirs: Vec<_> = dirs.iter().map(|dir| dir.display().to_string()).collect();
     let mut settings = Settings::first_run();
     let own = [
-        format!("log.dirs={}", dir.display()),
+        format!("log.dirs={}", dirs.join(",")),
         format!("node.id={id}"),
         format!("controller.quorum.voters={id}@localhost:9093"),
     ];

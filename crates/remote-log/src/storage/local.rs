@@ -14,12 +14,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use ottla_env::fs::{self, File};
-use ottla_env::task;
 use ottla_object_store::path::Path;
 use ottla_object_store::{Error, ObjectStore, ObjectStoreConfig, ObjectStoreExt, ObjectWriter, open};
 
 use super::properties::Properties;
-use super::{IndexType, LogSegmentData, RemoteStorageError, RemoteStorageManager};
+use super::{IndexType, LogSegmentData, RemoteStorageError, RemoteStorageManager, read_local};
 use crate::{CustomMetadata, RemoteLogSegmentMetadata};
 
 const ROOT: &str = "kafka-tiered-storage";
@@ -69,15 +68,14 @@ impl LocalTieredStorage {
     }
 
     async fn copy_file(&self, from: PathBuf, to: Path) -> Result<(), RemoteStorageError> {
-        let opened =
-            task::blocking("remote copy", move || File::open(from).and_then(|file| Ok((file.len()?, file)))).await;
+        let opened = read_local(move || File::open(from).and_then(|file| Ok((file.len()?, file)))).await;
         let (len, file) = opened?;
         let file = Arc::new(file);
         let mut writer = ObjectWriter::new(Arc::clone(&self.store), &self.config, to);
         let mut at = 0;
         while at < len {
             let file = Arc::clone(&file);
-            let piece = task::blocking("remote copy", move || read(&file, at, len)).await?;
+            let piece = read_local(move || read(&file, at, len)).await?;
             at += piece.len() as u64;
             writer.write(piece).await?;
         }

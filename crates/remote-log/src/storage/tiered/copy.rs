@@ -18,6 +18,7 @@ use super::custom_metadata::CustomFields;
 use super::keys::{Suffix, main_path};
 use super::manifest::Manifest;
 use super::transform::{SegmentKey, Transform};
+use crate::storage::read_local;
 use crate::{CustomMetadata, IndexType, LogSegmentData, RemoteLogSegmentMetadata, RemoteStorageError};
 
 /// Bytes of one read of records that are copied as they are.
@@ -43,7 +44,7 @@ fn is_natively_compressed(file: &File) -> Option<bool> {
 
 async fn read(path: &Path) -> Result<Bytes, RemoteStorageError> {
     let path = path.to_owned();
-    Ok(task::blocking("remote copy", move || fs::read(path)).await?.into())
+    Ok(read_local(move || fs::read(path)).await?.into())
 }
 
 impl TieredStorage {
@@ -53,7 +54,7 @@ impl TieredStorage {
         data: &LogSegmentData,
     ) -> Result<Option<CustomMetadata>, RemoteStorageError> {
         let (path, compression) = (data.log.clone(), self.compression);
-        let opened = task::blocking("remote copy", move || {
+        let opened = read_local(move || {
             let file = File::open(path)?;
             let is_compressed = match compression {
                 Compression::Never => false,
@@ -140,7 +141,7 @@ impl TieredStorage {
                 }
                 transform.apply(chunk.into())
             };
-            let chunk = task::blocking("remote copy", read).await?;
+            let chunk = read_local(read).await?;
             sizes.push(chunk.len() as u64);
             self.write(writer, chunk).await?;
             at = end;
