@@ -68,6 +68,24 @@ fn the_next_fetch_leaves_while_the_application_works() {
 }
 
 #[test]
+fn a_slow_application_fetches_at_most_two_responses_ahead() {
+    const RESPONSE_RECORDS: usize = 16;
+    simulate(1, |mock| async move {
+        mock.with(|s| {
+            s.append(std::iter::repeat_n("x".repeat(100_000), 6 * RESPONSE_RECORDS), 1);
+            s.fetch_records = RESPONSE_RECORDS;
+        });
+        let mut consumer = assigned(&mock, &[("auto.offset.reset", "earliest"), ("max.poll.records", "1")]).await;
+        for taken in 0..3 * RESPONSE_RECORDS {
+            assert_eq!(consumer.poll(TEST_TIMEOUT).await.expect("a record").len(), 1);
+            time::sleep(Duration::from_secs(1)).await;
+            let asked = mock.with(|s| s.fetched.iter().map(|(_, offset)| *offset).max()).expect("a fetch");
+            assert!((taken..=taken + 2 * RESPONSE_RECORDS).contains(&(asked as usize)), "{asked} after {taken}");
+        }
+    });
+}
+
+#[test]
 fn a_consumer_with_a_rack_fetches_from_the_replica_that_the_leader_names() {
     run(2, |mock| async move {
         mock.with(|s| {

@@ -1,7 +1,7 @@
 //! The consumer's fetches: one at a time per broker, responses into the buffer, records out of it.
 //!
-//! The consumer fetches ahead of its positions ([`Place::At`]) while the buffer has room, so the next fetch is in
-//! flight while the application works.
+//! The consumer fetches ahead of its positions ([`Place::At`]), so the next fetch is in flight while the application
+//! works. One buffered response per broker is enough for that; more would only use memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,11 +21,15 @@ use crate::TopicPartition;
 use crate::cluster::ClusterView;
 use crate::error::Error;
 
+/// The consumer fetches again while it has buffered less than this, however small the responses are.
+const MIN_READ_AHEAD_BYTES: usize = 1 << 20;
+
 impl Consumer {
     /// Starts a fetch from each broker that has none in flight, while the buffer has room.
     pub(super) fn start_fetches(&mut self, now_ms: i64) {
         let buffered = self.buffer.bytes();
-        if buffered >= self.config.fetch_max_bytes as usize
+        let read_ahead = self.sessions.values().map(|session| session.response_bytes).sum::<usize>();
+        if buffered >= read_ahead.max(MIN_READ_AHEAD_BYTES).min(self.config.fetch_max_bytes as usize)
             || self.memory.as_ref().is_some_and(|memory| !memory.allows_fetch(buffered))
         {
             return;
@@ -87,6 +91,7 @@ impl Consumer {
                 return;
             }
         };
+        session.response_bytes = response.body().len();
         if let Some(memory) = &mut self.memory {
             memory.record_response(broker, response.body().len());
         }

@@ -56,6 +56,8 @@ pub(super) struct FetchSession {
     known: BTreeMap<TopicPartition, Wanted>,
     /// The number of responses without a session.
     sessionless: usize,
+    /// The size of the last response.
+    pub(super) response_bytes: usize,
 }
 
 impl FetchSession {
