@@ -14,6 +14,13 @@ use crate::data::{Decimal, Logical, Schema, Type, Value, java};
 /// The initial capacity for a struct or a map.
 const OBJECT_BYTES: usize = 256;
 
+/// The number of backslashes before each byte of printable text.
+static BACKSLASHES: [u8; 256] = {
+    let mut counts = [0; 256];
+    (counts[b'"' as usize], counts[b'\\' as usize]) = (1, 1);
+    counts
+};
+
 /// Writes values.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::converters) struct ValueWriter {
@@ -231,15 +238,20 @@ fn needs_backslash(byte: u8) -> bool {
 
 /// Appends text in which only quotes and backslashes need an escape. They are frequent in embedded JSON, so the loop
 /// does not branch on them: it skips a byte of a buffer that is filled with backslashes.
-fn escape_printable(out: &mut String, text: &str) {
-    let (mut escaped, mut len) = (vec![b'\\'; 2 * text.len()], 0_usize);
-    for byte in text.bytes() {
-        len += usize::from(needs_backslash(byte));
-        escaped[len] = byte;
-        len += 1;
+fn escape_printable(out: &mut String, mut text: &str) {
+    while !text.is_empty() {
+        // A `u8` can count a part with all its escapes, so the loop needs no bounds check.
+        let (part, rest) = text.split_at(text.floor_char_boundary(usize::from(u8::MAX / 2)));
+        let (mut escaped, mut len) = ([b'\\'; 256], 0_u8);
+        for byte in part.bytes() {
+            len += BACKSLASHES[usize::from(byte)];
+            escaped[usize::from(len)] = byte;
+            len += 1;
+        }
+        // Inserting ASCII before ASCII keeps the text valid.
+        out.push_str(std::str::from_utf8(&escaped[..usize::from(len)]).unwrap_or_default());
+        text = rest;
     }
-    // Inserting ASCII before ASCII keeps the text valid.
-    out.push_str(std::str::from_utf8(&escaped[..len]).unwrap_or_default());
 }
 
 /// Appends any text with its escapes.
@@ -289,7 +301,7 @@ mod tests {
         ];
         for (first, first_escaped) in letters {
             for (second, second_escaped) in letters {
-                for count in [1, 40] {
+                for count in [1, 40, 300] {
                     let mut out = String::new();
                     string(&mut out, &[first, second].concat().repeat(count));
                     assert_eq!(out, format!("\"{}\"", [first_escaped, second_escaped].concat().repeat(count)));

@@ -46,15 +46,12 @@ fn has_float(value: &Value) -> bool {
     }
 }
 
-/// A record as a topic has it.
+/// The key, value and headers of a record as a topic has them.
 #[derive(Debug)]
 pub(super) struct Encoded {
-    pub(super) topic: String,
-    pub(super) partition: Option<i32>,
     pub(super) key: Option<Vec<u8>>,
     pub(super) value: Option<Vec<u8>>,
-    pub(super) headers: EncodedHeaders,
-    pub(super) timestamp_ms: Option<i64>,
+    pub(super) headers: Option<EncodedHeaders>,
 }
 
 /// A converter and its class.
@@ -139,7 +136,9 @@ impl Pipeline {
         })
     }
 
-    fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {
+    /// `None` if a transformation drops the record.
+    #[inline]
+    pub(super) fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {
         let failure = |cause| Failure {
             stage: Stage::Transformation,
             class: "transforms".to_owned(),
@@ -150,21 +149,19 @@ impl Pipeline {
         self.transformations.apply(record, offset).map_err(failure)
     }
 
-    /// Transforms a record of a source connector, and converts it. `None` if a transformation drops it.
-    pub(super) async fn encode(&mut self, record: Record) -> Result<Option<Encoded>, Failure> {
-        let Some(record) = self.transform(record, None)? else { return Ok(None) };
-        let Record { topic, partition, key, value, timestamp_ms, headers } = record;
-        let key = self.key.to_bytes(&topic, &key).await?;
-        let value = self.value.to_bytes(&topic, &value).await?;
-        let headers = self.encode_headers(&topic, headers).await?;
-        Ok(Some(Encoded { topic, partition, key, value, headers, timestamp_ms }))
+    /// Converts a record of a source connector, and takes its headers.
+    pub(super) async fn encode(&mut self, record: &mut Record) -> Result<Encoded, Failure> {
+        let key = self.key.to_bytes(&record.topic, &record.key).await?;
+        let value = self.value.to_bytes(&record.topic, &record.value).await?;
+        let headers = match std::mem::take(&mut record.headers) {
+            headers if headers.is_empty() => None,
+            headers => Some(self.encode_headers(&record.topic, headers).await?),
+        };
+        Ok(Encoded { key, value, headers })
     }
 
     /// Converts headers. Those of the last record are not converted again: most records of a connector have the same.
     async fn encode_headers(&mut self, topic: &str, headers: Vec<Header>) -> Result<EncodedHeaders, Failure> {
-        if headers.is_empty() {
-            return Ok(EncodedHeaders::default());
-        }
         if let Some(encoded) = self.last_headers.find(topic, &headers) {
             return Ok(encoded);
         }

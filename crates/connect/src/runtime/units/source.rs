@@ -13,6 +13,7 @@ use ottla_client::{Cluster, Delivery, Producer, ProducerRecord};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Guard, Plugin, SourceKey, SourceTask, offset_tombstone};
+use ottla_connect_api::data::Record;
 use ottla_connect_api::position::{CompactRecord, SourcePosition};
 use ottla_connect_api::warnings::Warning;
 use ottla_env::time::{self, Instant};
@@ -51,6 +52,13 @@ struct Sent {
     /// Its way into a topic, unless it was skipped.
     delivery: Option<Delivery>,
     records: u64,
+}
+
+/// A poll whose records are being sent.
+struct Poll {
+    in_flight: Arc<InFlight>,
+    /// The topic of the previous record, which needs no further checks.
+    prepared: Option<String>,
 }
 
 /// The records of a poll that the brokers have, with their offsets in their topics.
@@ -242,16 +250,19 @@ impl Source<'_> {
         let with_topic = records.iter().filter(|record| !record.record.topic.is_empty());
         self.errors.counters.read.add(with_topic.count() as u64);
         let (mut sent, mut outcome, mut topic) = (Vec::new(), Ok(()), String::new());
-        let poll = Arc::new(InFlight);
+        let mut poll = Poll { in_flight: Arc::new(InFlight), prepared: None };
         for CompactRecord { position, record } in records {
             let delivery = if record.topic.is_empty() {
                 Ok(None)
             } else {
                 topic.clone_from(&record.topic);
-                match self.pipeline.encode(record).await {
+                match &mut self.pipeline.transform(record, None) {
                     Ok(None) => Ok(None),
-                    Ok(Some(encoded)) => self.produce(&encoded, &poll).await,
-                    Err(failure) => tolerate(&self.errors, &failure, &topic).map(|()| None),
+                    Ok(Some(record)) => match &self.pipeline.encode(record).await {
+                        Ok(encoded) => self.produce(record, encoded, &mut poll).await,
+                        Err(failure) => tolerate(&self.errors, failure, &topic).map(|()| None),
+                    },
+                    Err(failure) => tolerate(&self.errors, failure, &topic).map(|()| None),
                 }
             };
             match delivery {
@@ -276,29 +287,34 @@ impl Source<'_> {
                     .for_each(|(partition, position)| put(&mut self.positions, partition, position));
             }
             // Tokio's budget would admit fewer deliveries between two polls than a poll has records.
-            let acknowledged = unconstrained(acknowledged(sent, self.class, is_tolerant, counters, poll));
+            let acknowledged = unconstrained(acknowledged(sent, self.class, is_tolerant, counters, poll.in_flight));
             self.sent.push_back(Box::pin(acknowledged));
         }
         outcome
     }
 
-    async fn produce(&mut self, encoded: &Encoded, poll: &Arc<InFlight>) -> Result<Option<Delivery>, Halt> {
-        self.begin_transaction(&encoded.topic)?;
-        if self.topics.prepare(&encoded.topic, poll).await? {
-            self.context.uses(self.unit, &encoded.topic).await;
+    async fn produce(&mut self, record: &Record, encoded: &Encoded, poll: &mut Poll) -> Result<Option<Delivery>, Halt> {
+        let topic = &record.topic;
+        if poll.prepared.as_ref() != Some(topic) {
+            self.begin_transaction(topic)?;
+            if self.topics.prepare(topic, &poll.in_flight).await? {
+                self.context.uses(self.unit, topic).await;
+            }
+            poll.prepared.get_or_insert_default().clone_from(topic);
         }
-        let headers: Vec<_> = encoded.headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
+        let headers = encoded.headers.as_deref().unwrap_or_default();
+        let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         let record = ProducerRecord {
-            topic: &encoded.topic,
-            partition: encoded.partition,
+            topic,
+            partition: record.partition,
             key: encoded.key.as_deref(),
             value: encoded.value.as_deref(),
             headers: &headers,
-            timestamp_ms: encoded.timestamp_ms,
+            timestamp_ms: record.timestamp_ms,
         };
         match self.producer.send(record).await {
             Ok(delivery) => Ok(Some(delivery)),
-            Err(error) => skip(&self.errors, self.class, &error, &encoded.topic).map(|()| None),
+            Err(error) => skip(&self.errors, self.class, &error, topic).map(|()| None),
         }
     }
 
