@@ -35,7 +35,7 @@ impl<K: 'static, V: 'static> SourceTable<K, V> {
         let table = self.clone();
         Arc::new(move || {
             let store = table.materialized.is_on().then(|| TableStore::<K, V>::new(&table.store));
-            Box::new(SourceProcessor { store })
+            Box::new(SourceProcessor { store, old_values: table.old_values.is_on() })
         })
     }
 }
@@ -58,6 +58,7 @@ impl<K: 'static, V: 'static> TableNode<K, V> for SourceTable<K, V> {
 
 struct SourceProcessor<K, V> {
     store: Option<TableStore<K, V>>,
+    old_values: bool,
 }
 
 impl<K: 'static, V: 'static> AnyProcessor for SourceProcessor<K, V> {
@@ -67,8 +68,8 @@ impl<K: 'static, V: 'static> AnyProcessor for SourceProcessor<K, V> {
             return Ok(());
         };
         let Some(store) = &mut self.store else { return state.forward(node, record) };
-        // A table that is only looked up has no reader of old values, and a cache reads them itself.
-        if state.nodes.get(node).is_some_and(|own| own.children.is_empty()) || store.store.is_cached(state)? {
+        // A cache reads the old values itself.
+        if !self.old_values || store.store.is_cached(state)? {
             return store.put_and_forward(state, node, record, (record.value()?, None));
         }
         let (place, old) = store.find(state, key)?;
@@ -209,16 +210,19 @@ mod tests {
 
     #[test]
     fn a_table_that_is_only_looked_up_reads_no_old_values() {
-        let (builder, reads) = (StreamsBuilder::new(), Arc::new(AtomicUsize::new(0)));
-        let store = Materialized::<String, String>::with(StringSerde, Counting(Arc::clone(&reads)));
-        let table = builder.table_with("rows", Consumed::with(StringSerde, StringSerde), store);
-        builder.stream::<String, String>("events").join_table(&table, |_, _, row: &String| row.clone()).to("out");
-        let driver = TopologyTestDriver::new(&builder.build().unwrap(), "app").unwrap();
-        for (topic, value) in [("rows", "first"), ("rows", "second"), ("rows", "third"), ("events", "event")] {
-            let input = driver.create_input_topic::<String, String>(topic);
-            input.pipe_input("key".to_owned(), value.to_owned(), 0).unwrap();
+        for is_mapped in [false, true] {
+            let (builder, reads) = (StreamsBuilder::new(), Arc::new(AtomicUsize::new(0)));
+            let store = Materialized::<String, String>::with(StringSerde, Counting(Arc::clone(&reads)));
+            let table = builder.table_with("rows", Consumed::with(StringSerde, StringSerde), store);
+            let table = if is_mapped { table.map_values(|_, row: &String| row.clone()) } else { table };
+            builder.stream::<String, String>("events").join_table(&table, |_, _, row: &String| row.clone()).to("out");
+            let driver = TopologyTestDriver::new(&builder.build().unwrap(), "app").unwrap();
+            for (topic, value) in [("rows", "first"), ("rows", "second"), ("rows", "third"), ("events", "event")] {
+                let input = driver.create_input_topic::<String, String>(topic);
+                input.pipe_input("key".to_owned(), value.to_owned(), 0).unwrap();
+            }
+            let joined = driver.create_output_topic::<String, String>("out").read_record().unwrap().unwrap();
+            assert_eq!((joined.value.as_deref(), reads.load(Ordering::Relaxed)), (Some("third"), 1));
         }
-        let joined = driver.create_output_topic::<String, String>("out").read_record().unwrap().unwrap();
-        assert_eq!((joined.value.as_deref(), reads.load(Ordering::Relaxed)), (Some("third"), 1));
     }
 }
