@@ -1,5 +1,5 @@
-//! Loads a slot: replays the partition's log into a coordinator on a pool of its log directory. The slot serves
-//! requests once the high watermark has reached the end of what was replayed. A load that fails is repeated.
+//! Loads a slot: replays the partition's log into a coordinator on the blocking pool. The slot serves requests once the
+//! high watermark has reached the end of what was replayed. A load that fails is repeated.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_client::backoff::Backoff;
 use ottla_coordinator::{Coordinator, CoordinatorShard, Now, RecordError};
 use ottla_env::time::Instant;
-use ottla_env::{random, time};
+use ottla_env::{random, task, time};
 use ottla_protocol::control_record::ControlRecordType;
 use ottla_protocol::legacy_records::{self, LegacyEntry};
 use ottla_protocol::record_batch::{self, BatchError, BatchHeader};
@@ -79,7 +79,7 @@ async fn await_repair<S: CoordinatorShard>(slot: &Slot<S>) {
 async fn load<S: CoordinatorShard>(slot: &Arc<Slot<S>>, config: S::Config, done: &Waiter) -> Result<(), LoadError> {
     let started = Instant::now();
     let partition = Arc::clone(slot.partition());
-    let loaded = slot.partition().maintain("load coordinator", move || {
+    let loaded = task::blocking("load coordinator", move || {
         let mut coordinator = Coordinator::<S>::new(config);
         replay(&partition, &mut coordinator).map(|end| (coordinator, end))
     });

@@ -196,7 +196,9 @@ async fn copy(leading: &Leading, log: &Arc<Log>, closed: &ClosedSegment) -> Resu
             prepare(&log, &closed, is_only_replica)
                 .map(|(data, rewritten)| (data, rewritten, keys::of_segment(&log, &closed)))
         };
-        manager.problems.watch(id, Problem::Copy, slow, leading.partition.maintain("prepare a copy", work)).await?
+        // Reading a whole segment must delay neither other directories nor elections, and the copies have a limit.
+        let own_pool = task::BlockingPool::default();
+        manager.problems.watch(id, Problem::Copy, slow, own_pool.run("prepare a copy", work)).await?
     };
     let _slot = manager.uploads.take(|| leading.copiers()).await;
     if !leading.is_current() {
