@@ -97,6 +97,11 @@ async fn writes_single_rows_where_the_table_can_tell(target: &Target<'_>) {
     );
     put(&mut target.sink(&[]), rows("counted", 0..20, 1)).await.unwrap();
     target.has(20, "counted WHERE n = id");
+    (target.run)(
+        "TRUNCATE counted; CREATE DOMAIN place AS bigint DEFAULT total(); ALTER TABLE counted DROP n, ADD n place",
+    );
+    put(&mut target.sink(&[]), rows("counted", 0..20, 1)).await.unwrap();
+    target.has(20, "counted WHERE n = id");
 }
 
 async fn detects_a_new_trigger(target: &Target<'_>) {

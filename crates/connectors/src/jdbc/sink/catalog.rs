@@ -23,9 +23,12 @@ const POSTGRES_SIGNATURES: &str = "array_to_string(ARRAY(\
       FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass(name) AND attnum > 0 AND NOT attisdropped ORDER BY attnum\
     ), ',') FROM unnest((SELECT $1::text[])) WITH ORDINALITY names(name, number) ORDER BY number";
 /// An expression for the prefix of the signature of the table `name`. It is empty unless [`Definition::is_plain`].
-/// Foreign keys and deferrable constraints are triggers. `pg_depend` omits built-in functions.
+/// Foreign keys and deferrable constraints are triggers. `pg_depend` omits built-in functions, and attributes those in
+/// the default or a constraint of a domain to the domain.
 const POSTGRES_PLAIN: &str = "coalesce((SELECT 'plain ' FROM pg_catalog.pg_class c \
     WHERE c.oid = to_regclass(name) AND relkind = 'r' AND NOT (relhastriggers OR relhasrules OR relrowsecurity) \
+    AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_attribute a JOIN pg_catalog.pg_type t ON t.oid = a.atttypid \
+      WHERE a.attrelid = c.oid AND t.typtype = 'd') \
     AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_depend part JOIN pg_catalog.pg_depend used USING (classid, objid) \
       WHERE part.refclassid = c.tableoid AND part.refobjid = c.oid \
       AND used.refclassid = 'pg_catalog.pg_proc'::regclass)), '')";
