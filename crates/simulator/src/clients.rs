@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use ottla_client::admin::{ConfigChange, ConfigResource, NewTopic};
+use ottla_client::state_topic::{CatchUp, Timeout};
 use ottla_client::{Admin, ClientConfig, Consumer, ConsumerConfig, Error, Producer, ProducerConfig};
-use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition};
+use ottla_client::{ConsumerRecord, OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_env::time;
 
 use crate::laws::Law;
-use crate::world::World;
+use crate::world::{World, seconds};
 
 /// The addresses that all clients begin with.
 pub const BOOTSTRAP: &str = "node-1:9092,node-2:9092,node-3:9092";
@@ -94,6 +95,17 @@ pub async fn commit_offset(admin: &Admin, group: &str, topic: &str, offset: i64)
 /// Writes a record, and returns its offset.
 pub async fn send(producer: &Producer, record: ProducerRecord<'_>) -> Result<i64, Error> {
     Ok(producer.send(record).await?.wait().await?.offset)
+}
+
+/// The records of a topic, up to its current end.
+pub async fn read_topic(admin: Admin, mut consumer: Consumer, topic: &str) -> anyhow::Result<Vec<ConsumerRecord>> {
+    let (described, mut records) = (admin.describe_topics(&[topic.to_owned()]).await?, Vec::new());
+    let all = Vec::from_iter(described[0].partitions.iter().map(|one| TopicPartition::new(topic, one.partition)));
+    anyhow::ensure!(!all.is_empty(), "{topic} has no partitions");
+    consumer.assign(all.clone());
+    let ends = CatchUp::start(&admin, all, Timeout::Total(seconds(30))).await?;
+    let read = ends.read(&mut consumer, seconds(1), |polled| records.extend_from_slice(polled)).await;
+    Ok(read.map(|()| records).map_err(|error| error.into_client_error(topic))?)
 }
 
 /// Begins to move a partition to other replicas.

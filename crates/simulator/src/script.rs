@@ -15,7 +15,7 @@ use ottla_env::{random, time};
 use ottla_metadata::config::BrokerConfig;
 use parking_lot::Mutex;
 
-pub use crate::clients::{BOOTSTRAP, alter, alter_topic, commit_offset, reassign, send};
+pub use crate::clients::{BOOTSTRAP, alter, alter_topic, commit_offset, read_topic, reassign, send};
 pub use crate::cluster::endpoint;
 pub use crate::deployment::{Deployment, SHORT_CLIENT_TIMEOUTS};
 pub use crate::faults::{CUT, copy_of, restore};

@@ -265,22 +265,9 @@ pub(crate) async fn share_consumer(admin: &Admin, group: &str, topic: &str, own:
 
 /// The committed records of a topic, up to its current end.
 pub(crate) async fn read_all(topic: &str) -> Vec<ConsumerRecord> {
-    let find_ends = async || {
-        let admin = admin().await;
-        let latest = |p: &PartitionView| (TopicPartition::new(topic, p.partition), OffsetSpec::Latest);
-        let wanted = partitions_of(&admin, topic).await.iter().map(latest).collect();
-        let found = admin.list_offsets(&wanted).await.ok().filter(|found| !found.is_empty())?;
-        found.into_iter().map(|(at, end)| Some((at, end.ok()?.offset))).collect::<Option<BTreeMap<_, _>>>()
-    };
-    let ends = POLLING.find("the leaders report the ends", find_ends).await;
-    let (mut consumer, mut records) = (consumer(&[("isolation.level", "read_committed")]).await, Vec::new());
-    consumer.assign(ends.keys().cloned());
-    let read = async {
-        while ends.iter().any(|(at, end)| consumer.position(at) < Some(*end)) {
-            records.extend(consumer.poll(POLL).await.unwrap_or_default());
-        }
-    };
-    within("the topic is read", read).await;
+    let read =
+        async || read_topic(admin().await, consumer(&[("isolation.level", "read_committed")]).await, topic).await;
+    let records = POLLING.find("the topic is read", async || read().await.ok()).await;
     let mut last = BTreeMap::new();
     assert!(records.iter().all(|r| last.insert(r.partition, r.offset) < Some(r.offset)), "the offsets must ascend");
     records

@@ -15,13 +15,12 @@ use anyhow::{Context, ensure};
 use connector::{Connector, SOURCE, State};
 use database::{Database, SHARDS, Table, upsert};
 use futures_util::future::{LocalBoxFuture, join_all};
-use ottla_client::TopicPartition;
-use ottla_client::state_topic::{CatchUp, Timeout};
 use ottla_connect::runtime::Options;
 use ottla_env::{task, time};
 use plugins::{TOPIC, Writes};
 
 use super::Workload;
+use crate::clients::read_topic;
 use crate::dice::Dice;
 use crate::laws::Law;
 use crate::laws::progress::Activity;
@@ -144,14 +143,8 @@ impl Connect {
 
     /// The committed changes in each partition.
     async fn read_topic(&self) -> anyhow::Result<[Vec<u64>; SHARDS]> {
-        let partitions: Vec<_> = (0..SHARDS).map(|shard| TopicPartition::new(TOPIC, shard as i32)).collect();
-        let (mut consumer, mut records) = (self.world.consumer(&[]).await, Vec::new());
-        consumer.assign(partitions.clone());
-        let ends = CatchUp::start(&self.world.admin().await, partitions, Timeout::Total(seconds(30))).await?;
-        let read = ends.read(&mut consumer, seconds(1), |polled| records.extend_from_slice(polled)).await;
-        read.map_err(|error| error.into_client_error(TOPIC))?;
         let mut changes = <[Vec<u64>; SHARDS]>::default();
-        for record in records {
+        for record in read_topic(self.world.admin().await, self.world.consumer(&[]).await, TOPIC).await? {
             changes[record.partition as usize].push(str::from_utf8(&record.value.context("no value")?)?.parse()?);
         }
         Ok(changes)

@@ -8,7 +8,7 @@ use anyhow::{bail, ensure};
 use super::model::{KEYS, Numbers};
 use super::server::SqlServer;
 use super::{Service, TABLES};
-use crate::{laws::Law, servers::Role, world::seconds};
+use crate::{clients::read_topic, laws::Law, servers::Role, world::seconds};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
@@ -31,6 +31,9 @@ async fn select(service: &Service, server: &SqlServer, index: usize, form: Form)
     let (rows, warnings) = server.select(&query).await?;
     let origin = format!("`{query}` on {}", server.process.name);
     let numbers = service.input.lock().check(&rows, service.settings.is_exactly_once, &origin);
+    let is_outdated = form == Form::Scan && warnings.is_none() && !covers(&numbers, &acknowledged);
+    let topic = format!("sql-t{index}-{}", before.generation);
+    let is_wrong = is_outdated && !has_late_writes(service, &topic, &numbers, &acknowledged).await?;
     let table = &mut *service.tables[index].lock();
     if before.query.is_none() || table.generation != before.generation {
         bail!("the table was dropped");
@@ -39,16 +42,29 @@ async fn select(service: &Service, server: &SqlServer, index: usize, form: Form)
     if before.is_filled && !has_all_rows && (form != Form::Scan || warnings.is_none()) {
         Law::Safety.violated("a pull query omits rows", format_args!("{origin}: {rows:?}, warnings: {warnings:?}"));
     }
-    if form == Form::Scan && warnings.is_none() {
-        let may_be_late = !service.settings.is_exactly_once && service.world.faults.lock().may_have_delayed(Role::Sql);
-        if !may_be_late && !covers(&numbers, &acknowledged) {
-            let details = format_args!("{origin}: {numbers:?} instead of {acknowledged:?}");
-            Law::Safety.violated("a scan is out of date without a warning", details);
-        }
+    if is_wrong {
+        let details = format_args!("{origin}: {numbers:?} instead of {acknowledged:?}");
+        Law::Safety.violated("a scan is out of date without a warning", details);
+    } else if form == Form::Scan && warnings.is_none() {
         // A server that is cut off answers from its stores, which can be older than the first commit.
         table.is_filled |= has_all_rows && service.servers().iter().all(|server| service.is_healthy(server));
     }
     Ok(numbers)
+}
+
+/// Whether each outdated row of a scan follows a current one in the output topic. Without transactions, nothing fences
+/// a delayed Produce request of a task's previous owner.
+async fn has_late_writes(service: &Service, topic: &str, found: &Numbers, expected: &Numbers) -> anyhow::Result<bool> {
+    if service.settings.is_exactly_once || !service.world.faults.lock().may_have_delayed(Role::Sql) {
+        return Ok(false);
+    }
+    let mut written = <[Vec<u64>; KEYS]>::default();
+    for record in read_topic(service.world.admin().await, service.world.consumer(&[]).await, topic).await? {
+        let row: serde_json::Value = serde_json::from_slice(&record.value.unwrap_or_default())?;
+        written[str::from_utf8(&record.key.unwrap_or_default())?.parse::<usize>()?].extend(row["HIGHEST"].as_u64());
+    }
+    let is_late = |key: usize| written[key].iter().skip_while(|n| **n < expected[key]).any(|n| *n == found[key]);
+    Ok((0..KEYS).all(|key| found[key] >= expected[key] || is_late(key)))
 }
 
 fn covers(numbers: &Numbers, expected: &Numbers) -> bool {
