@@ -63,6 +63,11 @@ impl RunningBroker {
             task::blocking("recovery", move || open(&config, dir, &loader))
         };
         let logs = opening.await?;
+        // Loading has removed the clean shutdown files. If this process is killed before it registers, the next one
+        // still needs their epoch: it proves that nothing is lost, or that the directories are an older copy.
+        if let Some(epoch) = logs.previous_broker_epoch().filter(|epoch| *epoch >= 0) {
+            logs.record_registration(epoch);
+        }
         let broker = Broker::new(Arc::clone(server), Arc::clone(&logs));
         let (storage, deletions) = remote_storage.map(|storage| (storage.manager, storage.deletions)).unzip();
         let remote_log_metadata = storage.map(|storage| remote_log::start(&broker, storage)).transpose()?;
