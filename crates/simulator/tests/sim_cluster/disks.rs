@@ -48,6 +48,40 @@ fn no_acknowledged_topic_is_lost_with_the_disk_of_a_voter() {
     simulate(1, run_voters);
 }
 
+/// Loading the logs removes the clean shutdown file, whose broker epoch is the only evidence of an older copy.
+#[test]
+fn an_older_copy_does_not_lead_after_a_kill_before_its_registration() {
+    simulate(1, || async {
+        // The metadata log is not in the log directory, so it is not restored.
+        let (cluster, node, host) = (Voters::Apart.start("log.dirs=/more\n"), index(2), host_of(2));
+        create_on(&admin().await, &[&[2, 3]]).await;
+        fill(TOPIC, 1).await;
+        // Broker 2 becomes the last known leader. Broker 1 has no replica, and runs throughout.
+        cluster.stop(index(3)).await;
+        cluster.stop(node).await;
+        let copy = host.enter(|| copy_of(MORE));
+        cluster.run(node);
+        fill(TOPIC, 1).await;
+        cluster.stop(node).await;
+        host.enter(|| restore(MORE, &copy));
+
+        let before = metadata_end(&admin().await).await;
+        cluster.set_controller_links(node, late(Duration::from_millis(200)), Link::default());
+        cluster.run(node);
+        wait_for(async || !host.enter(|| fs::exists(format!("{MORE}/.kafka_cleanshutdown")))).await;
+        // A cut link would deliver a request in flight after the kill. The broker finishes loading in this pause.
+        host_of(4).set_refused(&host, 9093, true);
+        sleep_ms(1_000).await;
+        cluster.kill(node);
+        host_of(4).set_refused(&host, 9093, false);
+        assert_eq!(metadata_end(&admin().await).await, before, "the broker has not registered");
+
+        cluster.run(node);
+        until("the broker is active", async || nodes::known_brokers(1).await.contains(&2)).await;
+        assert_eq!(partition(&admin().await).await, Some((-1, 0)), "the copy lacks an acknowledged record");
+    });
+}
+
 pub(crate) async fn run() {
     under_laws(Voters::Apart.with(PROPERTIES), &[], async |cluster| {
         let admin = &admin().await;
