@@ -47,14 +47,9 @@ async fn permitted(admin: &Admin) -> BTreeSet<String> {
     sleep_ms(200).await;
     let (acls, mut all) = (admin.describe_acls(&AclFilter::ALL).await.unwrap(), BTreeSet::new());
     for (user, name) in NAMES.into_iter().flat_map(|user| NAMES.map(|name| (user, name))) {
+        let principal = format!("User:{user}");
         for operation in [Operation::Read, Operation::Write, Operation::Describe] {
-            let action = Action {
-                principal: &format!("User:{user}"),
-                address: None,
-                operation,
-                kind: ResourceType::Topic,
-                name,
-            };
+            let action = Action { principal: &principal, address: None, operation, kind: ResourceType::Topic, name };
             all.extend(
                 matches!(Ruling::of(&acls, &action), Ruling::Allowed(_)).then(|| format!("{user} {operation} {name}")),
             );

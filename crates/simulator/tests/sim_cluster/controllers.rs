@@ -28,8 +28,8 @@ async fn is_created(connection: &Connection, name: &str) -> bool {
     })
 }
 
-/// The longest time from a fault of the active controller until a topic is created through each of the other nodes.
-fn longest_wait_ms(fault: fn(&Cluster, usize)) -> i64 {
+/// Checks the time from a fault of the active controller until a topic is created through each of the other nodes.
+fn check_wait(fault: fn(&Cluster, usize), most_ms: i64) {
     let wait_ms = |seed| {
         with_seeded_cluster(seed, "", async move |cluster, admin| {
             time::sleep(BEFORE).await;
@@ -43,19 +43,17 @@ fn longest_wait_ms(fault: fn(&Cluster, usize)) -> i64 {
     };
     let waits: Vec<i64> = (1..=SEEDS).map(wait_ms).collect();
     println!("the next topic was created after these milliseconds: {waits:?}");
-    waits.into_iter().max().unwrap_or_default()
+    assert!(waits.iter().all(|ms| *ms <= most_ms), "{waits:?} ms, at most {most_ms}");
 }
 
 #[test]
 fn a_topic_is_created_soon_after_the_active_controller_was_killed() {
-    let longest_ms = longest_wait_ms(Cluster::kill);
-    assert!(longest_ms <= 200, "{longest_ms} ms");
+    check_wait(Cluster::kill, 200);
 }
 
 #[test]
 fn a_topic_is_created_soon_after_the_active_controller_stopped_answering() {
-    let longest_ms = longest_wait_ms(Cluster::disconnect);
-    assert!(longest_ms <= 4_000, "{longest_ms} ms");
+    check_wait(Cluster::disconnect, 4_000);
 }
 
 /// Other controllers remembered the silence, and the next active one fenced the broker at once.

@@ -62,8 +62,7 @@ fn an_older_copy_does_not_lead_after_a_kill_before_its_registration() {
         let copy = host.enter(|| copy_of(MORE));
         cluster.run(node);
         fill(TOPIC, 1).await;
-        cluster.stop(node).await;
-        host.enter(|| restore(MORE, &copy));
+        stop_and_restore(&cluster, node, MORE, &copy).await;
 
         let before = metadata_end(&admin().await).await;
         cluster.set_controller_links(node, late(Duration::from_millis(200)), Link::default());
@@ -181,8 +180,7 @@ async fn one_directory_is_an_old_copy(cluster: &Cluster, Roles { x, y, z }: Role
     heal(cluster).await;
     cluster.kill(z);
     pause(1000, 1000).await;
-    cluster.stop(x).await;
-    cluster.hosts[x].enter(|| restore(dir, &copy));
+    stop_and_restore(cluster, x, dir, &copy).await;
     cluster.kill(y);
     pause(0, 1000).await;
     cluster.run(x);

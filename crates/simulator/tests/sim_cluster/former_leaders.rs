@@ -28,9 +28,7 @@ fn a_former_leader_answers_for_no_partition() {
 }
 
 pub(crate) async fn run() {
-    let (cluster, node, topic) = prepare().await;
-    let connect = async || nodes::connect(node + 1).await.expect("the node runs");
-    let (producer, watcher, member, idle) = (connect().await, connect().await, connect().await, connect().await);
+    let (cluster, node, topic, [producer, watcher, member, idle]) = prepare().await;
     let began_ms = time::monotonic_ms();
     assert!(!committed(&member).await.expect("a response").is_empty(), "the node coordinates a group");
     assert!(time::monotonic_ms() - began_ms < 50, "an idle cluster confirms its leaders at once");
@@ -66,9 +64,7 @@ pub(crate) async fn run() {
 #[test]
 fn a_leader_that_hears_no_node_answers_after_a_session() {
     simulate(1, || async {
-        let (cluster, node, topic) = prepare().await;
-        let connect = async || nodes::connect(node + 1).await.expect("the node runs");
-        let (producer, watcher, member, sharer) = (connect().await, connect().await, connect().await, connect().await);
+        let (cluster, node, topic, [producer, watcher, member, sharer]) = prepare().await;
         cluster.isolate(node);
         cluster.set_controller_links(node, CUT, CUT);
         time::sleep(Duration::from_secs(1)).await;
@@ -88,8 +84,9 @@ fn a_leader_that_hears_no_node_answers_after_a_session() {
     });
 }
 
-/// Starts a cluster in which a random node leads the topic and coordinates groups. Also returns the node and the topic.
-async fn prepare() -> (Cluster, usize, Uuid) {
+/// Starts a cluster in which a random node leads the topic and coordinates groups. Also returns the node, the topic,
+/// and connections to the node.
+async fn prepare() -> (Cluster, usize, Uuid, [Connection; 4]) {
     let (cluster, admin) = (Voters::Apart.start(COORDINATORS), &admin().await);
     create_numbers(admin, &[]).await;
     let topic = id_of(admin, NUMBERS).await;
@@ -97,7 +94,8 @@ async fn prepare() -> (Cluster, usize, Uuid) {
     nodes::lead(admin, node).await;
     commit(1).await;
     heal(&cluster).await;
-    (cluster, node, topic)
+    let connect = async || nodes::connect(node + 1).await.expect("the node runs");
+    (cluster, node, topic, [connect().await, connect().await, connect().await, connect().await])
 }
 
 /// Milliseconds until a request has its response.

@@ -108,10 +108,7 @@ fn deleting_a_topic_frees_full_disks() {
 
 #[test]
 fn deleting_records_frees_full_disks() {
-    frees_space(async |admin| {
-        let deleted = admin.delete_records(&[(TopicPartition::new("t", 0), 5)].into()).await.expect("a response");
-        assert!(deleted.values().all(Result::is_ok), "{deleted:?}");
-    });
+    frees_space(async |admin| delete_records(admin, [(TopicPartition::new(TOPIC, 0), 5)]).await);
 }
 
 #[test]

@@ -76,7 +76,7 @@ async fn removal_is_late(cluster: &Cluster, roles: Roles) {
 async fn answer_is_late(cluster: &Cluster, roles: Roles) {
     leaves_isr(cluster, roles).await;
     cluster.set_controller_links(roles.leader, Link::default(), late(LATENCY));
-    reunite(cluster, roles);
+    cluster.hosts[roles.leader].heal(&cluster.hosts[roles.next]);
     seen_by("the follower joins the ISR", roles.next, |known| known.isr.contains(&ALL[roles.next])).await;
     cluster.separate(roles.leader, roles.next);
     pause(200, 400).await;
@@ -119,7 +119,7 @@ async fn follower_restarts(cluster: &Cluster, roles: Roles) {
         cluster.set_controller_links(roles.leader, late(step * LATENCY), Link::default());
         time::sleep(LATENCY).await;
     }
-    reunite(cluster, roles);
+    cluster.hosts[roles.leader].heal(&cluster.hosts[roles.next]);
     pause(200, 400).await;
     cluster.cut_power(roles.next);
     cluster.set_link(roles.leader, roles.next, CUT);
@@ -164,11 +164,6 @@ async fn one_of_two_leaderships_ends(cluster: &Cluster, admin: &Admin, roles: Ro
 async fn leaves_isr(cluster: &Cluster, roles: Roles) {
     cluster.separate(roles.leader, roles.next);
     seen_by("the follower leaves the ISR", roles.next, |known| !known.isr.contains(&ALL[roles.next])).await;
-}
-
-fn reunite(cluster: &Cluster, roles: Roles) {
-    cluster.set_link(roles.leader, roles.next, Link::default());
-    cluster.set_link(roles.next, roles.leader, Link::default());
 }
 
 /// Waits until a node knows this of every partition.

@@ -2,10 +2,12 @@
 
 use super::*;
 
-async fn start() -> Cluster {
-    let nodes = started(layout(&[1], &[4], "")).await;
-    create_filled("orders", &[1], &[], 2).await;
-    nodes
+fn with_orders(scenario: impl AsyncFn(&Cluster)) {
+    simulate(1, || async {
+        let nodes = started(layout(&[1], &[4], "")).await;
+        create_filled("orders", &[1], &[], 2).await;
+        scenario(&nodes).await;
+    });
 }
 
 /// Makes the broker's probe find a file system that ignores case.
@@ -15,8 +17,7 @@ fn ignore_case() {
 
 #[test]
 fn both_topics_work_on_a_case_sensitive_file_system() {
-    simulate(1, || async {
-        let nodes = start().await;
+    with_orders(async |nodes| {
         create_filled("ORDERS", &[1], &[], 3).await;
         nodes.restart(0).await;
         assert_eq!((read_all("orders").await.len(), read_all("ORDERS").await.len()), (2, 3));
@@ -25,8 +26,7 @@ fn both_topics_work_on_a_case_sensitive_file_system() {
 
 #[test]
 fn the_controller_refuses_the_second_topic() {
-    simulate(1, || async {
-        let nodes = start().await;
+    with_orders(async |nodes| {
         ignore_case();
         nodes.restart(0).await;
         let topics = ["ORDERS", "new", "NEW", "__CLUSTER_METADATA"].map(|name| new_topic(name, &[&[1]], &[]));
@@ -42,8 +42,7 @@ fn the_controller_refuses_the_second_topic() {
 /// The controller does not know of the file system, as if it ran Apache Kafka.
 #[test]
 fn the_broker_never_uses_the_path_of_another_topic() {
-    simulate(1, || async {
-        let nodes = start().await;
+    with_orders(async |nodes| {
         ignore_case();
         let topics = ["ORDERS", "new", "NEW"].map(|name| new_topic(name, &[&[1]], &[]));
         admin().await.create_topics(&topics, false).await.expect("a response");

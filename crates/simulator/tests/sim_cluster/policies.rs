@@ -91,10 +91,6 @@ impl Model {
     }
 }
 
-fn set(name: &str, value: Option<impl ToString>) -> (String, ConfigChange) {
-    (name.to_owned(), value.map_or(ConfigChange::Delete, |value| ConfigChange::Set(value.to_string())))
-}
-
 async fn create_missing(admin: &Admin, model: &mut Model) {
     let random =
         || Topic { partitions: pick(&[1, 2, 3, 4]), replicas: pick(&[1, 2, 2, 3]), retention: pick(&RETENTIONS) };
@@ -120,7 +116,8 @@ async fn create_missing(admin: &Admin, model: &mut Model) {
 async fn request(admin: &Admin, model: &mut Model) {
     let (name, retention) = (pick(&NAMES), pick(&RETENTIONS));
     let alter = async |resource: ConfigResource, property: &str| {
-        let change = [set(property, retention)];
+        let value = retention.map_or(ConfigChange::Delete, |ms| ConfigChange::Set(ms.to_string()));
+        let change = [(property.to_owned(), value)];
         [admin.alter_configs(&resource, &change, true).await, admin.alter_configs(&resource, &change, false).await]
     };
     match random::below(6) {
@@ -158,8 +155,8 @@ fn a_policy_refuses_exactly_what_worsens_a_violation() {
         for round in 0..6 {
             wait_for(async || model.is_real(&admin).await.unwrap_or(false)).await;
             model.has_policies = round % 3 != 1;
-            let changes = POLICIES.map(|(name, value)| set(name, model.has_policies.then_some(value)));
-            wait_for(async || admin.alter_configs(&CLUSTER, &changes, false).await.is_ok()).await;
+            let changes = POLICIES.map(|(name, value)| (name, if model.has_policies { value } else { "" }));
+            wait_for(async || alter(&admin, CLUSTER, &changes).await.is_ok()).await;
             let leader = index(quorum_leader(&admin).await.unwrap());
             cluster.restart(leader).await;
             for _ in 0..if model.has_policies { 40 } else { 5 } {
@@ -169,10 +166,8 @@ fn a_policy_refuses_exactly_what_worsens_a_violation() {
             wait_for(async || model.is_real(&admin).await.unwrap_or(false)).await;
             let found = collect::cluster(&admin).await.unwrap().facts.policy_violations;
             for (topic, rule) in model.violations().into_keys() {
-                assert!(
-                    found.iter().any(|(text, on)| text.contains(rule) && on.contains(topic)),
-                    "{topic} {rule}: {found:?}"
-                );
+                let is_reported = found.iter().any(|(text, on)| text.contains(rule) && on.contains(topic));
+                assert!(is_reported, "{topic} {rule}: {found:?}");
             }
         }
     });

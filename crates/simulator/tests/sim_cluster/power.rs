@@ -11,6 +11,7 @@ const GROUP: &str = "consumers";
 const SHARE_GROUP: &str = "workers";
 /// A write is lost if a restarted cluster does not return it within this time.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
+const POLLING: Polling = Polling::millis(500, 60_000);
 
 #[derive(Debug, Clone, Copy)]
 enum Write {
@@ -57,7 +58,7 @@ fn a_dynamic_change_also_syncs_earlier_records() {
         alter(&admin, ConfigResource::Broker(None), &[("log.flush.interval.messages", "1")]).await.unwrap();
         time::sleep(Duration::from_secs(2)).await;
         outage(&cluster).await;
-        assert!(within("the record can be read", Write::Record.is_visible(&admin, 1)).await);
+        POLLING.until("the record can be read", async || Write::Record.is_visible(&admin, 1).await).await;
     });
 }
 
@@ -120,7 +121,8 @@ async fn survives(cluster: &Cluster, write: Write) -> bool {
     create_numbers(&admin, &[]).await;
     let offset = within("the write is acknowledged", write.perform(&admin)).await;
     outage(cluster).await;
-    time::timeout(READ_TIMEOUT, write.is_visible(&admin, offset)).await.unwrap_or(false)
+    let visible = POLLING.until("the write is visible", async || write.is_visible(&admin, offset).await);
+    time::timeout(READ_TIMEOUT, visible).await.is_ok()
 }
 
 impl Write {
@@ -146,27 +148,17 @@ impl Write {
         }
     }
 
-    /// May wait forever for a lost write.
+    /// Whether clients see the write now.
     async fn is_visible(self, admin: &Admin, offset: i64) -> bool {
-        let partition = TopicPartition::new(NUMBERS, 0);
         let has_record = async || read_numbers(NUMBERS).await.contains_key(&(0, offset - 1));
-        loop {
-            let is_found = match self {
-                Self::Record | Self::Transaction => has_record().await,
-                Self::OffsetCommit => {
-                    let offsets = admin.group_offsets(GROUP).await.unwrap_or_default();
-                    offsets.get(&partition).is_some_and(|found| found.offset == offset)
-                }
-                Self::ShareAcknowledgement => {
-                    // The stored start offset advances only with the next write.
-                    let offsets = admin.share_group_offsets(SHARE_GROUP).await.unwrap_or_default();
-                    offsets.get(&partition).is_some_and(|found| found.lag == Some(0)) && has_record().await
-                }
-            };
-            if is_found {
-                return true;
+        match self {
+            Self::Record | Self::Transaction => has_record().await,
+            Self::OffsetCommit => {
+                let offsets = admin.group_offsets(GROUP).await.unwrap_or_default();
+                offsets.get(&TopicPartition::new(NUMBERS, 0)).is_some_and(|found| found.offset == offset)
             }
-            sleep_ms(500).await;
+            // The stored start offset advances only with the next write.
+            Self::ShareAcknowledgement => is_finished(admin, SHARE_GROUP).await && has_record().await,
         }
     }
 }

@@ -1,7 +1,5 @@
 //! A process in the place of a voter, whose requests a scenario times.
 
-use std::net::{Ipv4Addr, SocketAddr};
-
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::frame::{self, RequestHead};
@@ -31,21 +29,19 @@ pub(crate) fn run(host: &Host, votes: Votes, requests: &Requests) {
     let requests = Arc::clone(requests);
     // It runs until the end of the simulation.
     let _process = host.spawn("scripted voter", async move {
-        let address = SocketAddr::from((Ipv4Addr::UNSPECIFIED, CONTROLLER_PORT));
-        let listener = TcpListener::bind(address).await.expect("a free port");
+        let listener = TcpListener::bind(([0, 0, 0, 0], CONTROLLER_PORT).into()).await.expect("a free port");
         while let Ok((stream, _)) = listener.accept().await {
             task::spawn("scripted voter's connection", serve(stream, votes, Arc::clone(&requests)));
         }
     });
 }
 
-async fn serve(stream: TcpStream, votes: Votes, requests: Requests) {
+async fn serve(stream: TcpStream, votes: Votes, requests: Requests) -> std::io::Result<()> {
     let mut length = [0; 4];
-    while stream.read_exact(&mut length).await.is_ok() {
+    loop {
+        stream.read_exact(&mut length).await?;
         let mut request = vec![0; u32::from_be_bytes(length) as usize];
-        if stream.read_exact(&mut request).await.is_err() {
-            return;
-        }
+        stream.read_exact(&mut request).await?;
         let head = frame::read_request_head(&request).expect("a header");
         requests.lock().push((time::monotonic_ms(), head.api_key));
         let response = if head.api_key == ApiKey::ApiVersions.code() {
@@ -56,9 +52,7 @@ async fn serve(stream: TcpStream, votes: Votes, requests: Requests) {
         } else {
             continue;
         };
-        if stream.write_all(&response).await.is_err() {
-            return;
-        }
+        stream.write_all(&response).await?;
     }
 }
 

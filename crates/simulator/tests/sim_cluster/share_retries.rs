@@ -57,10 +57,8 @@ fn other_records_keep_their_throughput_while_one_percent_wait_for_30_s() {
         let backoff = [("ottla.retry.backoff.ms", "30000")];
         let failing = work(member(admin, "failing", &backoff, &[]).await, |n| n % 100 == 0);
         let ((plain, _), (failing, retried)) = futures_util::future::join(plain, failing).await;
-        assert!(
-            plain > 5_000 && failing * 10 >= plain * 9 && (25..=31).contains(&retried),
-            "{plain} {failing} {retried}"
-        );
+        assert!(plain > 5_000 && failing * 10 >= plain * 9, "{plain} and {failing} first deliveries");
+        assert!((25..=31).contains(&retried), "{retried} retries");
     });
 }
 
@@ -109,17 +107,12 @@ async fn retry_until_done(admin: &Admin, mut consumer: ShareConsumer) -> BTreeSe
         if consumer.commit().await.is_ok() {
             released.extend(releases);
         }
-        if is_finished(admin).await {
+        if is_finished(admin, "workers").await {
             assert!(!released.is_empty());
             return accepted;
         }
         time::sleep(POLL).await;
     }
-}
-
-async fn is_finished(admin: &Admin) -> bool {
-    let offsets = admin.share_group_offsets("workers").await.unwrap_or_default();
-    offsets.get(&TopicPartition::new(NUMBERS, 0)).is_some_and(|offset| offset.lag == Some(0))
 }
 
 /// The source offsets of all dead letters, which must name expiration as their cause.
@@ -194,10 +187,10 @@ fn a_record_expires_during_its_backoff() {
         cluster.hosts.iter().for_each(|host| host.step_clock(DAY_MS));
         assert!(consumer.poll(POLL).await.expect("the group can be read").is_empty());
         let (leader, _) = leadership(&admin, NUMBERS).await.expect("described");
-        assert!(!is_finished(&admin).await);
+        assert!(!is_finished(&admin, "workers").await);
         cluster.kill(leader as usize - 1);
         within("the record expires", async {
-            while !is_finished(&admin).await {
+            while !is_finished(&admin, "workers").await {
                 assert!(consumer.poll(POLL).await.unwrap_or_default().is_empty());
             }
             assert_eq!(expired().await, [0, 1].into());

@@ -99,6 +99,12 @@ pub(crate) async fn heal(cluster: &Cluster) {
     within("all replicas are in sync", cluster.await_replicas()).await;
 }
 
+/// Shuts a broker down gracefully, and replaces one of its directories with a copy.
+pub(crate) async fn stop_and_restore(cluster: &Cluster, node: usize, dir: &str, copy: &files::Files) {
+    cluster.stop(node).await;
+    cluster.hosts[node].enter(|| restore(dir, copy));
+}
+
 pub(crate) fn index(node_id: i32) -> usize {
     usize::try_from(node_id - 1).expect("a node of this cluster")
 }
@@ -209,6 +215,12 @@ pub(crate) async fn write_batches(partition: i32, count: usize) {
     }
 }
 
+/// Deletes the records of each partition below its offset.
+pub(crate) async fn delete_records<const N: usize>(admin: &Admin, before: [(TopicPartition, i64); N]) {
+    let deleted = admin.delete_records(&before.into()).await.expect("a response");
+    assert!(deleted.values().all(Result::is_ok), "{deleted:?}");
+}
+
 pub(crate) async fn id_of(admin: &Admin, topic: &str) -> Uuid {
     admin.describe_topics(&[topic.to_owned()]).await.expect("a broker answers")[0].id
 }
@@ -261,6 +273,12 @@ pub(crate) async fn share_consumer(admin: &Admin, group: &str, topic: &str, own:
     let (mut config, common) = (ConsumerConfig::default(), [("bootstrap.servers", BOOTSTRAP), ("group.id", group)]);
     common.iter().chain(own).for_each(|(name, value)| config.set(name, value).expect("a property"));
     ShareConsumer::connect(config, [topic]).await.expect("connected")
+}
+
+/// Whether a share group has finished all records in the first partition of [`NUMBERS`].
+pub(crate) async fn is_finished(admin: &Admin, group: &str) -> bool {
+    let offsets = admin.share_group_offsets(group).await.unwrap_or_default();
+    offsets.get(&TopicPartition::new(NUMBERS, 0)).is_some_and(|offset| offset.lag == Some(0))
 }
 
 /// The committed records of a topic, up to its current end.

@@ -47,12 +47,8 @@ fn a_follower_deletes_the_segments_if_the_leader_never_began() {
         tiered.cluster.set_controller_links(0, CUT, CUT);
         let follower = nodes::connect(2).await.expect("connected");
         let configs = DISABLE.map(|(name, value)| AlterableConfig { name, value: Some(value), ..Default::default() });
-        let topic = AlterConfigsResource {
-            resource_type: 2,
-            resource_name: NUMBERS,
-            configs: configs.into(),
-            ..Default::default()
-        };
+        let configs = Vec::from(configs);
+        let topic = AlterConfigsResource { resource_type: 2, resource_name: NUMBERS, configs, ..Default::default() };
         let request = IncrementalAlterConfigsRequest { resources: vec![topic], ..Default::default() };
         follower.send(&request).await.expect("a response");
         tiered.cluster.kill(0);

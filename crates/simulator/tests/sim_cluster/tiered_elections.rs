@@ -56,11 +56,8 @@ fn the_last_leader_does_not_lead_without_segment_metadata_if_it_has_lost_records
     with_tiered(&[1], async |mut tiered| {
         let files = tiered.cluster.hosts[0].enter(|| copy_of(REPLICA));
         tiered.fill(50..100).await;
-        tiered.cluster.stop(0).await;
-        tiered.cluster.hosts[0].enter(|| {
-            restore(REPLICA, &files);
-            fs::remove_file(format!("{DATA}/recovery-point-offset-checkpoint")).expect("removed");
-        });
+        stop_and_restore(&tiered.cluster, 0, REPLICA, &files).await;
+        host_of(1).enter(|| fs::remove_file(format!("{DATA}/recovery-point-offset-checkpoint"))).expect("removed");
         tiered.start_without_segment_metadata().await;
         tiered.waits_for_segment_metadata(100, 2).await;
     });
@@ -79,8 +76,7 @@ fn the_only_replica_continues_after_its_remote_segments_if_its_directory_is_an_o
                     let _ = tiered.cluster.hosts[0].enter(|| fs::remove_file(format!("{DATA}/{checkpoint}")));
                 }
             }
-            tiered.cluster.stop(0).await;
-            tiered.cluster.hosts[0].enter(|| restore(REPLICA, &files));
+            stop_and_restore(&tiered.cluster, 0, REPLICA, &files).await;
             tiered.cluster.run(0);
             tiered.admin = admin().await;
             tiered.fill(100..150).await;
@@ -95,8 +91,7 @@ fn the_only_replica_does_not_reuse_lost_offsets_that_were_not_copied() {
         let files = tiered.cluster.hosts[0].enter(|| copy_of(REPLICA));
         tiered.fill(50..100).await;
         produce(100..101).await;
-        tiered.cluster.stop(0).await;
-        tiered.cluster.hosts[0].enter(|| restore(REPLICA, &files));
+        stop_and_restore(&tiered.cluster, 0, REPLICA, &files).await;
         tiered.cluster.run(0);
         tiered.admin = admin().await;
         eventually("a leader", async || tiered.fetch_at(100).await.0 == ErrorCode::CorruptMessage).await;
@@ -140,8 +135,7 @@ fn a_snapshot_of_an_older_epoch_does_not_lead_without_segment_metadata_or_elr() 
             let files = tiered.cluster.hosts[0].enter(|| copy_of(DATA));
             tiered.cluster.run(0);
             tiered.fill(50..100).await;
-            tiered.cluster.stop(0).await;
-            tiered.cluster.hosts[0].enter(|| restore(DATA, &files));
+            stop_and_restore(&tiered.cluster, 0, DATA, &files).await;
             tiered.start_without_segment_metadata().await;
             // Without ELR, only the last in-sync replica of the segment metadata can lead it.
             tiered.waits_for_segment_metadata(100, 1).await;

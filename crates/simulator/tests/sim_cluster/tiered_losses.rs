@@ -54,7 +54,9 @@ impl Tiered {
     pub(crate) async fn without_topic(properties: &str) -> Self {
         let (cluster, store) = Cluster::start_tiered(Voters::Apart.with(properties));
         let tiered = Self { cluster, store, admin: admin().await };
-        eventually("the metadata topic exists", async || tiered.has_metadata_topic().await).await;
+        let topics = async || tiered.admin.list_topics().await.unwrap_or_default();
+        let exists = async || topics().await.iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA);
+        eventually("the metadata topic exists", exists).await;
         tiered
     }
 
@@ -78,16 +80,8 @@ impl Tiered {
         Some(found.into_values().next()?.ok()?.offset)
     }
 
-    async fn has_metadata_topic(&self) -> bool {
-        self.admin.list_topics().await.unwrap_or_default().iter().any(|topic| &*topic.name == REMOTE_LOG_METADATA)
-    }
-
     async fn delete(&self, topic: &str) -> Option<ErrorCode> {
         self.admin.delete_topics(&[topic.to_owned()]).await.expect("a response")[topic].as_ref().err()?.code()
-    }
-
-    async fn delete_records(&self, before: BTreeMap<TopicPartition, i64>) {
-        assert!(self.admin.delete_records(&before).await.expect("a response").values().all(Result::is_ok));
     }
 
     pub(crate) async fn configure(&self, configs: &[(&str, &str)]) {
@@ -150,7 +144,7 @@ fn a_short_log_continues_after_the_remote_segments_and_keeps_deleted_records_del
         let segments = tiered.store.len();
         tiered.fill(100..101).await;
         assert_eq!(tiered.store.len(), segments + 1);
-        tiered.delete_records([(partition(), 100)].into()).await;
+        delete_records(&tiered.admin, [(partition(), 100)]).await;
         eventually("the segments are deleted", async || tiered.store.len() == 1).await;
         tiered.cluster.replace_disks(0);
         tiered.cluster.run(1);
@@ -177,13 +171,13 @@ fn offsets_of_expired_segments_are_not_used_again() {
 #[test]
 fn offsets_without_segment_metadata_stay_in_the_log() {
     with_tiered(&[1], async |tiered| {
-        tiered.delete_records([0, 1].map(|index| (TopicPartition::new(REMOTE_LOG_METADATA, index), -1)).into()).await;
+        delete_records(&tiered.admin, [0, 1].map(|index| (TopicPartition::new(REMOTE_LOG_METADATA, index), -1))).await;
         tiered.cluster.restart(0).await;
         tiered.fill(50..70).await;
         assert_eq!(tiered.offset(OffsetSpec::Earliest).await, Some(0));
         tiered.reports(&["remote-segments-missing"], "offsets 0 to 49").await;
         assert_eq!(tiered.fetch().await, ErrorCode::KafkaStorageError, "consumers do not skip them");
-        tiered.delete_records([(partition(), 50)].into()).await;
+        delete_records(&tiered.admin, [(partition(), 50)]).await;
         consume(50..70).await;
         tiered.reports(&[], "").await;
     });

@@ -1,21 +1,25 @@
 //! How long failover, shutdown and restart take in a cluster of three nodes that are brokers and voters.
 
+use std::ops::RangeBounds;
+
 use ottla_env::net::TcpListener;
 
 use super::config::lose_the_isr;
 use super::*;
 
-/// Time until another node knows that a failed node leads no partition. `after_active` selects the node: 0 for the
-/// active controller.
-fn failover_ms(properties: &str, after_active: usize, fault: fn(&Cluster, usize)) -> i64 {
-    with_cluster(properties, async move |cluster, admin| {
+/// Checks the milliseconds until another node knows that a failed node leads no partition. `after_active` selects the
+/// node: 0 for the active controller.
+#[track_caller]
+fn check_failover(properties: &str, after_active: usize, fault: fn(&Cluster, usize), range: impl RangeBounds<i64>) {
+    let ms = with_cluster(properties, async move |cluster, admin| {
         create_numbers(admin, &[]).await;
         let node = (index(quorum_leader(admin).await.expect("a leader")) + after_active) % NODES;
         nodes::lead(admin, node).await;
         heal(cluster).await;
         fault(cluster, node);
         nodes::until_moved((node + 1) % NODES + 1, &[node as i32 + 1]).await
-    })
+    });
+    assert!(range.contains(&ms), "{ms} ms with {properties:?} and after_active={after_active}");
 }
 
 fn freeze(cluster: &Cluster, node: usize) {
@@ -29,11 +33,9 @@ fn silence(cluster: &Cluster, node: usize) {
 #[test]
 fn a_failed_node_is_replaced_in_time_even_if_it_is_the_active_controller() {
     for node in [0, 1] {
-        let killed_ms = failover_ms("", node, Cluster::kill);
-        assert!(killed_ms <= 100, "{killed_ms} ms");
+        check_failover("", node, Cluster::kill, ..=100);
         for fault in [freeze, silence] {
-            let silent_ms = failover_ms("", node, fault);
-            assert!((2_500..=4_000).contains(&silent_ms), "{silent_ms} ms");
+            check_failover("", node, fault, 2_500..=4_000);
         }
     }
 }
@@ -41,10 +43,8 @@ fn a_failed_node_is_replaced_in_time_even_if_it_is_the_active_controller() {
 #[test]
 fn by_default_only_a_crash_is_detected_before_the_session_timeout() {
     for node in [0, 1] {
-        let killed_ms = failover_ms(DEFAULT_TIMEOUTS, node, Cluster::kill);
-        assert!(killed_ms <= 100, "{killed_ms} ms");
-        let silent_ms = failover_ms(DEFAULT_TIMEOUTS, node, freeze);
-        assert!((7_000..=10_000).contains(&silent_ms), "{silent_ms} ms");
+        check_failover(DEFAULT_TIMEOUTS, node, Cluster::kill, ..=100);
+        check_failover(DEFAULT_TIMEOUTS, node, freeze, 7_000..=10_000);
     }
 }
 
@@ -64,18 +64,14 @@ fn a_graceful_shutdown_waits_for_a_slow_controller() {
 
 #[test]
 fn timeouts_of_the_operator_are_obeyed() {
-    let expect = |properties, fault, range: std::ops::Range<i64>| {
-        let ms = failover_ms(properties, 1, fault);
-        assert!(range.contains(&ms), "{ms} ms with {properties}");
-    };
-    expect("ottla.failover.timeout.ms=6000\n", freeze, 5_700..6_500);
+    check_failover("ottla.failover.timeout.ms=6000\n", 1, freeze, 5_700..6_500);
     // A session begins with the last heartbeat, up to two seconds before the fault.
-    expect("broker.session.timeout.ms=30000\n", freeze, 28_000..30_500);
-    expect("broker.session.timeout.ms=30000\n", Cluster::kill, 0..100);
-    expect("ottla.failover.timeout.ms=-1\n", freeze, 7_000..9_500);
-    expect("ottla.failover.timeout.ms=-1\n", Cluster::kill, 7_000..9_500);
-    let with_controller_ms = failover_ms("ottla.failover.timeout.ms=-1\n", 0, Cluster::kill);
-    assert!(with_controller_ms >= 1_500 + 9_000, "the fetch timeout and a new session: {with_controller_ms} ms");
+    check_failover("broker.session.timeout.ms=30000\n", 1, freeze, 28_000..30_500);
+    check_failover("broker.session.timeout.ms=30000\n", 1, Cluster::kill, 0..100);
+    check_failover("ottla.failover.timeout.ms=-1\n", 1, freeze, 7_000..9_500);
+    check_failover("ottla.failover.timeout.ms=-1\n", 1, Cluster::kill, 7_000..9_500);
+    // The loss of the active controller takes the fetch timeout and a new session.
+    check_failover("ottla.failover.timeout.ms=-1\n", 0, Cluster::kill, (1_500 + 9_000)..);
 }
 
 #[test]

@@ -113,10 +113,8 @@ fn a_drained_queue_stays_empty_and_an_unused_one_gets_its_jobs() {
         assert_eq!(source.work("drained", JOBS, false).await, [0].into());
         promote(&link(&source, &standby, None).await).await.unwrap();
         for copy in [standby, restored(&source).await] {
-            assert_eq!(
-                (copy.work("drained", JOBS, false).await.len(), copy.work("unused", JOBS, false).await.len()),
-                (0, 1)
-            );
+            assert_eq!(copy.work("drained", JOBS, false).await.len(), 0);
+            assert_eq!(copy.work("unused", JOBS, false).await.len(), 1);
         }
     });
 }

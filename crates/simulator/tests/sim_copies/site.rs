@@ -139,10 +139,7 @@ impl Site {
     /// Runs a member of a share group, and returns the offsets that it received. With `gives_up`, it releases its first
     /// record and leaves.
     pub(crate) async fn work(&self, group: &str, topic: &str, gives_up: bool) -> BTreeSet<i64> {
-        let mut config = ConsumerConfig::default();
-        [("bootstrap.servers", &*self.address), ("group.id", group)]
-            .iter()
-            .for_each(|(name, value)| config.set(name, value).unwrap());
+        let config = ConsumerConfig { client: self.client(), group_id: Some(group.to_owned()), ..Default::default() };
         let mut worker = Box::pin(ShareConsumer::connect(config, [topic])).await.unwrap();
         let (mut received, began) = (BTreeSet::new(), time::Instant::now());
         while began.elapsed() < 3 * SECOND {

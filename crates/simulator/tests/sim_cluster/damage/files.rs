@@ -1,7 +1,5 @@
 //! The files of a node, and the ways to damage one.
 
-use ottla_env::fs::File;
-
 use super::*;
 
 /// The content of each file, by its path.
@@ -13,10 +11,8 @@ pub(crate) fn list(host: &Host) -> Files {
 
 /// The segments of a topic's partition.
 pub(crate) fn segments(host: &Host, topic: &str) -> Vec<String> {
-    list(host)
-        .into_keys()
-        .filter(|path| path.starts_with(&format!("{DATA}/{topic}-0/")) && path.ends_with(".log"))
-        .collect()
+    let dir = format!("{DATA}/{topic}-0/");
+    list(host).into_keys().filter(|path| path.starts_with(&dir) && path.ends_with(".log")).collect()
 }
 
 /// The bytes of all segments of a replica.
@@ -76,7 +72,7 @@ impl Damage {
             }
         }
         host.enter(|| {
-            let file = File::open_rw(path)?;
+            let file = fs::File::open_rw(path)?;
             file.set_len(content.len() as u64)?;
             file.write_all_at(&content, 0)?;
             file.sync_all()

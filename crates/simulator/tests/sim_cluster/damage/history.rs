@@ -31,8 +31,7 @@ impl History {
         producer.init_transactions().await.expect("a healthy cluster");
         let mut history = Self { admin, producer, rounds: 0, topics };
         history.round().await;
-        let deleted = history.admin.delete_records(&[(TopicPartition::new(EVENTS, 0), DELETED)].into()).await;
-        assert!(deleted.expect("the leader answers").values().all(Result::is_ok));
+        delete_records(&history.admin, [(TopicPartition::new(EVENTS, 0), DELETED)]).await;
         history.topics.get_mut(EVENTS).expect("created").1.retain(|_, offset| *offset >= DELETED);
         history
     }
