@@ -122,7 +122,7 @@ async fn survives(cluster: &Cluster, write: Write) -> bool {
     let offset = within("the write is acknowledged", write.perform(&admin)).await;
     outage(cluster).await;
     let visible = POLLING.until("the write is visible", async || write.is_visible(&admin, offset).await);
-    time::timeout(READ_TIMEOUT, visible).await.is_ok()
+    time::timeout(READ_TIMEOUT, Box::pin(visible)).await.is_ok()
 }
 
 impl Write {

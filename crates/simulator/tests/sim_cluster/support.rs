@@ -285,7 +285,7 @@ pub(crate) async fn is_finished(admin: &Admin, group: &str) -> bool {
 pub(crate) async fn read_all(topic: &str) -> Vec<ConsumerRecord> {
     let read =
         async || read_topic(admin().await, consumer(&[("isolation.level", "read_committed")]).await, topic).await;
-    let records = POLLING.find("the topic is read", async || read().await.ok()).await;
+    let records = POLLING.find("the topic is read", async || Box::pin(read()).await.ok()).await;
     let mut last = BTreeMap::new();
     assert!(records.iter().all(|r| last.insert(r.partition, r.offset) < Some(r.offset)), "the offsets must ascend");
     records
