@@ -127,8 +127,10 @@ impl Settings {
         let cluster =
             cluster.0.into_iter().filter(|(name, _)| of_clients.contains(&name.as_str()) || is_security(name));
         let mut of_kind = self.config.below(kind).0;
-        // These are properties of the connector.
-        of_kind.retain(|name, _| !matches!(name.as_str(), "poll.timeout.ms" | "timeout.ms"));
+        // These are properties of the connector, and of the worker's clients.
+        of_kind.retain(|name, _| {
+            !matches!(name.as_str(), "poll.timeout.ms" | "timeout.ms") && !name.starts_with("override.")
+        });
         let of_both = self.config.below(&format!("{}.{kind}", side.name())).0;
         let properties: Vec<_> = cluster.chain(of_kind).chain(of_both).collect();
         // The client's own default could be another cluster.

@@ -136,6 +136,10 @@ impl Pipeline {
         })
     }
 
+    pub(super) fn header_class(&self) -> &'static str {
+        self.header.made.class.name
+    }
+
     /// `None` if a transformation drops the record.
     #[inline]
     pub(super) fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {

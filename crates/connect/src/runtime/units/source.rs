@@ -45,6 +45,11 @@ const SKIPPED: Warning = Warning {
     message: "skipped a record that could not be converted, transformed or written",
     remedy: "set errors.log.enable=true to log the cause, or errors.tolerance=none to fail the task",
 };
+const HEADERS_ENCODED: Warning = Warning {
+    code: "header_encoded",
+    message: "replicated header values as Base64 text",
+    remedy: "set header.converter=org.apache.kafka.connect.converters.ByteArrayConverter",
+};
 
 /// A record that was polled, with those before it that share its delivery.
 struct Sent {
@@ -73,6 +78,8 @@ struct Source<'c> {
     producer: Producer,
     topics: &'c Topics,
     class: &'static str,
+    /// See [`alters_headers`].
+    alters_headers: bool,
     /// Polls in order, until the brokers have their records.
     sent: FuturesOrdered<BoxFuture<'static, Acknowledged>>,
     /// Positions to store.
@@ -111,11 +118,13 @@ pub(super) async fn run(
     plugin.check_offsets(config, &stored).map_err(Halt::lasting)?;
     drop(stored);
     let topics = Topics::new(context, connector, producer.cluster().clone()).map_err(Halt::lasting)?;
+    let pipeline = Pipeline::new(context, connector).map_err(Halt::lasting)?;
     let mut source = Source {
         context,
         unit,
         stalls,
-        pipeline: Pipeline::new(context, connector).map_err(Halt::lasting)?,
+        alters_headers: alters_headers(plugin.class(), pipeline.header_class()),
+        pipeline,
         errors: Errors::new(unit, connector)?.with_counters(context.counters.of(unit, true)),
         topics: &topics,
         producer,
@@ -303,6 +312,9 @@ impl Source<'_> {
             poll.prepared.get_or_insert_default().clone_from(topic);
         }
         let headers = encoded.headers.as_deref().unwrap_or_default();
+        if self.alters_headers && headers.iter().any(|(_, value)| value.is_some()) {
+            HEADERS_ENCODED.report(topic);
+        }
         let headers: Vec<_> = headers.iter().map(|(name, value)| (name.as_str(), value.as_deref())).collect();
         let record = ProducerRecord {
             topic,
@@ -377,6 +389,11 @@ impl Source<'_> {
         }
         outcome
     }
+}
+
+/// Whether copies of records get other headers than their originals. The default converter writes bytes as Base64.
+fn alters_headers(connector: &str, converter: &str) -> bool {
+    connector.ends_with(".MirrorSourceConnector") && converter.ends_with(".SimpleHeaderConverter")
 }
 
 /// Ends a while after the task shall end.
@@ -478,6 +495,16 @@ mod tests {
     use ottla_client::Error;
 
     use super::*;
+
+    #[test]
+    fn only_mirrored_headers_with_the_default_converter_count_as_altered() {
+        let converter = |name| ottla_connect_api::converters::find(name).unwrap().name;
+        let (simple, bytes) = (converter("SimpleHeaderConverter"), converter("ByteArrayConverter"));
+        let mirror = "org.apache.kafka.connect.mirror.MirrorSourceConnector";
+        assert!(alters_headers(mirror, simple));
+        assert!(!alters_headers(mirror, bytes));
+        assert!(!alters_headers("org.apache.kafka.connect.file.FileStreamSourceConnector", simple));
+    }
 
     #[test]
     fn only_a_record_that_can_never_be_sent_is_skipped() {
