@@ -303,8 +303,8 @@ fn copies_continue_once_all_replicas_have_confirmed_a_loss() {
         for (node, batch) in [(0, 1), (1, 1), (0, 3), (1, 5)] {
             tiered.cluster.hosts[node].rot_file(SEGMENT, batch * size + 65, &[0x55]).expect("a segment");
         }
-        tiered.store.faults.lock().failing_copies = 0;
         tiered.reports(&["remote-copy"], "51").await;
+        tiered.store.faults.lock().failing_copies = 0;
         // Long enough for several attempts.
         time::sleep(Duration::from_secs(40)).await;
         assert_eq!(tiered.offset(OffsetSpec::LatestTiered).await, Some(49), "the other replica may be intact");
@@ -338,8 +338,8 @@ fn a_damaged_segment_expires_if_the_intact_replica_never_returns() {
             produce(50..100).await;
             tiered.cluster.stop(1).await;
             tiered.cluster.hosts[0].rot_file(SEGMENT, 65, &[0x55]).expect("a segment");
-            tiered.store.faults.lock().failing_copies = 0;
             tiered.reports(&["remote-copy"], "50").await;
+            tiered.store.faults.lock().failing_copies = 0;
             assert_eq!(tiered.offset(OffsetSpec::EarliestLocal).await, Some(50));
             tiered.configure(&[limit]).await;
             tiered.fill(100..101).await;
