@@ -133,7 +133,7 @@ async fn lead(
 
 /// Stores the evidence with which this leader can return after a power failure without the segment metadata.
 pub(super) async fn checkpoint(leading: &Leading) {
-    // The limit keeps the checkpoints after a failover from queuing ahead of elections and coordinator loads.
+    // The limit keeps the checkpoints after a failover from queuing ahead of elections.
     let dir = Arc::clone(leading.partition.log().dir());
     let _slot = leading.manager.checkpoints.take(dir.path(), || leading.copiers()).await;
     let log = leading.partition.log();
