@@ -281,7 +281,17 @@ fn changes(
         // The ELR was computed with the old min.insync.replicas. An empty topic name clears it for all topics.
         let topic_name = if kind == TOPIC { name.to_owned() } else { String::new() };
         records.push(ClearElrRecord { topic_name }.into());
-        records.extend(restored_elr(view, Some(name).filter(|_| kind == TOPIC)));
+        let value = new.get(MIN_INSYNC_REPLICAS).map(String::as_str);
+        records.extend(restored_elr(view, |topic| {
+            let configs = &view.image.configs;
+            let (own, default) = if kind == TOPIC {
+                (value, configs.broker(None).and_then(|all| all.get(MIN_INSYNC_REPLICAS)).map(String::as_str))
+            } else {
+                (configs.topic(topic).and_then(|own| own.get(MIN_INSYNC_REPLICAS)).map(String::as_str), value)
+            };
+            let min_isr = own.or(default).and_then(|text| text.trim().parse().ok());
+            (kind != TOPIC || topic == name).then_some(min_isr.unwrap_or(1))
+        }));
     }
     Ok(records)
 }
@@ -433,6 +443,35 @@ mod tests {
             assert_eq!(change_resource(&mut cluster, kind, name, &[(MIN_INSYNC_REPLICAS, 0, Some(value))]), 0);
             let back = cluster.decide(|view| broker_back(view, 1), Clone::clone);
             assert_eq!((back.len(), leader(&cluster)), (1, 1), "{name:?}");
+        }
+    }
+
+    /// The leader may have lost power without being fenced yet. Only the ELR then prevents its election.
+    #[test]
+    fn a_partition_below_the_new_minimum_keeps_its_elr() {
+        let mut cluster = cluster();
+        let partition = PartitionRecord {
+            partition_id: 0,
+            topic_id: Uuid([9; 16]),
+            replicas: vec![1, 2, 3],
+            isr: vec![1],
+            leader: 1,
+            eligible_leader_replicas: Some(vec![2]),
+            directories: vec![Uuid([51; 16]); 3],
+            ..Default::default()
+        };
+        cluster.apply(&[partition.into()]);
+        for (kind, name, value, elr) in [
+            (BROKER, "", Some("3"), &[2][..]),
+            (TOPIC, "orders", Some("2"), &[2]),
+            (TOPIC, "orders", None, &[2]),
+            (TOPIC, "orders", Some("2"), &[2]),
+            (BROKER, "", Some("1"), &[2]),
+            (TOPIC, "orders", None, &[]),
+        ] {
+            let change = [(MIN_INSYNC_REPLICAS, i8::from(value.is_none()), value)];
+            assert_eq!(change_resource(&mut cluster, kind, name, &change), 0);
+            assert_eq!(cluster.image.topics.partition("orders", 0).expect("there").elr, elr, "{name:?} {value:?}");
         }
     }
 
