@@ -190,3 +190,26 @@ fn a_return_that_is_committed_late_stays() {
     assert_eq!(driver.shard.describe(GROUP), driver.fail_over().shard.describe(GROUP));
     assert_eq!(driver.heartbeat_as(&b.member_id, Some("b"), b.generation_id), ErrorCode::FencedInstanceId);
 }
+
+#[test]
+fn the_next_coordinator_knows_an_id_that_was_given_during_a_rebalance() {
+    for has_left in [false, true] {
+        let mut driver = Driver::new(prompt_config());
+        let (a, b) = stable_pair(&mut driver);
+        if has_left {
+            driver.leave(&a.member_id, Some("a"));
+        } else {
+            join_as(&mut driver, &a.member_id, "a", true);
+        }
+        driver.hold_commits = true;
+        let tokens = [join_as(&mut driver, "", "a", true), join_as(&mut driver, &b.member_id, "b", true)];
+        assert!(driver.is_waiting(tokens[0]), "the new id is not committed");
+        driver.commit();
+        let back = driver.joined(tokens[0]);
+        let mut next = driver.fail_over();
+        assert_eq!(next.heartbeat_as(&a.member_id, Some("a"), a.generation_id), ErrorCode::FencedInstanceId);
+        assert_eq!(next.heartbeat_as(&back.member_id, Some("a"), back.generation_id), ErrorCode::IllegalGeneration);
+        let tokens = [join_as(&mut next, &back.member_id, "a", true), join_as(&mut next, &b.member_id, "b", true)];
+        assert_eq!(tokens.map(|token| next.joined(token).generation_id), [a.generation_id + 1; 2]);
+    }
+}

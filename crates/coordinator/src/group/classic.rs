@@ -42,6 +42,7 @@ pub(crate) use member::Member;
 
 use super::api::{GroupResponse, JoinResponse, Protocol, SyncResponse};
 use super::rebalances::Rebalances;
+use super::records::StoredGroup;
 use crate::group::context::{Context, Timer};
 use crate::runtime::{Now, Token, WriteId};
 
@@ -117,6 +118,8 @@ pub(crate) struct ClassicGroup {
     /// The write that creates the group, until it is committed. DescribeGroups and ListGroups hide the group until
     /// then.
     created_by: Option<WriteId>,
+    /// The last record of the group, if it has static members. A rebalance does not change it.
+    last_record: Option<StoredGroup>,
     pub(crate) rebalances: Rebalances,
 }
 
@@ -144,6 +147,7 @@ impl ClassicGroup {
             initial_delay: None,
             new_member_added: false,
             created_by,
+            last_record: None,
             rebalances: Rebalances::default(),
         }
     }

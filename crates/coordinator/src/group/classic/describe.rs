@@ -9,7 +9,7 @@ use super::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, Member, State};
 use crate::group::api::{DescribedGroup, DescribedMember, JoinedMember, ListedGroup, Opaque, Protocol};
 use crate::group::context::Context;
 use crate::group::offsets::UnreadTopic;
-use crate::group::records::{StoredGroup, StoredMember};
+use crate::group::records::{Record, StoredGroup, StoredMember};
 
 impl ClassicGroup {
     /// DescribeGroups.
@@ -69,8 +69,14 @@ impl ClassicGroup {
         Some(UnreadTopic { has_members, since_ms: self.state_since_ms })
     }
 
-    /// Creates the group record. `assignment` replaces the current assignment, which it is about to become.
-    pub(crate) fn to_stored(&self, assignment: Option<&BTreeMap<Arc<str>, Opaque>>) -> StoredGroup {
+    /// Creates the next group record. `assignment` replaces the current assignment, which it is about to become.
+    pub(super) fn next_record(&mut self, assignment: Option<&BTreeMap<Arc<str>, Opaque>>) -> Record {
+        let stored = self.to_stored(assignment);
+        self.last_record = with_static_members(&stored);
+        Record::Group(self.id.clone(), Some(stored))
+    }
+
+    fn to_stored(&self, assignment: Option<&BTreeMap<Arc<str>, Opaque>>) -> StoredGroup {
         let protocol = self.protocol_name.as_deref().unwrap_or_default();
         let assigned = |m: &Member| match assignment {
             Some(assignment) => assignment.get(&m.id).cloned().unwrap_or_default(),
@@ -99,6 +105,7 @@ impl ClassicGroup {
     /// Restores a group from its record: stable if it has members, although none has sent a heartbeat yet.
     pub(crate) fn from_stored(id: Arc<str>, stored: StoredGroup) -> Self {
         let mut group = Self::simple(id, None);
+        group.last_record = with_static_members(&stored);
         group.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
         group.previous_state = group.state;
         group.state_since_ms = stored.state_since_ms;
@@ -124,6 +131,10 @@ impl ClassicGroup {
             self.prepare_rebalance(cx);
         }
     }
+}
+
+fn with_static_members(stored: &StoredGroup) -> Option<StoredGroup> {
+    stored.members.iter().any(|member| member.group_instance_id.is_some()).then(|| stored.clone())
 }
 
 fn describe_member(member: &Member, stable_protocol: Option<&str>) -> DescribedMember {

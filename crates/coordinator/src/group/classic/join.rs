@@ -63,6 +63,7 @@ impl ClassicGroup {
             self.new_member_added = true;
         }
         self.insert_member(Member::new(member_id.into(), request, token));
+        self.store_member_id(member_id, cx);
         self.rebalances.start(&format!("member {member_id} joined"), cx.now);
         cx.schedule(Timer::Member(self.id.clone(), member_id.into()), NEW_MEMBER_JOIN_TIMEOUT_MS);
         self.rebalance_or_complete_join(cx);

@@ -10,7 +10,6 @@ use ottla_protocol::reader::Reader;
 
 use super::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, InitialDelay, State};
 use crate::group::context::{Context, OnCommit, Timer};
-use crate::group::records::Record;
 
 /// How long a member that joins again waits for the SyncGroup of others. Live members send it as soon as they have
 /// joined.
@@ -142,7 +141,7 @@ impl ClassicGroup {
             self.protocol_name = None;
             self.subscribed_topics = self.compute_subscribed_topics();
             self.transition_to(State::Empty, cx.now);
-            cx.write(None, &[Record::Group(self.id.clone(), Some(self.to_stored(None)))], OnCommit::Nothing);
+            cx.write(None, &[self.next_record(None)], OnCommit::Nothing);
             return;
         }
         self.protocol_name = self.select_protocol();

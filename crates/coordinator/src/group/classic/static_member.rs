@@ -8,7 +8,7 @@ use ottla_protocol::ErrorCode;
 use super::{ClassicGroup, State};
 use crate::group::api::{GroupResponse, JoinRequest, JoinResponse, SyncResponse};
 use crate::group::context::{Context, OnCommit, ReplacedMember, Timer};
-use crate::group::records::Record;
+use crate::group::records::{Record, StoredGroup};
 use crate::runtime::Token;
 use crate::shard::write_error;
 
@@ -31,8 +31,12 @@ impl ClassicGroup {
         let skip_assignment_supported = request.skip_assignment_supported;
         request.member_id = new_id.to_string();
         self.update_member(request, token, cx);
+        let keeps_generation = self.state == State::Stable && self.select_protocol() == self.protocol_name;
+        if !keeps_generation {
+            self.store_member_id(&new_id, cx);
+        }
         match self.state {
-            State::Stable if self.select_protocol() == self.protocol_name => {
+            State::Stable if keeps_generation => {
                 let replaced = ReplacedMember {
                     group: self.id.clone(),
                     before,
@@ -41,7 +45,7 @@ impl ClassicGroup {
                     leader_before,
                     skip_assignment_supported,
                 };
-                let snapshot = Record::Group(self.id.clone(), Some(self.to_stored(None)));
+                let snapshot = self.next_record(None);
                 cx.write(None, &[snapshot], OnCommit::StaticMember(Box::new(replaced)));
             }
             // The next generation would select another protocol.
@@ -50,6 +54,25 @@ impl ClassicGroup {
             State::CompletingRebalance => self.prepare_rebalance(cx),
             State::PreparingRebalance | State::Empty => self.maybe_complete_join(cx),
         }
+    }
+
+    /// Writes the last record again if it has an earlier id of a static member. A JoinGroup response waits for this
+    /// write. Otherwise the next coordinator would fence the member if the rebalance did not complete.
+    pub(super) fn store_member_id(&mut self, member_id: &str, cx: &mut Context<'_>) {
+        if let Some(stored) = self.rename_in_last_record(member_id).cloned() {
+            cx.write(None, &[Record::Group(self.id.clone(), Some(stored))], OnCommit::Nothing);
+        }
+    }
+
+    fn rename_in_last_record(&mut self, member_id: &str) -> Option<&StoredGroup> {
+        let instance = self.members.get(member_id)?.group_instance_id.as_ref()?;
+        let stored = self.last_record.as_mut()?;
+        let member = stored.members.iter_mut().find(|m| m.group_instance_id.as_ref() == Some(instance))?;
+        if stored.leader.as_ref() == Some(&member.member_id) {
+            stored.leader = Some(member_id.to_owned());
+        }
+        member_id.clone_into(&mut member.member_id);
+        Some(stored)
     }
 
     /// Answers the JoinGroup of a replaced member once its record is committed. From version 9 on the leader is told to
@@ -92,6 +115,7 @@ impl ClassicGroup {
         self.take_member(&replaced.new_id);
         let old_id = replaced.before.id.clone();
         self.insert_member(replaced.before);
+        self.rename_in_last_record(&old_id);
         if was_leader {
             self.leader = Some(old_id.clone());
         }

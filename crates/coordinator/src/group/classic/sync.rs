@@ -8,7 +8,6 @@ use ottla_protocol::ErrorCode;
 use super::{ClassicGroup, State};
 use crate::group::api::{GroupResponse, Opaque, SyncRequest, SyncResponse};
 use crate::group::context::{Context, OnCommit, Timer};
-use crate::group::records::Record;
 use crate::runtime::Token;
 use crate::shard::write_error;
 
@@ -78,7 +77,7 @@ impl ClassicGroup {
                 *place = bytes;
             }
         }
-        let snapshot = Record::Group(self.id.clone(), Some(self.to_stored(Some(&assignment))));
+        let snapshot = self.next_record(Some(&assignment));
         let on_commit = OnCommit::Assignment { group: self.id.clone(), generation: self.generation_id, assignment };
         self.writing_assignment = true;
         cx.write(None, &[snapshot], on_commit);
