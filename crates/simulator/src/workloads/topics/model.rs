@@ -105,7 +105,9 @@ impl Model {
         let (other, elsewhere) =
             (*partition.placed.entry(offset).or_insert(number), *sent.offset.get_or_insert(offset));
         ensure!(other == number, "offset {offset} had record {other}, and now has {number}");
-        ensure!(elsewhere == offset, "record {number} is at the offsets {elsewhere} and {offset}");
+        // A replica that has never had the first copy does not know the producer, and accepts a retry.
+        let is_deleted = elsewhere.min(offset) < partition.deletable;
+        ensure!(elsewhere == offset || is_deleted, "record {number} is at the offsets {elsewhere} and {offset}");
         ensure!(offset >= sent.after, "record {number} is at offset {offset}, but was sent after {}", sent.after);
         partition.end = partition.end.max(offset + 1);
         Ok(())
@@ -123,7 +125,7 @@ impl Model {
 
     pub(super) fn check_order(&self, index: usize) -> anyhow::Result<()> {
         let mut latest = BTreeMap::new();
-        for (offset, number) in &self.partitions[index].placed {
+        for (offset, number) in self.partitions[index].placed.range(self.partitions[index].deletable..) {
             let earlier = self.sent[*number].acknowledged_to.and_then(|producer| latest.insert(producer, *number));
             ensure!(earlier < Some(*number), "record {number} at offset {offset} follows record {earlier:?}");
         }
