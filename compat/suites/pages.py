@@ -1,7 +1,8 @@
-"""The code blocks of the tutorials in docs/start.
+"""The code blocks of the tutorials in docs/start and of the recipes in docs/use.
 
 As a program, this module builds the first applications in a directory, which needs the network: it saves the files of
-each language, and runs all commands except the last, which starts the application.
+each language, and runs all commands except the last, which starts the application. It also downloads the
+libraries of each recipe.
 """
 
 import re
@@ -13,6 +14,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 # The directory of each application, and its heading.
 LANGUAGES = {"java": "Java with Spring", "python": "Python", "go": "Go", "node": "Node.js"}
+RECIPES = {"logs": "use/application-logs.md", "flink": "use/flink.md"}
 BLOCK = re.compile(r"^(?:<!-- test file: (\S+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
@@ -22,6 +24,10 @@ class Block:
     language: str
     text: str
 
+    @property
+    def is_download(self) -> bool:
+        return self.language == "sh" and self.text.startswith("mvn ")
+
     def save(self, directory: Path) -> None:
         path = directory / self.file
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -30,14 +36,18 @@ class Block:
 
 def sections(page: str) -> dict[str, list[Block]]:
     """The blocks under each heading. The introduction has an empty heading."""
-    parts = ["", *re.split(r"^## (.*)$", (ROOT / "docs/start" / page).read_text(), flags=re.MULTILINE)]
+    parts = ["", *re.split(r"^## (.*)$", (ROOT / "docs" / page).read_text(), flags=re.MULTILINE)]
     return {
         heading: [Block(*groups) for groups in BLOCK.findall(text)]
         for heading, text in zip(parts[::2], parts[1::2], strict=True)
     }
 
 
-APPLICATION = sections("first-application.md")
+def blocks(page: str) -> list[Block]:
+    return [block for section in sections(page).values() for block in section]
+
+
+APPLICATION = sections("start/first-application.md")
 
 
 def commands(language: str) -> list[str]:
@@ -51,6 +61,16 @@ def build(language: str, directory: Path) -> None:
         subprocess.run(command, shell=True, cwd=directory, check=True, timeout=900)
 
 
+def download(page: str, directory: Path) -> None:
+    for block in blocks(page):
+        if block.file:
+            block.save(directory)
+        elif block.is_download:
+            subprocess.run(["sh", "-ec", block.text], cwd=directory, check=True, timeout=900)
+
+
 if __name__ == "__main__":
     for name in LANGUAGES:
         build(name, Path(sys.argv[1]) / name)
+    for name, page in RECIPES.items():
+        download(page, Path(sys.argv[1]) / name)

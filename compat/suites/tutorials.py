@@ -1,22 +1,26 @@
-"""Runs the tutorials in docs/start as the pages show them, each against a new `ottla server` on its default ports.
+"""Runs the tutorials and recipes as the pages show them, each against a new `ottla server` on its default ports.
 
 The argument is the directory in which `pages.py` has built the applications.
 """
 
 import json
 import shlex
+import shutil
 import signal
 import sys
 import traceback
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, chdir, contextmanager
 from functools import partial
 from pathlib import Path
 
 from pipelines.processes import Process, wait_until
 
 from .nodes import ENVIRONMENT, LOGS, OTTLA, require_isolation, run
-from .pages import APPLICATION, LANGUAGES, ROOT, commands, sections
+from .pages import APPLICATION, LANGUAGES, RECIPES, ROOT, blocks, commands
+
+# The only command of these pages that runs until it is stopped.
+FLINK_JOB = "Job.java totals.sql"
 
 
 def shell(script: str) -> str:
@@ -70,7 +74,24 @@ def prints(script: str, expected: str) -> bool:
     except ChildProcessError as error:
         output = str(error)
     (LOGS / "last-output.log").write_text(output)
-    return "\n" + expected.replace(" ", "") in output.replace(" ", "")
+    return "\n" + expected.replace(" ", "") in "\n" + output.replace(" ", "")
+
+
+def follow(page: str) -> None:
+    """Runs the blocks of a page in order. A command that is followed by output is repeated until it prints that."""
+    steps = [block for block in blocks(page) if not block.is_download]
+    wait = wait_until
+    with ExitStack() as jobs:
+        for block, following in zip(steps, [*steps[1:], None], strict=True):
+            script = f"ottla sql -e {shlex.quote(block.text)}" if block.language == "sql" else block.text
+            if block.file:
+                block.save(Path())
+            elif FLINK_JOB in script:
+                wait = jobs.enter_context(running("flink-job", Path(), *shlex.split(script))).wait_until
+            elif following and following.language == "text":
+                wait(f"{script} prints {following.text}", partial(prints, script, following.text))
+            elif block.language != "text":
+                shell(script)
 
 
 def csv_to_postgresql() -> None:
@@ -82,15 +103,12 @@ def csv_to_postgresql() -> None:
     ENVIRONMENT.update(PGHOST="@tutorial", PGUSER="postgres")
     with running("postgresql", data, *user, f"{programs}/postgres", "-D", ".", "-k", "@tutorial") as server:
         wait_for_output(server, "ready to accept connections")
-        for blocks in sections("csv-to-postgresql.md").values():
-            for block, following in zip(blocks, [*blocks[1:], None], strict=False):
-                script = f"ottla sql -e {shlex.quote(block.text)}" if block.language == "sql" else block.text
-                if block.file:
-                    block.save(Path())
-                elif following and following.language == "text":
-                    wait_until(f"{script} prints {following.text}", partial(prints, script, following.text))
-                elif block.language != "text":
-                    shell(script)
+        follow("start/csv-to-postgresql.md")
+
+
+def recipe(page: str, downloads: Path) -> None:
+    with chdir(shutil.copytree(downloads, f"{downloads.name}-recipe")):
+        follow(page)
 
 
 def client_versions() -> None:
@@ -126,6 +144,7 @@ def main(applications: Path) -> int:
     ENVIRONMENT.update(HOME=str(Path.cwd()), PATH=path)
     results = [passes("quick-start", partial(run, str(ROOT / ".ci/quick-start"))), passes("csv", csv_to_postgresql)]
     results += [passes(name, partial(first_application, name, applications / name)) for name in LANGUAGES]
+    results += [passes(name, partial(recipe, page, applications / name)) for name, page in RECIPES.items()]
     print(f"test result: {'ok' if all(results) else 'FAILED'}. {sum(results)} passed; {results.count(False)} failed")
     return int(not all(results))
 

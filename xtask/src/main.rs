@@ -114,7 +114,7 @@ cargo xtask VERB
                       these clients' own tests; SUITE_TESTS selects some with a regular expression
   compat released-data
                       opens the data and backups that earlier releases wrote, from the directory in RELEASED_DATA
-  compat tutorials    the quick start, the first applications and the CSV tutorial, with the code of their pages
+  compat tutorials    the quick start, the tutorials and the recipes, with the code of their pages
   compat sql | streams-java
                       the same SELECT as a push, a pull and a persistent query; applications of Kafka Streams in Java and in
                       Rust that write the same, and take over each other's state

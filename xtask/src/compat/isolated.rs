@@ -57,7 +57,7 @@ impl Suite {
         let Some(installed) = count.or_skip(&format!("compat {}", self.name), installed) else { return Ok(()) };
         if self.name == TUTORIALS.name {
             // An example that does not compile is a failure, not a missing prerequisite.
-            client_suites::build_first_applications(&installed.dir)?;
+            client_suites::build_applications(&installed.dir)?;
         }
         let mut suite = isolated()
             .args([installed.python])

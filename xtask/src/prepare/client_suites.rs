@@ -60,11 +60,14 @@ pub(crate) fn tutorials() -> Result<Installed> {
     Ok(Installed { python: "python3".into(), dir: target().join("compat/suites/tutorials") })
 }
 
-/// Builds the applications with the commands of their page, unless the page is unchanged.
-pub(crate) fn build_first_applications(dir: &Path) -> Result<()> {
-    let page = std::fs::read_to_string(root().join("docs/start/first-application.md"))?;
+/// Builds the applications with the commands of their pages, unless the pages are unchanged.
+pub(crate) fn build_applications(dir: &Path) -> Result<()> {
+    let mut pages = String::new();
+    for page in ["docs/start/first-application.md", "docs/use/application-logs.md", "docs/use/flink.md"] {
+        pages.push_str(&std::fs::read_to_string(root().join(page))?);
+    }
     let build = Cmd::new("python3").args(["-B", "compat/suites/pages.py"]).args([dir]).env("GOTOOLCHAIN", "local");
-    once(dir, &page, || build.run()).map(drop)
+    once(dir, &pages, || build.run()).map(drop)
 }
 
 fn go(dir: &Path) -> Cmd {
