@@ -1,6 +1,6 @@
-// Imports a CSV file: the server validates it and reports the column types, and the user confirms.
+// Imports a CSV or JSON file: the server validates it and reports the column types, and the user confirms.
 import { run } from "./act.js";
-import { about, api, check, empty, failed, h, many, may, path, say } from "./dom.js";
+import { about, api, check, empty, failed, h, many, may, path, repeat, say } from "./dom.js";
 import { inline } from "./highlight.js";
 import { syntax } from "./json.js";
 import { firstRows } from "./sql-topics.js";
@@ -15,27 +15,36 @@ function lineNumber(text) {
   return Number(text);
 }
 
-/** Name, label, example and parser. Error messages refer to an option by its command-line flag. */
+/** Name, label, example, parser, and the flag by which the server refers to the option if it is not the name. */
 const OPTIONS = [
-  ["types", "Column types, one per line (--type)", "zip=text", lines],
-  ["nulls", "Texts that mean null, one per line (--null)", "n/a", lines],
-  ["decimal_separator", "Decimal separator (--decimal-separator)", ". or ,", String],
-  ["date_order", "Date order (--date-order)", "dmy, mdy or ymd", String],
-  ["delimiter", "Delimiter (--delimiter)", "; or tab", String],
-  ["encoding", "Encoding (--encoding)", "windows-1252", String],
-  ["header_line", "Line of the header (--header-line)", "3", lineNumber],
-  ["last_line", "Last line (--last-line)", "65", lineNumber],
-  ["columns", "Column names (--columns)", "id,name", list],
-  ["skip_lines", "Lines to skip (--skip-line)", "2,17", (text) => list(text).map(lineNumber)],
+  ["format", "Format", "csv or json", String],
+  ["encoding", "Encoding", "such as windows-1252", String],
+  ["types", "Column types", "one per line, such as zip=text", lines, "type"],
+  ["nulls", "Null texts", "one per line, such as n/a", lines, "null"],
+  ["decimal_separator", "Decimal separator", ". or ,", String],
+  ["date_order", "Date order", "dmy, mdy or ymd", String],
+  ["delimiter", "Delimiter", "such as ; or tab", String],
+  ["header_line", "Header line", "such as 3", lineNumber],
+  ["last_line", "Last line", "such as 65", lineNumber],
+  ["columns", "Column names", "such as id,name", list],
+  ["skip_lines", "Lines to skip", "such as 2,17", (text) => list(text).map(lineNumber), "skip_line"],
 ];
 
 const FLAGS = [
-  ["keep_totals", "Import a row of totals (--keep-totals)"],
-  ["keep_text_rows", "Import rows that look like headers (--keep-text-rows)"],
-  ["ragged", "Accept short rows (--ragged)"],
-  ["trim", "Trim quoted cells (--trim)"],
-  ["unescape_formulas", "Restore formulas (--unescape-formulas)"],
+  ["keep_totals", "Keep totals"],
+  ["keep_text_rows", "Keep text rows"],
+  ["ragged", "Accept short rows"],
+  ["trim", "Trim quoted cells"],
+  ["unescape_formulas", "Restore formulas"],
 ];
+
+const LABELS = new Map([["key_column", "Key column"], ...[...OPTIONS, ...FLAGS].map(([name, label, , , flag]) => [flag ?? name, label])]);
+
+/** Replaces the command-line flags in a message with the labels of their fields. Quoted cells stay unchanged. */
+const withLabels = (message) => message.replace(/"(?:[^"\\\n]|\\.)*"|--([a-z-]+)/g, (text, flag) => {
+  const label = LABELS.get(flag?.replaceAll("-", "_"));
+  return label ? `“${label}”` : text;
+});
 
 const base64Of = (file) => new Promise((resolve, reject) => {
   const reader = new FileReader();
@@ -46,16 +55,27 @@ const base64Of = (file) => new Promise((resolve, reject) => {
 
 /** The first records as a table with the column types, and every choice that affects their values. */
 function previewOf({ summary, preview }) {
-  const rows = preview.map((json) => new Map(syntax(json)?.entries)), types = new Map(summary.columns);
+  const cells = (node) => new Map(node?.entries && !node.isArray ? node.entries : node && [["value", node]]);
+  const rows = preview.map((json) => cells(syntax(json))), types = new Map(summary.columns);
   const names = [...new Set(rows.flatMap((row) => [...row.keys()]))];
-  const notes = [...summary.notes, ...summary.columns.filter(([, type]) => type.includes(",")).map(([name, type]) => `${name}: ${type}`)];
+  const notes = [...summary.notes, ...summary.columns.filter(([, type]) => type.includes(",")).map(([name, type]) => `${name}: ${type}`)].map(withLabels);
+  if (summary.is_export) notes.push("warning: the file looks like saved records; “Write records from a file” in a topic's Write tab restores their keys and values");
   return [
-    h("h2", {}, `Preview: ${preview.length} of ${many(summary.rows, "row")}`),
+    h("h2", {}, `Preview: ${preview.length} of ${many(summary.rows, summary.is_json ? "record" : "row")}`),
     h("div", { class: "scroll", tabindex: 0 }, h("table", { class: "mono preview" },
       h("thead", {}, h("tr", {}, names.map((name) => h("th", { scope: "col" }, name, h("small", {}, ` ${types.get(name)?.split(",")[0] ?? ""}`))))),
       h("tbody", {}, rows.map((row) => h("tr", {}, names.map((name) => h("td", {}, row.has(name) && inline(row.get(name))))))))),
     h("ul", { class: "muted" }, notes.map((note) => h("li", { class: note.startsWith("warning") && "bad" }, note))),
   ];
+}
+
+/** A bar that follows the end offsets of a topic until `signal` is aborted. The records of other producers also advance it. */
+async function progressOf(topic, records, signal) {
+  const bar = h("progress", { max: records, "aria-label": "Records written" });
+  const total = async () => (await api(path("topics", topic))).partitions.reduce((sum, p) => sum + Number(String(p.end_offset ?? 0)), 0);
+  const start = await total().catch(() => 0);
+  repeat(signal, 1, async () => { bar.value = await total() - start; }, { isDrawn: true });
+  return bar;
 }
 
 /** Ends at a query of a new topic if the user can run one, and otherwise at the records. */
@@ -70,26 +90,36 @@ export function csvImport(existing, schemas = {}) {
   let isNamed = false;
   const name = h("input", { required: true, pattern: "[A-Za-z0-9._\\-]{1,249}", title: "Letters, digits, dots, underscores and hyphens", input() { isNamed = name.value !== ""; } });
   const topic = () => existing ?? name.value;
-  const file = h("input", { type: "file", accept: ".csv,.tsv,.tab,.txt", click() { file.value = ""; reset(); }, change() {
-    const words = file.files[0]?.name.replace(/\.\w+$/, "").normalize("NFD").replace(/\p{M}/gu, "").toLowerCase().match(/[a-z\d]+/g);
+  const file = h("input", { type: "file", accept: ".csv,.tsv,.tab,.txt,.json,.jsonl,.ndjson,.gz", click() { file.value = ""; reset(); }, change() {
+    const words = file.files[0]?.name.replace(/\.\w+(\.gz)?$/i, "").normalize("NFD").replace(/\p{M}/gu, "").toLowerCase().match(/[a-z\d]+/g);
     if (!isNamed) name.value = words?.join("_").slice(0, 100) ?? "imported";
   } });
   const key = h("input", { list: "csv-columns", placeholder: "none" }), names = h("datalist", { id: "csv-columns" });
   const keyName = () => key.value || undefined;
   const [keySchema, valueSchema] = ["key", "value"].map((side) => schemas[side]?.subject && check(`Encode ${side}s with ${schemas[side].subject}`, { checked: true }));
-  const inputs = OPTIONS.map(([, , example, parse]) => h(parse === lines ? "textarea" : "input", { placeholder: `such as ${example}`, class: "low" }));
+  const inputs = OPTIONS.map(([, , example, parse]) => h(parse === lines ? "textarea" : "input", { placeholder: example, class: "low" }));
   const flags = FLAGS.map(([, label]) => check(label));
   const more = h("details", {}, h("summary", {}, "Options"), OPTIONS.map(([, label], i) => h("label", {}, label, inputs[i])), flags.map((flag) => flag.element));
-  const result = h("div", { role: "status" });
-  const post = (csv, validate_only) => api(path("topics", topic(), "records", "file"), { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ csv, validate_only }) });
+  const problem = h("div"), result = h("div", { role: "status" });
+  const post = (file, validate_only) => api(path("topics", topic(), "records", "file"), { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ file, validate_only }) });
   // Counts changes, so that the response to an outdated validation is ignored.
   let version = 0;
-  const reset = () => { result.replaceChildren(); return ++version; };
+  const reset = () => { problem.replaceChildren(); result.replaceChildren(); return ++version; };
+
+  /** Shows an error below the name of the file, and the options if it refers to one. */
+  function fail(message) {
+    const text = withLabels(message);
+    if ([...OPTIONS, ...FLAGS].some(([, label]) => text.includes(`“${label}”`))) more.open = true;
+    result.replaceChildren();
+    problem.replaceChildren(failed(new Error(text)));
+    problem.scrollIntoView({ block: "center" });
+  }
 
   async function upload(chosen) {
-    if (chosen.size > MAX_BYTES) throw new Error(`The console imports files of up to 3 MB; use ottla produce ${topic()} --csv FILE`);
+    if (chosen.size > MAX_BYTES) throw new Error("the console imports files of up to 3 MB; compress the file with gzip, or split it");
     const options = { key_column: keyName(), ...Object.fromEntries(FLAGS.map(([name], i) => [name, flags[i].box.checked])) };
     OPTIONS.forEach(([name, , , parse], i) => { if (inputs[i].value.trim()) options[name] = parse(inputs[i].value.trim()); });
+    if (/\.(json|jsonl|ndjson)(\.gz)?$/i.test(chosen.name)) options.format ??= "json";
     return {
       base64: await base64Of(chosen), options, new_topic: !existing,
       key_subject: keyName() && keySchema?.box.checked ? schemas.key.subject : undefined,
@@ -97,23 +127,25 @@ export function csvImport(existing, schemas = {}) {
     };
   }
 
-  async function write(csv) {
+  async function write(content, records) {
     controls.disabled = true;
-    result.replaceChildren(empty("Writing…"));
+    result.replaceChildren(empty(`Writing ${many(records, "record")}…`));
     try {
       if (!existing) await run("create_topic", { topic: topic() });
     } catch (error) {
       controls.disabled = false;
-      return result.replaceChildren(failed(new Error(`Nothing was written: ${error.message}`)));
+      return fail(`Nothing was written: ${error.message}`);
     }
+    const writing = new AbortController();
     try {
-      const { written, error } = await post(csv, false);
+      result.append(await progressOf(topic(), records, writing.signal));
+      const { written, error } = await post(content, false).finally(() => writing.abort());
       if (!error) {
         say(`${many(written, "record")} written to ${topic()}.`);
         return result.isConnected && await showResult(topic(), !existing);
       }
-      result.replaceChildren(failed(new Error(`${error.cause}. Records confirmed written: ${written}.`)));
-    } catch (error) { result.replaceChildren(failed(new Error(`${error.message}. Check the topic for written records before you try again.`))); }
+      fail(`${error.cause}. Records confirmed written: ${written}.`);
+    } catch (error) { fail(`${error.message}. Check the topic for written records before you try again.`); }
     file.value = "";
     controls.disabled = false;
   }
@@ -121,25 +153,24 @@ export function csvImport(existing, schemas = {}) {
   async function validate() {
     const current = reset();
     if (!file.files.length || !existing && !name.reportValidity()) return;
-    result.replaceChildren(empty("Validating…"));
+    result.replaceChildren(empty("Validating…"), h("progress", { "aria-label": "Validation" }));
     try {
-      const csv = await upload(file.files[0]);
-      const { summary, preview, warning } = await post(csv, true);
+      const content = await upload(file.files[0]);
+      const { summary, preview, warning } = await post(content, true);
       if (current !== version) return;
       names.replaceChildren(...summary.columns.map(([name]) => h("option", { value: name })));
       result.replaceChildren(h("div", {},
         previewOf({ summary, preview }),
         warning && failed(new Error(warning.cause)),
-        h("button", { type: "button", class: "main", click: () => write(csv) }, `${existing ? "Write" : "Create topic and write"} ${many(summary.rows, "record")}`)));
+        h("button", { type: "button", class: "main", click: () => write(content, summary.rows) }, `${existing ? "Write" : "Create topic and write"} ${many(summary.rows, "record")}`)));
     } catch (error) {
-      if (current !== version) return;
-      more.open = true;
-      result.replaceChildren(failed(new Error(`Nothing was written: ${error.message}`)));
+      if (current === version) fail(`Nothing was written: ${error.message}`);
     }
   }
 
   const controls = h("fieldset", { input: reset, change: validate },
-    h("label", {}, "CSV file", file), !existing && h("label", {}, "New topic", name), h("label", {}, "Key column", key), names, keySchema?.element, valueSchema?.element, more,
+    h("label", {}, "CSV or JSON file of up to 3 MB, optionally compressed with gzip; a record can have about 1 MiB", file), problem,
+    !existing && h("label", {}, "New topic", name), h("label", {}, "Key column", key), names, keySchema?.element, valueSchema?.element, more,
     h("div", {}, h("button", { type: "button", click: validate }, "Validate")));
   return h("div", { class: "import" }, h("form", { class: "write", submit: (event) => event.preventDefault() }, controls), result);
 }

@@ -152,7 +152,10 @@ pub(crate) fn parse(line: &str) -> Result<Tree, String> {
     match (tree.get("value").or(tree.get("payload")), tree.get("incomplete")) {
         (Some(_), _) => Ok(tree),
         (None, Some(cause)) => Err(format!("the file is incomplete: {cause}; remove this line to load the others")),
-        (None, None) => Err("the field \"value\" is missing; a tombstone has \"value\":null".to_owned()),
+        (None, None) if tree.get("key").is_some() => {
+            Err("the field \"value\" is missing; a tombstone has \"value\":null".to_owned())
+        }
+        (None, None) => Err("the field \"value\" is missing, so the line is not a saved record".to_owned()),
     }
 }
 

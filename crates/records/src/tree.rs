@@ -6,7 +6,7 @@ use serde::{Serialize, Serializer, ser};
 use serde_json::value::RawValue;
 
 /// Most levels of nested values.
-const MAX_DEPTH: usize = 500;
+pub(crate) const MAX_DEPTH: usize = 500;
 
 /// A value as JSON that keeps every digit of its numbers and the order of its members. It prints as compact JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -80,6 +80,10 @@ fn the_console_limits_the_records_that_a_small_file_expands_to() {
         let answer =
             post(http, "/api/topics/t/records/file", &json!({ "csv": { "base64": STANDARD.encode(file) } })).await;
         assert!(answer.body.contains("the records exceed"), "{answer:?}");
+        let member = crate::import::gzip("{}".repeat(100_000).as_bytes());
+        let upload = json!({ "file": { "base64": STANDARD.encode(member.repeat(21)) } });
+        let answer = post(http, "/api/topics/t/records/file", &upload).await;
+        assert!(answer.body.contains("more than 2000000 records"), "{answer:?}");
     });
 }
 

@@ -60,6 +60,7 @@ mod get;
 mod group_explain;
 mod group_lag;
 mod guides;
+mod import;
 mod kafka_exclusion;
 mod kafka_groups_peer;
 mod kafka_tools;

@@ -87,7 +87,7 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         name: "load_records",
         title: "Write records from a file",
-        description: "Writes saved JSON lines or a CSV file to a topic.",
+        description: "Writes a CSV or JSON file, or saved JSON lines, to a topic.",
         effect: Effect::Adds,
         parameters: &[TOPIC],
         needs: &[topic(Operation::Write)],

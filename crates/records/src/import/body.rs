@@ -1,13 +1,14 @@
 //! [`Body`]: the first pass over the rows. It separates data from repeated headers, totals and footers.
 
 use super::column::Column;
-use super::error::{Fix, InvalidCsv};
+use super::error::{Fix, InvalidFile};
 use super::evidence::is_placeholder;
 use super::header::is_value;
 use super::layout::Layout;
 use super::number::is_identifier;
 use super::options::{Options, quoted};
-use super::rows::{Row, Rows, Source};
+use super::rows::{Row, Rows};
+use super::source::Source;
 use super::text_rows;
 use super::totals::{Total, Totals, mentions_total};
 
@@ -46,7 +47,7 @@ pub(super) struct Body<'a> {
     options: &'a Options,
     columns: &'a mut [Column],
     totals: Totals,
-    errors: InvalidCsv,
+    errors: InvalidFile,
     /// The number of imported rows that are labeled as totals, and the line of the first.
     subtotals: Option<(u64, u64)>,
     /// The number of gaps between imported rows, and the line after the first.
@@ -64,8 +65,8 @@ impl<'a> Body<'a> {
         layout: &'a Layout,
         options: &'a Options,
         columns: &'a mut [Column],
-    ) -> Result<Self, InvalidCsv> {
-        let (totals, errors) = (Totals::new(columns.len()), InvalidCsv::default());
+    ) -> Result<Self, InvalidFile> {
+        let (totals, errors) = (Totals::new(columns.len()), InvalidFile::default());
         let mut body = Self {
             layout,
             options,
@@ -86,7 +87,7 @@ impl<'a> Body<'a> {
         outcome.map(|()| body)
     }
 
-    fn read_rows(&mut self, source: &Source) -> Result<(), InvalidCsv> {
+    fn read_rows(&mut self, source: &Source) -> Result<(), InvalidFile> {
         let (layout, options) = (self.layout, self.options);
         let mut rows = Rows::new(source, layout.dialect.clone());
         // The latest complete row and those after it, which may turn out to be a total and a footer.
@@ -95,7 +96,7 @@ impl<'a> Body<'a> {
             match rows.read(&mut row) {
                 Ok(false) => break,
                 Ok(true) if layout.is_header(&row) && self.repeated.len() == MAX_REPEATED_HEADERS => {
-                    return Err(InvalidCsv::in_line(
+                    return Err(InvalidFile::in_line(
                         row.line,
                         format!("the header repeats more than {MAX_REPEATED_HEADERS} times"),
                     ));
@@ -126,7 +127,7 @@ impl<'a> Body<'a> {
         self.notes.extend(options.last_line.map(|line| format!("skipped any rows after line {line}")));
         let is_unused = |line: &&u64| **line <= layout.dialect.last_line && rows.skipped.binary_search(line).is_err();
         if let Some(line) = options.skip_lines.iter().find(is_unused) {
-            self.errors.add(InvalidCsv::in_line(*line, "no row starts here; correct --skip-line"))?;
+            self.errors.add(InvalidFile::in_line(*line, "no row starts here; correct --skip-line"))?;
         }
         std::mem::take(&mut self.errors).into_result()
     }
@@ -159,7 +160,7 @@ impl<'a> Body<'a> {
         }
     }
 
-    fn finish(&mut self, mut held: Vec<Row>) -> Result<(), InvalidCsv> {
+    fn finish(&mut self, mut held: Vec<Row>) -> Result<(), InvalidFile> {
         let data = (1..=held.len()).rev().find(|end| !self.ends_with_footer(&held[..*end])).unwrap_or(0);
         let footer = held.split_off(data);
         held.iter().enumerate().try_for_each(|(index, row)| self.add(row, index + 1 == data))?;
@@ -179,7 +180,7 @@ impl<'a> Body<'a> {
         Ok(())
     }
 
-    fn add(&mut self, row: &Row, is_last: bool) -> Result<(), InvalidCsv> {
+    fn add(&mut self, row: &Row, is_last: bool) -> Result<(), InvalidFile> {
         self.extent.last_line = row.line;
         self.extent.is_irregular |= row.follows_gap && row.len() == 1;
         if let Err(error) = self.layout.check(row, self.options.ragged) {
@@ -199,7 +200,7 @@ impl<'a> Body<'a> {
             Some(Total { column, has_gap: true, .. }) if is_last => {
                 let cause = format!("the row may be a total; use --skip-line {line}, or --keep-totals if it is data");
                 return self.errors.add(
-                    InvalidCsv::in_cell(line, column, &self.columns[column].name, cause).fixed_by(Fix::SkipLine(line)),
+                    InvalidFile::in_cell(line, column, &self.columns[column].name, cause).fixed_by(Fix::SkipLine(line)),
                 );
             }
             Some(Total { is_labeled: true, .. }) => self.subtotals.get_or_insert((0, line)).0 += 1,

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use ottla_protocol::hex;
 
 use super::date::{self, ORDERS, Order};
-use super::error::{Fix, InvalidCsv};
+use super::error::{Fix, InvalidFile};
 use super::evidence::{Evidence, Example, Notations, POINTS, is_placeholder, protected_text};
 use super::number::{self, Doubt};
 use super::options::{Options, argument, quoted};
@@ -25,14 +25,15 @@ pub(super) enum Kind {
     Number,
     Boolean,
     Date,
+    Time,
     Timestamp,
     /// Never detected. The value is `0x` with hexadecimal digits, as Avro fields take bytes.
     Base64,
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 6] =
-        [Self::Text, Self::Number, Self::Boolean, Self::Date, Self::Timestamp, Self::Base64];
+    pub(super) const ALL: [Self; 7] =
+        [Self::Text, Self::Number, Self::Boolean, Self::Date, Self::Time, Self::Timestamp, Self::Base64];
 
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -40,6 +41,7 @@ impl Kind {
             Self::Number => "number",
             Self::Boolean => "boolean",
             Self::Date => "date",
+            Self::Time => "time",
             Self::Timestamp => "timestamp",
             Self::Base64 => "base64",
         }
@@ -58,12 +60,14 @@ pub(super) struct Locale {
     default_order: Option<usize>,
     /// Whether the file quotes all text and nothing else, as Ottla's export does.
     quotes_text: bool,
+    /// See [`Options::is_import`].
+    is_import: bool,
 }
 
 impl Locale {
-    pub(super) fn new(options: &Options, delimiter: u8) -> Result<Self, InvalidCsv> {
+    pub(super) fn new(options: &Options, delimiter: u8) -> Result<Self, InvalidFile> {
         let index = |flag: &str, given: Option<&str>, known: &[&str]| {
-            let invalid = || InvalidCsv::new(format!("{flag} must be one of {known:?}"));
+            let invalid = || InvalidFile::new(format!("{flag} must be one of {known:?}"));
             given.map(|given| known.iter().position(|name| *name == given).ok_or_else(invalid)).transpose()
         };
         Ok(Self {
@@ -73,6 +77,7 @@ impl Locale {
             default_point: None,
             default_order: None,
             quotes_text: false,
+            is_import: options.is_import,
         })
     }
 
@@ -180,12 +185,7 @@ impl Column {
         self.cells.has_unquoted |= !is_quoted;
         self.may_be_base64 = self.may_be_base64 && STANDARD.decode(cell).is_ok();
         if !matches!(self.requested, Some(Kind::Text | Kind::Base64)) {
-            // A few rows of text can precede the dates.
-            self.cells.add(
-                line,
-                cell,
-                self.cells.count < 10 || matches!(self.required(), Some(Kind::Date | Kind::Timestamp)),
-            );
+            self.cells.add(line, cell, matches!(self.required(), Some(Kind::Date | Kind::Timestamp)));
         }
         let now = self.cells.numbers.count + self.cells.dates.count;
         if now + self.cells.booleans == 0 {
@@ -195,10 +195,13 @@ impl Column {
     }
 
     /// Chooses the type and the notation. Fails only if a type is required and its notation is ambiguous.
-    pub(super) fn decide(&mut self, locale: Locale) -> Result<(), InvalidCsv> {
+    pub(super) fn decide(&mut self, locale: Locale) -> Result<(), InvalidFile> {
         let Evidence { has_unquoted, placeholders, unit, .. } = &self.cells;
         let is_quoted_text = locale.quotes_text && !has_unquoted && (!placeholders.is_empty() || unit.is_some());
         let mut kind = self.required().unwrap_or_else(|| if is_quoted_text { Kind::Text } else { self.usual_kind() });
+        if kind == Kind::Text && self.required().is_none() && !is_quoted_text {
+            (kind, self.kept_as_text) = self.time_or_chinese_date(locale);
+        }
         let notation = match kind {
             Kind::Number if self.cells.numbers.count > 0 => self.decimal_separator(locale),
             Kind::Date | Kind::Timestamp if self.cells.dates.count > 0 => self.date_order(locale),
@@ -221,15 +224,39 @@ impl Column {
     /// The type of at least half of the cells.
     fn usual_kind(&self) -> Kind {
         let cells = &self.cells;
-        let is_usual = |count: u64| count > 0 && count * 2 >= cells.count - cells.common_placeholders;
-        if is_usual(cells.numbers.count) && (!cells.has_identifier || cells.has_fraction.contains(&true)) {
+        if cells.is_usual(cells.numbers.count) && (!cells.has_identifier || cells.has_fraction.contains(&true)) {
             Kind::Number
-        } else if is_usual(cells.dates.count) {
+        } else if cells.is_usual(cells.dates.count) {
             if cells.has_time { Kind::Timestamp } else { Kind::Date }
         } else if cells.booleans > 0 && cells.booleans + cells.common_placeholders == cells.count {
             Kind::Boolean
         } else {
             Kind::Text
+        }
+    }
+
+    /// The type of a column that would otherwise be text, and why it stays text although most cells have such a type.
+    fn time_or_chinese_date(&self, locale: Locale) -> (Kind, Option<String>) {
+        let cells = &self.cells;
+        let dated = if cells.has_time { Kind::Timestamp } else { Kind::Date };
+        let all = [(Kind::Time, &cells.times, "a time of day"), (dated, &cells.chinese_dates, "a Chinese date")];
+        let Some((kind, found, noun)) = all.into_iter().find(|(_, found, _)| cells.is_usual(found.count)) else {
+            return (Kind::Text, None);
+        };
+        let cause = match &found.misfit {
+            Some(cell) => format!("{} in line {} is not {noun}", quoted(&cell.text), cell.line),
+            None if locale.is_import => return (kind, None),
+            None => format!("only `ottla import` or {} converts it", Fix::Type(self.name.clone(), kind.name())),
+        };
+        (Kind::Text, Some(cause))
+    }
+
+    /// Whether the name is a time of day or a Chinese date, like the cells. Call `decide` first.
+    pub(super) fn is_named_by_value(&self) -> bool {
+        match self.kind {
+            Some(Kind::Time) => date::time_of_day(&self.name).is_some(),
+            Some(Kind::Date | Kind::Timestamp) => date::chinese(&self.name).is_some(),
+            _ => false,
         }
     }
 
@@ -240,7 +267,12 @@ impl Column {
             return object(cell, "has another unit than earlier rows", Fix::SkipLine(cell.line));
         }
         let is_quantity = cells.unit.is_some() || possible.len() == 1 && cells.has_certain_fraction[possible[0]];
-        let is_open = |doubt: Doubt| !is_quantity || matches!(doubt, Doubt::Percent | Doubt::LeadingZeros);
+        let is_open = |doubt: Doubt| match doubt {
+            Doubt::Percent => true,
+            // Codes such as `008.45` are never negative.
+            Doubt::LeadingZeros => !(locale.is_import && cells.has_negative_fraction),
+            _ => !is_quantity,
+        };
         if let (Some((doubt, cell)), None) = (cells.doubts.iter().find(|(doubt, _)| is_open(*doubt)), self.requested) {
             return object(cell, format!("{}; {as_number} converts it", doubt.cause()), as_number);
         }
@@ -328,9 +360,10 @@ impl Column {
         cell: &'c str,
         default_zone: &str,
         options: &Options,
-    ) -> Result<Scalar<'c>, InvalidCsv> {
+    ) -> Result<Scalar<'c>, InvalidFile> {
         let (kind, trimmed) = (self.kind.unwrap_or(Kind::Text), trimmed(cell));
         let is_any = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(trimmed));
+        let as_date = || date::parse(trimmed, ORDERS[self.notation]).or_else(|| date::chinese(trimmed));
         let value = match kind {
             Kind::Text => {
                 let text = protected_text(cell).unwrap_or(if options.trim { trimmed } else { cell });
@@ -342,10 +375,11 @@ impl Column {
             Kind::Number => number::parse(trimmed, POINTS[self.notation]).map(|number| Scalar::Number(number.json)),
             Kind::Boolean if is_any(["true", "yes", "t", "y", "1"]) => Some(Scalar::Bool(true)),
             Kind::Boolean => is_any(["false", "no", "f", "n", "0"]).then_some(Scalar::Bool(false)),
-            Kind::Date => date::parse(trimmed, ORDERS[self.notation])
+            Kind::Time => date::time_of_day(trimmed).map(|time| Scalar::Text(time.into())),
+            Kind::Date => as_date()
                 .filter(|date| date.zone.is_empty() && date.time.as_deref().is_none_or(|time| time == "00:00:00"))
                 .map(|date| Scalar::Text(date.day)),
-            Kind::Timestamp => date::parse(trimmed, ORDERS[self.notation]).map(|date| {
+            Kind::Timestamp => as_date().map(|date| {
                 let zone = if date.zone.is_empty() { default_zone } else { &date.zone };
                 // A cell such as `2026-01-31T10:00:00` is already the result.
                 if zone.is_empty()
@@ -382,7 +416,11 @@ impl Column {
                 let are_days = cells.serial_dates == cells.numbers.count && is_name_of_date(&self.name);
                 parts.extend(are_days.then(|| "possibly a spreadsheet's serial numbers for dates".to_owned()));
             }
-            Kind::Date | Kind::Timestamp => {
+            // Durations such as `3:45` look the same.
+            Kind::Time if self.requested.is_none() => {
+                parts.push(format!("starting with the hour; {} keeps durations", Fix::Type(self.name.clone(), "text")))
+            }
+            Kind::Date | Kind::Timestamp if cells.dates.count > 0 => {
                 let matters = cells.dates.possible().len() < ORDERS.len() || cells.has_short_year;
                 parts.extend(matters.then(|| format!("order {}", ORDERS[self.notation].name())));
                 parts.extend(cells.has_short_year.then(|| "years from 1969 to 2068".to_owned()));
@@ -408,8 +446,8 @@ impl Column {
         parts.join(", ")
     }
 
-    fn invalid(&self, cell: &Example, cause: &str) -> InvalidCsv {
-        InvalidCsv::in_cell(cell.line, self.index, &self.name, format!("{} {cause}", quoted(&cell.text)))
+    fn invalid(&self, cell: &Example, cause: &str) -> InvalidFile {
+        InvalidFile::in_cell(cell.line, self.index, &self.name, format!("{} {cause}", quoted(&cell.text)))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Converts dates and timestamps as spreadsheets display them to ISO 8601.
+//! Converts dates, times and timestamps as spreadsheets display them to ISO 8601.
 
 use std::borrow::Cow;
 
@@ -113,6 +113,44 @@ fn any_form(cell: &str, order: Order) -> Option<Date<'_>> {
     let day = format!("{century}{year}-{:02}-{:02}", number(month).or_else(|| month_named(month))?, number(day)?);
     clock::read_date(&day)?;
     Some(Date { day: day.into(), time: time.map(Cow::from), zone: zone.into(), has_short_year: year.len() == 2 })
+}
+
+/// Reads a trimmed cell such as `2026年9月5日`, which a time of day can follow.
+pub(super) fn chinese(cell: &str) -> Option<Date<'_>> {
+    let (year, rest) = cell.split_once('年').filter(|_| cell.len() <= MAX_BYTES && !cell.starts_with('0'))?;
+    let (month, rest) = rest.split_once('月')?;
+    let (day, rest) = rest.split_once(['日', '号'])?;
+    let day = format!("{}-{:0>2}-{:0>2}", year.trim(), month.trim(), day.trim());
+    clock::read_date(&day)?;
+    let time = if rest.is_empty() { None } else { Some(Cow::from(time_of_day(rest.trim_start())?)) };
+    Some(Date { day: day.into(), time, zone: "".into(), has_short_year: false })
+}
+
+/// Converts a trimmed cell such as `9:30`, `1:05:09 PM` or `下午1时5分` to `HH:MM:SS`, with any fraction.
+pub(super) fn time_of_day(cell: &str) -> Option<String> {
+    if cell.len() > MAX_BYTES {
+        return None;
+    }
+    let (half, rest) = [("上午", "AM"), ("下午", "PM")]
+        .into_iter()
+        .find_map(|(word, half)| Some((half, cell.strip_prefix(word)?.trim_start())))
+        .unwrap_or(("", cell));
+    let text = with_colons(rest).unwrap_or_else(|| rest.to_ascii_uppercase()) + half;
+    let (_, after_hours) = text.split_once(':')?;
+    let has_two_digits = |part: &str| part.bytes().take_while(u8::is_ascii_digit).count() == 2;
+    // `1:2` is a ratio, and `12:30.5` has minutes and seconds.
+    if !after_hours.split(':').all(has_two_digits) || after_hours[2..].starts_with(['.', ',']) {
+        return None;
+    }
+    time(&text).filter(|(_, zone)| zone.is_empty()).map(|(time, _)| time)
+}
+
+/// Converts `13时5分` to `13:05:00`.
+fn with_colons(text: &str) -> Option<String> {
+    let (hours, rest) = text.split_once(['时', '時', '点'])?;
+    let (minutes, rest) = rest.split_once('分')?;
+    let seconds = if rest.is_empty() { "0" } else { rest.strip_suffix('秒')? };
+    Some(format!("{hours}:{minutes:0>2}:{seconds:0>2}"))
 }
 
 /// Year, month and day.

@@ -1,4 +1,4 @@
-//! Detects the encoding of a file that has no byte order mark.
+//! Detects the encoding of a file: from its first bytes, or else from its words.
 //!
 //! `chardetng` always has an answer, so it is accepted only if the decoded words are plausible.
 
@@ -7,13 +7,14 @@ use std::io::{self, BufRead as _};
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{
-    BIG5, DecoderResult, EUC_JP, EUC_KR, Encoding, GBK, MACINTOSH, SHIFT_JIS, UTF_8, WINDOWS_1250, WINDOWS_1251,
-    WINDOWS_1252,
+    BIG5, DecoderResult, EUC_JP, EUC_KR, Encoding, GBK, MACINTOSH, SHIFT_JIS, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1250,
+    WINDOWS_1251, WINDOWS_1252,
 };
 
-use super::error::{Fix, InvalidCsv};
-use super::options::quoted;
-use super::rows::{Dialect, LineCounter, Source};
+use super::error::{Fix, InvalidFile};
+use super::options::{Options, quoted};
+use super::rows::{Dialect, LineCounter};
+use super::source::Source;
 
 /// The limits of the sample of distinct words.
 const MAX_WORDS: usize = 2_000;
@@ -28,6 +29,33 @@ const WESTERN_SYMBOLS: &str = "€£¥¢°ºª±×÷§©®™µ²³¼½¾·•�
 struct Words {
     not_utf_8: BTreeSet<Vec<u8>>,
     utf_8: BTreeSet<Vec<u8>>,
+}
+
+/// The encoding that the first bytes or the options determine.
+pub(super) fn known(start: &[u8], options: &Options) -> Result<Option<&'static Encoding>, InvalidFile> {
+    let named = options.encoding.as_deref().map(|label| {
+        Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(|| {
+            InvalidFile::new(format!(
+                "unknown --encoding {}; examples are windows-1252, shift_jis and gbk",
+                quoted(label)
+            ))
+        })
+    });
+    let formats = if options.is_import { "CSV or JSON" } else { "CSV" };
+    let unsupported = |what: &str| Err(InvalidFile::new(format!("the file is {what}; save it as {formats} in UTF-8")));
+    match (start, Encoding::for_bom(start).map(|(marked, _)| marked).or(named.transpose()?)) {
+        ([b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..], _) => unsupported("a workbook or a ZIP archive"),
+        ([0x1f, 0x8b, ..], _) if options.is_import => unsupported("compressed twice"),
+        ([0x1f, 0x8b, ..], _) => Err(InvalidFile::new("the file is compressed with gzip; use `ottla import`")),
+        ([0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', b'X', ..] | [b'B', b'Z', b'h', _, b'1', b'A', ..], _) => {
+            unsupported("compressed with zstd, xz or bzip2")
+        }
+        ([0xff, 0xfe, 0, 0, ..] | [0, 0, ..] | [_, 0, 0, 0, ..], _) => unsupported("UTF-32 or binary"),
+        (_, Some(encoding)) => Ok(Some(encoding)),
+        ([_, 0, ..], None) => Ok(Some(UTF_16LE)),
+        ([0, ..], None) => Ok(Some(UTF_16BE)),
+        _ => Ok(None),
+    }
 }
 
 fn is_utf_8(source: &Source) -> io::Result<bool> {
@@ -109,7 +137,7 @@ pub(super) fn detect(
     source: &Source,
     dialect: &Dialect,
     notes: &mut Vec<String>,
-) -> Result<&'static Encoding, InvalidCsv> {
+) -> Result<&'static Encoding, InvalidFile> {
     if is_utf_8(source)? {
         return Ok(UTF_8);
     }
@@ -162,7 +190,7 @@ pub(super) fn detect(
         let cause = format!(
             "the file is not UTF-8, and its text fits several encodings; select the one that is readable:{lines}"
         );
-        return Err(InvalidCsv::new(cause).fixed_by(candidates.first().map(|encoding| Fix::Encoding(encoding.name()))));
+        return Err(InvalidFile::new(cause).fixed_by(candidates.first().map(|encoding| Fix::Encoding(encoding.name()))));
     };
     notes.push(format!(
         "detected {}, which gives {}; if that is garbled, use --encoding",

@@ -1,4 +1,4 @@
-//! [`InvalidCsv`]: why a file cannot be imported, and the options that resolve it.
+//! [`InvalidFile`]: why a file cannot be imported, and the options that resolve it.
 
 use std::{fmt, io};
 
@@ -68,14 +68,14 @@ impl fmt::Display for Fix {
 
 /// Why a file cannot be imported: one cause per line, each with its position.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct InvalidCsv {
+pub struct InvalidFile {
     causes: Vec<String>,
     pub(super) fixes: Vec<Fix>,
     /// What is imported with the fixes, if the file has passed validation with them.
     pub(super) outcome: Option<String>,
 }
 
-impl InvalidCsv {
+impl InvalidFile {
     pub(super) fn new(cause: impl Into<String>) -> Self {
         Self { causes: vec![cause.into()], ..Self::default() }
     }
@@ -126,7 +126,7 @@ impl InvalidCsv {
     }
 }
 
-impl fmt::Display for InvalidCsv {
+impl fmt::Display for InvalidFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (shown, more) = self.causes.split_at(self.causes.len().min(MAX_SHOWN));
         f.write_str(&shown.join("\n"))?;
@@ -134,9 +134,9 @@ impl fmt::Display for InvalidCsv {
     }
 }
 
-impl std::error::Error for InvalidCsv {}
+impl std::error::Error for InvalidFile {}
 
-impl From<io::Error> for InvalidCsv {
+impl From<io::Error> for InvalidFile {
     fn from(error: io::Error) -> Self {
         let hint = if error.kind() == io::ErrorKind::NotSeekable { "; pass a pipe as standard input" } else { "" };
         Self::new(format!("cannot read the file: {error}{hint}"))

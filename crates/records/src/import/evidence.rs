@@ -9,6 +9,8 @@ const PLACEHOLDERS: [&str; 10] = ["n/a", "#n/a", "na", "nan", "null", "none", "\
 /// The same, but only if at least half of the other cells have the type.
 const RARE_PLACEHOLDERS: [&str; 12] =
     [".", "..", "...", "…", ":", "--", "—", "－", "n.a.", "#div/0!", "#value!", "#null!"];
+/// This many cells of a column are parsed as dates and times in any case, because a few rows of text can precede those.
+const LEADING_CELLS: u64 = 10;
 /// The serial numbers that spreadsheets use for the years 1954 to 2064.
 const SERIAL_DATES: std::ops::Range<&str> = "20000".."60000";
 
@@ -85,6 +87,11 @@ impl Notations {
         );
     }
 
+    /// Whether any cell has fit, or there was none.
+    fn is_candidate(&self) -> bool {
+        self.misfit.is_none() || self.count > 0
+    }
+
     /// The notations that fit all cells except the misfits.
     pub(super) fn possible(&self) -> Vec<usize> {
         (0..self.failures.len()).filter(|index| self.failures[*index].is_none()).collect()
@@ -106,6 +113,9 @@ pub(super) struct Evidence {
     pub(super) serial_dates: u64,
     pub(super) numbers: Notations,
     pub(super) dates: Notations,
+    /// The detection of headers and footers takes these two for text, so that it is the same for all commands.
+    pub(super) times: Notations,
+    pub(super) chinese_dates: Notations,
     pub(super) doubts: Vec<(Doubt, Example)>,
     pub(super) unit: Option<char>,
     pub(super) other_unit: Option<Example>,
@@ -114,6 +124,7 @@ pub(super) struct Evidence {
     pub(super) has_fraction: [bool; 2],
     /// The same for a fraction that cannot be an item number such as `1.1` or a list such as `1,3`.
     pub(super) has_certain_fraction: [bool; 2],
+    pub(super) has_negative_fraction: bool,
     pub(super) has_short_year: bool,
     /// For each order, a two-digit year that would be years ahead, as in a date of birth.
     pub(super) unclear_century: [Option<Example>; 3],
@@ -124,6 +135,11 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
+    /// Whether `count` cells are at least half of those with a value.
+    pub(super) fn is_usual(&self, count: u64) -> bool {
+        count > 0 && count * 2 >= self.count - self.common_placeholders
+    }
+
     /// Takes a trimmed cell that is not null into account. `needs_dates` keeps parsing dates after a misfit.
     pub(super) fn add(&mut self, line: u64, cell: &str, needs_dates: bool) {
         if is_placeholder(cell) {
@@ -139,8 +155,17 @@ impl Evidence {
         self.has_guard |= matches!(cell.as_bytes(), [b'\'', b'=' | b'+' | b'-' | b'@', ..]);
         if self.add_number(line, cell) {
             note(&mut self.dates.misfit, true, line, cell);
-        } else if self.dates.misfit.is_none() || self.dates.count > 0 || needs_dates {
+        } else if self.dates.is_candidate() || self.count < LEADING_CELLS || needs_dates {
             self.add_date(line, cell);
+        }
+        if self.times.is_candidate() || self.count < LEADING_CELLS {
+            self.times.add(line, cell, [date::time_of_day(cell).as_deref()]);
+        }
+        if self.chinese_dates.is_candidate() || self.count < LEADING_CELLS {
+            let date = date::chinese(cell);
+            self.chinese_dates.add(line, cell, [date.as_ref().map(|date| &*date.day)]);
+            self.has_time |= date.as_ref().is_some_and(|date| date.time.is_some());
+            self.lacks_zone |= date.is_some();
         }
     }
 
@@ -154,6 +179,7 @@ impl Evidence {
         {
             if let Some(at) = json.bytes().position(|byte| matches!(byte, b'.' | b'E')) {
                 self.has_fraction[index] = true;
+                self.has_negative_fraction |= json.starts_with('-');
                 self.has_certain_fraction[index] |=
                     json.len() - at > 2 || at > 1 || json.starts_with('0') || json.ends_with('0');
             }

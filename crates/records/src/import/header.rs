@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::error::{Fix, InvalidCsv};
+use super::error::{Fix, InvalidFile};
 use super::evidence::is_placeholder;
 use super::options::quoted;
 use super::rows::{MAX_COLUMNS, Row};
 use super::{date, number};
 
 /// Most bytes of a column name, which every record repeats.
-const MAX_NAME_BYTES: usize = 1_000;
+pub(super) const MAX_NAME_BYTES: usize = 1_000;
 pub(super) const RENAME: &str = "name all columns with --columns A,B,…";
 
 pub(super) fn is_value(cell: &str) -> bool {
@@ -110,7 +110,7 @@ impl<'r> Candidate<'r> {
 }
 
 /// The index of the first row that is neither a comment nor a title, and whether it is a header. `rows` is not empty.
-pub(super) fn find(rows: &[Row], delimiter: u8) -> Result<(usize, bool), InvalidCsv> {
+pub(super) fn find(rows: &[Row], delimiter: u8) -> Result<(usize, bool), InvalidFile> {
     let (width, is_table) = (usual_width(rows).1, rows.iter().any(|row| row.filled().count() > 1));
     let precedes_gap = |i: usize| rows.get(i + 1).is_some_and(|next| next.line > rows[i].line + 1);
     let is_comment = |row: &Row| is_table && row.cell(0).starts_with('#') && row.width != width;
@@ -137,7 +137,7 @@ pub(super) fn find(rows: &[Row], delimiter: u8) -> Result<(usize, bool), Invalid
             quoted(cell)
         );
         let fix = if is_split && index > 0 { Fix::Delimiter(b';') } else { Fix::HeaderLine(likeliest(rows, index)) };
-        return Err(InvalidCsv::in_cell(line, column, "", cause).fixed_by(fix));
+        return Err(InvalidFile::in_cell(line, column, "", cause).fixed_by(fix));
     }
     // A single cell may also be the header of a single column, or a header that has another delimiter.
     let has_values = rows.get(index + 1).is_some_and(has_value);
@@ -156,7 +156,7 @@ pub(super) fn find(rows: &[Row], delimiter: u8) -> Result<(usize, bool), Invalid
     if !is_certain || resembles_title && !has_values {
         let cause = "this row can be a title or the header; specify the header with --header-line N";
         let fix = Fix::HeaderLine(likeliest(rows, index));
-        return Err(InvalidCsv::in_line(if is_certain { line } else { rows[0].line }, cause).fixed_by(fix));
+        return Err(InvalidFile::in_line(if is_certain { line } else { rows[0].line }, cause).fixed_by(fix));
     }
     Ok((index, true))
 }
@@ -191,16 +191,16 @@ pub(super) fn numbers_columns(row: &Row) -> bool {
 }
 
 /// Unique names for `width` columns, each with whether it is generated. SQL ignores the case of names.
-pub(super) fn names(given: &[&str], width: usize, notes: &mut Vec<String>) -> Result<Vec<(String, bool)>, InvalidCsv> {
+pub(super) fn names(given: &[&str], width: usize, notes: &mut Vec<String>) -> Result<Vec<(String, bool)>, InvalidFile> {
     if given.len() > MAX_COLUMNS {
-        return Err(InvalidCsv::new(format!("--columns has more than {MAX_COLUMNS} names")));
+        return Err(InvalidFile::new(format!("--columns has more than {MAX_COLUMNS} names")));
     }
     let mut given = Vec::from_iter(given.iter().map(|name| Vec::from_iter(name.split_whitespace()).join(" ")));
     given.resize(width.clamp(given.len(), MAX_COLUMNS), String::new());
     let (mut taken, mut seen) = (BTreeSet::from_iter(given.iter().map(|name| name.to_lowercase())), BTreeSet::new());
     let named = |(position, name): (usize, String)| {
         if name.contains(|c: char| c.is_ascii_control()) {
-            return Err(InvalidCsv::new(format!(
+            return Err(InvalidFile::new(format!(
                 "the name of column {position} has control characters; check --encoding"
             )));
         }

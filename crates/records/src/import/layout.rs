@@ -1,14 +1,15 @@
 //! [`Layout`]: detects the encoding, the delimiter and the header of a CSV file.
 
-use std::io::Read as _;
+use std::collections::BTreeSet;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::UTF_8;
 
-use super::error::{Fix, InvalidCsv};
+use super::error::{Fix, InvalidFile};
 use super::header::{self, RENAME, has_value, usual_width};
 use super::options::{Options, quoted};
-use super::rows::{Dialect, MAX_ROW_BYTES, Row, Rows, Source};
-use super::text_header;
+use super::rows::{Dialect, MAX_ROW_BYTES, Row, Rows};
+use super::source::Source;
+use super::{encoding, scanner, text_header};
 
 const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Rows from which the delimiter and the header are detected.
@@ -33,12 +34,14 @@ pub(super) struct Layout {
     pub(super) has_own_names: bool,
     pub(super) has_quoted_header: bool,
     /// The line of the header, or why it is ambiguous, if it was detected above a row of text.
-    pub(super) text_header: Option<Result<u64, InvalidCsv>>,
+    pub(super) text_header: Option<Result<u64, InvalidFile>>,
+    /// The error for all rows, if they have one cell more than the detected header.
+    missing_name: Option<InvalidFile>,
 }
 
 impl Layout {
     /// Describes what it detects and skips in `notes`.
-    pub(super) fn detect(source: &Source, options: &Options, notes: &mut Vec<String>) -> Result<Self, InvalidCsv> {
+    pub(super) fn detect(source: &Source, options: &Options, notes: &mut Vec<String>) -> Result<Self, InvalidFile> {
         let mut dialect = dialect(source, options, notes)?;
         notes.insert(0, format!("encoding {}, delimiter {:?}", dialect.encoding.name(), char::from(dialect.delimiter)));
         let (rows, errors) = sample(source, dialect.clone(), true);
@@ -46,8 +49,8 @@ impl Layout {
         let is_detected = options.header_line.is_none() && options.columns.is_empty();
         let (first, has_header) = match (options.header_line, rows.first()) {
             (Some(line), Some(first)) if first.line == line => (0, true),
-            (Some(line), _) => return Err(InvalidCsv::in_line(line, "no row starts here; correct --header-line")),
-            (None, None) => return Err(InvalidCsv::new("the file is empty")),
+            (Some(line), _) => return Err(InvalidFile::in_line(line, "no row starts here; correct --header-line")),
+            (None, None) => return Err(InvalidFile::new("the file is empty")),
             (None, _) if !is_detected => (0, false),
             (None, _) => header::find(&rows, dialect.delimiter)?,
         };
@@ -84,7 +87,7 @@ impl Layout {
         let frequency = |width: usize| data.iter().filter(|row| row.width == width).count();
         let widths = data.iter().rev().map(|row| row.width).filter(|width| *width >= named);
         let is_above_text = is_detected && has_header && !data.first().is_some_and(has_value);
-        Ok(Self {
+        let mut layout = Self {
             dialect,
             names: header::names(&Vec::from_iter(given.iter().map(String::as_str)), columns, notes)?,
             named,
@@ -98,8 +101,34 @@ impl Layout {
             has_own_names: is_detected && has_header,
             has_quoted_header: has_header && top.is_quoted(),
             text_header: is_above_text.then(|| text_header::check(rows).map(|()| top.line)),
+            missing_name: None,
             header,
-        })
+        };
+        layout.missing_name = layout.find_missing_name(top.line, data);
+        Ok(layout)
+    }
+
+    /// The last column can lack a name, or the first: R writes none for its row names, which are unique.
+    fn find_missing_name(&self, header_line: u64, data: &[Row]) -> Option<InvalidFile> {
+        let columns = self.names.len();
+        if self.used != columns + 1 || !self.has_own_names || self.header.concat().contains(',') {
+            return None;
+        }
+        let rows = Vec::from_iter(data.iter().filter(|row| row.len() > columns && row.width == self.width));
+        let (first, names) = (*rows.first()?, self.names.iter().map(|(name, _)| name.clone()));
+        let at_end = Vec::from_iter(names.clone().chain([format!("column{}", columns + 1)]));
+        if BTreeSet::from_iter(rows.iter().map(|row| row.cell(0))).len() < rows.len() {
+            let mut error = beyond_last_column(first, None);
+            error.fixes = vec![Fix::Columns(at_end), Fix::HeaderLine(header_line)];
+            return Some(error);
+        }
+        let at_start = Vec::from_iter(["row".to_owned()].into_iter().chain(names));
+        let choices = [at_end, at_start].map(|names| {
+            let cells = names.iter().zip(first.cells()).map(|(name, cell)| format!("{name}={}", quoted(cell)));
+            let sample = Vec::from_iter(cells).join(", ");
+            format!("\n  {} --header-line {header_line} gives {sample:.200}", Fix::Columns(names))
+        });
+        Some(beyond_last_column(first, Some(format!("the last or the first column has no name:{}", choices.concat()))))
     }
 
     pub(super) fn is_header(&self, row: &Row) -> bool {
@@ -107,20 +136,11 @@ impl Layout {
     }
 
     /// Checks that the cells of a row line up with the columns.
-    pub(super) fn check(&self, row: &Row, allows_ragged: bool) -> Result<(), InvalidCsv> {
+    pub(super) fn check(&self, row: &Row, allows_ragged: bool) -> Result<(), InvalidFile> {
         let (line, columns) = (row.line, self.names.len());
         if row.len() > columns && row.width == self.width {
-            let cause = format!(
-                "{} is beyond the last column; {RENAME}, or specify another --header-line or --delimiter",
-                quoted(row.cell(row.len() - 1))
-            );
-            let mut error = InvalidCsv::in_cell(line, row.len() - 1, "", cause).fixed_by(Fix::SkipLine(line));
-            // R writes no name for its column of row names.
-            if self.used == columns + 1 && self.has_own_names && !self.header.concat().contains(',') {
-                let names = std::iter::once("row".to_owned()).chain(self.header.iter().cloned()).collect();
-                error.fixes = vec![Fix::Columns(names), Fix::HeaderLine(self.dialect.first_line - 1)];
-            }
-            return Err(error);
+            let beyond = || beyond_last_column(row, None).fixed_by(Fix::SkipLine(line));
+            return Err(self.missing_name.clone().unwrap_or_else(beyond));
         }
         // A row can omit the columns that are empty anyway.
         if row.len() == row.width && (self.used..self.named).contains(&row.width) {
@@ -140,18 +160,23 @@ impl Layout {
             if is_padded { ", or --ragged if only empty cells at its end differ" } else { "" }
         );
         let fix = if is_padded { Fix::Ragged } else { Fix::SkipLine(line) };
-        Err(InvalidCsv::in_cell(line, self.width.min(row.width), "", cause).fixed_by(fix))
+        Err(InvalidFile::in_cell(line, self.width.min(row.width), "", cause).fixed_by(fix))
     }
 }
 
-fn dialect(source: &Source, options: &Options, notes: &mut Vec<String>) -> Result<Dialect, InvalidCsv> {
-    let mut start = Vec::new();
-    source.open().take(64).read_to_end(&mut start)?;
-    let known = known_encoding(&start, options.encoding.as_deref())?;
+fn beyond_last_column(row: &Row, advice: Option<String>) -> InvalidFile {
+    let advice = advice.unwrap_or_else(|| format!("{RENAME}, or specify another --header-line or --delimiter"));
+    let last = row.len() - 1;
+    InvalidFile::in_cell(row.line, last, "", format!("{} is beyond the last column; {advice}", quoted(row.cell(last))))
+}
+
+fn dialect(source: &Source, options: &Options, notes: &mut Vec<String>) -> Result<Dialect, InvalidFile> {
+    let start = source.start()?;
+    let known = encoding::known(&start, options)?;
     let encoding = known.unwrap_or(UTF_8);
     let start = encoding.decode_with_bom_removal(&start).0;
-    if ["{\"", "[{"].iter().any(|json| start.replace(char::is_whitespace, "").starts_with(json)) {
-        return Err(InvalidCsv::in_line(1, "the file is JSON, not CSV; write JSON lines without --csv"));
+    if !options.is_import && scanner::starts_with_object(&start) {
+        return Err(InvalidFile::in_line(1, "the file is JSON, not CSV; use `ottla import`"));
     }
     let first = start.split(['\r', '\n']).next().unwrap_or_default().trim_matches('"').to_ascii_lowercase();
     let declared = match first.strip_prefix("sep=").map(str::as_bytes) {
@@ -161,50 +186,28 @@ fn dialect(source: &Source, options: &Options, notes: &mut Vec<String>) -> Resul
     let first_line = options.header_line.unwrap_or(1 + u64::from(declared.is_some()));
     let last_line = options.last_line.unwrap_or(u64::MAX);
     if last_line < first_line {
-        return Err(InvalidCsv::new(format!("--last-line must be at least {first_line}")));
+        return Err(InvalidFile::new(format!("--last-line must be at least {first_line}")));
     }
     let mut dialect =
         Dialect { encoding, delimiter: b',', first_line, last_line, skip_lines: options.skip_lines.clone() };
     dialect.skip_lines.sort_unstable();
     if known.is_none() {
-        dialect.encoding = super::encoding::detect(source, &dialect, notes)?;
+        dialect.encoding = encoding::detect(source, &dialect, notes)?;
     }
     dialect.delimiter = match (options.delimiter.as_deref().map(str::as_bytes), declared) {
         (Some(b"tab" | b"\\t"), _) => b'\t',
         (Some([byte]), _) if !b"\"\r\n".contains(byte) => *byte,
-        (Some(_), _) => return Err(InvalidCsv::new("--delimiter must be `tab` or one ASCII character".to_owned())),
+        (Some(_), _) => return Err(InvalidFile::new("--delimiter must be `tab` or one ASCII character".to_owned())),
         (None, Some(declared)) => declared,
         (None, None) => find_delimiter(source, &dialect, options.header_line.is_some())?,
     };
     Ok(dialect)
 }
 
-/// The encoding that the first bytes or the options determine.
-fn known_encoding(start: &[u8], label: Option<&str>) -> Result<Option<&'static Encoding>, InvalidCsv> {
-    let named = label.map(|label| {
-        Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(|| {
-            InvalidCsv::new(format!(
-                "unknown --encoding {}; examples are windows-1252, shift_jis and gbk",
-                quoted(label)
-            ))
-        })
-    });
-    let unsupported = |what: &str| Err(InvalidCsv::new(format!("the file is {what}; save it as CSV in UTF-8")));
-    match (start, Encoding::for_bom(start).map(|(marked, _)| marked).or(named.transpose()?)) {
-        ([b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..], _) => unsupported("a workbook or a ZIP archive"),
-        ([0x1f, 0x8b, ..], _) => unsupported("compressed with gzip"),
-        ([0xff, 0xfe, 0, 0, ..] | [0, 0, ..] | [_, 0, 0, 0, ..], _) => unsupported("UTF-32 or binary"),
-        (_, Some(encoding)) => Ok(Some(encoding)),
-        ([_, 0, ..], None) => Ok(Some(UTF_16LE)),
-        ([0, ..], None) => Ok(Some(UTF_16BE)),
-        _ => Ok(None),
-    }
-}
-
 /// The first rows and their errors. Unless it `continues`, the sample ends at the first error.
-fn sample(source: &Source, dialect: Dialect, continues: bool) -> (Vec<Row>, InvalidCsv) {
+fn sample(source: &Source, dialect: Dialect, continues: bool) -> (Vec<Row>, InvalidFile) {
     let (mut reader, mut rows, mut bytes) = (Rows::new(source, dialect), Vec::new(), 0);
-    let (mut row, mut errors) = (Row::default(), InvalidCsv::default());
+    let (mut row, mut errors) = (Row::default(), InvalidFile::default());
     for _ in 0..SAMPLE_ROWS {
         match reader.read(&mut row) {
             Ok(true) => {
@@ -226,7 +229,7 @@ fn sample(source: &Source, dialect: Dialect, continues: bool) -> (Vec<Row>, Inva
 }
 
 /// The delimiter that splits the most rows into the same number of cells.
-fn find_delimiter(source: &Source, dialect: &Dialect, starts_at_header: bool) -> Result<u8, InvalidCsv> {
+fn find_delimiter(source: &Source, dialect: &Dialect, starts_at_header: bool) -> Result<u8, InvalidFile> {
     let mut scores = DELIMITERS.map(|delimiter| {
         let (rows, _) = sample(source, Dialect { delimiter, ..dialect.clone() }, false);
         let is_excluded = starts_at_header && rows.first().is_some_and(|header| header.width == 1);
@@ -239,7 +242,7 @@ fn find_delimiter(source: &Source, dialect: &Dialect, starts_at_header: bool) ->
         let cause =
             format!("the delimiter can be {:?} or {:?}; specify --delimiter", char::from(delimiter), char::from(other));
         let fix = Fix::Delimiter(if delimiter == b',' { other } else { delimiter });
-        return Err(InvalidCsv::in_line(dialect.first_line, cause).fixed_by(fix));
+        return Err(InvalidFile::in_line(dialect.first_line, cause).fixed_by(fix));
     }
     Ok(if rows == 0 { b',' } else { delimiter })
 }

@@ -1,14 +1,20 @@
-//! [`Options`]: what a user states about a CSV file.
+//! [`Options`]: what a user states about a file.
 
 use serde::Deserialize;
 
 /// Most characters of a cell that a message quotes.
 const MAX_QUOTED: usize = 60;
 
-/// The CSV flags of `ottla produce`. Whatever is not set is detected.
-#[derive(Debug, Clone, Default, Deserialize)]
+/// The flags of `ottla import`. Whatever is not set is detected.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Options {
+    /// False for `ottla produce --csv`, whose records must not change between releases. It reads only CSV, and keeps
+    /// times of day, Chinese dates and numbers such as `-086.5` as text.
+    #[serde(skip)]
+    pub is_import: bool,
+    /// `csv` or `json`.
+    pub format: Option<String>,
     pub key_column: Option<String>,
     pub delimiter: Option<String>,
     pub encoding: Option<String>,

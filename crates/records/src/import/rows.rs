@@ -1,47 +1,26 @@
 //! [`Rows`]: decodes a CSV file and splits it into cells, with line numbers and strict quoting.
 
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{self, Read};
 use std::ops::Range;
 
-use bytes::Bytes;
-use encoding_rs::{DecoderResult, Encoding};
+use encoding_rs::Encoding;
 
-use super::error::{Fix, InvalidCsv};
-use crate::stream::FileStream;
+use super::error::{Fix, InvalidFile};
+use super::source::{MALFORMED, Source, Utf8Input};
 
-/// Most bytes of a row, about. It also limits what an unclosed quote buffers.
+/// Most bytes of a row, about, and of a JSON value. It also limits what an unclosed quote buffers.
 pub(super) const MAX_ROW_BYTES: usize = 2 << 20;
 /// Most columns, not counting empty ones at the end.
 pub(super) const MAX_COLUMNS: usize = 2_000;
-/// Replaces undecodable input. It is invalid in UTF-8, so the error is reported for the cell that contains it.
-const MALFORMED: u8 = 0xff;
-
-/// The bytes of a file, which can be read repeatedly.
-#[derive(Debug, Clone)]
-pub enum Source {
-    Memory(Bytes),
-    File(FileStream),
-}
-
-impl Source {
-    pub(super) fn open(&self) -> Box<dyn BufRead + Send> {
-        match self {
-            Self::Memory(bytes) => Box::new(Cursor::new(bytes.clone())),
-            Self::File(file) => Box::new(BufReader::with_capacity(64 << 10, file.rewound())),
-        }
-    }
-}
 
 /// Converts the input to UTF-8, and retains the text of the current row.
 struct Transcoder {
-    input: Box<dyn BufRead + Send>,
-    decoder: encoding_rs::Decoder,
+    input: Utf8Input,
     text: Vec<u8>,
     /// The start of the current row in `text`.
     row_start: usize,
     /// The end of what the parser has received.
     delivered: usize,
-    is_at_end: bool,
 }
 
 impl Read for Transcoder {
@@ -52,15 +31,8 @@ impl Read for Transcoder {
             let cause = format!("the row is longer than {MAX_ROW_BYTES} bytes; check for an unclosed quote");
             return Err(io::Error::other(cause));
         }
-        let mut decoded = [0; 8192];
-        while self.delivered == self.text.len() && !self.is_at_end {
-            let input = self.input.fill_buf()?;
-            self.is_at_end = input.is_empty();
-            let (result, read, written) =
-                self.decoder.decode_to_utf8_without_replacement(input, &mut decoded, self.is_at_end);
-            self.input.consume(read);
-            self.text.extend_from_slice(&decoded[..written]);
-            self.text.extend(matches!(result, DecoderResult::Malformed(..)).then_some(MALFORMED));
+        if self.delivered == self.text.len() {
+            self.input.append_to(&mut self.text)?;
         }
         let length = buffer.len().min(self.text.len() - self.delivered);
         buffer[..length].copy_from_slice(&self.text[self.delivered..][..length]);
@@ -179,9 +151,9 @@ impl LineCounter {
 
 impl Rows {
     pub(super) fn new(source: &Source, dialect: Dialect) -> Self {
-        let (input, decoder) = (source.open(), dialect.encoding.new_decoder_with_bom_removal());
+        let input = Utf8Input::new(source.open(), dialect.encoding);
         // The text starts with an empty line 0, because the parser would drop a second byte order mark unnoticed.
-        let text = Transcoder { input, decoder, text: vec![b'\n'], row_start: 0, delivered: 0, is_at_end: false };
+        let text = Transcoder { input, text: vec![b'\n'], row_start: 0, delivered: 0 };
         let reader =
             csv::ReaderBuilder::new().delimiter(dialect.delimiter).has_headers(false).flexible(true).from_reader(text);
         let lines = LineCounter::default();
@@ -190,7 +162,7 @@ impl Rows {
 
     /// Reads the next row that is neither empty nor skipped; false at the end. After an error that skipping the line
     /// fixes, reading can continue.
-    pub(super) fn read(&mut self, row: &mut Row) -> Result<bool, InvalidCsv> {
+    pub(super) fn read(&mut self, row: &mut Row) -> Result<bool, InvalidFile> {
         let mut expected = self.lines.line.max(1);
         loop {
             let before = self.reader.position().byte();
@@ -202,7 +174,7 @@ impl Rows {
             let (blank, text) = text.split_at(text.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count());
             let (first, line) = (self.lines.line.max(1), self.lines.advance(blank));
             self.lines.advance(text);
-            if line > self.dialect.last_line || !outcome.map_err(|error| InvalidCsv::in_line(line, error))? {
+            if line > self.dialect.last_line || !outcome.map_err(|error| InvalidFile::in_line(line, error))? {
                 return Ok(false);
             }
             (row.line, row.follows_gap) = (line, line > expected);
@@ -227,13 +199,11 @@ impl Rows {
 }
 
 /// Checks the parsed fields against their source text, because the parser accepts any quoting.
-fn split(record: &csv::ByteRecord, mut text: &[u8], row: &mut Row, dialect: &Dialect) -> Result<(), InvalidCsv> {
+fn split(record: &csv::ByteRecord, mut text: &[u8], row: &mut Row, dialect: &Dialect) -> Result<(), InvalidFile> {
     let line = row.line;
     let mut fields = str::from_utf8(record.as_slice()).map_err(|_| {
         let index = record.iter().position(|field| field.contains(&MALFORMED)).unwrap_or(0);
-        let cause =
-            format!("the text is not valid {}; correct it, or specify another --encoding", dialect.encoding.name());
-        InvalidCsv::in_cell(line, index, "", cause)
+        InvalidFile::in_cell(line, index, "", Utf8Input::malformed(dialect.encoding))
     })?;
     row.text.clear();
     row.text.push_str(fields);
@@ -241,7 +211,7 @@ fn split(record: &csv::ByteRecord, mut text: &[u8], row: &mut Row, dialect: &Dia
     row.cells.clear();
     row.width = record.len();
     for (index, bytes) in record.iter().enumerate() {
-        let invalid = |cause: &str| InvalidCsv::in_cell(line, index, "", cause);
+        let invalid = |cause: &str| InvalidFile::in_cell(line, index, "", cause);
         let field;
         (field, fields) = fields.split_at_checked(bytes.len()).ok_or_else(|| invalid("the delimiter is not ASCII"))?;
         let is_quoted = text.first() == Some(&b'"');

@@ -25,7 +25,7 @@ impl Records {
         let _ = producer.close(Duration::ZERO).await;
         Ok((
             written,
-            failure.map(|(cause, code)| (format!("{cause}; unconfirmed rows may also have been written"), code)),
+            failure.map(|(cause, code)| (format!("{cause}; unconfirmed records may also have been written"), code)),
         ))
     }
 }

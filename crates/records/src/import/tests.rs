@@ -4,19 +4,21 @@ use std::sync::Arc;
 
 use ottla_schemas::SchemaType;
 
+use super::rows::MAX_COLUMNS;
+use super::table::MAX_NULLS;
 use super::*;
-use crate::{Encoder, Format, Latest};
+use crate::{Encoder, Format, Latest, Tree};
 
 const FILE: &str = "id,name,amount\n1,Zoë,12.50\n2,Bo,-3\n";
 const VALUES: &str = r#"{"id":1,"name":"Zoë","amount":12.50} {"id":2,"name":"Bo","amount":-3}"#;
 
-fn validate(file: &[u8], options: &Options, key: Encoder, value: Encoder) -> Result<Import, InvalidCsv> {
+fn validate(file: &[u8], options: &Options, key: Encoder, value: Encoder) -> Result<Import, InvalidFile> {
     let targets = (Target::new(key, None), Target::new(value, None));
     Import::validate(Source::Memory(file.to_vec().into()), options, targets, &mut |_| Ok(()))
 }
 
 /// `options` are the members of a JSON object, with single quotes. An error ends with the flags that resolve it.
-fn import(file: &[u8], options: &str, key: Encoder, value: Encoder) -> Result<Vec<CsvRecord>, String> {
+fn import(file: &[u8], options: &str, key: Encoder, value: Encoder) -> Result<Vec<FileRecord>, String> {
     let options = serde_json::from_str(&format!("{{{}}}", options.replace('\'', "\""))).unwrap();
     let import = validate(file, &options, key, value)
         .map_err(|error| format!("{error} => {}", error.flags().unwrap_or_default()))?;
@@ -42,7 +44,7 @@ fn read_column(cells: &str, options: &str) -> Result<String, String> {
 }
 
 #[track_caller]
-fn assert_rejected(outcome: Result<String, String>, position: &str, remedy: &str) {
+pub(super) fn assert_rejected(outcome: Result<String, String>, position: &str, remedy: &str) {
     let error = outcome.unwrap_err();
     assert!(error.starts_with(position) && error.contains(remedy), "{position}, {remedy}: {error}");
 }
@@ -208,7 +210,7 @@ fn an_error_has_all_causes_and_flags_that_resolve_them() {
     assert!(error.ends_with("=> --skip-line 6 --ragged --skip-line 4 --date-order dmy --skip-line 5"), "{error}");
     let error = read(format!("a,b\n{}", "1,2\nx,2\n".repeat(1_000)), "'types':['a=number']").unwrap_err();
     assert!(error.ends_with("and at least 180 more => "), "{error}");
-    assert_rejected(read(format!("a,b\n{}", "r,1,2\n".repeat(300)), ""), "line 2", "row,a,b --header-line 1");
+    assert_rejected(read(format!("a,b\n{}", "r,1,2\n".repeat(300)), ""), "line 2", "a,b,column3 --header-line 1");
     assert_rejected(read(format!("a,b\n{}", "1,2\n1\n".repeat(1_000)), ""), "line 3", "=> --ragged");
 }
 
@@ -270,16 +272,16 @@ fn a_second_header_of_periods_is_rejected_but_words_for_missing_values_are_data(
     assert!(summary("s,w,h\na,1,2\n\ncity,<18,>65\nb,3,4\n").contains("use --last-line 3"));
 }
 
-/// Generates tables from a seed.
-struct Generator(u64);
+/// Generates files from a seed.
+pub(super) struct Generator(pub(super) u64);
 
 impl Generator {
-    fn below(&mut self, limit: usize) -> usize {
+    pub(super) fn below(&mut self, limit: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % limit
     }
 
-    fn pick(&mut self, choices: &str) -> String {
+    pub(super) fn pick(&mut self, choices: &str) -> String {
         choices.split('|').nth(self.below(choices.split('|').count())).unwrap().to_owned()
     }
 

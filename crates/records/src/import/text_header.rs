@@ -3,7 +3,7 @@
 //! In other files, a header that is read as data does not fit the type of its column. Here a title, the header and
 //! the data can look alike, so a row is accepted as the header only if something distinguishes it from the next one.
 
-use super::error::{Fix, InvalidCsv};
+use super::error::{Fix, InvalidFile};
 use super::options::quoted;
 use super::rows::Row;
 use super::text_rows::is_usual_marker;
@@ -14,7 +14,7 @@ const COMMON_NAMES: &str = "id,key,value,name,firstname,lastname,surname,usernam
                             street,zip,city,state,region,country,language,company,department,role,customer,product,size";
 
 /// Checks that the first of `rows` is the header, and neither a title nor data.
-pub(super) fn check(rows: &[Row]) -> Result<(), InvalidCsv> {
+pub(super) fn check(rows: &[Row]) -> Result<(), InvalidFile> {
     let [header, next, rest @ ..] = rows else { return Ok(()) };
     if is_header(header, next, rest) {
         return Ok(());
@@ -28,7 +28,7 @@ pub(super) fn check(rows: &[Row]) -> Result<(), InvalidCsv> {
         next.line
     );
     let likelier = if common_names(next) > common_names(header) { next } else { header };
-    Err(InvalidCsv::in_cell(header.line, column, "", cause).fixed_by(Fix::HeaderLine(likelier.line)))
+    Err(InvalidFile::in_cell(header.line, column, "", cause).fixed_by(Fix::HeaderLine(likelier.line)))
 }
 
 fn is_header(header: &Row, next: &Row, rest: &[Row]) -> bool {

@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 
 use super::body::Extent;
 use super::column::{Column, Kind};
-use super::error::{Fix, InvalidCsv};
+use super::error::{Fix, InvalidFile};
 use super::evidence::{is_boolean, is_placeholder};
 use super::header::is_value;
 use super::layout::Layout;
 use super::options::{Options, quoted};
-use super::rows::{Row, Rows, Source};
+use super::rows::{Row, Rows};
+use super::source::Source;
 use super::{date, number};
 
 /// Most rows of metadata below a header, and most titles above one.
@@ -37,7 +38,7 @@ pub(super) fn check(
     options: &Options,
     columns: &[Column],
     extent: Extent,
-) -> Result<(), InvalidCsv> {
+) -> Result<(), InvalidFile> {
     let quotes_text = layout.has_quoted_header && !columns.iter().all(Column::is_quoted);
     let counts = Vec::from_iter(columns.iter().map(|c| c.value_counts().filter(|_| !quotes_text || !c.is_quoted())));
     let with_text = || counts.iter().flatten().filter(|(_, _, texts)| *texts > 0);
@@ -133,7 +134,7 @@ impl TypesAbove {
 }
 
 impl Table<'_> {
-    fn check(&self) -> Result<(), InvalidCsv> {
+    fn check(&self) -> Result<(), InvalidFile> {
         self.check_metadata()?;
         if self.may_have_header { self.check_other_tables() } else { Ok(()) }
     }
@@ -196,7 +197,7 @@ impl Table<'_> {
     }
 
     /// Checks the rows between the header and the first complete row of data.
-    fn check_metadata(&self) -> Result<(), InvalidCsv> {
+    fn check_metadata(&self) -> Result<(), InvalidFile> {
         let typed = || (0..self.kinds.len()).filter(|index| self.kinds[*index].is_some());
         let (mut suspects, mut confirmed, mut has_values) = (Vec::new(), 0, false);
         for (position, row) in self.rows().filter(|row| !self.layout.is_header(row)).take(MAX_ROWS).enumerate() {
@@ -222,21 +223,21 @@ impl Table<'_> {
                 confirmed = suspects.len();
             }
         }
-        let mut errors = InvalidCsv::default();
+        let mut errors = InvalidFile::default();
         for (line, text) in &suspects[..confirmed] {
             let cause = format!(
                 "{text} looks like a second header; use --skip-line {line} to ignore it, --header-line {line} if it has \
                  the column names, or {KEEP}"
             );
-            errors.add(InvalidCsv::in_line(*line, cause).fixed_by(Fix::SkipLine(*line)))?;
+            errors.add(InvalidFile::in_line(*line, cause).fixed_by(Fix::SkipLine(*line)))?;
         }
         errors.into_result()
     }
 
     /// Checks the rows below the first row of data, up to the start of another table.
-    fn check_other_tables(&self) -> Result<(), InvalidCsv> {
+    fn check_other_tables(&self) -> Result<(), InvalidFile> {
         let mut above = TypesAbove(self.may_be_typed.iter().map(|may| may.then(Counts::default)).collect());
-        let (mut errors, mut titles, mut is_set_apart) = (InvalidCsv::default(), Vec::new(), false);
+        let (mut errors, mut titles, mut is_set_apart) = (InvalidFile::default(), Vec::new(), false);
         let (mut data_rows, mut gaps, mut has_gap) = (0_u64, 0, false);
         for row in self.rows() {
             // In a double-spaced file, a gap means nothing.
@@ -250,7 +251,7 @@ impl Table<'_> {
             if self.layout.is_header(&row) {
                 for line in &titles {
                     let cause = format!("the row looks like a title; use --skip-line {line} to ignore it, or {KEEP}");
-                    errors.add(InvalidCsv::in_line(*line, cause).fixed_by(Fix::SkipLine(*line)))?;
+                    errors.add(InvalidFile::in_line(*line, cause).fixed_by(Fix::SkipLine(*line)))?;
                 }
             } else if data_rows > 0
                 && (self.is_header(&row, &self.kinds, is_set_apart)
@@ -305,7 +306,7 @@ impl Table<'_> {
 }
 
 /// Proposes the first table, because the columns of the second can have other meanings.
-fn other_table(titles: &[u64], header: &Row) -> InvalidCsv {
+fn other_table(titles: &[u64], header: &Row) -> InvalidFile {
     let line = header.line;
     let last = titles.first().unwrap_or(&line) - 1;
     let lines = Vec::from_iter(titles.iter().chain([&line]).map(u64::to_string)).join(",");
@@ -314,7 +315,7 @@ fn other_table(titles: &[u64], header: &Row) -> InvalidCsv {
          the second, --skip-line {lines} if both have the same columns, or {KEEP}",
         quoted(&header.joined(" "))
     );
-    InvalidCsv::in_line(line, cause).fixed_by(Fix::LastLine(last))
+    InvalidFile::in_line(line, cause).fixed_by(Fix::LastLine(last))
 }
 
 pub(super) fn is_usual_marker(cell: &str) -> bool {

@@ -7,7 +7,7 @@ use crate::Ottla;
 /// Headings with their commands. A build may lack some of the commands.
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Get started", &["server", "dev", "profile"]),
-    ("Topics and records", &["topic", "produce", "consume", "get", "group", "delay", "redrive"]),
+    ("Topics and records", &["topic", "produce", "import", "consume", "get", "group", "delay", "redrive"]),
     ("SQL, schemas and connectors", &["sql", "query", "schema", "connector"]),
     (
         "Operations",
@@ -42,6 +42,8 @@ const EXAMPLES: &[&str] = &[
     "topic alter orders --set retention.ms=7d",
     "produce orders hello",
     "produce orders < orders.jsonl",
+    "import trips.csv",
+    "import events.json.gz --topic events --key-column id",
     "consume orders --from-beginning -n 10",
     "consume orders -g billing",
     "get customers alice",

@@ -9,7 +9,7 @@ use ottla_metadata::config::suggest::nearest;
 use super::kafka;
 
 /// Verbs of other tools, with Ottla's.
-const SYNONYMS: [(&str, &str); 21] = [
+const SYNONYMS: [(&str, &str); 23] = [
     ("ls", "list"),
     ("get", "list"),
     ("show", "describe"),
@@ -31,6 +31,8 @@ const SYNONYMS: [(&str, &str); 21] = [
     ("alter-config", "alter"),
     ("set", "alter"),
     ("seek", "reset-offsets"),
+    ("load", "import"),
+    ("upload", "import"),
 ];
 
 /// Commands that a build may lack, with their cargo features.
@@ -114,13 +116,20 @@ fn for_verb(path: &[&Command], word: &str, arguments: &[String]) -> Option<Strin
         candidates.extend(nouns.map(|noun| (noun.get_name(), verb)));
     }
     let after = arguments.iter().skip_while(|argument| *argument != word).nth(1);
-    let meant = after.and_then(|after| nearest(after, candidates.iter().map(|(noun, _)| *noun))).unwrap_or("topic");
+    let meant = after.and_then(|after| nearest(after, candidates.iter().map(|(noun, _)| *noun)));
+    if word == "start" && meant.is_none() {
+        return Some(format!("to start a node, run '{} server'", command.get_name()));
+    }
+    let meant = meant.unwrap_or("topic");
     let (noun, own) = candidates.iter().find(|(noun, _)| *noun == meant).or(candidates.first())?;
     Some(format!("put the resource before the action: '{} {noun} {own}'", command.get_name()))
 }
 
-/// Kafka's `--topic orders` where the topic is a plain argument.
+/// Kafka's `--topic orders` where the topic is a plain argument, and the reverse.
 fn for_flag(path: &[&Command], flag: &str) -> Option<String> {
+    if matches!(path, [_, command] if command.get_name() == "import") && !flag.starts_with('-') {
+        return Some(format!("specify one file, and the topic with a flag: '{} FILE --topic TOPIC'", names(path)));
+    }
     let name = flag.strip_prefix("--")?.split('=').next()?;
     let is_named = |argument: &&clap::Arg| {
         let values = argument.get_value_names().unwrap_or_default();
@@ -169,6 +178,13 @@ mod tests {
                 "tip: Kafka 4 does not use ZooKeeper: specify a broker with --bootstrap-server HOST:PORT, usually port 9092",
             ),
             ("ottla produce t --broker-list=a:1", "tip: Kafka 4 uses --bootstrap-server instead of this flag"),
+            ("ottla start", "tip: to start a node, run 'ottla server'"),
+            ("ottla start connector c", "tip: put the resource before the action: 'ottla connector start'"),
+            ("ottla upload data.csv", "tip: the command is called 'ottla import'"),
+            (
+                "ottla import t data.csv",
+                "tip: specify one file, and the topic with a flag: 'ottla import FILE --topic TOPIC'",
+            ),
             ("ottla xyzzy", ""),
         ] {
             assert_eq!(told(line), tip, "{line}");

@@ -116,6 +116,8 @@ pub(crate) enum Command {
     Topic(topic::TopicCommand),
     /// Produce records, one per line of standard input
     Produce(produce::ProduceArgs),
+    /// Write a CSV or JSON file to a topic, one record per row or value
+    Import(produce::import::ImportArgs),
     /// Consume records from topics
     Consume(consume::ConsumeArgs),
     /// Look up a key: its latest record, its history, or its value at a given time
@@ -253,6 +255,7 @@ impl Command {
             Self::Top(args) => tool(Box::pin(top::run(args))),
             Self::Topic(command) => tool(Box::pin(topic::run(command))),
             Self::Produce(args) => tool(Box::pin(produce::run(args))),
+            Self::Import(args) => tool(Box::pin(produce::import::run(args))),
             Self::Consume(args) => tool(Box::pin(consume::run(args))),
             Self::Get(args) => tool(Box::pin(get::run(args))),
             Self::Mcp(args) => tool(Box::pin(mcp::run(args))),

@@ -5,25 +5,28 @@
 //! ```
 //!
 //! With a schema, each line is JSON. `input.rs` makes records of lines. Files and arguments are read twice: the
-//! first pass validates them. With `--csv`, `csv.rs` supplies the records.
+//! first pass validates them. With `--csv`, and for `ottla import`, `file.rs` supplies the records.
 //!
 //! Both queues are bounded, so a fast input waits for a slow cluster. The first record that fails ends the input.
 
-mod csv;
+mod file;
+mod hints;
+pub(super) mod import;
 mod input;
 mod source;
 
 use std::io::{self, IsTerminal, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
-use ottla_client::{Admin, Delivery, Error, Producer, ProducerRecord};
-use ottla_env::task;
+use ottla_client::admin::NewTopic;
+use ottla_client::{Admin, Delivery, Error, ErrorCode, Producer, ProducerRecord};
+use ottla_env::{task, time};
 use ottla_records::load::SizeLimits;
 use tokio::sync::mpsc;
 
@@ -31,6 +34,7 @@ use super::connect::{ConnectArgs, key_value};
 use super::interrupts::Interrupts;
 use super::units::count;
 use crate::{exit, output};
+use file::FileArgs;
 use input::{Input, Line};
 use source::Source;
 
@@ -40,9 +44,13 @@ const DELIVERIES_AHEAD: usize = 16_384;
 const CLOSE_PATIENCE: Duration = Duration::from_secs(130);
 /// The same after a signal. Container runtimes kill a process after ten seconds.
 const STOP_PATIENCE: Duration = Duration::from_secs(8);
+/// Time to find out whether the topic exists.
+const LOOK_UP_PATIENCE: Duration = Duration::from_secs(5);
+/// The arguments that describe lines, and therefore conflict with a file.
+const LINE_ARGUMENTS: [&str; 5] = ["records", "json", "key_separator", "key", "null_values"];
 
 /// When a record counts as written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 enum AcksArg {
     /// Do not wait for an acknowledgment.
     #[value(name = "0")]
@@ -51,12 +59,14 @@ enum AcksArg {
     #[value(name = "1")]
     Leader,
     /// Wait for all in-sync replicas.
+    #[default]
     #[value(name = "all", alias = "-1")]
     All,
 }
 
 /// Write records: those of the command line, or one for each line of standard input
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
+#[command(mut_group("FileArgs", |group| group.requires("csv").conflicts_with_all(LINE_ARGUMENTS)))]
 pub(crate) struct ProduceArgs {
     /// Topic
     topic: String,
@@ -75,25 +85,12 @@ pub(crate) struct ProduceArgs {
     /// Add a header to all records; repeatable
     #[arg(long = "header", short = 'H', value_name = "KEY=VALUE", value_parser = key_value)]
     headers: Vec<(String, String)>,
-    /// Encode JSON values with the latest schema of this subject [default: TOPIC-value]
-    #[arg(long, value_name = "SUBJECT", num_args = 0..=1, require_equals = true, default_missing_value = "")]
-    schema: Option<String>,
-    /// Encode JSON keys with the latest schema of this subject [default: TOPIC-key]
-    #[arg(long, value_name = "SUBJECT", num_args = 0..=1, require_equals = true, default_missing_value = "")]
-    key_schema: Option<String>,
-    /// Protobuf message type for values [default: the type that the subject is named after, or the first type]
-    #[arg(long, value_name = "NAME", requires = "schema", conflicts_with = "json")]
-    message: Option<String>,
-    /// Protobuf message type for keys
-    #[arg(long, value_name = "NAME", requires = "key_schema", conflicts_with = "json")]
-    key_message: Option<String>,
-    /// Schema registry URL. Pass credentials with -X schema.registry.basic.auth.user.info=USER:PASSWORD [default:
-    /// that of the profile, or http://localhost:8081]
-    #[arg(long, value_name = "URL")]
-    schema_registry: Option<String>,
+    #[command(flatten)]
+    schemas: SchemaArgs,
     /// Parse each line as a JSON record with key, value and headers, as written by `ottla consume -o json` and
     /// `kcat -J`
-    #[arg(long, conflicts_with_all = ["key_separator", "key", "null_values", "schema", "key_schema"])]
+    #[arg(long, conflicts_with_all = ["key_separator", "key", "null_values"])]
+    #[arg(conflicts_with_all = ["schema", "key_schema", "message", "key_message"])]
     json: bool,
     /// With --json: keep the saved timestamps [default: the current time]
     #[arg(long)]
@@ -116,10 +113,41 @@ pub(crate) struct ProduceArgs {
     /// Print the partition and offset of each record
     #[arg(long, short = 'v')]
     verbose: bool,
+    /// Write each row of a CSV file as a JSON object, or with --schema in the topic's schema; see also `ottla import`
+    /// [default: standard input]
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-", help_heading = file::HEADING)]
+    #[arg(conflicts_with_all = LINE_ARGUMENTS)]
+    csv: Option<PathBuf>,
     #[command(flatten)]
-    import: Box<csv::CsvArgs>,
+    file: Box<FileArgs>,
+    // Set by `ottla import`, whose file is `csv` whatever its format.
+    #[arg(skip)]
+    is_import: bool,
+    #[arg(skip)]
+    format: Option<String>,
     #[command(flatten)]
     connect: ConnectArgs,
+}
+
+// Flags that select schemas.
+#[derive(Debug, Default, Args)]
+struct SchemaArgs {
+    /// Encode JSON values with the latest schema of this subject [default: TOPIC-value]
+    #[arg(long, value_name = "SUBJECT", num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    schema: Option<String>,
+    /// Encode JSON keys with the latest schema of this subject [default: TOPIC-key]
+    #[arg(long, value_name = "SUBJECT", num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    key_schema: Option<String>,
+    /// Protobuf message type for values [default: the type that the subject is named after, or the first type]
+    #[arg(long, value_name = "NAME", requires = "schema")]
+    message: Option<String>,
+    /// Protobuf message type for keys
+    #[arg(long, value_name = "NAME", requires = "key_schema")]
+    key_message: Option<String>,
+    /// Schema registry URL. Pass credentials with -X schema.registry.basic.auth.user.info=USER:PASSWORD [default:
+    /// that of the profile, or http://localhost:8081]
+    #[arg(long, value_name = "URL")]
+    schema_registry: Option<String>,
 }
 
 /// Counts of a run, read by the last message even if the run is dropped.
@@ -127,6 +155,8 @@ pub(crate) struct ProduceArgs {
 struct Progress {
     sent: AtomicU64,
     written: AtomicU64,
+    /// Whether the topic is missing, so that the first record creates it.
+    creates_topic: AtomicBool,
 }
 
 impl Progress {
@@ -141,8 +171,8 @@ pub(super) async fn run(args: ProduceArgs) -> anyhow::Result<ExitCode> {
         "--keep-timestamps and --keep-partitions require --json"
     );
     anyhow::ensure!(
-        args.import.csv.is_none() || args.key_schema.is_none() || args.import.key_column.is_some(),
-        "--key-schema with --csv requires --key-column"
+        args.csv.is_none() || args.schemas.key_schema.is_none() || args.file.key_column.is_some(),
+        "--key-schema with a file requires --key-column"
     );
     let acks = match args.acks {
         AcksArg::None => "0",
@@ -154,7 +184,7 @@ pub(super) async fn run(args: ProduceArgs) -> anyhow::Result<ExitCode> {
     let defaults =
         [("acks", acks), ("compression.type", args.compression.as_str()), ("enable.idempotence", idempotence)];
     let producer = args.connect.announced(Producer::connect(args.connect.producer(&defaults)?)).await?;
-    let reads_stdin = args.records.is_empty() && args.import.csv.as_deref().is_none_or(|path| path == Path::new("-"));
+    let reads_stdin = args.records.is_empty() && args.csv.as_deref().is_none_or(|path| path == Path::new("-"));
     if reads_stdin && io::stdin().is_terminal() {
         output::note("enter one record per line; press Ctrl-D to finish");
     }
@@ -178,7 +208,7 @@ async fn produce(
     progress: &Arc<Progress>,
 ) -> anyhow::Result<ExitCode> {
     let (deliveries, reported) = mpsc::channel(DELIVERIES_AHEAD);
-    let is_typed = io::stdin().is_terminal() && args.import.csv.is_none();
+    let is_typed = io::stdin().is_terminal() && args.csv.is_none();
     let report = task::spawn("produce-report", report(reported, args.verbose, is_typed, Arc::clone(progress)));
     let mut is_cut_short = false;
     let sent = tokio::select! {
@@ -241,10 +271,11 @@ async fn send_lines(
     progress: &Progress,
 ) -> anyhow::Result<()> {
     let mut input = Input::new(args, producer.cluster()).await?;
-    if let Some(path) = &args.import.csv {
-        let reader = csv::Reader {
+    progress.creates_topic.store(is_missing(producer, &args.topic).await, Ordering::Relaxed);
+    if let Some(path) = &args.csv {
+        let reader = file::Reader {
             path: path.clone(),
-            options: args.import.options(),
+            options: args.file.options(args.is_import, args.format.clone()),
             topic: args.topic.clone(),
             targets: input.targets(),
             limits: size_limits(args, producer).await?,
@@ -278,15 +309,6 @@ async fn send_lines(
         let Some(line) = line else { return Ok(()) };
         let line = line.context("cannot read standard input")?;
         number = if is_reversed { number.saturating_sub(1) } else { number + 1 };
-        if number == 1 && !input.is_json() && [b"\xff\xfe", b"\xfe\xff"].iter().any(|mark| line.starts_with(*mark)) {
-            output::note(
-                "warning: the input looks like UTF-16 and is written unchanged; convert it with `iconv -f UTF-16 -t UTF-8`",
-            );
-        } else if number == 1 && args.records.is_empty() && line.contains(&b'\r') {
-            output::note(
-                "warning: line 1 contains a CR, which is written as data; `tr '\\r' '\\n'` converts CR line endings",
-            );
-        }
         let was_ordered = !input.order.has_descent;
         let Some(record) = input.record(number, &line).await? else { continue };
         if was_ordered && input.order.has_descent {
@@ -298,21 +320,25 @@ async fn send_lines(
     }
 }
 
-/// Sends the rows of a CSV file until they end or a record fails.
+/// Sends the records of a file until they end or a record fails.
 async fn send_rows(
     args: &ProduceArgs,
     producer: &Producer,
     deliveries: &mpsc::Sender<Delivery>,
     progress: &Progress,
-    reader: csv::Reader,
+    reader: file::Reader,
 ) -> anyhow::Result<()> {
     let headers = reader.headers.clone();
     let mut rows = reader.start()?;
     while !deliveries.is_closed() {
         let Some(batch) = rows.recv().await.context("reading the file stopped unexpectedly")?? else { break };
-        if args.import.dry_run {
+        if args.file.dry_run {
             write!(io::stdout(), "{}", String::from_iter(batch.iter().flat_map(|row| [&row.json, "\n"])))?;
             continue;
+        }
+        // An import does not depend on `auto.create.topics.enable`.
+        if args.is_import && progress.creates_topic.swap(false, Ordering::Relaxed) {
+            create_topic(producer, &args.topic).await?;
         }
         for row in batch {
             let (key, value) = (row.key.map(Into::into), Some(row.value.into()));
@@ -347,8 +373,29 @@ async fn send(
     let waited_for = || format!("{} to accept line {number}", args.topic);
     let delivery =
         output::announced(waited_for, producer.send(record)).await.with_context(|| format!("line {number}"))?;
-    progress.sent.fetch_add(1, Ordering::Relaxed);
+    if progress.sent.fetch_add(1, Ordering::Relaxed) == 0 && progress.creates_topic.load(Ordering::Relaxed) {
+        output::note(&format!("created topic {}", args.topic));
+    }
     place.send(delivery);
+    Ok(())
+}
+
+/// Whether the cluster reports that the topic does not exist.
+async fn is_missing(producer: &Producer, topic: &str) -> bool {
+    let (admin, names) = (Admin::with_cluster(producer.cluster().clone()), [topic.to_owned()]);
+    let Ok(Ok(topics)) = time::timeout(LOOK_UP_PATIENCE, admin.describe_topics(&names)).await else { return false };
+    topics.iter().any(|topic| topic.error == ErrorCode::UnknownTopicOrPartition)
+}
+
+/// Creates a topic with the cluster's defaults, unless another client has just done so.
+async fn create_topic(producer: &Producer, topic: &str) -> anyhow::Result<()> {
+    let admin = Admin::with_cluster(producer.cluster().clone());
+    let new = [NewTopic { name: topic.to_owned(), ..NewTopic::default() }];
+    match admin.create_topics(&new, false).await.and_then(|mut outcomes| outcomes.remove(topic).transpose()) {
+        Ok(_) => output::note(&format!("created topic {topic}")),
+        Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {}
+        Err(error) => return Err(error).context(format!("nothing was written to {topic}")),
+    }
     Ok(())
 }
 

@@ -1,8 +1,8 @@
 //! Records of a topic: browse, search, write, save, and load again.
 
-mod csv;
 mod effect;
 mod file;
+mod import;
 mod write;
 
 use std::time::Duration;

@@ -10,8 +10,8 @@ use ottla_records::{Encoder, Error, NewRecord, Records, SchemaId, Side, Text};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::csv;
 use super::effect::LoadEffect;
+use super::import::{self, Upload};
 
 /// A record to write.
 #[derive(Debug, Default, Deserialize)]
@@ -48,12 +48,15 @@ impl Written {
     }
 }
 
-/// JSON lines or a CSV file to write.
+/// Saved JSON lines or a file to write.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Lines {
     lines: Option<Vec<String>>,
-    csv: Option<csv::Upload>,
+    /// A file that is read as by `ottla import`.
+    file: Option<Upload>,
+    /// A file that is read as by `ottla produce --csv`.
+    csv: Option<Upload>,
     #[serde(default)]
     validate_only: bool,
     #[serde(default)]
@@ -121,16 +124,18 @@ async fn check_readers(records: &Records, topic: &str, side: Side) -> Result<(),
 
 /// Writes saved lines if all are valid. Returns how many records were written, and the index of a line that failed.
 pub(in crate::api) async fn load(records: &Records, topic: &str, body: &[u8]) -> Result<(Value, LoadEffect), Fault> {
-    let Lines { lines, csv, validate_only, keep_timestamps, keep_partitions } = parsed(body)?;
-    if !(validate_only && csv.as_ref().is_some_and(|upload| upload.new_topic)) {
+    let Lines { lines, file, csv, validate_only, keep_timestamps, keep_partitions } = parsed(body)?;
+    if !(validate_only && file.as_ref().or(csv.as_ref()).is_some_and(|upload| upload.new_topic)) {
         crate::report::view(records.admin(), topic).await?;
     }
-    let lines = match (lines, csv) {
-        (Some(lines), None) => lines,
-        (None, Some(upload)) if !keep_timestamps && !keep_partitions => {
-            return Box::pin(csv::load(records, topic, upload, validate_only)).await;
+    let is_import = file.is_some();
+    let lines = match (lines, file, csv) {
+        (Some(lines), None, None) => lines,
+        (None, Some(mut upload), None) | (None, None, Some(mut upload)) if !keep_timestamps && !keep_partitions => {
+            upload.options.is_import = is_import;
+            return Box::pin(import::load(records, topic, upload, validate_only)).await;
         }
-        _ => return Err(Fault::invalid("expected either `lines`, or `csv` without the `keep_` options")),
+        _ => return Err(Fault::invalid("expected either `lines`, or `file` or `csv` without the `keep_` options")),
     };
     let mut loader = Loader::new(records.decoder().clone(), keep_timestamps);
     if keep_partitions {

@@ -14,7 +14,7 @@ use ottla_records::import::Target;
 use ottla_records::load::Loader;
 use ottla_records::{Decoder, Encoder, Records, SchemaId, Schemas, Side, Text};
 
-use super::ProduceArgs;
+use super::{ProduceArgs, hints};
 use crate::output;
 
 /// Time to look at the newest records of the topic, for a warning.
@@ -66,13 +66,15 @@ pub(super) struct Input<'a> {
     loader: Loader,
     pub(super) order: Order,
     diagnostics: Diagnostics,
+    /// Whether the first line has been read. It can be read twice.
+    has_started: bool,
     pub(super) headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
 impl<'a> Input<'a> {
     pub(super) async fn new(args: &'a ProduceArgs, cluster: &Cluster) -> anyhow::Result<Self> {
-        let url = args.schema_registry.as_deref();
-        let schemas = if args.schema.is_some() || args.key_schema.is_some() {
+        let url = args.schemas.schema_registry.as_deref();
+        let schemas = if args.schemas.schema.is_some() || args.schemas.key_schema.is_some() {
             args.connect.required_schemas(url)?
         } else if args.json {
             args.connect.schemas_or_local(url)?
@@ -85,7 +87,7 @@ impl<'a> Input<'a> {
             Some("") => Text::Subject(format!("{}-{}", args.topic, side.name())),
             Some(subject) => Text::Subject(subject.to_owned()),
         };
-        let (key, value) = (subject(&args.key_schema, Side::Key), subject(&args.schema, Side::Value));
+        let (key, value) = (subject(&args.schemas.key_schema, Side::Key), subject(&args.schemas.schema, Side::Value));
         if value == Text::Plain && !args.json {
             warn_of_schema(args, cluster, schemas.clone()).await;
         }
@@ -100,6 +102,7 @@ impl<'a> Input<'a> {
             loader,
             order: Order::default(),
             diagnostics: output::diagnostics(),
+            has_started: false,
             headers: args
                 .headers
                 .iter()
@@ -108,15 +111,15 @@ impl<'a> Input<'a> {
         })
     }
 
-    /// The formats of keys and values, for a CSV import.
+    /// The formats of keys and values, for a file.
     pub(super) fn targets(&self) -> (Target, Target) {
-        let key = Target::new(self.key.clone(), self.args.key_message.clone());
-        (key, Target::new(self.value.clone(), self.args.message.clone()))
+        let key = Target::new(self.key.clone(), self.args.schemas.key_message.clone());
+        (key, Target::new(self.value.clone(), self.args.schemas.message.clone()))
     }
 
     /// Whether the lines or their values are JSON.
     pub(super) fn is_json(&self) -> bool {
-        self.args.json || self.args.schema.is_some()
+        self.args.json || self.args.schemas.schema.is_some()
     }
 
     /// Whether a line can be invalid.
@@ -140,6 +143,11 @@ impl<'a> Input<'a> {
         'a: 'l,
     {
         let place = || format!("line {number}");
+        if !std::mem::replace(&mut self.has_started, true)
+            && let Some(warning) = hints::for_first_line(self.args, line)
+        {
+            output::note(&format!("warning: {warning}"));
+        }
         if self.skips(line) {
             return Ok(None);
         }
@@ -179,8 +187,8 @@ impl<'a> Input<'a> {
     /// The bytes of a key or a value. Without a schema they are those of the line.
     fn encoded<'l>(&self, number: u64, side: Side, bytes: &'l [u8]) -> anyhow::Result<Cow<'l, [u8]>> {
         let (encoder, message) = match side {
-            Side::Key => (&self.key, &self.args.key_message),
-            Side::Value => (&self.value, &self.args.message),
+            Side::Key => (&self.key, &self.args.schemas.key_message),
+            Side::Value => (&self.value, &self.args.schemas.message),
         };
         if matches!(encoder, Encoder::Plain) {
             return Ok(Cow::Borrowed(bytes));

@@ -1,4 +1,4 @@
-//! `ottla produce --csv`: the flags, and the thread that validates and reads the file.
+//! The flags of `ottla import` and `ottla produce --csv`, and the thread that validates and reads the file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use ottla_env::{fs, task};
-use ottla_records::import::{CsvRecord, Import, InvalidCsv, Options, Source, Target, argument};
+use ottla_records::import::{FileRecord, Import, InvalidFile, Options, Source, Summary, Target, argument};
 use ottla_records::load::SizeLimits;
 use ottla_records::stream::FileStream;
 use tokio::sync::mpsc;
@@ -18,22 +18,18 @@ use crate::output;
 /// The size of the batches in which records leave the reading thread, and the number that it reads ahead.
 const BATCH_BYTES: usize = 64 << 10;
 const BATCHES_AHEAD: usize = 4;
-const HEADING: &str = "CSV";
+pub(super) const HEADING: &str = "CSV";
 
-// Flags of a CSV import.
-#[derive(Debug, Args)]
-#[group(conflicts_with_all = ["records", "json", "key_separator", "key", "null_values"], requires = "csv")]
-pub(super) struct CsvArgs {
-    /// Write each row of a CSV file as a JSON object, or with --schema in the topic's schema [default: standard input]
-    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-", help_heading = HEADING)]
-    pub(super) csv: Option<PathBuf>,
+// Flags that describe a file.
+#[derive(Debug, Default, Args)]
+pub(super) struct FileArgs {
     /// Column to use as the key
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     pub(super) key_column: Option<String>,
     /// Validate the file and print the values as JSON instead of writing them
     #[arg(long, help_heading = HEADING)]
     pub(super) dry_run: bool,
-    /// Type of a column: text, number, boolean, date, timestamp or base64; repeatable [default: detected]
+    /// Type of a column: text, number, boolean, date, time, timestamp or base64; repeatable [default: detected]
     #[arg(long = "type", value_name = "COLUMN=TYPE", help_heading = HEADING)]
     types: Vec<String>,
     /// Text that means null, such as n/a; repeatable
@@ -91,11 +87,13 @@ pub(super) struct Reader {
 }
 
 /// Records, or `None` after the last one.
-type Next = anyhow::Result<Option<Vec<CsvRecord>>>;
+type Next = anyhow::Result<Option<Vec<FileRecord>>>;
 
-impl CsvArgs {
-    pub(super) fn options(&self) -> Options {
+impl FileArgs {
+    pub(super) fn options(&self, is_import: bool, format: Option<String>) -> Options {
         Options {
+            is_import,
+            format,
             key_column: self.key_column.clone(),
             delimiter: self.delimiter.clone(),
             encoding: self.encoding.clone(),
@@ -120,7 +118,7 @@ impl Reader {
     /// Reads in a thread, so that a signal can end the command. Records arrive once the whole file is validated.
     pub(super) fn start(self) -> io::Result<mpsc::Receiver<Next>> {
         let (sender, receiver) = mpsc::channel(BATCHES_AHEAD);
-        task::thread("csv", move || {
+        task::thread("file", move || {
             let end = self.read(&sender).map(|()| None);
             let _ = sender.blocking_send(end);
         })?;
@@ -130,26 +128,25 @@ impl Reader {
     fn read(self, sender: &mpsc::Sender<Next>) -> anyhow::Result<()> {
         let Self { path, options, topic, targets, limits, headers } = self;
         let source = Source::File(open(&path)?);
-        let progress = output::counter("lines validated", true);
-        let import = Import::validate(source, &options, targets, &mut |record| {
-            if record.line % 1_024 == 0 {
-                progress.set_position(record.line);
-            }
-            record.check(&limits, &headers)
+        let (progress, mut validated) = (output::counter("records validated", true), 0_u64);
+        let source = if options.is_import { source.decompressed(u64::MAX) } else { Ok(source) };
+        let import = source.and_then(|source| {
+            Import::validate(source, &options, targets, &mut |record| {
+                validated += 1;
+                if validated.is_multiple_of(1_024) {
+                    progress.set_position(validated);
+                }
+                record.check(&limits, &headers)
+            })
         });
         progress.finish_and_clear();
         let import =
             import.map_err(|error| with_command(&error)).with_context(|| format!("nothing was written to {topic}"))?;
-        import.summary.notes.iter().for_each(|note| output::note(note));
-        let width = import.summary.columns.iter().map(|(name, _)| name.width()).max().unwrap_or_default().min(40);
-        for (name, kind) in &import.summary.columns {
-            output::note(&format!("  {name}{}  {kind}", " ".repeat(width.saturating_sub(name.width()))));
-        }
-        output::note(&format!("{} validated", count(import.summary.rows as usize, "row")));
+        print_summary(&import.summary);
         let (mut batch, mut bytes) = (Vec::new(), 0);
         for (number, record) in (1..).zip(import.records()) {
             let record = record?;
-            bytes += size_of::<CsvRecord>() + record.json.len() + record.key.as_ref().map_or(0, Vec::len);
+            bytes += size_of::<FileRecord>() + record.json.len() + record.key.as_ref().map_or(0, Vec::len);
             batch.push(record);
             if bytes >= BATCH_BYTES || number == import.summary.rows {
                 bytes = 0;
@@ -162,8 +159,23 @@ impl Reader {
     }
 }
 
+fn print_summary(summary: &Summary) {
+    summary.notes.iter().for_each(|note| output::note(note));
+    if summary.is_export {
+        output::note(
+            "warning: the file looks like saved records; `ottla produce --json` restores their keys and values",
+        );
+    }
+    let width = summary.columns.iter().map(|(name, _)| name.width()).max().unwrap_or_default().min(40);
+    for (name, kind) in &summary.columns {
+        output::note(&format!("  {name}{}  {kind}", " ".repeat(width.saturating_sub(name.width()))));
+    }
+    let noun = if summary.is_json { "record" } else { "row" };
+    output::note(&format!("{} validated", count(summary.rows as usize, noun)));
+}
+
 /// Adds the command that imports the file. Only the additional flags are shown if an argument may be a secret.
-fn with_command(error: &InvalidCsv) -> anyhow::Error {
+fn with_command(error: &InvalidFile) -> anyhow::Error {
     let Some(flags) = error.flags() else { return error.clone().into() };
     let given = Vec::from_iter(std::env::args_os().map(|word| argument(&word.to_string_lossy())));
     let is_private = |word: &String| {
@@ -183,5 +195,5 @@ fn open(path: &Path) -> anyhow::Result<FileStream> {
         return Ok(FileStream::new(fs::File::open(path)?));
     }
     let copy = FileStream::temporary().and_then(|mut copy| io::copy(&mut io::stdin().lock(), &mut copy).map(|_| copy));
-    copy.context("cannot copy standard input to a temporary file; set TMPDIR, or use --csv FILE")
+    copy.context("cannot copy standard input to a temporary file; set TMPDIR, or specify a file")
 }

@@ -1,11 +1,11 @@
-//! Imports an uploaded CSV file.
+//! Imports an uploaded CSV or JSON file.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_actions::Fault;
 use ottla_client::ProducerConfig;
 use ottla_env::task;
-use ottla_records::import::{Import, Options, Source, Target};
+use ottla_records::import::{FileRecord, Import, InvalidFile, Options, Source, Target};
 use ottla_records::load::SizeLimits;
 use ottla_records::{Encoder, Records, Side, Text};
 use serde::Deserialize;
@@ -15,22 +15,26 @@ use super::effect::LoadEffect;
 
 /// Most bytes of all records. They can be far larger than the file, because each repeats the column names.
 const MAX_RECORD_BYTES: usize = 64 << 20;
+/// Most bytes of a gzip file after decompression. It is decompressed in parts, so this limits time and not memory.
+const MAX_FILE_BYTES: u64 = 32 << 20;
+/// More records than fit into a request without compression.
+const MAX_RECORDS: usize = 2_000_000;
 /// Values that the response shows.
 const PREVIEW_ROWS: usize = 3;
 
-/// A CSV file, and how to write it.
+/// A file, and how to write it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Upload {
     base64: String,
-    options: Options,
+    pub(super) options: Options,
     key_subject: Option<String>,
     value_subject: Option<String>,
     /// Validates the file for a topic that does not exist yet.
     pub(super) new_topic: bool,
 }
 
-/// Writes the rows if all are valid. Returns the detected types, and how many records were written.
+/// Writes the records if all are valid. Returns the detected types, and how many records were written.
 pub(super) async fn load(
     records: &Records,
     topic: &str,
@@ -38,7 +42,7 @@ pub(super) async fn load(
     validate_only: bool,
 ) -> Result<(Value, LoadEffect), Fault> {
     let Upload { base64, options, key_subject, value_subject, new_topic } = upload;
-    let bytes = STANDARD.decode(base64).map_err(|error| Fault::invalid(format!("csv.base64: {error}")))?;
+    let bytes = STANDARD.decode(base64).map_err(|error| Fault::invalid(format!("base64: {error}")))?;
     if key_subject.is_some() && options.key_column.is_none() {
         return Err(Fault::invalid("a key schema requires a key column"));
     }
@@ -46,25 +50,8 @@ pub(super) async fn load(
         !new_topic && value_subject.is_none() && matches!(records.newest_schema(topic, Side::Value).await, Ok(Some(_)));
     let targets = (target(records, key_subject).await?, target(records, value_subject).await?);
     let limits = SizeLimits::new(records.admin(), topic, &ProducerConfig::default()).await;
-    let (import, preview) = task::blocking("csv-import", move || {
-        let (mut preview, mut total, mut line) = (Vec::new(), 0, 0);
-        let import = Import::validate(Source::Memory(bytes.into()), &options, targets, &mut |record| {
-            // An invalid file is read again with the proposed options.
-            if std::mem::replace(&mut line, record.line) >= record.line {
-                total = 0;
-            }
-            total += record.json.len().max(record.value.len());
-            if total > MAX_RECORD_BYTES {
-                return Err(format!("the records exceed {MAX_RECORD_BYTES} bytes; use `ottla produce --csv`"));
-            }
-            if preview.len() < PREVIEW_ROWS {
-                preview.push(record.json.clone());
-            }
-            record.check(&limits, &[])
-        });
-        (import, preview)
-    })
-    .await;
+    let (import, preview) =
+        task::blocking("file-import", move || validate(Source::Memory(bytes.into()), &options, targets, &limits)).await;
     let import = import.map_err(|error| {
         let flags = error.flags().map(|flags| format!("\nTo import {}, use these options: {flags}", error.outcome()));
         Fault::invalid(format!("{error}{}", flags.unwrap_or_default()))
@@ -82,6 +69,37 @@ pub(super) async fn load(
     let Some((cause, code)) = failure else { return Ok((answer, LoadEffect::Written)) };
     answer["error"] = json!({ "cause": cause });
     Ok((answer, LoadEffect::stopped(written > 0, code)))
+}
+
+/// Also returns the first values.
+fn validate(
+    source: Source,
+    options: &Options,
+    targets: (Target, Target),
+    limits: &SizeLimits,
+) -> (Result<Import, InvalidFile>, Vec<String>) {
+    let (mut preview, mut bytes, mut count, mut line) = (Vec::new(), 0, 0, 0);
+    let mut check = |record: &FileRecord| {
+        // An invalid CSV file is read again with the proposed options.
+        if std::mem::replace(&mut line, record.line) > record.line {
+            (bytes, count) = (0, 0);
+        }
+        bytes += record.json.len().max(record.value.len());
+        count += 1;
+        if bytes > MAX_RECORD_BYTES {
+            return Err(format!("the records exceed {MAX_RECORD_BYTES} bytes; split the file"));
+        }
+        if count > MAX_RECORDS {
+            return Err(format!("the file has more than {MAX_RECORDS} records; split it"));
+        }
+        if preview.len() < PREVIEW_ROWS {
+            preview.push(record.json.clone());
+        }
+        record.check(limits, &[])
+    };
+    let source = if options.is_import { source.decompressed(MAX_FILE_BYTES) } else { Ok(source) };
+    let import = source.and_then(|source| Import::validate(source, options, targets, &mut check));
+    (import, preview)
 }
 
 async fn target(records: &Records, subject: Option<String>) -> Result<Target, Fault> {

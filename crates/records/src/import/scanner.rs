@@ -1,0 +1,332 @@
+//! [`Scanner`]: validates a stream of JSON, and returns one value at a time.
+//!
+//! A value is copied without the white space between its tokens and is not otherwise changed, so numbers keep their
+//! digits. Only the current value is in memory.
+
+use std::io::BufRead;
+
+use encoding_rs::Encoding;
+
+use super::error::InvalidFile;
+use super::options::quoted;
+use super::rows::MAX_ROW_BYTES;
+use super::source::{MALFORMED, Utf8Input};
+use crate::tree::MAX_DEPTH;
+
+/// Concatenated files can have one before any value.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// Whether a text starts with an object or an array of objects, as no CSV file does.
+pub(super) fn starts_with_object(text: &str) -> bool {
+    let text = text.replace(char::is_whitespace, "");
+    text.starts_with("{\"") || text.starts_with("[{")
+}
+
+/// The text of a record.
+#[derive(Debug)]
+pub(super) struct Value {
+    /// The line on which it starts, from 1.
+    pub(super) line: u64,
+    pub(super) json: String,
+    /// The start, the colon and the end of each member, if the value is an object.
+    members: Vec<[usize; 3]>,
+}
+
+impl Value {
+    /// The name and the value of each member, both as JSON.
+    pub(super) fn members(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.members.iter().map(|&[start, colon, end]| (&self.json[start..colon], &self.json[colon + 1..end]))
+    }
+}
+
+/// One pass over a file.
+pub(super) struct Scanner {
+    input: Utf8Input,
+    encoding: &'static Encoding,
+    buffer: Vec<u8>,
+    /// The next byte in `buffer`, and its position in the file.
+    at: usize,
+    pub(super) line: u64,
+    column: u64,
+    /// Whether the file consists of arrays whose elements are returned.
+    splits_arrays: bool,
+    is_in_array: bool,
+    /// The number of values at the top level that have started.
+    pub(super) top_values: u64,
+    /// The last byte of the previous value.
+    previous: Option<u8>,
+    /// The current value so far, with its first line.
+    json: Vec<u8>,
+    members: Vec<[usize; 3]>,
+    first_line: u64,
+}
+
+impl Scanner {
+    pub(super) fn new(input: Box<dyn BufRead + Send>, encoding: &'static Encoding, splits_arrays: bool) -> Self {
+        Self {
+            input: Utf8Input::new(input, encoding),
+            encoding,
+            buffer: Vec::new(),
+            at: 0,
+            line: 1,
+            column: 1,
+            splits_arrays,
+            is_in_array: false,
+            top_values: 0,
+            previous: None,
+            json: Vec::new(),
+            members: Vec::new(),
+            first_line: 1,
+        }
+    }
+
+    /// The next value, or `None` at the end of a valid file.
+    pub(super) fn read(&mut self) -> Result<Option<Value>, InvalidFile> {
+        let is_found = if self.splits_arrays { self.find_element()? } else { self.find_value()? };
+        if !is_found {
+            return Ok(None);
+        }
+        self.first_line = self.line;
+        self.value(0)?;
+        let json = String::from_utf8_lossy(&self.json).into_owned();
+        self.previous = self.json.pop();
+        self.json.clear();
+        Ok(Some(Value { line: self.first_line, json, members: std::mem::take(&mut self.members) }))
+    }
+
+    /// Skips what can precede a value at the top level, and returns the next byte.
+    pub(super) fn skip_separators(&mut self) -> Result<Option<u8>, InvalidFile> {
+        while self.skip_space()?.is_some() && self.buffer[self.at..].starts_with(BYTE_ORDER_MARK) {
+            self.at += BYTE_ORDER_MARK.len();
+        }
+        self.peek()
+    }
+
+    /// Advances to the next value at the top level; false at the end.
+    fn find_value(&mut self) -> Result<bool, InvalidFile> {
+        let line = self.line;
+        let Some(first) = self.skip_separators()? else { return Ok(false) };
+        self.top_values += 1;
+        // Only objects and arrays can share a line. Otherwise `2026-01-05` would be several numbers.
+        let may_follow = |last: u8| matches!((last, first), (b'}' | b']', b'{' | b'['));
+        match self.line > line || self.previous.is_none_or(may_follow) {
+            true => Ok(true),
+            false => Err(self.unexpected("the end of the line")),
+        }
+    }
+
+    /// Advances to the next element of an array at the top level; false at the end.
+    fn find_element(&mut self) -> Result<bool, InvalidFile> {
+        loop {
+            if self.is_in_array {
+                let next = self.skip_space()?;
+                if !matches!(next, Some(b',' | b']')) {
+                    return Err(self.unexpected("',' or ']'"));
+                }
+                self.skip_byte();
+                if next == Some(b',') {
+                    return self.skip_space().map(|_| true);
+                }
+                self.is_in_array = false;
+            }
+            let Some(first) = self.skip_separators()? else { return Ok(false) };
+            self.top_values += 1;
+            if first != b'[' {
+                return Err(self.unexpected("another array or the end of the file"));
+            }
+            self.skip_byte();
+            self.is_in_array = true;
+            if self.skip_space()? != Some(b']') {
+                return Ok(true);
+            }
+        }
+    }
+
+    fn value(&mut self, depth: usize) -> Result<(), InvalidFile> {
+        match self.skip_space()? {
+            _ if depth == MAX_DEPTH => Err(self.invalid(&format!("a record can have at most {MAX_DEPTH} levels"))),
+            Some(b'{') => self.items(b'}', depth),
+            Some(b'[') => self.items(b']', depth),
+            Some(b'"') => self.string(),
+            Some(b'-' | b'0'..=b'9') => self.number(),
+            _ => self.word(),
+        }
+    }
+
+    /// An object or an array, which ends with `end`.
+    fn items(&mut self, end: u8, depth: usize) -> Result<(), InvalidFile> {
+        self.copy(1)?;
+        if self.skip_space()? == Some(end) {
+            return self.copy(1);
+        }
+        loop {
+            match end {
+                b'}' => self.member(depth)?,
+                _ => self.value(depth + 1)?,
+            }
+            self.skip_space()?;
+            if !self.copy_if(b",")? {
+                return self.require(&[end], if end == b'}' { "',' or '}'" } else { "',' or ']'" });
+            }
+        }
+    }
+
+    fn member(&mut self, depth: usize) -> Result<(), InvalidFile> {
+        if self.skip_space()? != Some(b'"') {
+            return Err(self.unexpected("a field name in double quotes"));
+        }
+        let start = self.json.len();
+        self.string()?;
+        let colon = self.json.len();
+        self.skip_space()?;
+        self.require(b":", "':'")?;
+        self.value(depth + 1)?;
+        if depth == 0 {
+            self.members.push([start, colon, self.json.len()]);
+        }
+        Ok(())
+    }
+
+    fn string(&mut self) -> Result<(), InvalidFile> {
+        self.copy(1)?;
+        loop {
+            self.copy_while(|byte| !matches!(byte, 0..=0x1f | b'"' | b'\\' | MALFORMED))?;
+            if !self.copy_if(b"\\")? {
+                return self.require(b"\"", "the closing quote");
+            }
+            if self.copy_if(b"u")? {
+                for _ in 0..4 {
+                    self.require(b"0123456789abcdefABCDEF", "a hexadecimal digit")?;
+                }
+            } else {
+                self.require(b"\"\\/bfnrt", "an escape sequence after the backslash")?;
+            }
+        }
+    }
+
+    fn number(&mut self) -> Result<(), InvalidFile> {
+        self.copy_if(b"-")?;
+        if !self.copy_if(b"0")? {
+            self.digits()?;
+        }
+        if self.copy_if(b".")? {
+            self.digits()?;
+        }
+        if self.copy_if(b"eE")? {
+            self.copy_if(b"+-")?;
+            self.digits()?;
+        }
+        Ok(())
+    }
+
+    fn digits(&mut self) -> Result<(), InvalidFile> {
+        self.require(b"0123456789", "a digit")?;
+        self.copy_while(|byte| byte.is_ascii_digit())
+    }
+
+    fn word(&mut self) -> Result<(), InvalidFile> {
+        let (start, column) = (self.json.len(), self.column);
+        self.copy_while(|byte| byte.is_ascii_alphabetic())?;
+        let cause = match &self.json[start..] {
+            b"true" | b"false" | b"null" => return Ok(()),
+            b"" => return Err(self.unexpected("a value")),
+            word => format!("expected a value, but found {}", quoted(&String::from_utf8_lossy(word))),
+        };
+        self.column = column;
+        Err(self.invalid(&cause))
+    }
+
+    #[inline]
+    fn peek(&mut self) -> Result<Option<u8>, InvalidFile> {
+        if self.at == self.buffer.len() {
+            self.refill()?;
+        }
+        Ok(self.buffer.get(self.at).copied())
+    }
+
+    #[cold]
+    fn refill(&mut self) -> Result<(), InvalidFile> {
+        self.at = 0;
+        self.buffer.clear();
+        let line = self.line;
+        self.input.append_to(&mut self.buffer).map_err(|error| InvalidFile::in_line(line, error))
+    }
+
+    fn skip_byte(&mut self) {
+        self.at += 1;
+        self.column += 1;
+    }
+
+    /// Returns the next byte that is not white space.
+    fn skip_space(&mut self) -> Result<Option<u8>, InvalidFile> {
+        let mut follows_cr = false;
+        loop {
+            let next = self.peek()?;
+            match next {
+                Some(b' ' | b'\t') => self.column += 1,
+                Some(b'\n') if follows_cr => {}
+                Some(b'\r' | b'\n') => (self.line, self.column) = (self.line + 1, 1),
+                _ => return Ok(next),
+            }
+            follows_cr = next == Some(b'\r');
+            self.at += 1;
+        }
+    }
+
+    /// Moves bytes from the buffer to the value.
+    fn copy(&mut self, length: usize) -> Result<(), InvalidFile> {
+        if self.json.len() + length > MAX_ROW_BYTES {
+            let cause = format!(
+                "the record is longer than {MAX_ROW_BYTES} bytes; only an array at the top level is split into records"
+            );
+            return Err(InvalidFile::in_line(self.first_line, cause));
+        }
+        let bytes = &self.buffer[self.at..self.at + length];
+        self.json.extend_from_slice(bytes);
+        // The other bytes continue a character.
+        self.column += bytes.iter().filter(|byte| !matches!(**byte, 0x80..=0xbf)).count() as u64;
+        self.at += length;
+        Ok(())
+    }
+
+    fn copy_while(&mut self, test: impl Fn(u8) -> bool + Copy) -> Result<(), InvalidFile> {
+        while self.peek()?.is_some_and(test) {
+            let length = self.buffer[self.at..].iter().take_while(|byte| test(**byte)).count();
+            self.copy(length)?;
+        }
+        Ok(())
+    }
+
+    /// Copies the next byte if it is one of `allowed`.
+    fn copy_if(&mut self, allowed: &[u8]) -> Result<bool, InvalidFile> {
+        match self.peek()? {
+            Some(byte) if allowed.contains(&byte) => self.copy(1).map(|()| true),
+            _ => Ok(false),
+        }
+    }
+
+    fn require(&mut self, allowed: &[u8], expected: &str) -> Result<(), InvalidFile> {
+        if self.copy_if(allowed)? { Ok(()) } else { Err(self.unexpected(expected)) }
+    }
+
+    /// The error for the byte that `peek` has returned.
+    fn unexpected(&self, expected: &str) -> InvalidFile {
+        match &self.buffer[self.at..] {
+            [] if self.json.is_empty() => InvalidFile::in_line(self.line, "the file ends before the array is closed"),
+            [] => InvalidFile::in_line(self.first_line, "the file ends within the record that starts here"),
+            [MALFORMED, ..] => self.invalid(&Utf8Input::malformed(self.encoding)),
+            rest => {
+                let found = String::from_utf8_lossy(rest).chars().next().unwrap_or_default();
+                self.invalid(&format!("expected {expected}, but found {found:?}"))
+            }
+        }
+    }
+
+    fn invalid(&self, cause: &str) -> InvalidFile {
+        let start = match self.first_line < self.line && !self.json.is_empty() {
+            true => format!(" (the record starts in line {})", self.first_line),
+            false => String::new(),
+        };
+        InvalidFile::new(format!("line {}, column {}: {cause}{start}", self.line, self.column))
+    }
+}

@@ -1,0 +1,92 @@
+//! Warnings about input that `ottla produce` writes line by line, although the user probably expects something else.
+
+use ottla_records::import::argument;
+
+use super::ProduceArgs;
+
+/// The endings of the files that `ottla import` reads.
+const EXTENSIONS: [&str; 6] = [".csv", ".tsv", ".json", ".jsonl", ".ndjson", ".gz"];
+
+/// `line` is the first line of standard input, or the first argument.
+pub(super) fn for_first_line(args: &ProduceArgs, line: &[u8]) -> Option<String> {
+    let import = |file: &str| format!("`ottla import {file} --topic {}`", args.topic);
+    if let Some(record) = args.records.first() {
+        let is_file_name = EXTENSIONS.iter().any(|extension| record.to_ascii_lowercase().ends_with(extension));
+        let name = argument(record);
+        return (is_file_name && !record.contains("://")).then(|| {
+            format!("the record is the name {name}; to write the content of that file, use {}", import(&name))
+        });
+    }
+    let is_json = args.json || args.schemas.schema.is_some();
+    let has_keys = args.key_separator.is_some();
+    let kind = match (line, line.trim_ascii()) {
+        ([0x1f, 0x8b, ..], _) => "a gzip file",
+        ([0xff, 0xfe, ..] | [0xfe, 0xff, ..], _) if !is_json => {
+            return Some(format!(
+                "the input looks like UTF-16 and is written unchanged; convert it with `iconv -f UTF-16 -t UTF-8`, or \
+                 use {} for CSV and JSON",
+                import("FILE")
+            ));
+        }
+        _ if line.contains(&b'\r') => {
+            return Some(
+                "line 1 contains a CR, which is written as data; `tr '\\r' '\\n'` converts CR line endings".to_owned(),
+            );
+        }
+        _ if has_keys => return None,
+        (_, [b'[', rest @ ..]) if matches!(rest.trim_ascii_start(), [] | [b'{', ..]) => "a JSON array",
+        (_, [b'{'] | [b'{', .., b',' | b'[' | b'{']) => "indented JSON",
+        (_, text @ [b'{', ..]) if args.json && !is_saved_record(text) => {
+            return Some(format!(
+                "--json reads the output of `ottla consume -o json`; to write each line as a value, use {}",
+                import("FILE")
+            ));
+        }
+        (_, text) if is_header(text) => "CSV",
+        _ => return None,
+    };
+    Some(format!("the input looks like {kind}, but each line is read as a record; use {}", import("FILE")))
+}
+
+fn is_saved_record(line: &[u8]) -> bool {
+    let line = String::from_utf8_lossy(line);
+    ["\"key\"", "\"value\"", "\"payload\""].iter().any(|name| line.contains(name))
+}
+
+/// Whether a line is several names between delimiters. Prose has a space after a comma.
+fn is_header(line: &[u8]) -> bool {
+    let line = String::from_utf8_lossy(line);
+    let is_name = |cell: &str| cell.trim_start_matches('"').starts_with(char::is_alphabetic);
+    [',', ';', '\t'].into_iter().any(|delimiter| line.contains(delimiter) && line.split(delimiter).all(is_name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_input_that_looks_like_a_file_gets_a_warning() {
+        let lines = ProduceArgs { topic: "t".to_owned(), ..ProduceArgs::default() };
+        let files: [(&[u8], &str); 7] = [
+            (b"\x1f\x8b\x08\r", "a gzip file"),
+            (br#"[{"a":1},{"a":2}]"#, "a JSON array"),
+            (b"[", "a JSON array"),
+            (b"{ ", "indented JSON"),
+            (br#"{"a": 1,"#, "indented JSON"),
+            (b"\"city\",fare", "CSV"),
+            (b"\xff\xfe{\0", "UTF-16"),
+        ];
+        for (line, kind) in files {
+            let warning = for_first_line(&lines, line).unwrap();
+            assert!(warning.contains(kind) && warning.contains("`ottla import FILE --topic t`"), "{warning}");
+        }
+        for line in [r#"{"a":1,"b":2}"#, "[INFO] started", "[1,2]", "Hello, world", "7,Rome", "data.csv", ""] {
+            assert_eq!(for_first_line(&lines, line.as_bytes()), None, "{line}");
+        }
+        let with_keys = ProduceArgs { key_separator: Some(",".to_owned()), ..ProduceArgs::default() };
+        assert_eq!(for_first_line(&with_keys, b"k,v"), None);
+        let saved = ProduceArgs { json: true, ..ProduceArgs::default() };
+        assert!(for_first_line(&saved, br#"{"a":1}"#).is_some());
+        assert_eq!(for_first_line(&saved, br#"{"value":1}"#), None);
+    }
+}
