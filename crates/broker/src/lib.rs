@@ -70,6 +70,7 @@ pub mod request_times;
 mod retried_batches;
 pub mod schema_checks;
 pub mod security;
+mod segment_report;
 pub mod server_context;
 pub mod share;
 pub mod silent_brokers;

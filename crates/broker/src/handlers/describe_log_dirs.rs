@@ -11,6 +11,7 @@
 //! * A request with the tagged field of [`problems`] gets the problems of this broker with remote storage.
 //! * A request with the tagged field of [`damage_report`] gets the damaged replicas of this broker.
 //! * A request with the tagged field of [`ignored_properties`] gets the properties that other nodes ignore.
+//! * A request for one partition with the tagged field of [`segment_report`] gets its segments.
 //! * Describe on the cluster: else CLUSTER_AUTHORIZATION_FAILED (from 3; no directories before).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ use ottla_storage::{DirStatus, Log, LogManager};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::remote_log::{problems, status};
 use crate::security::authorizer::{Operation, Resource};
-use crate::{damage_report, ignored_properties};
+use crate::{damage_report, ignored_properties, segment_report};
 
 /// A log with what the response says about it.
 struct Described {
@@ -54,6 +55,12 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
         .topics
         .as_ref()
         .map(|topics| topics.iter().flat_map(|t| t.partitions.iter().map(|index| (t.topic, *index))).collect());
+    let wants_segments = request.unknown_tagged_fields.get(segment_report::TAG).is_some();
+    let only = asked.as_ref().filter(|asked| wants_segments && asked.len() == 1).and_then(BTreeSet::first).copied();
+    let segments = match only {
+        Some((topic, index)) => segment_report::encode(cx, topic, index).await,
+        None => None,
+    };
     let wants_status = request.unknown_tagged_fields.get(status::TAG).is_some();
     let mut by_dir: BTreeMap<PathBuf, Logs> = BTreeMap::new();
     let manager = cx.broker.replicas.logs();
@@ -80,7 +87,12 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     let wants_ignored = request.unknown_tagged_fields.get(ignored_properties::TAG).is_some();
     let ignored = wants_ignored.then(|| ignored_properties::encode(&cx.broker.image()));
     let mut response = DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() };
-    for (tag, field) in [(problems::TAG, &field), (damage_report::TAG, &damage), (ignored_properties::TAG, &ignored)] {
+    for (tag, field) in [
+        (problems::TAG, &field),
+        (damage_report::TAG, &damage),
+        (ignored_properties::TAG, &ignored),
+        (segment_report::TAG, &segments),
+    ] {
         if let Some(field) = field {
             // The tags are in ascending order.
             let _ = response.unknown_tagged_fields.push(tag, field.as_bytes());

@@ -3,6 +3,7 @@
 pub use ottla_protocol::remote_log_status::{CopyFailure, RemoteLogStatus};
 use ottla_remote_log::TopicIdPartition;
 
+use super::lineage::{Lineage, finished};
 use super::problems::Problem;
 use super::{RemoteLogError, RemoteLogManager, expiration};
 use crate::replica::partition::Partition;
@@ -27,6 +28,20 @@ impl RemoteLogManager {
         let failure = self.problems.get(&id, Problem::Copy);
         let failure = failure.map(|(since_ms, cause)| CopyFailure { since_ms, storage: self.storage.place(), cause });
         Some(RemoteLogStatus { size_bytes: expiration::log_bytes(&log, &segments), failure })
+    }
+
+    /// The start offset, exclusive end offset and bytes of each remote segment of a log, in ascending order. Empty
+    /// while the segments are not known.
+    pub(crate) fn extents(&self, partition: &Partition) -> Vec<(i64, i64, u64)> {
+        let log = partition.log();
+        if !log.is_remote() {
+            return Vec::new();
+        }
+        let segments = self.metadata.list_remote_log_segments(&super::metadata::id_of(partition)).unwrap_or_default();
+        let (start, lineage) = (log.log_start_offset(), Lineage::of(&log));
+        let current = finished(&segments).filter(|s| s.end_offset >= start && lineage.has_begin_of(s));
+        let bytes = |size: i32| u64::try_from(size).unwrap_or_default();
+        current.map(|s| (s.start_offset, s.end_offset.saturating_add(1), bytes(s.segment_size_in_bytes))).collect()
     }
 }
 
