@@ -18,6 +18,7 @@ mod delays;
 mod doctor;
 mod groups;
 mod letters;
+mod partitions;
 mod reassignments;
 mod records;
 mod schemas;
@@ -53,6 +54,7 @@ pub const ACTIONS: &[&[Action]] = &[
     console::ACTIONS,
     brokers::ACTIONS,
     topics::ACTIONS,
+    partitions::ACTIONS,
     reassignments::ACTIONS,
     uses::ACTIONS,
     records::ACTIONS,

@@ -4,11 +4,16 @@ mod balance;
 mod brokers;
 mod cluster;
 pub(crate) mod dead_letters;
+mod ends;
 mod events;
 mod group;
 mod groups;
 mod lag;
 mod majority;
+mod map;
+mod partition;
+mod polling;
+mod positions;
 mod retries;
 mod topic;
 mod topics;
@@ -16,9 +21,15 @@ mod topics;
 pub use balance::{Balance, BalancedBroker, PartitionMove, balance};
 pub use cluster::{Broker, Cluster, Replica, UnhealthyPartition, cluster, cluster_with_quorum_error};
 pub use events::{ClusterEvent, LastEvents, events};
-pub use group::{Group, GroupPartition, described_group, group, membership, streams_membership, subscription_lag};
+pub use group::{
+    Group, GroupPartition, described_group, described_group_within, group, membership, streams_membership,
+    subscription_lag,
+};
 pub use groups::{GroupPage, GroupRow, ListedGroup, Reader, assigned_partitions, group_listing, groups, readers};
 pub use majority::{LostMajority, MissingVoter, quorum};
+pub use map::{ClusterMap, cluster_map};
+pub use partition::{PartitionLog, partition_log};
+pub use positions::{Positions, positions};
 pub use retries::{Retries, retries};
 pub use topic::{Topic, TopicPartition, offsets, topic, view, visible_topic};
-pub use topics::{ListedTopic, TopicOrder, TopicPage, sizes, topics};
+pub use topics::{ListedTopic, TopicOrder, TopicPage, TopicRow, sizes, topic_rows, topics};

@@ -156,6 +156,13 @@ fn roles_hold_per_cluster_and_topic_and_changes_are_written_down() {
         assert_eq!(listed["topics"][1], json!({ "name": "salaries", "internal": false, "configs": null }));
         let dirs = asked(http, &bob, "GET test/log-dirs", &Value::Null).await.body;
         assert!(dirs.contains("orders") && !dirs.contains("salaries"), "{dirs}");
+        let map = asked(http, &bob, "GET test/cluster?map=1", &Value::Null).await;
+        assert!(map.body.contains("orders") && !map.body.contains("salaries"), "{map:?}");
+        assert!(map.json()["hidden_topics"].as_u64() >= Some(1), "{map:?}");
+        for (topic, status) in [("orders", 200), ("salaries", 403)] {
+            let line = format!("GET test/topics/{topic}/partitions/0");
+            assert_eq!(asked(http, &bob, &line, &Value::Null).await.status, status, "{topic}");
+        }
 
         let left = ask(http, "POST /logout", &[("Cookie", &ada)], "").await;
         assert_eq!(left.status, 200);

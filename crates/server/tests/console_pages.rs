@@ -124,7 +124,13 @@ fn the_first_view_of_a_large_cluster_is_fast() {
             admin.alter_group_offsets(&format!("group-{i:04}"), &offsets).await.unwrap();
         }
         let http = address(&node).unwrap();
-        for path in ["/api/cluster", "/api/topics?limit=100", "/api/groups?limit=100", "/api/topics/topic-4999"] {
+        for path in [
+            "/api/cluster",
+            "/api/cluster?map=1",
+            "/api/topics?limit=100",
+            "/api/groups?limit=100",
+            "/api/topics/topic-4999",
+        ] {
             let mut fastest = Duration::MAX;
             for _ in 0..5 {
                 let begun = Instant::now();

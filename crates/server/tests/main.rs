@@ -38,6 +38,7 @@ mod console;
 mod console_actions;
 mod console_clusters;
 mod console_pages;
+mod console_views;
 mod consumer_protocol;
 mod container;
 mod controller_fails_to_stop;

@@ -13,7 +13,7 @@ use super::action::{Action, Effect, cluster};
 use super::configs::{self, DRY_RUN, SET, UNSET};
 use super::storage;
 use crate::fault::Fault;
-use crate::parameters::{Arguments, Kind, Parameter, must};
+use crate::parameters::{Arguments, Kind, Parameter, may, must};
 use crate::scope::Scope;
 
 const BROKER: Parameter = must("broker", Kind::Number(0, 2_147_483_647), "Broker ID");
@@ -23,10 +23,14 @@ pub(super) const ACTIONS: &[Action] = &[
         name: "describe_cluster",
         title: "Describe the cluster",
         description: "Brokers, the controller quorum, and the partitions that are offline or under-replicated.",
+        parameters: &[
+            may("map", Kind::Flag, "Summarize by node and by topic instead of listing partitions"),
+            may("contains", Kind::Text, "On the map, draw only topics whose names contain this text"),
+        ],
         needs: &[cluster(Operation::Describe)],
         route: "GET /cluster",
         command: "ottla cluster describe",
-        run: Some(|scope, _| Box::pin(describe(scope))),
+        run: Some(|scope, arguments| Box::pin(describe(scope, arguments))),
         ..Action::READS
     },
     Action {
@@ -99,12 +103,20 @@ fn broker(arguments: &Arguments) -> i32 {
     arguments.number(BROKER.name()).and_then(|id| i32::try_from(id).ok()).unwrap_or(-1)
 }
 
-async fn describe(scope: Arc<Scope>) -> Result<Value, Fault> {
-    let (found, quorum_error) = report::cluster_with_quorum_error(&scope.admin()?).await?;
-    let mut described = json!(found);
-    if let Some(error) = quorum_error {
-        described["quorum_error"] = json!(error.to_string());
-    }
+async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
+    let admin = scope.admin()?;
+    let mut described = if arguments.flag("map") {
+        let filter = arguments.text("contains");
+        let map = report::cluster_map(&admin, filter.as_deref(), &|topic| scope.shows_topic(topic)).await?;
+        json!(map)
+    } else {
+        let (found, quorum_error) = report::cluster_with_quorum_error(&admin).await?;
+        let mut described = json!(found);
+        if let Some(error) = quorum_error {
+            described["quorum_error"] = json!(error.to_string());
+        }
+        described
+    };
     if let Some(fields) = described.as_object_mut() {
         let own = scope.host().and_then(|host| host.node_id());
         fields.insert("node_id".to_owned(), json!(own));

@@ -1,12 +1,13 @@
 //! Groups: list, describe, reset their offsets, remove members.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_admin::offsets::{self, Plan, Position};
 use ottla_admin::report::{self, GroupPage};
-use ottla_client::admin::ConfigResource;
 use ottla_client::admin::acl::{Operation, ResourceType};
+use ottla_client::admin::{ConfigResource, DescribedMember};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, group};
@@ -19,6 +20,8 @@ use crate::scope::Scope;
 const GROUP: Parameter = must("group", Kind::Text, "Group ID");
 /// Topics whose records the group reads.
 const READ_TOPICS: Need = Need { operation: Operation::Read, resource: ResourceType::Topic, name: "" };
+/// How long a group's page waits for the leader of a partition.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 pub(super) const ACTIONS: &[Action] = &[
     Action {
@@ -159,8 +162,11 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, id) = (scope.admin()?, arguments.required(GROUP.name()));
     let found = report::membership(&admin, &id).await?;
-    let group = report::described_group(&admin, &found).await?;
+    let patience = scope.host().map(|_| PATIENCE);
+    let (group, offline) = report::described_group_within(&admin, &found, patience).await?;
     let mut described = json!(group);
+    described["assignments"] = found.members.iter().map(assignment).collect();
+    described["offline_partitions"] = offline.iter().map(ToString::to_string).collect();
     described["is_lag_partial"] = json!(group.is_lag_partial());
     if found.is_share()
         && let Some(retries) = report::retries(&admin, &group).await?
@@ -173,6 +179,21 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         fields.insert("rebalances".to_owned(), json!(host.map(|host| host.rebalances(&id))));
     }
     Ok(described)
+}
+
+/// A member with its partitions by topic.
+fn assignment(member: &DescribedMember) -> Value {
+    let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for tp in &member.assigned {
+        partitions.entry(&tp.topic).or_default().push(tp.partition);
+    }
+    json!({
+        "member_id": member.id,
+        "instance_id": member.instance_id,
+        "client_id": member.client_id,
+        "host": member.client_host,
+        "partitions": partitions,
+    })
 }
 
 async fn config(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {

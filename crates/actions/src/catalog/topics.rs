@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_admin::offsets;
-use ottla_admin::report::{self, ListedTopic, TopicOrder, TopicPage};
+use ottla_admin::report::{self, TopicOrder, TopicPage, TopicRow};
 use ottla_admin::topics;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::admin::{ConfigResource, NewTopic, OffsetSpec};
@@ -157,18 +157,15 @@ pub(super) const ACTIONS: &[Action] = &[
 ];
 
 /// A topic in a list: only its name if no role of the user applies to it.
-fn listed(scope: &Scope, topic: &ListedTopic) -> Value {
-    if scope.shows_topic(&topic.name) {
-        json!(topic)
-    } else {
-        json!({ "name": topic.name, "internal": topic.internal })
-    }
+fn listed(scope: &Scope, row: &TopicRow) -> Value {
+    let topic = &row.listed;
+    if scope.shows_topic(&topic.name) { json!(row) } else { json!({ "name": topic.name, "internal": topic.internal }) }
 }
 
 async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let admin = scope.admin()?;
     if arguments.number(LIMIT.name()).is_none() {
-        return Ok(report::topics(&admin).await?.iter().map(|topic| listed(&scope, topic)).collect());
+        return Ok(report::topic_rows(&admin).await?.iter().map(|topic| listed(&scope, topic)).collect());
     }
     let page = TopicPage {
         contains: arguments.text(CONTAINS.name()),
@@ -190,12 +187,12 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let mut configs = BTreeMap::new();
     if page.counts {
         let names: Vec<&str> =
-            topics.iter().map(|topic| topic.name.as_str()).filter(|name| scope.shows_topic(name)).collect();
+            topics.iter().map(|topic| topic.listed.name.as_str()).filter(|name| scope.shows_topic(name)).collect();
         configs = configs::retention(&admin, &names).await.unwrap_or_default();
     }
     let topics = topics.iter().map(|topic| {
         let mut listed = listed(&scope, topic);
-        listed["configs"] = configs.remove(&topic.name).unwrap_or_default();
+        listed["configs"] = configs.remove(&topic.listed.name).unwrap_or_default();
         listed
     });
     Ok(json!({ "total": total, "topics": topics.collect::<Value>() }))

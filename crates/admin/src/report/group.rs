@@ -1,12 +1,14 @@
 //! A group: its members, their partitions, and the lag.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ottla_client::admin::{DescribedGroup, DescribedMember, OffsetSpec, ShareOffset, StreamsGroupDescription};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_env::time;
 use serde::Serialize;
 
+use super::ends::Ends;
 use super::lag::{GroupOffsets, Lags};
 
 /// A group.
@@ -110,6 +112,17 @@ pub fn streams_membership(group: StreamsGroupDescription) -> DescribedGroup {
 /// As [`group`], for a group whose members are known already.
 #[doc(hidden)]
 pub async fn described_group(admin: &Admin, found: &DescribedGroup) -> Result<Group, Error> {
+    Ok(Box::pin(described_group_within(admin, found, None)).await?.0)
+}
+
+/// As [`described_group`], and also returns the group's offline partitions. With `patience`, the partitions of a leader
+/// that takes longer have no end offset and no lag.
+#[doc(hidden)]
+pub async fn described_group_within(
+    admin: &Admin,
+    found: &DescribedGroup,
+    patience: Option<Duration>,
+) -> Result<(Group, BTreeSet<TopicPartition>), Error> {
     let committed = GroupOffsets::of(admin, &found.id, found.is_share()).await?;
     // Kafka before 4.0 describes an unknown group as a dead one.
     if found.state == "Dead" && committed.offsets.is_empty() {
@@ -117,7 +130,7 @@ pub async fn described_group(admin: &Admin, found: &DescribedGroup) -> Result<Gr
     }
     let owners = owners(found);
     let all: BTreeSet<TopicPartition> = committed.offsets.keys().chain(owners.keys().copied()).cloned().collect();
-    let ends = end_offsets(admin, all.iter()).await?;
+    let Ends { offsets: ends, offline } = Ends::read(admin, &all, patience).await?;
     let (lags, now_ms) = (Lags::read(admin, &[&committed], &ends).await, time::wall_clock_ms());
     let partition = |tp: &TopicPartition| {
         let lag = lags.of(&committed, tp);
@@ -138,14 +151,15 @@ pub async fn described_group(admin: &Admin, found: &DescribedGroup) -> Result<Gr
         }
     };
     let partitions: Vec<GroupPartition> = all.iter().map(partition).collect();
-    Ok(Group {
+    let group = Group {
         group: found.id.clone(),
         state: found.state.clone(),
         assignor: found.protocol.clone(),
         members: found.members.len(),
         total_lag: partitions.iter().filter_map(|p| p.lag).sum(),
         partitions,
-    })
+    };
+    Ok((group, offline))
 }
 
 /// The lag of a group that reads `partitions` from their start unless it has committed an offset, as sink connectors
@@ -160,20 +174,11 @@ pub async fn subscription_lag(admin: &Admin, group: &str, partitions: &[TopicPar
     for (tp, start) in admin.list_offsets(&uncommitted).await? {
         positions.offsets.insert(tp, ShareOffset { start_offset: Some(start?.offset), leader_epoch: None, lag: None });
     }
-    let ends = end_offsets(admin, partitions.iter()).await?;
+    let all: BTreeSet<TopicPartition> = partitions.iter().cloned().collect();
+    let ends = Ends::read(admin, &all, None).await?.offsets;
     positions.offsets.retain(|tp, _| ends.contains_key(tp));
     let lags = Lags::read(admin, &[&positions], &ends).await;
     Ok(partitions.iter().map(|tp| lags.of(&positions, tp).map(|lag| lag.records)).sum())
-}
-
-/// High watermarks. Partitions whose leader does not tell it are missing.
-pub(super) async fn end_offsets(
-    admin: &Admin,
-    partitions: impl Iterator<Item = &TopicPartition>,
-) -> Result<BTreeMap<TopicPartition, i64>, Error> {
-    let wanted = partitions.map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
-    let found = admin.list_offsets(&wanted).await?;
-    Ok(found.into_iter().filter_map(|(tp, outcome)| Some((tp, outcome.ok()?.offset))).collect())
 }
 
 /// Members of each partition. Only share groups assign one to several members.

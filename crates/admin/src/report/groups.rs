@@ -9,7 +9,8 @@ use ottla_client::{Admin, Error, TopicPartition};
 use ottla_env::time::Instant;
 use serde::Serialize;
 
-use super::group::{end_offsets, membership};
+use super::ends::Ends;
+use super::group::membership;
 use super::lag::{GroupOffsets, Lags};
 
 /// Most groups whose lag the list has. Each costs a few requests.
@@ -17,7 +18,7 @@ const MAX_WITH_LAG: usize = 200;
 /// Most groups that are sorted by their lag.
 const MAX_SORTED: usize = 2_000;
 /// Groups whose offsets are asked for at a time.
-const AT_ONCE: usize = 16;
+pub(super) const AT_ONCE: usize = 16;
 
 /// A group in the list.
 #[derive(Debug, Clone, Serialize)]
@@ -79,7 +80,7 @@ async fn with_lag(admin: &Admin, groups: Vec<Found>, most: usize) -> Result<Vec<
     }
     let mut all: BTreeSet<TopicPartition> = assigned.values().flatten().cloned().collect();
     all.extend(committed.values().flat_map(|group| group.offsets.keys()).cloned());
-    let ends = end_offsets(admin, all.iter()).await?;
+    let ends = Ends::read(admin, &all, None).await?.offsets;
     let lags = Lags::read(admin, &committed.values().collect::<Vec<_>>(), &ends).await;
     let listed = groups.into_iter().map(|group| {
         let committed = committed.get(&group.id);
@@ -104,7 +105,7 @@ pub async fn assigned_partitions(admin: &Admin, group: &Found) -> Option<BTreeSe
     Some(members.into_iter().flat_map(|member| member.assigned).collect())
 }
 
-fn is_share(group: &Found) -> bool {
+pub(super) fn is_share(group: &Found) -> bool {
     group.group_type.eq_ignore_ascii_case("share")
 }
 

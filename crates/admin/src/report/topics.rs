@@ -34,6 +34,18 @@ pub struct ListedTopic {
     pub records: Option<i64>,
 }
 
+/// A [`ListedTopic`] that also says why it is not healthy.
+#[derive(Debug, Clone, Serialize)]
+#[doc(hidden)]
+pub struct TopicRow {
+    #[serde(flatten)]
+    pub listed: ListedTopic,
+    /// Partitions without a leader.
+    pub offline: usize,
+    /// Partitions with a leader, and with replicas that are not in sync.
+    pub under_replicated: usize,
+}
+
 /// Bytes and records by partition. Each is `None` if it is not known.
 #[derive(Debug, Default)]
 struct Counts {
@@ -56,22 +68,26 @@ impl Counts {
         Ok(Self { sizes: sizes(admin, topics).await, records })
     }
 
-    fn list(&self, topic: &TopicView) -> ListedTopic {
+    fn list(&self, topic: &TopicView) -> TopicRow {
         let places = || topic.partitions.iter().map(|p| TopicPartition::new(&*topic.name, p.partition));
         let sizes = self.sizes.as_ref().filter(|_| topic.partitions.iter().all(|p| p.leader >= 0));
-        ListedTopic {
+        let offline = topic.partitions.iter().filter(|p| p.leader < 0).count();
+        let under_replicated =
+            topic.partitions.iter().filter(|p| p.leader >= 0 && p.isr.len() < p.replicas.len()).count();
+        let listed = ListedTopic {
             name: topic.name.to_string(),
             topic_id: topic.id.to_string(),
             internal: topic.is_internal,
             partitions: topic.partitions.len(),
             replication_factor: topic.partitions.iter().map(|p| p.replicas.len()).max().unwrap_or(0),
-            healthy: topic.partitions.iter().all(|p| p.leader >= 0 && p.isr.len() >= p.replicas.len()),
+            healthy: offline + under_replicated == 0,
             size_bytes: sizes.map(|sizes| places().filter_map(|tp| sizes.get(&tp)).sum::<i64>()),
             records: self
                 .records
                 .as_ref()
                 .and_then(|records| places().map(|tp| records.get(&tp).copied()).sum::<Option<i64>>()),
-        }
+        };
+        TopicRow { listed, offline, under_replicated }
     }
 }
 
@@ -80,6 +96,12 @@ impl Counts {
 /// # Errors
 /// When no broker answers.
 pub async fn topics(admin: &Admin) -> Result<Vec<ListedTopic>, Error> {
+    Ok(topic_rows(admin).await?.into_iter().map(|row| row.listed).collect())
+}
+
+/// As [`topics`], with the numbers of offline and under-replicated partitions.
+#[doc(hidden)]
+pub async fn topic_rows(admin: &Admin) -> Result<Vec<TopicRow>, Error> {
     let topics = admin.list_topics().await?;
     let counts = Counts::of(admin, &topics).await?;
     Ok(topics.iter().map(|topic| counts.list(topic)).collect())
@@ -120,7 +142,7 @@ impl TopicPage {
         &self,
         admin: &Admin,
         is_shown: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<(usize, Vec<ListedTopic>), Error> {
+    ) -> Result<(usize, Vec<TopicRow>), Error> {
         let part = self.contains.as_deref().map(str::to_lowercase);
         let mut topics = admin.list_topics().await?;
         topics.retain(|topic| {
@@ -133,11 +155,11 @@ impl TopicPage {
         let counts_all = matches!(self.order, TopicOrder::Records | TopicOrder::Size);
         if counts_all {
             let counts = Counts::of(admin, &topics).await?;
-            let mut listed: Vec<ListedTopic> = topics.iter().map(|topic| counts.list(topic)).collect();
-            self.sort(&mut listed, |topic| match self.order {
-                _ if !is_shown(&topic.name) => None,
-                TopicOrder::Size => topic.size_bytes,
-                _ => topic.records,
+            let mut listed: Vec<TopicRow> = topics.iter().map(|topic| counts.list(topic)).collect();
+            self.sort(&mut listed, |row| match self.order {
+                _ if !is_shown(&row.listed.name) => None,
+                TopicOrder::Size => row.listed.size_bytes,
+                _ => row.listed.records,
             });
             return Ok((total, self.cut(listed)));
         }

@@ -1,0 +1,46 @@
+//! Requests for reports that a page repeats every few seconds, also while brokers do not respond.
+
+use std::time::Duration;
+
+use ottla_client::admin::acl::Operation;
+use ottla_client::connection::Connection;
+use ottla_client::{Admin, Error};
+use ottla_env::time;
+use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+
+/// How long a report waits for one broker.
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Runs a request with a timeout. `what` names it in the error.
+pub(super) async fn within<T>(
+    after: Duration,
+    what: &str,
+    request: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let outcome = time::timeout(after, Box::pin(request)).await;
+    outcome.unwrap_or_else(|_| Err(Error::Timeout { what: what.to_owned(), after, last: None }))
+}
+
+/// Sends a request that any broker can answer, and repeats it on another connection if the response is slow.
+pub(super) async fn from_any_broker<T, F>(admin: &Admin, request: impl Fn() -> F) -> Result<T, Error>
+where
+    F: Future<Output = Result<T, Error>>,
+{
+    if let Ok(outcome) = time::timeout(PATIENCE, Box::pin(request())).await {
+        return outcome;
+    }
+    // This opens a second connection if the slow one is the only one. Requests prefer idle connections.
+    admin.cluster().describe(&[]).await?;
+    Box::pin(request()).await
+}
+
+/// Whether the broker says that the user lacks Describe on the cluster. Unlike a denied request, this question leaves
+/// no entry in the audit log.
+pub(super) async fn lacks_describe(connection: &Connection) -> bool {
+    let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+    let Ok(response) = connection.send(&request).await else { return false };
+    let Ok(decoded) = response.decode() else { return false };
+    // A negative value means that the broker does not report the operations.
+    let allowed = decoded.cluster_authorized_operations;
+    allowed >= 0 && allowed & (1 << Operation::Describe.code()) == 0
+}
