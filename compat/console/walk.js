@@ -116,22 +116,28 @@ const steps = {
   async csv() {
     await post("/topics", { topic: "imported", partitions: 1 });
     await visit("/topics/imported/write", "Headers");
-    await press("Import a CSV file");
-    await page.$eval("input[accept^='.csv']", (input) => {
+    await press("Import a CSV or JSON file");
+    const choose = (name, text, copies = 1) => page.$eval("input[accept^='.csv']", (input, name, text, copies) => {
       const transfer = new DataTransfer();
-      transfer.items.add(new File(["x".repeat(3_000_001)], "large.csv"));
+      transfer.items.add(new File([text.repeat(copies)], name));
       input.files = transfer.files;
       input.dispatchEvent(new Event("change", { bubbles: true }));
-    });
-    await see("files of up to 3 MB");
-    await page.$eval("input[accept^='.csv']", (input) => {
-      const transfer = new DataTransfer();
-      transfer.items.add(new File(["zip;amount\n01067;1.234\n"], "sales.csv"));
-      input.files = transfer.files;
-    });
+    }, name, text, copies);
+    await choose("large.csv", "x", 3_000_001);
+    await see("files of up to 3 MB; compress");
+    await choose("sales.json", '[{"id": 1, "kg": 2.50}, {"id": 2}]');
+    await see("1\t2.50", ".preview");
+    await choose("sales.jsonl", '{"id":1}\n{"id":');
+    await see("Nothing was written: line 2", ".import [role=alert]");
+    await choose("sales.csv", "id,kg\n1,2\n3\n4,5\n");
+    await see("use “Lines to skip” 3", ".import [role=alert]");
+    const [input, error] = await page.$$eval("input[accept^='.csv'], .import [role=alert]", (all) => all.map((one) => one.getBoundingClientRect().toJSON()));
+    assert.ok(error.top - input.bottom < 50 && input.top > 0 && error.bottom < page.viewport().height, "the error is visible beside the file name");
+    await judge("import error");
+    await choose("sales.csv", "zip;amount\n01067;1.234\n");
     await fill("Key column", "zip");
     await see("in line 2 is ambiguous");
-    await fill("Decimal separator (--decimal-separator)", ",");
+    await fill("Decimal separator", ",");
     await see("01067\t1234", ".preview");
     await judge("CSV import");
     await press("Write 1 record");
@@ -171,6 +177,9 @@ const steps = {
     await enter(".editor textarea", "SELECT QUARTER(day), city, AVG(high) FROM meteo_1970 GROUP BY ALL ORDER BY ALL;");
     await press("Run");
     await see("8 rows, finished", ".results");
+    await page.select(".chart-options select", "Line");
+    await see("AVG(high) by QUARTER(day)", ".results");
+    assert.equal((await page.$$(".results svg path")).length, 2, "a line for each city");
     for (const [position, value] of [[1, "Bar"], [2, "0"], [3, "1"]]) await page.select(`.chart-options label:nth-child(${position}) select`, value);
     assert.deepEqual(await page.$$eval(".results .key", (all) => all.map((one) => one.textContent)), ["=Oslo", "Rome"]);
     assert.doesNotMatch(await page.$$eval(".results svg text", (all) => all.map((one) => one.textContent).join()), /\.\d{3}/);
@@ -211,11 +220,32 @@ const steps = {
     const json = '{"a":[-9223372036854775807,1.5,"9007199254740993",null,{}],"":{"__proto__":true}}';
     assert.equal(await page.evaluate((text) => import("/assets/json.js").then(({ parse, stringify }) => stringify(parse(text))), json), json);
   },
+  async diagrams() {
+    await visit("/", "The node is up");
+    await see("active controller", ".racks");
+    await enter("input[type=search]", "orders");
+    await until("the filter", () => !document.querySelector(".racks").innerText.includes("walk"));
+    await press("orders-0, leader");
+    await see("High watermark 5", ".log");
+    await see("1 segment", ".log");
+    await see("4 behind, at 1", ".log");
+    await judge("/topics/orders/partitions/0");
+    const axes = await page.evaluate(async () => {
+      const [{ chart }, { short }] = await Promise.all([import("/assets/chart.js"), import("/assets/dom.js")]);
+      return [0, 0.01].map((lag) => {
+        const { element, draw } = chart("Lag", [{ name: "lag", value: () => lag }], short);
+        draw([{ at_ms: 0 }, { at_ms: 1000 }]);
+        return [...element.querySelectorAll("text")].slice(0, 3).map((one) => one.textContent).join();
+      });
+    });
+    assert.deepEqual(axes, ["0,5,10", "0,0.1,0.2"]);
+  },
   async groups() {
     await visit("/topics/orders/uses", "walkers");
     assert.deepEqual(await texts("td[data-name=Lag]"), ["4"]);
     await visit("/groups", "walkers");
     await visit("/groups/walkers", "total lag");
+    await see("The group has no members", "main");
     await act("Reset offsets", "reset_group_offsets", { "New position": "latest" }, { look: "Preview", verb: "Reset offsets" });
     await act("Delete offsets", "delete_group_offsets", { Topics: "orders" }, { verb: "Delete offsets" });
     await visit("/groups/walkers/configs", "Property");

@@ -2,6 +2,8 @@
 import { h } from "./dom.js";
 
 const HEIGHT = 140, LEFT = 66, BOTTOM = 20, TOP = 8;
+/** The top of the axis while all values are zero. */
+const IDLE_TOP = 10;
 export const svg = (tag, attributes, ...children) => {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
   for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
@@ -33,7 +35,9 @@ export function chart(title, lines, format, isBytes) {
     picture.setAttribute("viewBox", `0 0 ${WIDTH} ${HEIGHT}`);
     if (points.length < 2) return picture.replaceChildren(svg("text", { x: WIDTH / 2, y: HEIGHT / 2, "text-anchor": "middle" }, "collecting…"));
     const [from, to] = [points[0].at_ms, points.at(-1).at_ms];
-    const top = round(Math.max(...points.flatMap((point) => lines.map((line) => line.value(point))), 1e-3), isBytes);
+    let top = round(Math.max(...points.flatMap((point) => lines.map((line) => line.value(point)))) || IDLE_TOP, isBytes);
+    // Very small values would be rounded to the same label.
+    while (top < IDLE_TOP && new Set([0, top / 2, top].map((n) => format(n))).size < 3) top = round(top * 2, isBytes);
     const x = (ms) => LEFT + (ms - from) / (to - from) * (WIDTH - LEFT);
     const y = (value) => TOP + (1 - value / top) * (HEIGHT - BOTTOM - TOP);
     const grid = [0, top / 2, top].flatMap((value) => [

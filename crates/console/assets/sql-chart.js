@@ -85,6 +85,22 @@ function likelyValues(numeric, rows) {
   return [main, ...numeric.filter((column) => column !== main && Math.abs(Math.log10(size(column) / size(main))) < 0.7)].slice(0, 3);
 }
 
+/** The number of different combinations of values in some columns. */
+const distinct = (rows, ...columns) => new Set(rows.map((row) => columns.map(({ at }) => row[at]?.text).join("\n"))).size;
+
+/** A time, or a text that identifies the rows. Otherwise a number before the last one, such as a year in GROUP BY. */
+function likelyLabels(columns, rows) {
+  const text = columns.find((column) => !isNumeric(column)), [key, more] = columns.filter(isNumeric);
+  const texts = text ? distinct(rows, text) : 0, isKey = more && texts < rows.length && (key.at === 0 || texts > 1);
+  return columns.find(isTime) ?? (isKey ? key : text ?? key);
+}
+
+/** The column that tells the rows with the same label apart. */
+function likelySplit(columns, rows, by) {
+  const separates = (column) => column !== by && !isNumeric(column) && distinct(rows, by, column) === rows.length;
+  return distinct(rows, by) < rows.length ? columns.find(separates) : undefined;
+}
+
 /** One point for each row and column of `values`. With a `split` column, each of its values has its own series. */
 function pointsOf(rows, by, values, split, isBar) {
   const names = new Map(), places = new Map(), indexIn = (map, key) => map.get(key) ?? map.set(key, map.size).size - 1;
@@ -107,9 +123,11 @@ function pointsOf(rows, by, values, split, isBar) {
 export function resultChart(columns, rows, showsLatest) {
   const numeric = columns.filter(isNumeric);
   if (!numeric.length) return null;
-  const select = (options, chosen) => h("select", { change: draw }, options.map((one) => h("option", { value: one.at, selected: one === chosen }, one.name)));
+  // The controls that the user has set. The others follow the rows.
+  const touched = new Set(), change = ({ target }) => { touched.add(target); draw(); };
+  const select = (options) => h("select", { change }, options.map((one) => h("option", { value: one.at }, one.name)));
   const kind = select(["None", "Bar", "Line"].map((name) => ({ name, at: name })));
-  const labels = select(columns, columns.find(isTime) ?? columns.find((column) => !isNumeric(column)));
+  const labels = select(columns);
   const splits = select([{ name: "None", at: -1 }, ...columns]);
   let isChosen = false;
   const values = numeric.map((column) => check(column.name, { change() { isChosen = true; draw(); } }));
@@ -121,6 +139,9 @@ export function resultChart(columns, rows, showsLatest) {
   function draw() {
     for (const element of [figure, ...choices]) element.hidden = kind.value === "None";
     if (figure.hidden) return;
+    const sample = rows.slice(0, 1000);
+    if (!touched.has(labels)) labels.value = likelyLabels(columns, sample).at;
+    if (!touched.has(splits)) splits.value = likelySplit(columns, sample, columns[labels.value])?.at ?? -1;
     const isBar = kind.value === "Bar", by = columns[labels.value], split = columns[splits.value];
     if (!isChosen) {
       const others = numeric.filter((column) => column !== by && column !== split), likely = likelyValues(others.length ? others : numeric, rows);

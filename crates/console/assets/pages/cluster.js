@@ -1,11 +1,14 @@
-// The cluster: its nodes, their traffic, and offline or under-replicated partitions.
+// The cluster: what is wrong with it, a map of its nodes, their traffic, and recent events.
 import { about, api, bytes, count, empty, h, link, many, may, path, pill, repeat, short, table, tile, time } from "../dom.js";
 import { createButton } from "../topic-form.js";
 import { chart } from "../chart.js";
+import { health } from "../health.js";
+import { live, poll } from "../live.js";
+import { clusterMap, highlight } from "../map.js";
 
 const rate = (n) => short(n) + "/s", ms = (n) => (n >= 100 ? n.toFixed(0) : n >= 1 ? n.toFixed(1) : n.toFixed(2)) + " ms";
 
-export const json = () => "/cluster";
+export const json = () => "/cluster?map=1";
 
 /** Charts of the node that serves this page, filled every two seconds. */
 function traffic(signal) {
@@ -17,30 +20,39 @@ function traffic(signal) {
   ];
   let points = [];
   repeat(signal, 2, async () => {
-    const live = await api(`/live?since=${points.at(-1)?.at_ms ?? 0}`);
-    points = [...points, ...live.points].slice(-900);
+    const latest = await api(`/live?since=${points.at(-1)?.at_ms ?? 0}`);
+    points = [...points, ...latest.points].slice(-900);
     charts.forEach((one) => one.draw(points));
   });
   return [h("h2", {}, "This node"), h("div", { class: "charts" }, charts.map((one) => one.element))];
 }
 
-function nodes(cluster, state) {
-  const broker = (id) => cluster.brokers.find((b) => b.id === id), metadata = (id) => cluster.quorum.find((replica) => replica.node_id === id);
-  const ids = [...new Set([...cluster.brokers.map((b) => b.id), ...cluster.quorum.map((r) => r.node_id)])].sort((a, b) => a - b);
-  return table([
-    { name: "Node", value: (id) => id, cell: (id) => [broker(id) ? link(path("brokers", id), `${id}`) : `${id}`, id === cluster.node_id && h("span", { class: "muted" }, "\u00a0this\u00a0node")] },
-    { name: "Address", value: (id) => broker(id)?.address ?? "controller only", class: "name" },
-    { name: "State", value: state, cell: (id) => pill(state(id), { active: "good", controller: "muted" }[state(id)] ?? "bad") },
-    { name: "Metadata", value: (id) => metadata(id)?.role ?? "–" },
-    { name: "Metadata lag", value: (id) => metadata(id)?.lag ?? 0, cell: (id) => count(metadata(id)?.lag), number: true },
-    { name: "Rack", value: (id) => broker(id)?.rack ?? "–", wide: true },
-  ], ids);
-}
+const nodes = ({ nodes, node_id }) => table([
+  { name: "Node", value: (n) => n.id, cell: (n) => [
+    n.is_broker ? link(path("brokers", n.id), `${n.id}`) : `${n.id}`,
+    n.id === node_id && h("span", { class: "muted" }, "\u00a0this\u00a0node"),
+  ] },
+  { name: "Address", value: (n) => n.address ?? (n.is_broker ? "–" : "controller only"), class: "name" },
+  { name: "State", value: (n) => n.state, cell: (n) => pill(n.state, STATES[n.state]) },
+  { name: "Leaders", value: (n) => n.leaders, cell: (n) => count(n.leaders), number: true },
+  { name: "Metadata", value: (n) => n.metadata_role ?? "–" },
+  { name: "Metadata lag", value: (n) => n.metadata_lag, cell: (n) => count(n.metadata_lag), number: true },
+  { name: "Rack", value: (n) => n.rack ?? "–", wide: true },
+], nodes);
+const STATES = { active: "good", down: "offline", unreachable: "offline", unknown: "muted" };
 
-const attention = (partitions) => partitions.length ? [h("h2", {}, "Offline and under-replicated partitions"), table([
-  { name: "Partition", value: (p) => p.partition, class: "name" }, { name: "State", value: (p) => p.state, cell: (p) => pill(p.state, "bad") },
-  { name: "Replicas", value: (p) => p.replicas.join(", ") }, { name: "In sync", value: (p) => p.in_sync.join(", ") || "none" },
-], partitions, { limit: 100 })] : [];
+/** The main figures, or dashes while they are not known. */
+function figures(map) {
+  const brokers = map?.nodes.filter((n) => n.is_broker) ?? [], active = brokers.filter((n) => n.state === "active");
+  const isComplete = active.length === brokers.length;
+  return [
+    tile(!map ? "–" : isComplete ? count(active.length) : `${count(active.length)} of ${count(brokers.length)}`,
+      "active brokers", isComplete ? null : "bad"),
+    tile(count(map?.partitions), "partitions"),
+    tile(count(map?.offline), "offline partitions", map?.offline ? "bad" : null),
+    tile(count(map?.under_replicated), "under-replicated", map?.under_replicated ? "warn" : null),
+  ];
+}
 
 const EVENTS = {
   controller_elected: (e) => `Controller ${e.node} elected in epoch ${e.epoch}`, controller_started: (e) => `Controller ${e.node} started`, broker_started: (e) => `Broker ${e.node} started`,
@@ -79,31 +91,43 @@ async function welcome() {
 }
 
 export async function show(_, signal) {
-  const labels = ["active brokers", "partitions", "offline partitions", "under-replicated"];
+  const id = h("small"), start = h("div"), charts = h("div"), past = h("div"), moves = h("div");
+  const status = live(health, { role: "status" }), tiles = live(figures, { class: "tiles" }), list = live(nodes);
+  const picture = live(clusterMap, { mouseover: highlight, focusin: highlight });
   // The page appears at once, and the numbers when they are there.
-  const tiles = h("div", { class: "tiles" }, labels.map((label) => tile("–", label)));
-  const list = h("div"), unhealthy = h("div"), id = h("small"), alarm = h("div"), trouble = h("div"), live = h("div"), past = h("div"), moves = h("div");
-  const start = h("div");
+  tiles.show(null);
   welcome().then((steps) => start.replaceChildren(...steps), () => {});
   const unavailable = (place, what) => (error) => place.replaceChildren(h("p", { class: "muted" }, `Cannot show ${what}: ${error.message}`));
-  api("/events").then((events) => past.replaceChildren(...history(events)), unavailable(past, "cluster events"));
+  const readEvents = () => api("/events").then((events) => past.replaceChildren(...history(events)), unavailable(past, "cluster events"));
   api("/balance").then((told) => moves.replaceChildren(...balance(told).filter(Boolean)), unavailable(moves, "automatic balancing"));
-  about().then((known) => { if (known.node_id != null && !signal.aborted) live.replaceChildren(...traffic(signal)); }, () => {});
-  repeat(signal, 5, async () => {
-    const cluster = await api("/cluster"), lost = cluster.lost_majority;
-    const offline = cluster.unhealthy.filter((p) => p.state === "offline").length, behind = cluster.unhealthy.length - offline;
-    id.textContent = cluster.cluster_id;
-    alarm.replaceChildren(...(lost ? [h("p", { class: "notice error", role: "alert" }, lost.message)] : []));
-    const state = (id) => {
-      const b = cluster.brokers.find((b) => b.id === id);
-      if (!b) return "controller";
-      return b.fenced ? "fenced" : lost?.missing.some((voter) => voter.node_id === id) ? "unreachable" : "active";
-    };
-    tiles.replaceChildren(
-      tile(count(cluster.brokers.filter((b) => state(b.id) === "active").length), labels[0]), tile(count(cluster.partitions), labels[1]),
-      tile(count(offline), labels[2], offline ? "bad" : "good"), tile(count(behind), labels[3], behind ? "bad" : "good"));
-    list.replaceChildren(nodes(cluster, state));
-    unhealthy.replaceChildren(...attention(cluster.unhealthy));
-  }, { trouble });
-  return h("div", {}, h("h1", {}, "Cluster", id), alarm, trouble, tiles, start, unhealthy, live, h("h2", {}, "Nodes"), list, moves, past);
+  about().then((known) => { if (known.node_id != null && !signal.aborted) charts.replaceChildren(...traffic(signal)); }, () => {});
+
+  let requests = 0, typing, states;
+  async function refresh() {
+    const mine = ++requests, contains = filter.value.trim();
+    const query = new URLSearchParams({ map: 1, ...contains && { contains } });
+    const map = await poll(`/cluster?${query}`).catch((error) => ({ error: error.message }));
+    if (mine !== requests) return;
+    // The lag of the metadata log changes all the time, and only the table has it.
+    const steady = { ...map, nodes: map.nodes?.map((node) => ({ ...node, metadata_lag: null })) };
+    status.show(map.error ? map : steady);
+    tiles.show(map.error ? null : steady);
+    for (const { element } of [picture, list]) element.classList.toggle("outdated", !!map.error);
+    if (map.error) return;
+    id.textContent = map.cluster_id;
+    picture.show({ map: steady, isFiltered: contains !== "" });
+    // A table that the user has sorted stays as it is until a node changes its state.
+    const now = `${map.active_controller} ${map.nodes.map((node) => node.state)}`;
+    if (now !== states || !list.element.querySelector("[aria-sort]")) list.show(map);
+    if (now !== states) readEvents();
+    states = now;
+  }
+  const filter = h("input", {
+    type: "search", placeholder: "Filter topics", "aria-label": "Filter topics", "data-search": true,
+    input() { clearTimeout(typing); typing = setTimeout(refresh, 200); },
+  });
+  repeat(signal, 2, refresh);
+  return h("div", {}, h("h1", {}, "Cluster", id), status.element, tiles.element, start,
+    h("div", { class: "head" }, h("h2", {}, "Map"), filter), picture.element,
+    charts, h("h2", {}, "Nodes"), list.element, moves, past);
 }

@@ -3,6 +3,9 @@ import { api, count, duration, empty, h, link, many, may, path, pill, repeat, sh
 import { chart } from "../chart.js";
 import { act, button } from "../act.js";
 import { configs } from "../configs.js";
+import { live, poll } from "../live.js";
+import { members as memberCards } from "../members.js";
+import { logLink } from "./partition.js";
 
 export const json = ([name, tab]) => tab === "configs" ? path("groups", name, "configs") : path("groups", name);
 
@@ -34,9 +37,10 @@ function actions(name, found) {
 }
 
 const partitions = (found) => table([
-  { name: "Topic", value: (p) => p.topic, cell: (p) => link(path("topics", p.topic), p.topic), class: "name" }, { name: "Partition", value: (p) => p.partition, number: true },
+  { name: "Topic", value: (p) => p.topic, cell: (p) => link(path("topics", p.topic), p.topic), class: "name" },
+  { name: "Partition", value: (p) => p.partition, cell: (p) => logLink(p.topic, p.partition), number: true },
   { name: "Committed", value: (p) => p.committed_offset, cell: (p) => count(p.committed_offset), number: true }, { name: "End", value: (p) => p.end_offset, cell: (p) => count(p.end_offset), number: true, wide: true },
-  { name: "Lag", value: (p) => p.lag, cell: (p) => [count(p.lag), p.open_transaction_offset != null && [" ", pill("open transaction", "bad")]], number: true },
+  { name: "Lag", value: (p) => p.lag, cell: (p) => [found.offline_partitions.includes(`${p.topic}-${p.partition}`) ? pill("offline", "offline") : count(p.lag), p.open_transaction_offset != null && [" ", pill("open transaction", "bad")]], number: true },
   { name: "Time lag", value: (p) => p.lag_ms, cell: (p) => p.lag_ms ? duration(p.lag_ms) : "–", number: true, wide: true },
   { name: "Client", value: (p) => p.client_id, cell: (p) => p.client_id == null ? "–" : `${p.client_id} ${p.host}`, class: "name", wide: true },
 ], found.partitions);
@@ -56,7 +60,8 @@ function retries(found) {
 }
 
 async function overview(name, signal, first, buttons) {
-  const lag = chart("Lag in records", [{ name: "lag", value: (p) => p.lag }], short), tiles = h("div", { class: "tiles" }), list = h("div"), last = h("div"), trouble = h("div");
+  const lag = chart("Lag in records", [{ name: "lag", value: (p) => p.lag }], short), tiles = h("div", { class: "tiles" }), last = h("div");
+  const cards = live(memberCards), list = live(partitions), trouble = h("div", { class: "trouble" });
   let points = first.trend.map(([at_ms, lag]) => ({ at_ms, lag })), members = null;
   const draw = (found) => {
     points = [...points, { at_ms: Date.now(), lag: found.total_lag }].slice(-900);
@@ -66,14 +71,17 @@ async function overview(name, signal, first, buttons) {
     tiles.replaceChildren(tile(found.state, "state", found.state === "Stable" ? "good" : null), tile(count(found.members), found.members === 1 ? "member" : "members"),
       tile(count(found.total_lag), "total lag" + (unknown ? `, excluding ${many(unknown, "partition")} with unknown lag` : " of committed offsets")), tile(late ? duration(late) : "–", "time lag"),
       ...retries(found.retries));
-    list.replaceChildren(partitions(found));
+    const { assignments, offline_partitions } = found;
+    cards.show({ assignments, offline_partitions, partitions: found.partitions });
+    list.show({ offline_partitions, partitions: found.partitions });
     last.replaceChildren(rebalances(found));
     if (members !== found.members) buttons.replaceChildren(actions(name, found));
     members = found.members;
   };
   draw(first);
-  repeat(signal, 5, async () => draw(await api(path("groups", name))), { isDrawn: true, trouble });
-  return [trouble, tiles, h("div", { class: "charts" }, lag.element), h("h2", {}, "Partitions"), list, h("h2", {}, "Rebalances"), last];
+  repeat(signal, 3, async () => draw(await poll(path("groups", name))), { isDrawn: true, trouble });
+  return [trouble, tiles, h("h2", {}, "Members"), cards.element, h("div", { class: "charts" }, lag.element),
+    h("h2", {}, "Partitions"), list.element, h("h2", {}, "Rebalances"), last];
 }
 
 export async function show([name, tab = ""], signal) {

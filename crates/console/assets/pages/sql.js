@@ -115,7 +115,7 @@ function workshop(signal, names, changed) {
     input.text.focus();
     execute([[input.text.value.length - statement.length, statement]]);
   };
-  return { select, elements: [input.element, h("div", { class: "bar" }, go, all, from), output] };
+  return { select, output, editor: h("div", {}, input.element, h("div", { class: "bar" }, go, all, from)) };
 }
 
 function queries(signal) {
@@ -183,5 +183,8 @@ export async function show([id], signal) {
   const next = sessionStorage.getItem("sql-next");
   sessionStorage.removeItem("sql-next");
   if (next && input) input.select(next);
-  return h("div", {}, h("h1", {}, "SQL"), input.elements, may("select_rows") && may("list_topics") && [h("h2", {}, "Topics"), topicList(input.select, learn)], may("list_sql_names") && [h("h2", {}, "Streams and tables"), sources], queries(signal));
+  const topics = may("select_rows") && may("list_topics")
+    && h("section", { "aria-label": "Topics" }, topicList(input.select, learn));
+  return h("div", {}, h("h1", {}, "SQL"), input && [h("div", { class: "workshop" }, input.editor, topics), input.output],
+    may("list_sql_names") && [h("h2", {}, "Streams and tables"), sources], queries(signal));
 }

@@ -5,8 +5,11 @@ import { recordsTab, writeTab } from "../records.js";
 import { configs, retention, TOPIC_PROPERTIES } from "../configs.js";
 import { progress, reassignButton } from "../reassign.js";
 import { lookUp } from "../look-up.js";
+import { conditions } from "../live.js";
+import * as partition from "./partition.js";
 
-export const json = ([name, tab]) => tab === "configs" || tab === "uses" ? path("topics", name, tab) : tab ? path("topics", name) : path("topics", name, "records") + location.search;
+export const json = ([name, tab, number]) => tab === "partitions" && number != null ? path("topics", name, tab, number)
+  : tab === "configs" || tab === "uses" ? path("topics", name, tab) : tab ? path("topics", name) : path("topics", name, "records") + location.search;
 
 const listed = (title, entries, show) => entries?.length > 0 && [h("h2", {}, title), h("ul", { class: "plain" }, entries.map((entry) => h("li", {}, show(entry))))];
 
@@ -49,12 +52,15 @@ function facts(partitions, entries) {
     return known.length ? format(known.reduce((sum, one) => sum + one)) + (known.length < partitions.length ? ` in ${known.length} of ${partitions.length} partitions` : "") : "–";
   };
   const records = (p) => p.start_offset == null || p.end_offset == null ? null : BigInt(String(p.end_offset)) - BigInt(String(p.start_offset));
-  const offline = partitions.filter((p) => p.leader < 0).length, behind = partitions.filter((p) => p.isr.length < p.replicas.length).length;
+  const offline = partitions.filter((p) => p.leader < 0).length, led = partitions.filter((p) => p.leader >= 0);
+  const under_replicated = led.filter((p) => p.isr.length < p.replicas.length).length;
+  const silent = led.filter((p) => p.end_offset == null).length;
   return h("dl", { class: "facts" },
     fact(properties["cleanup.policy"]?.includes("compact") ? "Records, at most" : "Records", total(records, count), "End offsets minus start offsets. Includes transaction markers and compacted records."),
     fact("Size", total((p) => p.size_bytes, bytes), "One replica per partition, excluding remote storage"), fact("Retention", retention(properties)),
     fact("Cleanup policy", properties["cleanup.policy"] || "–"), fact("Replication factor", factor(partitions)),
-    fact("Partitions", h("span", { class: offline || behind ? "bad" : "good" }, offline ? `${count(offline)} offline` : behind ? `${count(behind)} under-replicated` : "all in sync")));
+    fact("Partitions", offline + under_replicated + silent === 0 ? h("span", { class: "good" }, "all in sync")
+      : [conditions({ offline, under_replicated }), silent > 0 && [" ", pill(`${count(silent)} not responding`, "warn")]]));
 }
 
 function actions(name, { partitions, internal }) {
@@ -67,12 +73,18 @@ function actions(name, { partitions, internal }) {
   return h("div", { class: "buttons" }, more, reassignButton(name, factor(partitions)), records, !internal && may("delete_topic", { topic: name }) && h("button", { type: "button", class: "danger", click: () => remove(name, partitions) }, "Delete topic"));
 }
 
+const STATES = { offline: "offline", "not responding": "warn", "under-replicated": "warn", "in sync": "good" };
+const state = (p) => p.leader < 0 ? "offline" : p.end_offset == null ? "not responding"
+  : p.isr.length < p.replicas.length ? "under-replicated" : "in sync";
+
 async function partitionsTab(name, partitions, isTiered) {
   const largest = Math.max(1, ...partitions.map((p) => p.size_bytes ?? 0));
   const tiers = isTiered ? await api(path("topics", name, "tiers")) : [], tier = (p) => tiers.find((tier) => tier.partition === p.partition);
   return table([
-    { name: "Partition", value: (p) => p.partition, number: true }, { name: "Leader", value: (p) => p.leader, cell: (p) => p.leader < 0 ? pill("none", "bad") : link(path("brokers", p.leader), p.leader), number: true },
-    { name: "Replicas", value: (p) => p.replicas.join(", ") }, { name: "In sync", value: (p) => p.isr.length, cell: (p) => h("span", { class: p.isr.length < p.replicas.length ? "bad" : null }, p.isr.join(", ") || "none") },
+    { name: "Partition", value: (p) => p.partition, cell: (p) => partition.logLink(name, p.partition), number: true },
+    { name: "State", value: state, cell: (p) => pill(state(p), STATES[state(p)]) },
+    { name: "Leader", value: (p) => p.leader, cell: (p) => p.leader < 0 ? "none" : link(path("brokers", p.leader), p.leader), number: true },
+    { name: "Replicas", value: (p) => p.replicas.join(", ") }, { name: "In sync", value: (p) => p.isr.length, cell: (p) => p.isr.join(", ") || "none" },
     { name: "Start", value: (p) => p.start_offset, cell: (p) => count(p.start_offset), number: true }, { name: "End", value: (p) => p.end_offset, cell: (p) => count(p.end_offset), number: true },
     ...(isTiered ? [
       { name: "Last offset in remote storage", value: (p) => tier(p)?.last_remote_offset, cell: (p) => count(tier(p)?.last_remote_offset), number: true, wide: true },
@@ -113,7 +125,8 @@ async function usesTab(name, partitions) {
     listed("Schemas", uses.schemas, (s) => link(path("schemas", s), s)));
 }
 
-export async function show([name, tab = ""], signal) {
+export async function show([name, tab = "", number], signal) {
+  if (tab === "partitions" && number != null) return partition.show(name, number, signal);
   const described = api(path("topics", name, "configs"));
   const [found, entries] = await Promise.all([api(path("topics", name)), described.catch(() => [])]), partitions = found.partitions;
   const content = {

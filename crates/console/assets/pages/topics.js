@@ -2,6 +2,7 @@
 import { bytes, check, count, h, link, may, path, pill } from "../dom.js";
 import { firstStep } from "../command.js";
 import { list } from "../list.js";
+import { conditions } from "../live.js";
 import { retention } from "../configs.js";
 import { csvImport } from "../csv-import.js";
 import { createButton } from "../topic-form.js";
@@ -15,7 +16,7 @@ export async function show(rest, signal) {
   const importButton = may("create_topic") && may("load_records") && h("button", { type: "button", click: () => document.dispatchEvent(new CustomEvent("go", { detail: "/topics?import" })) }, "Import a file");
   const internal = check("Internal topics", { checked: new URL(location).searchParams.has("internal"), change: () => topics.load() });
   const topics = list([
-    { name: "Topic", sort: "name", cell: (t) => [link(path("topics", t.name), t.name), (t.internal || t.name.startsWith("_")) && [" ", pill("internal")], t.configs?.["ottla.mirror.owner"] && [" ", pill("mirror")], t.healthy === false && [" ", pill("unhealthy", "bad")]], class: "name" },
+    { name: "Topic", sort: "name", cell: (t) => [link(path("topics", t.name), t.name), (t.internal || t.name.startsWith("_")) && [" ", pill("internal")], t.configs?.["ottla.mirror.owner"] && [" ", pill("mirror")], conditions(t)], class: "name" },
     { name: "Partitions", sort: "partitions", cell: (t) => count(t.partitions), number: true },
     { name: "Replicas", sort: "replicas", cell: (t) => count(t.replication_factor), number: true, wide: true },
     { name: "Cleanup policy", cell: (t) => t.configs?.["cleanup.policy"], wide: true },

@@ -1,0 +1,80 @@
+// What is wrong with a cluster: first the causes, then the topics that they affect.
+import { count, h, link, many, path } from "./dom.js";
+import { conditions, sentence } from "./live.js";
+
+const MAX_NAMED = 6, MAX_UNFOLDED = 6;
+
+/** "Node 3 is", "Nodes 1 and 3 are", "Nodes 1, 2, 3, 4, 5, 6 and 14 others are". */
+function subject(nodes, singular = "is", plural = "are") {
+  const names = nodes.slice(0, MAX_NAMED).map((node) => String(node.id));
+  if (nodes.length === 1) return `Node ${names[0]} ${singular}`;
+  const last = nodes.length > MAX_NAMED ? many(nodes.length - MAX_NAMED, "other") : names.pop();
+  return `Nodes ${names.join(", ")} and ${last} ${plural}`;
+}
+
+/** The causes as titles and explanations, the most fundamental one first. */
+function causes({ nodes, lost_majority }) {
+  const inState = (state) => nodes.filter((node) => node.state === state);
+  const down = inState("down"), unreachable = inState("unreachable"), active = inState("active");
+  const failed = active.filter((node) => node.failed > 0);
+  const behind = active.filter((node) => node.out_of_sync > 0 && !node.failed);
+  const racks = [...Map.groupBy(nodes.filter((node) => node.rack != null), (node) => node.rack)];
+  const lostRacks = racks.filter(([, all]) => all.length > 1 && all.every((node) => node.state === "down"));
+  return [
+    ...lostRacks.slice(0, MAX_NAMED).map(([rack, all]) => [`Rack ${rack} is down`, `It has ${all.length} brokers.`]),
+    down.length && [`${subject(down)} down`,
+      `${down.length > 1 ? "They are" : "It is"} stopped, starting, or cut off from the controller.`],
+    unreachable.length && [`${subject(unreachable)} unreachable`, "There is no contact with the other controllers."],
+    lost_majority && ["No controller is active", sentence(lost_majority.message)],
+    failed.length && [`${subject(failed, "has", "have")} offline replicas`, "A log directory may have failed."],
+    behind.length && [`${subject(behind)} out of sync`, "Followers have not caught up with their leaders."],
+  ].filter(Boolean);
+}
+
+const row = (topic) => h("li", {}, link(path("topics", topic.name, "partitions"), topic.name),
+  h("span", {}, conditions(topic), h("span", { class: "muted" }, ` of ${many(topic.partitions, "partition")}`)));
+
+/** The affected topics from the position `from`, behind a summary. */
+const folded = (name, summary, { topics, listed }, from) => topics > from && h("details", { "data-name": name },
+  h("summary", {}, summary), h("ul", {}, listed.slice(from).map(row)),
+  topics > listed.length && h("p", { class: "muted" }, `${count(topics - listed.length)} more are not listed.`));
+
+function affected({ affected: own, affected_internal: internal }) {
+  return own.topics + internal.topics > 0 && h("div", { class: "affected" },
+    own.topics > 0 && h("ul", { "aria-label": "Affected topics" }, own.listed.slice(0, MAX_UNFOLDED).map(row)),
+    folded("more", many(own.topics - MAX_UNFOLDED, "more topic"), own, MAX_UNFOLDED),
+    folded("internal", [many(internal.topics, "internal topic"), conditions(internal)], internal, 0));
+}
+
+/** What the report cannot tell. */
+function doubts({ quorum_error, hidden_topics, nodes, lost_majority }) {
+  const unknown = nodes.filter((node) => node.state === "unknown");
+  return [
+    quorum_error && `The state of the controllers is unknown: ${quorum_error}.`,
+    unknown.length && `${subject(unknown)} in an unknown state.`,
+    lost_majority && "More partitions may be affected.",
+    hidden_topics && `Your roles exclude ${many(hidden_topics, "topic")}.`,
+  ].filter(Boolean);
+}
+
+const cause = ([title, text]) => h("p", { class: "cause" }, h("b", {}, title), " ", h("span", {}, text));
+const panel = (kind, ...children) => h("section", { class: `health ${kind}`, "aria-label": "Health" }, children);
+
+/** `map` is the JSON of /cluster?map=1, or `{error}` if it could not be read. */
+export function health(map) {
+  if (map.error) return panel("unknown", cause(["The state of the cluster is unknown", map.error]));
+  const found = causes(map), notes = doubts(map), nodes = map.nodes.length;
+  const kind = map.offline || map.lost_majority ? "offline" : found.length || map.under_replicated ? "degraded"
+    : notes.length ? "unknown" : "healthy";
+  if (!found.length) {
+    const inSync = map.partitions ? `${many(map.partitions, "partition")}, all in sync.` : "No partitions are visible.";
+    found.push({
+      offline: ["Partitions have no leader", "None of their replicas is eligible."],
+      degraded: ["Partitions are under-replicated", ""],
+      unknown: ["No problems in what you can see", inSync],
+      healthy: [nodes === 1 ? "The node is up" : `All ${count(nodes)} nodes are up`, inSync],
+    }[kind]);
+  }
+  return panel(kind, h("div", {}, found.map(cause)), affected(map),
+    notes.length > 0 && h("p", { class: "muted" }, notes.join(" ")));
+}
