@@ -10,6 +10,7 @@ Column names, values, their types, the scale of decimals and the order of ORDER 
   SUM or AVG of only NULLs is 0.
 - In DuckDB, ROWTIME, ROWPARTITION and ROWOFFSET are ordinary columns, an ISO time that is compared with ROWTIME is
   converted to milliseconds, and a->b is written a.b.
+- DuckDB's ~ must match the whole string, so it gets regexp_matches for PostgreSQL's operators.
 
 It then compares the values of generated expressions between pull, push and persistent queries.
 """
@@ -72,6 +73,8 @@ def check(node: Node, database: duckdb.DuckDBPyConnection, query: Query) -> Coun
     if result.names != [name.upper() for name in relation.columns]:
         raise Failure(f"Ottla has the columns {result.names}, DuckDB has {relation.columns}")
     compare(query, [list(map(typed, row, result.types)) for row in result.rows], relation.fetchall())
+    if not query.has_from:
+        return Counter({"rows": len(result.rows)})
     reads_all = query.limit is None and not any(name in query.text.partition(" WHERE ")[2] for name in METADATA)
     if result.skipped > source.malformed or (reads_all and result.skipped < source.malformed):
         raise Failure(f"{result.skipped} records were skipped, but {source.malformed} are malformed")

@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 from query_data import COLUMNS, FIRST_TIMESTAMP_MS, METADATA, Source, iso, quoted
-from query_spellings import of_text, of_time
+from query_spellings import as_regexp_matches, of_text, of_time, regex_match
 
 OPERATORS = ["=", "<>", "<", "<=", ">", ">="]
 # Aggregates whose results are compared with a tolerance.
@@ -44,20 +44,23 @@ class Query:
     limit: int | None = None
     # The positions of the columns with an inexact aggregate.
     averages: list[int] = field(default_factory=list)
+    # Without FROM, only subqueries read the source, and the summary does not count their records.
+    has_from: bool = True
 
     def for_ottla(self) -> str:
         text = re.sub(r"MS\((.*?)\)", r"\1", self.text).replace("_KSQL", "")
         return text + ("" if self.limit is None else f" LIMIT {self.limit}")
 
     def for_duckdb(self) -> str:
-        text = self.text.replace("MS(", "epoch_ms(TIMESTAMP ").replace("address->", "address.")
+        text = as_regexp_matches(self.text).replace("MS(", "epoch_ms(TIMESTAMP ").replace("address->", "address.")
         text = text.replace("SELECT * ", f"SELECT * EXCLUDE ({', '.join(METADATA)}) ")
         return text + (f" LIMIT {self.limit}" if self.is_ordered and self.limit is not None else "")
 
 
 class Generator:
-    def __init__(self, source: Source, r: Random) -> None:
-        self.source, self.r = source, r
+    def __init__(self, source: Source, r: Random, pull_only: bool = True) -> None:
+        """Without `pull_only`, expressions and conditions are valid in every kind of query."""
+        self.source, self.r, self.pull_only = source, r, pull_only
         self.columns = [name for name in source.columns if name != "address"]
         # As in ksqlDB, a table's state has no partitions or offsets.
         self.metadata = METADATA[:1] if source.is_table else METADATA
@@ -65,6 +68,20 @@ class Generator:
 
     def chance(self, probability: float) -> bool:
         return self.r.random() < probability
+
+    def scalar_subquery(self, column: str) -> str:
+        """Has the type of the column. It can be null, and can contain another subquery."""
+        r, name = self.r, self.source.name
+        where = f" WHERE {self.condition(0)}" if self.chance(0.5) else ""
+        return r.choice(
+            [
+                f"(SELECT {r.choice(['MIN', 'MAX'])}({column}) FROM {name}{where})",
+                f"(SELECT {column} FROM {name}{where} ORDER BY id DESC LIMIT 1 OFFSET {r.choice([0, 3, 999])})",
+                f"(SELECT {column} FROM {name} WHERE id = {r.randrange(150)})",
+                f"(WITH w AS (SELECT {column} FROM {name}{where}) SELECT MAX({column}) FROM w)",
+                f"(SELECT (SELECT MIN({column}) FROM {name}))",
+            ]
+        )
 
     def expression(self, is_numeric: bool = False) -> str:
         if not is_numeric and self.chance(0.3):
@@ -101,6 +118,10 @@ class Generator:
             return f"{column} IS {r.choice(['', 'NOT '])}NULL"
         if column == "paid":
             return r.choice([f"{negation}paid", f"{self.suffix}(paid = {a})", f"{self.suffix}(paid <> {a})"])
+        if self.pull_only and self.chance(0.1):
+            return f"{self.suffix}({column} {operator} {self.scalar_subquery(column)})"
+        if column in ("item", "region") and self.chance(0.3):
+            return regex_match(r, column)
         if column == "item" and self.chance(0.5):
             like = r.choice(["LIKE", "ILIKE"])
             return f"item {negation}{like} '{r.choice(['tea%', '%a%', '_ea', '%', '%ü%', '東_', 'a_b'])}'"
@@ -161,6 +182,10 @@ class Generator:
 
     def query(self) -> Query:
         r = self.r
+        if self.chance(0.04):
+            values = [self.scalar_subquery(column) for column in r.sample(self.columns + self.metadata, 2)]
+            text = f"SELECT {values[0]} AS c0, {values[1]} AS c1, {r.randint(-9, 9)} / 2 AS c2"
+            return Query(self.source, text, has_from=False)
         shape = r.choices(["star", "rows", "distinct", "total", "groups"], [1, 4, 2, 4, 8])[0]
         is_ordered, is_plain = shape != "total" and self.chance(0.6), shape in ("star", "rows")
         items = [] if shape in ("star", "total") else self.expressions(5 if is_plain else 3)
@@ -177,6 +202,8 @@ class Generator:
             keys += [self.expression(), "id"] if is_plain else ["COUNT(qty)"] if shape == "groups" else []
             clauses += self.order(r.sample(keys, len(keys)))
             clauses += f" OFFSET {r.choice([0, 1, 5, 500])}" if self.chance(0.2) else ""
+        if items and self.chance(0.1):
+            items.append(self.scalar_subquery(r.choice(self.columns)))
         selected = ", ".join(f"{item} AS c{index}" for index, item in enumerate(items)) or "*"
         prefix, source = "", self.source.name
         if shape != "star" and self.chance(0.2):

@@ -55,7 +55,7 @@ def select_list(items: list[str]) -> str:
 
 
 def check_scalars(node: Node, source: Source, name: str, r: Random) -> list[str]:
-    generator = Generator(source, r)
+    generator = Generator(source, r, pull_only=False)
     # Outside WHERE, only a scan compares ROWTIME with a string.
     generator.metadata = ["id"]
     makers = [generator.expression, generator.condition, lambda: disputed(r)]

@@ -1,10 +1,12 @@
 """Generates scalar expressions in the syntax of PostgreSQL and DuckDB."""
 
+import re
 from random import Random
 
 UNITS = ["year", "quarter", "month", "week", "day", "hour", "minute", "second", "millisecond"]
 PARTS = [*UNITS, "decade", "dow", "isodow", "doy", "isoyear"]
 SPECIFIERS = [*"aAbBdGHIjmMpSuUVwWyYgfxXc", "-d", "-m", "-H"]
+REGEX_MATCH = re.compile(r"\(([a-z |]+) (!?)~(\*?) ('[^']*'|NULL)\)")
 
 
 def interval(r: Random) -> str:
@@ -64,7 +66,23 @@ def of_text(r: Random) -> str:
     inner = text(r)
     tests = [f"{name}({inner}, 't')" for name in ["STRPOS", "CONTAINS", "STARTS_WITH", "REGEXP_MATCHES"]]
     others = [f"LENGTH({inner})", f"STRLEN({inner})", f"POSITION('d' IN {inner})", "TRY_CAST(item AS INT)"]
-    return r.choice([inner, r.choice(tests + others)])
+    return r.choice([inner, r.choice(tests + others), regex_match(r, r.choice(["item", "region", "item || region"]))])
+
+
+def regex_match(r: Random, operand: str) -> str:
+    """Has the form that REGEX_MATCH finds. The operand has no parentheses."""
+    pattern = r.choice(["'^t'", "'ea'", "'Ü'", "'[0-9]+'", "'^$'", "'t(ea|h)$'", "NULL"])
+    return f"({operand} {r.choice(['~', '~*', '!~', '!~*'])} {pattern})"
+
+
+def as_regexp_matches(statement: str) -> str:
+    """Replaces the results of regex_match for DuckDB."""
+
+    def call(found: re.Match[str]) -> str:
+        operand, negation, star, pattern = found.groups()
+        return f"({'NOT ' * bool(negation)}regexp_matches({operand}, {pattern}, '{'i' if star else 'c'}'))"
+
+    return REGEX_MATCH.sub(call, statement)
 
 
 def disputed(r: Random) -> str:

@@ -337,7 +337,7 @@ pub enum Assertion {
 }
 
 /// A `SELECT`. For `SELECT DISTINCT`, `ORDER BY` and `OFFSET`, see [`Parsed::text`]. Of a statement with
-/// subqueries, this is the innermost one.
+/// subqueries in `FROM`, this is the innermost one. Without `FROM`, the source has a name that no stream can have.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     /// What is selected.
@@ -374,11 +374,16 @@ pub(crate) struct PullClauses {
     pub(crate) outer: Vec<(Query, PullClauses)>,
     /// The text of each selected expression that gets a generated name.
     pub(crate) labels: Vec<String>,
+    /// The scalar subqueries of the whole statement, each after those that it contains. See [`Expression::subquery`].
+    pub(crate) scalars: Vec<(Query, PullClauses)>,
+    /// Whether the query is part of a scalar subquery.
+    pub(crate) is_scalar: bool,
 }
 
 impl PullClauses {
     pub(crate) fn is_empty(&self) -> bool {
-        !self.is_distinct && self.order_by.is_empty() && self.offset.is_none() && self.outer.is_empty()
+        let has_subqueries = !self.outer.is_empty() || !self.scalars.is_empty() || self.is_scalar;
+        !self.is_distinct && self.order_by.is_empty() && self.offset.is_none() && !has_subqueries
     }
 }
 
@@ -389,6 +394,8 @@ pub(crate) struct SortOrder {
     pub(crate) nulls_first: bool,
 }
 
+/// The source of a query without `FROM`.
+pub(crate) const NO_SOURCE: &str = "(none)";
 /// `F(DISTINCT x)` is represented as `F(DISTINCT(x))`: a call with this name.
 pub(crate) const DISTINCT: &str = "DISTINCT";
 /// `F(x) FILTER (WHERE c)` is represented with an additional last argument: a call with this name.
@@ -403,6 +410,11 @@ pub(crate) fn split_filter(arguments: &[Expression]) -> (&[Expression], Option<&
 }
 
 impl Query {
+    /// Whether the query has a `FROM` clause.
+    pub(crate) fn has_source(&self) -> bool {
+        self.from.source != NO_SOURCE
+    }
+
     /// The expressions of the `SELECT` list and of `WHERE`.
     pub(crate) fn select_and_filter(&self) -> impl Iterator<Item = &Expression> {
         let selected = self.select.iter().filter_map(|item| match item {

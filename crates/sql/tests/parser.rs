@@ -39,6 +39,19 @@ fn operators_bind_as_in_ksqldb() {
 }
 
 #[test]
+fn regular_expression_operators_bind_as_in_postgresql() {
+    for (text, expected) in [
+        ("a || b ~ 'x'", "REGEXP_LIKE((A || B), 'x')"),
+        ("a ~ 'x' || b", "(REGEXP_LIKE(A, 'x') || B)"),
+        ("a + b~*c + d", "REGEXP_LIKE((A + B), (C + D), 'i')"),
+        ("a!~'x' = b !~* 'y'", "((NOT REGEXP_LIKE(A, 'x')) = (NOT REGEXP_LIKE(B, 'y', 'i')))"),
+        ("NOT a ~ 'x' IS NULL", "(NOT (REGEXP_LIKE(A, 'x') IS NULL))"),
+    ] {
+        assert_eq!(parse_expression(text, &Types::new()).unwrap().to_string(), expected, "{text}");
+    }
+}
+
+#[test]
 fn errors_say_where_and_what() {
     for (text, expected) in [
         ("SELCT 1;", "line 1:1: Syntax Error at SELCT: expecting a statement. Did you mean SELECT instead of SELCT?"),
@@ -67,6 +80,14 @@ fn errors_say_where_and_what() {
         ("SELECT a FROM s ORDER BY a EMIT CHANGES;", "ORDER BY requires a pull query"),
         ("CREATE TABLE t AS SELECT a, COUNT(DISTINCT b) FROM s GROUP BY a;", "DISTINCT requires a pull query"),
         ("INSERT INTO t SELECT a FROM s ORDER BY a;", "ORDER BY requires a pull query"),
+        ("SELECT (SELECT 1) FROM s EMIT CHANGES;", "line 1:8: A subquery requires a pull query"),
+        ("SELECT (SELECT a FROM s EMIT CHANGES);", "A subquery requires a pull query"),
+        ("CREATE STREAM t AS SELECT a FROM s WHERE a > (SELECT 1);", "A subquery requires a pull query"),
+        ("INSERT INTO t VALUES ((SELECT 1));", "A subquery requires a pull query"),
+        ("SELECT a FROM s WHERE a > ALL (SELECT 1);", "A subquery with IN, EXISTS, ANY or ALL is not supported"),
+        ("SELECT 1 EMIT CHANGES;", "SELECT without FROM requires a pull query"),
+        ("CREATE STREAM t AS SELECT 1;", "SELECT without FROM requires a pull query"),
+        ("SELECT *;", "Syntax Error at ;: expecting , or FROM"),
         ("SELECT f(x => 1) FROM s;", "Syntax Error at =>"),
         ("SELECT f(a, x => 1, 2) FROM s;", "only lambdas can follow a lambda argument"),
     ] {
@@ -143,6 +164,8 @@ fn deep_and_long_texts_are_refused() {
     let times = 100_000;
     for text in [
         select("(".repeat(times)),
+        select("(SELECT ".repeat(times)),
+        select(format!("a{}", " ~ a".repeat(times))),
         select("- ".repeat(times)),
         select("NOT ".repeat(times)),
         select("f(a, x => ".repeat(times)),

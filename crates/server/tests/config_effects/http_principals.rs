@@ -219,6 +219,8 @@ fn statements_need_the_permissions_of_their_user() {
         let rows = alice.send("POST /query-stream", JSON, &select("o")).await;
         assert!(rows.status == 200 && rows.body.contains("tea"), "{rows:?}");
         alice.is_denied("POST /query-stream", JSON, &select("p")).await;
+        let subquery = json!({ "sql": "SELECT (SELECT COUNT(*) FROM p) FROM o;" });
+        alice.is_denied("POST /query-stream", JSON, &subquery).await;
         let by_key = |topic: &str| json!({ "sql": format!("SELECT * FROM {topic} WHERE key = 'k';") });
         assert_eq!(alice.send("POST /query-stream", JSON, &by_key("orders")).await.status, 200);
         let unknown = alice.send("POST /query-stream", JSON, &by_key("payments")).await;

@@ -1,7 +1,10 @@
 //! `+`, `-`, `*`, `/` and `%`, and signs.
 
+use std::sync::Arc;
+
 use bigdecimal::Zero;
 
+use super::checks::{Checker, ValueChecks};
 use super::compiler::{Compiler, Typed};
 use super::decimal;
 use super::error::TypeError;
@@ -52,6 +55,7 @@ pub(super) fn arithmetic<'e>(
     left: Typed<'e>,
     right: Typed<'e>,
     mode: Mode,
+    checker: Option<&Checker>,
 ) -> Result<Typed<'e>, TypeError> {
     let name = |typed: &Typed<'_>| typed.sql_type().map_or("NULL", SqlType::base_name);
     let unsupported =
@@ -78,7 +82,13 @@ pub(super) fn arithmetic<'e>(
         _ => result.clone(),
     };
     let (left_type, right_type) = (operand(&left), operand(&right));
-    let node = node(operator, &result, left.converted(&left_type)?, right.converted(&right_type)?, mode);
+    let (left, right) = (left.converted(&left_type)?, right.converted(&right_type)?);
+    let scale = if let SqlType::Decimal { scale, .. } = &result { *scale } else { 0 };
+    let checker = checker.filter(|_| operator == Operator::Divide && result != SqlType::Double);
+    let node = match checker.and_then(|checker| checker.of_division(expression, scale)) {
+        Some(checks) => reporting_division(scale, left, right, mode, checks),
+        None => node(operator, scale, left, right, mode),
+    };
     Ok(Typed::new(expression, result, node))
 }
 
@@ -105,10 +115,24 @@ fn result_type(operator: Operator, left: &SqlType, right: &SqlType) -> Option<Sq
     }
 }
 
+fn node(operator: Operator, scale: u32, left: Node, right: Node, mode: Mode) -> Node {
+    Box::new(move |context| apply(operator, scale, mode, (left(context)?, right(context)?)))
+}
+
+/// A division that reports dropped digits.
+fn reporting_division(scale: u32, left: Node, right: Node, mode: Mode, checks: Arc<ValueChecks>) -> Node {
+    Box::new(move |context| {
+        let operands = (left(context)?, right(context)?);
+        let quotient = apply(Operator::Divide, scale, mode, operands.clone())?;
+        checks.divided(&operands.0, &operands.1, &quotient);
+        Ok(quotient)
+    })
+}
+
 /// Both operands already have the type of the result; decimals have digits of their own.
-fn node(operator: Operator, result: &SqlType, left: Node, right: Node, mode: Mode) -> Node {
-    let scale = if let SqlType::Decimal { scale, .. } = result { *scale } else { 0 };
-    Box::new(move |context| match (left(context)?, right(context)?) {
+#[inline(always)]
+fn apply(operator: Operator, scale: u32, mode: Mode, operands: (Value, Value)) -> Result<Value, FunctionError> {
+    match operands {
         (Value::Null, _) | (_, Value::Null) if mode.allows_null() => Ok(Value::Null),
         (Value::Integer(left), Value::Integer(right)) if mode.is_analytic => {
             i32::try_from(checked(operator, left.into(), right.into())?).map(Value::Integer).map_err(|_| overflow())
@@ -138,7 +162,7 @@ fn node(operator: Operator, result: &SqlType, left: Node, right: Node, mode: Mod
             Ok(Value::Decimal(value.with_scale(scale.into())))
         }
         _ => Err(null_operand()),
-    })
+    }
 }
 
 fn division_by_zero() -> FunctionError {

@@ -1,6 +1,7 @@
 //! [`Compiler`]: settles the names and types of an expression and its parts.
 
 use super::arithmetic::arithmetic;
+use super::checks::Checker;
 use super::coercion::Shape;
 use super::error::TypeError;
 use super::mode::Mode;
@@ -17,6 +18,7 @@ use crate::value::Value;
 pub(super) struct Compiler<'a> {
     scope: &'a dyn Scope,
     pub(super) registry: &'a Registry,
+    pub(super) checker: Option<&'a Checker>,
     /// The parameters of the lambdas around the part, the innermost last.
     lambdas: Vec<Vec<(String, SqlType)>>,
 }
@@ -90,8 +92,8 @@ pub(super) fn bounded(sql_type: SqlType) -> Result<SqlType, TypeError> {
 }
 
 impl<'a> Compiler<'a> {
-    pub(super) fn new(scope: &'a dyn Scope, registry: &'a Registry) -> Self {
-        Self { scope, registry, lambdas: Vec::new() }
+    pub(super) fn new(scope: &'a dyn Scope, registry: &'a Registry, checker: Option<&'a Checker>) -> Self {
+        Self { scope, registry, checker, lambdas: Vec::new() }
     }
 
     pub(super) fn mode(&self) -> Mode {
@@ -103,7 +105,7 @@ impl<'a> Compiler<'a> {
     /// The compiler for the body of a lambda.
     pub(super) fn within_lambda(&self, parameters: Vec<(String, SqlType)>) -> Self {
         let lambdas = self.lambdas.iter().cloned().chain([parameters]).collect();
-        Self { scope: self.scope, registry: self.registry, lambdas }
+        Self { scope: self.scope, registry: self.registry, checker: self.checker, lambdas }
     }
 
     /// Each arm only passes a result on: expressions are nested, and a frame of this function has to be small.
@@ -149,7 +151,7 @@ impl<'a> Compiler<'a> {
                     temporal::arithmetic(expression, operator, left, right)
                 }
                 Operator::Add | Operator::Subtract | Operator::Multiply | Operator::Divide | Operator::Modulo => {
-                    arithmetic(expression, operator, left, right, mode)
+                    arithmetic(expression, operator, left, right, mode, self.checker)
                 }
                 // Unlike CONCAT, `+` does not ignore a null.
                 Operator::Concatenate
@@ -157,11 +159,11 @@ impl<'a> Compiler<'a> {
                         && left.sql_type().is_some_and(|own| *own == SqlType::String || is_printable(own)) =>
                 {
                     let text = Some(&SqlType::String);
-                    arithmetic(expression, Operator::Add, left.coerced(text)?, right.coerced(text)?, mode)
+                    arithmetic(expression, Operator::Add, left.coerced(text)?, right.coerced(text)?, mode, None)
                 }
                 Operator::Concatenate => self.call_with(expression, "CONCAT", vec![left.into(), right.into()]),
                 Operator::And | Operator::Or => logical(expression, operator == Operator::And, left, right, mode),
-                _ => compare(expression, operator, left, right, mode),
+                _ => compare(expression, operator, left, right, mode, self.checker),
             }?;
         }
         Ok(left)

@@ -16,6 +16,7 @@
 mod arithmetic;
 mod call;
 mod cast;
+mod checks;
 mod coercion;
 mod comparison;
 mod compiler;
@@ -31,10 +32,15 @@ mod temporal;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
+mod text_order;
 
 use std::fmt;
+use std::sync::Arc;
 
 pub use cast::{Conversion, conversion};
+#[doc(hidden)]
+pub use checks::ValueChecks;
+pub(crate) use checks::{COMPARED_AS_TEXT, DIGITS_DROPPED};
 pub use error::TypeError;
 pub use text::to_text;
 
@@ -42,6 +48,7 @@ use crate::ast::Expression;
 use crate::functions::{FunctionError, Registry, limit};
 use crate::types::SqlType;
 use crate::value::Value;
+use checks::Checker;
 use compiler::Compiler;
 use node::{Context, Node};
 
@@ -54,6 +61,12 @@ pub trait Scope {
     #[doc(hidden)]
     fn is_analytic(&self) -> bool {
         false
+    }
+
+    /// The checks of the query, if it is a pull or push query.
+    #[doc(hidden)]
+    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
+        None
     }
 }
 
@@ -76,7 +89,8 @@ impl fmt::Debug for Compiled {
 /// Settles the names and types of an expression. Aggregate functions and table functions are computed elsewhere, and
 /// are errors here.
 pub fn compile(expression: &Expression, scope: &dyn Scope, registry: &Registry) -> Result<Compiled, TypeError> {
-    let typed = Compiler::new(scope, registry).compile(expression)?;
+    let checker = scope.value_checks().map(|checks| Checker::new(checks, expression));
+    let typed = Compiler::new(scope, registry, checker.as_ref()).compile(expression)?;
     let column = match expression {
         Expression::Column { source, name } => scope.column(source.as_deref(), name).map(|(place, _)| place),
         _ => None,
@@ -91,7 +105,8 @@ pub fn compile_table_function(
     scope: &dyn Scope,
     registry: &Registry,
 ) -> Result<Compiled, TypeError> {
-    let (sql_type, node) = Compiler::new(scope, registry).table_function(expression)?;
+    let checker = scope.value_checks().map(|checks| Checker::new(checks, expression));
+    let (sql_type, node) = Compiler::new(scope, registry, checker.as_ref()).table_function(expression)?;
     Ok(Compiled { written: Some(SqlType::array(sql_type.clone())), sql_type: Some(sql_type), node, column: None })
 }
 

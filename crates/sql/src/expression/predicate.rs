@@ -1,7 +1,9 @@
 //! Conditions: comparisons, `AND`, `OR`, `NOT`, `BETWEEN`, `IN`, `LIKE` and `CASE`.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
+use super::checks::{Checker, ValueChecks};
 use super::coercion::common_type;
 use super::comparison::{self, Comparison};
 use super::compiler::{Compiler, Typed};
@@ -12,6 +14,7 @@ use super::node::{Node, constant, truth};
 use super::standard::{Conversions, common_number};
 use crate::ast::{Expression, Operator};
 use crate::functions::FunctionError;
+use crate::time::time_of_day;
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -46,9 +49,21 @@ impl Compiler<'_> {
     fn between(&self, value: &Expression, low: &Expression, high: &Expression) -> Result<Node, TypeError> {
         let value = self.compile(value)?;
         let mode = self.mode();
+        let checks = text_checks(self.checker, Operator::Less, [&value]);
         let (least, low) = comparison(Operator::GreaterOrEqual, &value, self.compile(low)?, mode)?;
         let (greatest, high) = comparison(Operator::LessOrEqual, &value, self.compile(high)?, mode)?;
         let value = value.node;
+        if let Some(checks) = checks {
+            return Ok(Box::new(move |context| {
+                let value = value(context)?;
+                let within = |comparison: &Comparison, operator: Operator, bound: Value| {
+                    checks.compared(operator, &value, &bound);
+                    comparison.truth(operator, &value, &bound, mode)
+                };
+                let above = within(&least, Operator::GreaterOrEqual, low(context)?)?;
+                connect(true, above, || within(&greatest, Operator::LessOrEqual, high(context)?))
+            }));
+        }
         Ok(Box::new(move |context| {
             let value = value(context)?;
             let above = least.truth(Operator::GreaterOrEqual, &value, &low(context)?, mode)?;
@@ -235,13 +250,38 @@ pub(super) fn compare<'e>(
     left: Typed<'e>,
     right: Typed<'e>,
     mode: Mode,
+    checker: Option<&Checker>,
 ) -> Result<Typed<'e>, TypeError> {
+    let checks = text_checks(checker, operator, [&left, &right]);
     let left = adapted(left, &right, mode)?;
     let (comparison, right) = comparison(operator, &left, right, mode)?;
     let left = left.node;
-    let node: Node =
-        Box::new(move |context| comparison.truth(operator, &left(context)?, &right(context)?, mode).map(boolean));
+    let node: Node = match checks {
+        None => {
+            Box::new(move |context| comparison.truth(operator, &left(context)?, &right(context)?, mode).map(boolean))
+        }
+        Some(checks) => Box::new(move |context| {
+            let (left, right) = (left(context)?, right(context)?);
+            checks.compared(operator, &left, &right);
+            comparison.truth(operator, &left, &right, mode).map(boolean)
+        }),
+    };
     Ok(Typed::new(expression, SqlType::Boolean, node))
+}
+
+/// The checks for a comparison of strings. Equality needs them only for a time, because `'12:00'` is `'12:00:00'`.
+fn text_checks<const N: usize>(
+    checker: Option<&Checker>,
+    operator: Operator,
+    operands: [&Typed<'_>; N],
+) -> Option<Arc<ValueChecks>> {
+    let checks = &checker?.checks;
+    let is_text = operands.iter().all(|operand| operand.sql_type() == Some(&SqlType::String));
+    let orders =
+        matches!(operator, Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual);
+    let mut literals = operands.iter().filter_map(|operand| operand.literal());
+    let has_time = literals.any(|literal| matches!(literal, Value::String(text) if time_of_day(text).is_some()));
+    (is_text && (orders || has_time)).then(|| Arc::clone(checks))
 }
 
 /// Converts an operand that ksqlDB cannot compare with the other one.

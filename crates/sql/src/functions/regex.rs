@@ -52,7 +52,8 @@ pub(crate) const SCALARS: &[Function] = &[
     ),
     function(
         "REGEXP_LIKE",
-        "Whether a string contains a match of a regular expression. The flag 'i' ignores case.",
+        "Whether a string contains a match of a regular expression. The flag 'i' ignores case. Also written as s ~ p, \
+         or as s ~* p to ignore case.",
         &[Overload::new("STRING, STRING -> BOOLEAN", like), Overload::new("STRING, STRING, STRING -> BOOLEAN", like)],
     ),
     function(

@@ -4,7 +4,7 @@ use ottla_env::time::wall_clock_ms;
 
 use super::datetime::function;
 use super::{Body, Call, Function, FunctionError, Overload};
-use crate::time::{DAY_MS, Day, Interval, Part, Template, TimeError};
+use crate::time::{DAY_MS, Day, Interval, Part, Template, TimeError, iso_timestamp, time_of_day};
 use crate::types::SqlType;
 use crate::value::Value;
 
@@ -34,9 +34,16 @@ pub(crate) const SCALARS: &[Function] = &[
     part!("DAYOFWEEK", DayOfWeek, "The day of the week, from 0 for Sunday to 6.", "TIMESTAMP"),
     part!("ISODOW", IsoDayOfWeek, "The day of the week, from 1 for Monday to 7.", "TIMESTAMP"),
     part!("DAYOFYEAR", DayOfYear, "The day of the year, from 1.", "TIMESTAMP"),
-    part!("HOUR", Hour, "The hour, from 0 to 23.", "TIMESTAMP", "TIME"),
-    part!("MINUTE", Minute, "The minute.", "TIMESTAMP", "TIME"),
-    part!("SECOND", Second, "The second, without its fraction.", "TIMESTAMP", "TIME"),
+    part!(
+        "HOUR",
+        Hour,
+        "The hour, from 0 to 23. A string must contain a time of day or a timestamp.",
+        "TIMESTAMP",
+        "TIME",
+        "STRING"
+    ),
+    part!("MINUTE", Minute, "The minute.", "TIMESTAMP", "TIME", "STRING"),
+    part!("SECOND", Second, "The second, without its fraction.", "TIMESTAMP", "TIME", "STRING"),
     function("NOW", "The current time.", &[Overload::new("-> TIMESTAMP", |call| result(call, wall_clock_ms()))]),
     function(
         "CURRENT_DATE",
@@ -59,6 +66,10 @@ pub(crate) const SCALARS: &[Function] = &[
         &[
             Overload::new("STRING, TIMESTAMP -> BIGINT", |call| extract(call, part(call)?)),
             Overload::new("STRING, TIME -> BIGINT", |call| extract(call, part(call)?)),
+            Overload::new("STRING, STRING -> BIGINT", |call| match call.arguments {
+                [Value::String(name), _] => extract(call, Part::parse(name)?),
+                _ => Err(call.mismatch()),
+            }),
             Overload::new(concat!("STRING, ", interval!(), " -> BIGINT"), |call| extract(call, part(call)?)),
         ],
     ),
@@ -211,8 +222,19 @@ fn part(call: &Call<'_>) -> Result<Part, FunctionError> {
     Ok(Part::parse(format(call)?)?)
 }
 
+/// The time of day or the timestamp that a string contains.
+fn time_in(text: &str) -> Result<Value, FunctionError> {
+    let time = time_of_day(text.trim()).and_then(|ms| time_of_type(ms, &SqlType::Time));
+    time.or_else(|| iso_timestamp(text.trim()).map(|(ms, _)| Value::Timestamp(ms)))
+        .ok_or_else(|| FunctionError(format!("'{text:.100}' is neither a time of day nor an ISO 8601 timestamp")))
+}
+
 fn extract(call: &Call<'_>, part: Part) -> Result<Value, FunctionError> {
-    let found = call.arguments.last().and_then(|value| match value {
+    let parsed = match call.arguments.last() {
+        Some(Value::String(text)) => Some(time_in(text)?),
+        _ => None,
+    };
+    let found = parsed.as_ref().or(call.arguments.last()).and_then(|value| match value {
         Value::Time(_) if !part.is_of_clock() => None,
         Value::Struct(_) => part.of_interval(Interval::of(value)?),
         _ => milliseconds(value).map(|ms| part.of(ms)),

@@ -59,7 +59,8 @@ pub(crate) const SCALARS: &[Function] = &[
     ),
     function(
         "INSTR",
-        "The position of a substring, or 0 if it is not found. Optional arguments specify the start position (negative to search backward) and which occurrence to find.",
+        "The position of a substring, or 0 if it is not found or a string is null. Optional arguments specify the \
+         start position (negative to search backward) and which occurrence to find.",
         &[
             Overload::with_null("STRING, STRING -> INTEGER", instr),
             Overload::with_null("STRING, STRING, INTEGER -> INTEGER", instr),

@@ -21,6 +21,7 @@ enum Level {
     Not,
     /// Comparisons and `IS`, `IN`, `LIKE`, `BETWEEN`. They do not follow one another: `a = b = c` is no expression.
     Predicate,
+    /// As in PostgreSQL, also `~` and its variants.
     Concatenate,
     Add,
     Multiply,
@@ -107,6 +108,11 @@ impl Parser<'_> {
                     greatest = Level::And;
                     continue;
                 }
+            }
+            if fits(Level::Concatenate) && self.is_regex_operator() {
+                left = self.regex_match(left, |parser| parser.operation(Level::Add))?;
+                greatest = Level::Concatenate;
+                continue;
             }
             let next = OPERATORS.into_iter().find(|(text, _, level)| fits(*level) && self.is(0, text));
             let Some((_, operator, level)) = next else { break };
@@ -227,6 +233,9 @@ impl Parser<'_> {
     fn primary(&mut self) -> Result<Expression> {
         if let Some(value) = self.literal_if()? {
             return Ok(Expression::Literal(value));
+        }
+        if self.is(0, "(") && (self.is(1, "SELECT") || self.is(1, "WITH")) {
+            return self.scalar_subquery();
         }
         if self.is(0, "(") {
             self.advance();

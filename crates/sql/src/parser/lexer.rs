@@ -36,8 +36,8 @@ pub(super) struct Token {
 }
 
 /// Symbols of several characters, the longer ones first.
-const LONG_SYMBOLS: [&str; 10] = ["::", "<>", "!=", "<=", ">=", "||", ":=", "->", "=>", "${"];
-const SYMBOLS: &str = "=<>+-*/%()[],;.";
+const LONG_SYMBOLS: [&str; 13] = ["!~*", "!~", "~*", "::", "<>", "!=", "<=", ">=", "||", ":=", "->", "=>", "${"];
+const SYMBOLS: &str = "=<>+-*/%~()[],;.";
 
 /// Splits a text. The last token is [`Kind::End`].
 pub(super) fn tokens(text: &str) -> Result<Vec<Token>, ParseError> {
@@ -63,7 +63,6 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Token>, ParseError> {
                 '`' => Cause::Unclosed("the quote `"),
                 '"' => Cause::Unclosed("the quote \""),
                 '$' => Cause::Invalid("a variable must be written as ${name}".to_owned()),
-                '~' => Cause::Invalid("unexpected character '~'; write REGEXP_MATCHES(text, pattern)".to_owned()),
                 '^' => Cause::Invalid("unexpected character '^'; write POWER(a, b)".to_owned()),
                 _ => Cause::Invalid(format!("unexpected character {first:?}")),
             };

@@ -143,6 +143,8 @@ struct Parser<'a> {
     /// The position and name of the first clause in the current query that requires a pull query.
     pull_only: Option<(usize, &'static str)>,
     common_tables: subquery::CommonTables,
+    /// The scalar subqueries of the current query; `None` outside a query.
+    scalars: Option<Vec<subquery::Chain>>,
 }
 
 impl<'a> Parser<'a> {
@@ -165,6 +167,7 @@ impl<'a> Parser<'a> {
             clauses: PullClauses::default(),
             pull_only: None,
             common_tables: subquery::CommonTables::default(),
+            scalars: None,
         })
     }
 

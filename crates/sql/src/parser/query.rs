@@ -4,7 +4,7 @@ use super::lexer::Kind;
 use super::subquery::Chain;
 use super::{ParseError, Parser, Result, words};
 use crate::ast::{
-    Emit, Expression, Join, JoinKind, Operator, PullClauses, Query, Relation, SelectItem, SortOrder, Window,
+    Emit, Expression, Join, JoinKind, NO_SOURCE, Operator, PullClauses, Query, Relation, SelectItem, SortOrder, Window,
     WindowKind, Within,
 };
 
@@ -29,6 +29,9 @@ const CLAUSES: [[&str; 2]; 6] = [
     ["EMIT", "FINAL"],
     ["PARTITION", "BY"],
 ];
+
+/// What can follow the `SELECT` list of a query without `FROM`.
+const AFTER_SELECT: [&str; 10] = [";", ")", "WHERE", "GROUP", "HAVING", "ORDER", "EMIT", "LIMIT", "OFFSET", "FETCH"];
 
 fn is_condition(expression: &Expression) -> bool {
     use Operator::{Add, Concatenate, Divide, Modulo, Multiply, Subtract};
@@ -79,11 +82,15 @@ impl Parser<'_> {
     /// What follows `SELECT`.
     pub(super) fn query(&mut self) -> Result<Chain> {
         let is_distinct = self.take_pull_only("DISTINCT", "DISTINCT");
-        let (select, labels): (_, Vec<_>) = self.list(Self::labeled_item)?.into_iter().unzip();
+        let (select, labels): (Vec<_>, Vec<_>) = self.list(Self::labeled_item)?.into_iter().unzip();
         let mut clauses =
             PullClauses { is_distinct, labels: labels.into_iter().flatten().collect(), ..Default::default() };
-        self.want("FROM")?;
-        let (source, inner) = self.source_or_query()?;
+        let (source, inner) = if self.omits_from(&select) {
+            (NO_SOURCE.to_owned(), None)
+        } else {
+            self.want("FROM")?;
+            self.source_or_query()?
+        };
         let from =
             self.relation(source, &["JOIN", "WINDOW", "WHERE", "GROUP", "PARTITION", "HAVING", "EMIT", "LIMIT"])?;
         let mut joins = Vec::new();
@@ -116,6 +123,17 @@ impl Parser<'_> {
         let Some(mut chain) = inner else { return Ok((query, clauses)) };
         chain.1.outer.push((query, clauses));
         Ok(chain)
+    }
+
+    /// Whether the query has no `FROM` clause after this `SELECT` list. A wildcard requires one.
+    fn omits_from(&mut self, select: &[SelectItem]) -> bool {
+        let is_omitted = AFTER_SELECT.iter().any(|next| self.is(0, next))
+            && !select.iter().any(|item| matches!(item, SelectItem::All { .. }));
+        if is_omitted {
+            let start = self.current().start;
+            self.pull_only.get_or_insert((start, "SELECT without FROM"));
+        }
+        is_omitted
     }
 
     fn offset(&mut self) -> Result<Option<u64>> {

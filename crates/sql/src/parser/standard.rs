@@ -31,6 +31,25 @@ pub(super) fn like_ignoring_case(value: Expression, pattern: Expression, escape:
 }
 
 impl Parser<'_> {
+    /// Whether `~`, `~*`, `!~` or `!~*` comes next.
+    pub(super) fn is_regex_operator(&self) -> bool {
+        ["~", "~*", "!~", "!~*"].iter().any(|operator| self.is(0, operator))
+    }
+
+    /// One of these operators with its pattern, which `operand` reads.
+    pub(super) fn regex_match(
+        &mut self,
+        value: Expression,
+        operand: fn(&mut Self) -> Result<Expression>,
+    ) -> Result<Expression> {
+        let token = self.advance();
+        let operator = self.text_of(token);
+        let mut arguments = vec![value, self.nested(operand)?];
+        arguments.extend(operator.ends_with('*').then(|| text("i")));
+        let found = Expression::Call { name: "REGEXP_LIKE".to_owned(), arguments };
+        Ok(if operator.starts_with('!') { Expression::Not(Box::new(found)) } else { found })
+    }
+
     /// Whether `ILIKE` is an operator here, and not the alias of a column.
     pub(super) fn is_ilike(&self, ahead: usize) -> bool {
         self.is(ahead, "ILIKE") && !self.is(ahead + 1, ",") && !self.is(ahead + 1, "FROM")

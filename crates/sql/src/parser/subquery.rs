@@ -1,10 +1,11 @@
-//! `WITH` and subqueries in `FROM`. Each query has one source, so they form a chain that starts at a topic.
+//! `WITH` and subqueries. Each query has one source, so those in `FROM` form a chain that starts at a topic. A scalar
+//! subquery is a chain of its own.
 
 use super::lexer::Kind;
 use super::{Parser, Result};
-use crate::ast::{PullClauses, Query, Statement};
+use crate::ast::{Expression, PullClauses, Query, Statement};
 
-/// The maximum length of a chain, and the maximum number of `WITH` queries in scope.
+/// The maximum length of a chain, and the maximum number of `WITH` queries in scope and of scalar subqueries.
 const MAX_QUERIES: usize = 32;
 /// The maximum of a text's tokens times its references to `WITH` queries, each of which copies a chain.
 const MAX_COPIED_TOKENS: usize = 1_000_000;
@@ -35,9 +36,29 @@ impl Parser<'_> {
     /// Returns the innermost query, and keeps its clauses.
     pub(super) fn whole_query(&mut self) -> Result<Query> {
         (self.pull_only, self.common_tables) = (None, CommonTables::default());
+        self.scalars = Some(Vec::new());
         let query;
         (query, self.clauses) = self.chain()?;
+        self.clauses.scalars = self.scalars.take().unwrap_or_default();
         Ok(query)
+    }
+
+    /// `(SELECT …)` in an expression.
+    pub(super) fn scalar_subquery(&mut self) -> Result<Expression> {
+        if self.scalars.is_none() {
+            return Err(self.invalid("A subquery requires a pull query: a SELECT without EMIT, CREATE or INSERT"));
+        }
+        self.take_pull_only("(", "A subquery");
+        let mut chain = self.subquery()?;
+        self.want(")")?;
+        chain.1.is_scalar = true;
+        chain.1.outer.iter_mut().for_each(|(_, clauses)| clauses.is_scalar = true);
+        let index = self.scalars.as_ref().map_or(0, Vec::len);
+        if index == MAX_QUERIES {
+            return Err(self.invalid(format!("a statement allows at most {MAX_QUERIES} subqueries in expressions")));
+        }
+        self.scalars.get_or_insert_default().push(chain);
+        Ok(Expression::subquery(index))
     }
 
     fn subquery(&mut self) -> Result<Chain> {
@@ -111,8 +132,8 @@ impl Parser<'_> {
             "A query that combines several results"
         } else if is(1, "JOIN") && is(0, "(") || expected.contains(&"ON") || is(0, ",") && expected.contains(&"JOIN") {
             "This kind of join"
-        } else if is(1, "(") && is(0, "SELECT") || is(0, "EXISTS") && self.is(1, "(") {
-            "A subquery outside FROM"
+        } else if is(1, "(") && is(0, "SELECT") || (is(0, "EXISTS") || is(0, "ALL")) && self.is(1, "(") {
+            "A subquery with IN, EXISTS, ANY or ALL"
         } else if is(0, "AT") && self.is(1, "TIME") || is(1, "AT") && is(0, "TIME") {
             return Some("Convert time zones with CONVERT_TZ(timestamp, 'UTC', 'Europe/Rome')".to_owned());
         } else {

@@ -79,7 +79,6 @@ impl Mistakes {
                     .or_else(|| squared_deviation(part, functions))
                     .or_else(|| unquoted_column(part, scope, functions))
                     .or_else(|| partial_date(part, &mut type_of))
-                    .or_else(|| lost_fraction(part, &mut type_of))
                     .map(warning);
                 let new =
                     found.filter(|warning| self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(warning));
@@ -192,29 +191,4 @@ fn partial_date(expression: &Expression, type_of: &mut dyn FnMut(&Expression) ->
     };
     let unit = if text.len() == 4 { "year" } else { "month" };
     is_time.then(|| format!("'{text}' means only the start of {day}. To compare whole {unit}s, apply DATE_TRUNC('{unit}', …) to the column"))
-}
-
-/// An integer division whose result is treated as if it had a fraction.
-fn lost_fraction(expression: &Expression, type_of: &mut dyn FnMut(&Expression) -> Option<SqlType>) -> Option<String> {
-    let (quotient, factor) = match expression {
-        Expression::Call { name, arguments } if matches!(name.as_str(), "ROUND" | "CEIL" | "CEILING") => {
-            (arguments.first()?, None)
-        }
-        // In PostgreSQL, a date part is not an integer.
-        Expression::Binary { operator: Operator::Divide, left, .. } if matches!(&**left, Expression::Call { name, arguments } if name == "DATE_PART" && arguments.first().and_then(string) != Some("year")) => {
-            (expression, None)
-        }
-        Expression::Cast(value, SqlType::Double | SqlType::Decimal { .. }) => (&**value, None),
-        Expression::Binary { operator: Operator::Multiply, left, right } => match (&**left, &**right) {
-            (quotient, factor @ Expression::Literal(_)) | (factor @ Expression::Literal(_), quotient) => {
-                (quotient, Some(factor))
-            }
-            _ => return None,
-        },
-        _ => return None,
-    };
-    let Expression::Binary { operator: Operator::Divide, right: divisor, .. } = quotient else { return None };
-    // `n / 10 * 10` rounds down on purpose.
-    (factor != Some(divisor) && matches!(type_of(quotient)?, SqlType::Integer | SqlType::Bigint))
-        .then(|| "Dividing two integers drops the fraction. To keep it, write a::DOUBLE / b".to_owned())
 }

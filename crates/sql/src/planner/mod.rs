@@ -31,6 +31,7 @@ mod settings;
 mod sink;
 mod spelling;
 mod step;
+mod subqueries;
 mod text;
 mod tools;
 mod upgrade;
@@ -53,6 +54,7 @@ pub(crate) use settings::LATEST_DEFAULTS;
 pub use settings::Settings;
 pub(crate) use step::DEFAULT_GRACE;
 pub use step::{Operation, Step};
+pub(crate) use subqueries::with_values;
 pub(crate) use tools::{RowScope, accumulator, aggregate as aggregate_overload};
 pub(crate) use walk::{columns, visit};
 

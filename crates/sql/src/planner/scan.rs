@@ -26,6 +26,7 @@ use crate::value::Value;
 const MAX_EXPRESSIONS: usize = 1_000;
 /// The number of columns that an error lists.
 const LISTED_COLUMNS: usize = 50;
+const UNCORRELATED: &str = "Correlated subqueries, which use columns of the enclosing query, are not supported.";
 
 type Result<T> = std::result::Result<T, StatementError>;
 
@@ -38,7 +39,7 @@ pub(crate) struct ScanQuery<'a> {
     pub(crate) source: &'a Arc<Source>,
     /// Whether the source is a topic without a stream or table. Its columns match in any case.
     pub(crate) is_topic: bool,
-    /// Whether the source is the result of a subquery, which has no pseudo columns.
+    /// Whether the source has no pseudo columns: it is the result of a subquery, or the query has no `FROM` clause.
     pub(crate) is_subquery: bool,
     /// Columns that `*` omits.
     pub(crate) hidden: &'a [&'static str],
@@ -73,7 +74,7 @@ pub(crate) struct ScanPlan {
 
 /// Whether a pull query only filters and projects rows, as those of ksqlDB do.
 pub(crate) fn is_plain(query: &Query, clauses: &PullClauses, functions: &Registry) -> bool {
-    let mut is_plain = query.group_by.is_empty() && query.having.is_none() && clauses.is_empty();
+    let mut is_plain = query.has_source() && query.group_by.is_empty() && query.having.is_none() && clauses.is_empty();
     for expression in query.select_and_filter() {
         visit(expression, &mut |part| {
             is_plain &= !matches!(part, Expression::Call { name, .. } if functions.is_aggregate(name));
@@ -153,6 +154,7 @@ impl ScanQuery<'_> {
             selected: Vec::new(),
             copied: Cell::new(0),
             now_ms: self.now_ms,
+            is_scalar: self.clauses.is_scalar,
         };
         let mut all = query.select_and_filter().chain(order_by.iter().map(|(by, _)| by));
         let mut plan = ScanPlan {
@@ -252,7 +254,14 @@ impl ScanQuery<'_> {
         let Some((_, name)) = all.flat_map(columns).find(|(_, name)| !exists(name)) else { return Ok(()) };
         let known = plan.input.iter().filter(|field| !is_pseudo_column(&field.name)).take(LISTED_COLUMNS);
         let known = Vec::from_iter(known.map(|field| quoted(&field.name))).join(", ");
-        Err(StatementError(format!("Column {} does not exist. The columns include {known}.", quoted(&name))))
+        let mut message = match self.query.has_source() {
+            true => format!("Column {} does not exist. The columns include {known}.", quoted(&name)),
+            false => format!("Column {} does not exist. The query has no FROM clause.", quoted(&name)),
+        };
+        if self.clauses.is_scalar {
+            message = format!("{message} {UNCORRELATED}");
+        }
+        Err(StatementError(message))
     }
 }
 
@@ -315,11 +324,19 @@ struct Resolver<'a> {
     /// The length of the expressions that have replaced aliases and positions.
     copied: Cell<usize>,
     now_ms: i64,
+    /// Whether the query is part of a scalar subquery.
+    is_scalar: bool,
 }
 
 impl Resolver<'_> {
     /// An expression whose columns have their exact names and no qualifier.
     fn over_input(&self, expression: &Expression) -> Result<Expression> {
+        if self.is_scalar {
+            let mut sources = columns(expression).into_iter().filter_map(|(source, _)| source);
+            if let Some(source) = sources.find(|source| self.relations.by_alias(source).is_none()) {
+                return Err(StatementError(format!("'{source}' is not the source of the subquery. {UNCORRELATED}")));
+            }
+        }
         let corrected = self.spelling.as_ref().map(|spelling| spelling.correct(expression)).transpose()?;
         let qualified = self.relations.qualify(corrected.as_ref().unwrap_or(expression))?;
         if self.spelling.is_some() {

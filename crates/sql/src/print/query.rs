@@ -17,7 +17,9 @@ impl fmt::Display for Query {
                 }
             }
         }
-        write!(f, "\nFROM {}", self.from)?;
+        if self.has_source() {
+            write!(f, "\nFROM {}", self.from)?;
+        }
         self.joins.iter().try_for_each(|join| write!(f, "\n{join}"))?;
         if let Some(window) = self.window {
             write!(f, "\nWINDOW {window}")?;

@@ -37,7 +37,7 @@ fn constant(expression: &Expression, functions: &Registry) -> Option<i64> {
             matches!(part, Expression::Call { name, .. } if matches!(name.to_uppercase().as_str(), "RANDOM" | "UUID"));
         !is_random
     });
-    let scope = Columns { fields: Vec::new(), functions, is_analytic: false };
+    let scope = Columns { fields: Vec::new(), functions, is_analytic: false, checks: None };
     let mut values = Rules::ALL.into_iter().filter_map(|rules| {
         match compile(expression, &scope, functions.with_rules(rules)).ok()?.evaluate(&[]).ok()? {
             Value::Integer(number) => Some(number.into()),

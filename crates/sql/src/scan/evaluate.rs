@@ -1,11 +1,12 @@
 //! [`Evaluator`]: compiles and evaluates the expressions of a scan.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 
 use crate::ast::Expression;
 use crate::catalog::StatementError;
 use crate::causes::Causes;
-use crate::expression::{Compiled, Scope, compile};
+use crate::expression::{Compiled, Scope, ValueChecks, compile};
 use crate::functions::{FunctionError, Registry};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
@@ -15,6 +16,7 @@ pub(super) struct Columns<'a> {
     pub(super) fields: Vec<Field>,
     pub(super) functions: &'a Registry,
     pub(super) is_analytic: bool,
+    pub(super) checks: Option<Arc<ValueChecks>>,
 }
 
 impl Scope for Columns<'_> {
@@ -25,6 +27,10 @@ impl Scope for Columns<'_> {
 
     fn is_analytic(&self) -> bool {
         self.is_analytic
+    }
+
+    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
+        self.checks.clone()
     }
 }
 

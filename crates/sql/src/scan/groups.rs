@@ -1,5 +1,7 @@
 //! [`Groups`]: hash aggregation with the accumulators of persistent queries.
 
+use std::sync::Arc;
+
 use bigdecimal::{BigDecimal, ToPrimitive};
 
 use super::blocks::Blocks;
@@ -9,7 +11,7 @@ use super::key_set::KeySet;
 use super::memory::{Memory, value_weight};
 use crate::ast::{DISTINCT, Expression, split_filter};
 use crate::catalog::{Schema, StatementError};
-use crate::expression::Compiled;
+use crate::expression::{Compiled, ValueChecks};
 use crate::functions::average::DecimalAverage;
 use crate::functions::{Accumulator, FunctionError, Rules, canonical};
 use crate::planner::{ScanPlan, Settings, accumulator, aggregate_column, argument_column, columns};
@@ -70,6 +72,8 @@ struct Aggregate {
     /// Whether the size of a state can change.
     grows: bool,
     fast_path: FastPath,
+    /// Set for `MIN` and `MAX` of strings, whose state is the result so far.
+    checks: Option<Arc<ValueChecks>>,
 }
 
 impl Aggregate {
@@ -159,7 +163,21 @@ impl Aggregate {
             ("SUM", SqlType::Decimal { scale, .. }) => FastPath::Sum { scale: scale.into() },
             _ => FastPath::None,
         };
-        Ok(Self { accumulator, arguments, filter, widened, min_inputs, is_never_null, finish, seen, grows, fast_path })
+        let orders_text = matches!(name, "MIN" | "MAX") && accumulator.state_type() == SqlType::String;
+        let checks = input.checks.clone().filter(|_| orders_text);
+        Ok(Self {
+            accumulator,
+            arguments,
+            filter,
+            widened,
+            min_inputs,
+            is_never_null,
+            finish,
+            seen,
+            grows,
+            fast_path,
+            checks,
+        })
     }
 
     fn result_type(&self) -> SqlType {
@@ -210,6 +228,9 @@ impl Aggregate {
         }
         let State { accumulated: state, inputs, .. } = state;
         *inputs += i64::from(!arguments.iter().any(Value::is_null));
+        if let (Some(checks), [value]) = (&self.checks, arguments.as_slice()) {
+            checks.ordered(state, value);
+        }
         if self.grows {
             memory.shrink(value_weight(state));
             if let Some(warning) = self.accumulator.add_warning(state, arguments) {

@@ -26,6 +26,7 @@ pub(crate) use memory::{MEMORY_MAX, Memory};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -34,6 +35,7 @@ use ottla_env::diagnostic::Diagnostic;
 use crate::ast::SourceKind;
 use crate::catalog::{Source, StatementError};
 use crate::causes::Causes;
+use crate::expression::ValueChecks;
 use crate::formats::ReadError;
 use crate::functions::{Rules, limit};
 use crate::planner::{Mistakes, ScanPlan};
@@ -64,6 +66,7 @@ pub(crate) struct Options {
 
 pub(crate) struct Scan {
     pub(crate) skipped: Causes,
+    pub(crate) checks: Arc<ValueChecks>,
     decoder: Decoder,
     fails_on_invalid: bool,
     fails_on_row_time: bool,
@@ -114,7 +117,7 @@ impl Scan {
         options: Options,
     ) -> Result<Self, StatementError> {
         let Options { is_standard, fails_on_invalid, inferred, memory, retention } = options;
-        let mut mistakes = Mistakes::default();
+        let (mut mistakes, checks) = (Mistakes::default(), Arc::new(ValueChecks::default()));
         let rules = match environment.settings.rules() {
             _ if inferred.is_some() => Rules::Standard,
             // In version 1, the meaning did depend on the kind of query.
@@ -123,9 +126,10 @@ impl Scan {
         };
         Ok(Self {
             rules,
-            first: Stage::new(plan, environment, rules, is_standard, &mut mistakes)?,
+            first: Stage::new(plan, environment, rules, is_standard, &mut mistakes, &checks)?,
             outer: Vec::new(),
             mistakes,
+            checks,
             skipped: Causes::default(),
             is_topic: inferred.is_some(),
             decoder: Decoder::new(plan, source, inferred, environment)?,
@@ -144,7 +148,7 @@ impl Scan {
     /// Makes the query so far a subquery of another one.
     pub(crate) fn enclose(&mut self, plan: &ScanPlan, environment: &Environment<'_>) -> Result<(), StatementError> {
         self.outer.last_mut().unwrap_or(&mut self.first).output.is_subquery = true;
-        self.outer.push(Stage::new(plan, environment, self.rules, true, &mut self.mistakes)?);
+        self.outer.push(Stage::new(plan, environment, self.rules, true, &mut self.mistakes, &self.checks)?);
         Ok(())
     }
 
@@ -174,6 +178,14 @@ impl Scan {
                     self.evaluator.located(&cause)
                 ));
             }
+        }
+        Ok(())
+    }
+
+    /// Processes the only input of a query without `FROM`.
+    pub(crate) fn add_empty_row(&mut self) -> Result<(), String> {
+        if self.evaluator.holds(self.first.filter.as_ref(), &self.row)? {
+            limit::of_row(|| self.forward())?;
         }
         Ok(())
     }

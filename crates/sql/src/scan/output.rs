@@ -2,12 +2,13 @@
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::evaluate::Evaluator;
 use super::key_set::KeySet;
 use super::memory::{Memory, weight};
 use crate::ast::SortOrder;
-use crate::expression::Compiled;
+use crate::expression::{Compiled, ValueChecks};
 use crate::planner::ScanPlan;
 use crate::value::Value;
 
@@ -17,6 +18,8 @@ pub(super) struct Output {
     width: usize,
     distinct: Option<KeySet>,
     order: Vec<(usize, SortOrder)>,
+    /// Set if a sort key is a string.
+    checks: Option<Arc<ValueChecks>>,
     /// Rows until the limit, including those to skip.
     pub(super) left: usize,
     to_skip: u64,
@@ -42,12 +45,18 @@ fn compare(order: &[(usize, SortOrder)], left: &[Value], right: &[Value]) -> Ord
 }
 
 impl Output {
-    pub(super) fn new(plan: &ScanPlan, expressions: Vec<Compiled>, order: Vec<(usize, SortOrder)>) -> Self {
+    pub(super) fn new(
+        plan: &ScanPlan,
+        expressions: Vec<Compiled>,
+        order: Vec<(usize, SortOrder)>,
+        checks: Option<Arc<ValueChecks>>,
+    ) -> Self {
         Self {
             expressions,
             width: plan.names.len(),
             distinct: plan.is_distinct.then(KeySet::default),
             order,
+            checks,
             left: plan
                 .limit
                 .and_then(|limit| usize::try_from(limit.saturating_add(plan.offset)).ok())
@@ -68,6 +77,7 @@ impl Output {
         }
         evaluator.values(&self.expressions, row, &mut self.scratch)?;
         if self.has_cutoff && compare(&self.order, &self.scratch, &self.candidates[self.left - 1]).is_ge() {
+            self.check_order(&self.scratch, &self.candidates[self.left - 1]);
             return Ok(());
         }
         if let Some(seen) = &mut self.distinct
@@ -99,6 +109,18 @@ impl Output {
 
     fn sort(&mut self) {
         self.candidates.sort_by(|left, right| compare(&self.order, left, right));
+        if self.checks.is_some() {
+            self.candidates.windows(2).for_each(|pair| self.check_order(&pair[0], &pair[1]));
+        }
+    }
+
+    /// Checks the sort key that decides the order of two rows.
+    fn check_order(&self, left: &[Value], right: &[Value]) {
+        if let Some(checks) = &self.checks
+            && let Some((index, _)) = self.order.iter().find(|(index, _)| left[*index] != right[*index])
+        {
+            checks.ordered(&left[*index], &right[*index]);
+        }
     }
 
     fn emit(&mut self, row: Vec<Value>, memory: &mut Memory) -> Result<(), String> {

@@ -30,7 +30,7 @@ pub(crate) struct Sample {
 }
 
 /// What a sample has found.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Inferred {
     /// The fields of the values, if these are JSON objects.
     pub(super) object: Option<InferredObject>,

@@ -1,17 +1,19 @@
 //! [`Stage`]: the compiled clauses of one `SELECT`. A scan has one for each subquery and one for the query itself.
 
+use std::sync::Arc;
+
 use super::evaluate::{Columns, Evaluator, type_of};
 use super::groups::Groups;
 use super::memory::Memory;
 use super::output::Output;
 use crate::ast::Expression;
 use crate::catalog::StatementError;
-use crate::expression::{Compiled, compile_table_function};
+use crate::expression::{Compiled, ValueChecks, compile_table_function};
 use crate::functions::{Rules, limit};
 use crate::planner::{Mistakes, ScanPlan, table_function_column};
 use crate::time::Interval;
 use crate::topology::{Environment, Row};
-use crate::types::Field;
+use crate::types::{Field, SqlType};
 use crate::value::Value;
 
 pub(super) struct Stage {
@@ -30,9 +32,11 @@ impl Stage {
         rules: Rules,
         is_analytic: bool,
         mistakes: &mut Mistakes,
+        checks: &Arc<ValueChecks>,
     ) -> Result<Self, StatementError> {
         let functions = environment.functions.with_rules(rules);
-        let mut scope = Columns { fields: plan.input.clone(), functions, is_analytic };
+        let mut scope =
+            Columns { fields: plan.input.clone(), functions, is_analytic, checks: Some(Arc::clone(checks)) };
         let filter = scope.condition("WHERE", plan.filter.as_ref())?;
         let mut table_functions = Vec::new();
         for (index, call) in plan.table_functions.iter().enumerate() {
@@ -61,7 +65,9 @@ impl Stage {
             }
         }
         let having = scope.condition("HAVING", plan.having.as_ref())?;
-        Ok(Self { fields, filter, table_functions, groups, having, output: Output::new(plan, outputs, order) })
+        let sorts_text = order.iter().any(|(index, _)| type_of(&outputs[*index]) == SqlType::String);
+        let output = Output::new(plan, outputs, order, sorts_text.then(|| Arc::clone(checks)));
+        Ok(Self { fields, filter, table_functions, groups, having, output })
     }
 
     /// Passes a row to the clauses after `WHERE`.

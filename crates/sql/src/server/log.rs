@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::warnings::prefixed;
 use crate::causes::Causes;
+use crate::expression::ValueChecks;
 use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE};
 use crate::topology::{Outcome, ProcessingError, ProcessingErrorKind, ProcessingLog};
 
@@ -143,20 +144,24 @@ impl ProcessingLog for ServerLog {
     }
 }
 
-/// Collects the errors of one lookup for its result, and passes them to the log of the server.
+/// Collects the warnings of one lookup or push query for its result, and passes errors to the log of the server.
 #[derive(Debug)]
 pub(crate) struct ResultLog {
     server: Arc<ServerLog>,
     entry: Mutex<Entry>,
+    pub(crate) checks: Arc<ValueChecks>,
 }
 
 impl ResultLog {
     pub(crate) fn new(server: &Arc<ServerLog>) -> Self {
-        Self { server: Arc::clone(server), entry: Mutex::default() }
+        Self { server: Arc::clone(server), entry: Mutex::default(), checks: Arc::default() }
     }
 
+    /// The warnings at the end of a lookup.
     pub(crate) fn warnings(&self) -> Vec<Diagnostic> {
-        self.entry.lock().failed.error_warnings()
+        let mut warnings = self.entry.lock().failed.error_warnings();
+        warnings.extend(self.checks.take());
+        warnings
     }
 }
 
@@ -166,8 +171,16 @@ impl ProcessingLog for ResultLog {
     }
 
     fn error(&self, error: ProcessingError) {
-        self.entry.lock().count(&error, Outcome::Failed);
-        self.server.error(error);
+        self.error_with(error, Outcome::Failed);
+    }
+
+    fn error_with(&self, error: ProcessingError, outcome: Outcome) {
+        self.entry.lock().count(&error, outcome);
+        self.server.error_with(error, outcome);
+    }
+
+    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
+        Some(Arc::clone(&self.checks))
     }
 }
 

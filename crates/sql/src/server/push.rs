@@ -23,7 +23,7 @@ use tokio::sync::{mpsc, watch};
 use super::access;
 use super::engine::{Engine, Session};
 use super::fault::Fault;
-use super::log::ServerLog;
+use super::log::{ResultLog, ServerLog};
 use super::queries::streams_config;
 use super::rest::{End, Item, Rows};
 use super::waiting::{self, Peak};
@@ -32,10 +32,11 @@ use crate::ast::{Expression, Parsed, Statement};
 use crate::catalog::schema::{WINDOWEND, WINDOWSTART};
 use crate::catalog::{Column, Place};
 use crate::causes::RECORDS_SKIPPED;
+use crate::expression::ValueChecks;
 use crate::formats::STANDARD_TEXT;
 use crate::functions::CHECKED_SUMS;
 use crate::planner::{self, Step};
-use crate::topology::{OutputRow, build_push_for};
+use crate::topology::{Environment, OutputRow, build_push_for};
 use crate::types::Field;
 use crate::value::Value;
 
@@ -138,7 +139,10 @@ impl Engine {
         let (output, memory) = (Arc::clone(&batch), self.budget.memory().clone());
         let output = Arc::new(move |row| output.lock().add(item(row, &shown, &keys), &memory));
         let permit = self.registry_permit(!plan.schema_ids().is_empty()).await?;
-        let topology = build_push_for(&plan, &self.environment(&settings), output)?;
+        let log = ResultLog::new(&self.log);
+        let checks = Arc::clone(&log.checks);
+        let topology =
+            build_push_for(&plan, &Environment { log: Arc::new(log), ..self.environment(&settings) }, output)?;
         drop(permit);
         let mut config = streams_config(&ClientConfig::default(), &settings, &settings.application_id(&plan.id));
         config.state_budget = self.pushes.budget.clone();
@@ -164,7 +168,8 @@ impl Engine {
         let mut known = Vec::from_iter(writers.iter().flat_map(|id| self.skipped_by(id, &actor)));
         let writers = writers.iter().map(|id| (id.clone(), self.may_read_sources(id, &actor), 0));
         let queries = writers.chain([(plan.id.clone(), true, 0)]).collect();
-        let mut warnings = Warnings { log: Arc::clone(&self.log), queries, counts: Vec::new(), counted_at: None };
+        let mut warnings =
+            Warnings { log: Arc::clone(&self.log), checks, queries, counts: Vec::new(), counted_at: None };
         known.extend(warnings.take_new(RecordCounts::default()));
         known.extend(topics.iter().flat_map(|topic| self.late_warnings(topic, &actor)));
         // Several sources can have the same upstream query.
@@ -294,6 +299,7 @@ struct Push {
 /// The warnings of a push query and of the queries that write its sources. The client receives each once.
 struct Warnings {
     log: Arc<ServerLog>,
+    checks: Arc<ValueChecks>,
     /// Each with whether the user may read its sources, and the number of its warnings that were sent. The push query
     /// is the last.
     queries: Vec<(String, bool, usize)>,
@@ -304,7 +310,7 @@ struct Warnings {
 
 impl Warnings {
     fn take_new(&mut self, records: RecordCounts) -> Vec<Diagnostic> {
-        let mut new = Vec::new();
+        let mut new = self.checks.take();
         for (id, may_read, sent) in &mut self.queries {
             let all = self.log.warnings_of(id, *may_read);
             let earlier = std::mem::replace(sent, all.len());

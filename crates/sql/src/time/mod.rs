@@ -10,6 +10,7 @@
 
 mod calendar;
 mod fields;
+mod informal;
 mod interval;
 mod iso;
 mod literal;
@@ -24,6 +25,7 @@ mod tests;
 mod zone;
 
 pub(crate) use calendar::{DAY_MS, Day};
+pub(crate) use informal::{date_numbers, time_of_day};
 pub(crate) use interval::Interval;
 pub(crate) use iso::{iso_date, iso_timestamp};
 pub use literal::{format_date, format_time, format_timestamp, parse_date, parse_time, parse_timestamp};

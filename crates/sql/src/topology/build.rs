@@ -108,7 +108,7 @@ impl Build<'_> {
         schema: &Schema,
         message: String,
     ) -> Result<Evaluator, StatementError> {
-        let compiled = compile(expression, &RowScope(schema), self.environment.functions)?;
+        let compiled = compile(expression, &self.row_scope(schema), self.environment.functions)?;
         Ok(Evaluator { compiled, logger: self.logger(step), message })
     }
 
@@ -247,7 +247,8 @@ impl Build<'_> {
         functions: &[Expression],
     ) -> Result<KStream<K, Row>, StatementError> {
         let function = |function: &Expression| {
-            let compiled = compile_table_function(function, &RowScope(&input.schema), self.environment.functions)?;
+            let compiled =
+                compile_table_function(function, &self.row_scope(&input.schema), self.environment.functions)?;
             let message = format!("Cannot evaluate the table function {function}");
             Ok::<_, StatementError>(Evaluator { compiled, logger: self.logger(step), message })
         };

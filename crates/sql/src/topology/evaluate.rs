@@ -1,9 +1,37 @@
 //! [`Evaluator`]: an expression of a step, whose errors go to the processing log.
 
+use std::sync::Arc;
+
+use super::Build;
 use super::log::Logger;
-use crate::expression::Compiled;
+use crate::catalog::Schema;
+use crate::expression::{Compiled, Scope, ValueChecks};
 use crate::functions::{FunctionError, limit};
+use crate::planner::RowScope;
+use crate::types::SqlType;
 use crate::value::Value;
+
+/// The row of a step, with the checks of its query.
+pub(super) struct StepScope<'a> {
+    row: RowScope<'a>,
+    checks: Option<Arc<ValueChecks>>,
+}
+
+impl Scope for StepScope<'_> {
+    fn column(&self, source: Option<&str>, name: &str) -> Option<(usize, SqlType)> {
+        self.row.column(source, name)
+    }
+
+    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
+        self.checks.clone()
+    }
+}
+
+impl Build<'_> {
+    pub(super) fn row_scope<'s>(&self, schema: &'s Schema) -> StepScope<'s> {
+        StepScope { row: RowScope(schema), checks: self.environment.log.value_checks() }
+    }
+}
 
 /// An expression of a step, whose errors go to the processing log.
 #[derive(Debug)]

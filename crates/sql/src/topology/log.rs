@@ -6,6 +6,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
+use crate::expression::ValueChecks;
 use crate::value::Value;
 
 /// Most bytes of a row in an error.
@@ -77,6 +78,12 @@ pub trait ProcessingLog: Debug + Send + Sync {
     #[doc(hidden)]
     fn needs_records(&self) -> bool {
         true
+    }
+
+    /// The checks of the query, if this is the log of one pull or push query.
+    #[doc(hidden)]
+    fn value_checks(&self) -> Option<Arc<ValueChecks>> {
+        None
     }
 }
 

@@ -23,6 +23,8 @@ mod scans;
 mod secured;
 mod standard_sql;
 mod statements;
+mod subqueries;
 mod support;
 mod threads;
+mod value_checks;
 mod ways;

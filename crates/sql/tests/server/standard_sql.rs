@@ -15,7 +15,7 @@ const STREAM: &str = "CREATE STREAM s (size BIGINT, days BIGINT, x DOUBLE, d DAT
                       WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');";
 
 /// Expressions and their values for the first row.
-const SCALARS: [(&str, &str); 17] = [
+const SCALARS: [(&str, &str); 19] = [
     ("EXTRACT(YEAR FROM d), DATE_PART('isoyear', d), WEEK(at), HOUR(at::TIME), DAYOFWEEK(d)", "2025,2026,1,13,2"),
     ("DATE_TRUNC('quarter', d), DATE_TRUNC('week', at)", r#""2025-10-01","2025-12-29T00:00:00.000""#),
     ("d + INTERVAL '2' MONTH, d + days, d - DATE '2025-01-01'", r#""2026-02-28T00:00:00.000","2026-01-01",363"#),
@@ -44,6 +44,11 @@ const SCALARS: [(&str, &str); 17] = [
         r#""a$Aa","bb",true"#,
     ),
     ("TRY_CAST(débit AS INT), TRY_CAST(城市 AS INT), size::FLOAT / days, x::NUMERIC(3, 2)", "38,null,3.5,-2.50"),
+    (
+        "城市 ~ 'ri', 城市 ~ '^z', 城市 ~* '^zÜ', 城市 !~ 'ri', 城市 !~* 'X', 城市 !~ NULL",
+        "true,false,true,false,true,null",
+    ),
+    ("HOUR('13:05:00'), MINUTE('9:30'), SECOND('2025-12-30 13:04:05'), EXTRACT(HOUR FROM '1:05 PM')", "13,30,5,13"),
     ("ROUND(size, -1), MOD(size, 4), LOG10(100), (size > 1) IS NOT TRUE", "10,3,2.0,false"),
 ];
 
@@ -136,9 +141,10 @@ fn pull_queries_have_subqueries_offsets_filters_and_percentiles() {
             ("RANK() OVER (ORDER BY size) FROM t", "-o parquet"),
             ("* FROM (SELECT * FROM t) a JOIN t b ON a.x = b.x", "-o parquet"),
             ("* FROM t a, t b", "-o parquet"),
-            ("* FROM t WHERE x > (SELECT AVG(x) FROM t)", "-o parquet"),
+            ("* FROM t WHERE x IN (SELECT x FROM t)", "-o parquet"),
             ("DISTINCT ON (x) size FROM t", "DISTINCT ON is not supported"),
             ("x, COUNT(*) FROM t GROUP BY ROLLUP(x)", "ROLLUP and CUBE are not supported"),
+            ("HOUR(débit) FROM t", "neither a time of day nor"),
             ("SUM(débit) FROM t", "TRY_CAST"),
             ("LENGHT(débit) FROM t", "Did you mean LENGTH?"),
             ("ARRAY_AGG(x) FROM t", "Did you mean COLLECT_LIST?"),
@@ -171,7 +177,6 @@ fn a_likely_mistake_keeps_its_meaning_and_gets_the_right_spelling() {
             (r"REGEXP_REPLACE('ab', '(a)b', '\1')", r#"["1"]"#, "Write $1", r"REGEXP_REPLACE('a', 'a', '\\1')"),
             ("d = '2025-12'", "[false]", "DATE_TRUNC('month'", "débit = '2025-12'"),
             ("d BETWEEN '2024' AND '2025'", "[false]", "DATE_TRUNC('year'", "d >= '2025-12'"),
-            ("ROUND(size / days, 1)", "[3]", "::DOUBLE", "size / 10 * 10"),
         ];
         for (wrong, value, hint, right) in cases {
             for source in ["t", "s", "s EMIT CHANGES", "(SELECT * FROM t)"] {

@@ -16,6 +16,7 @@ use super::Asked;
 use super::routes::Routes;
 use super::stores::{DELETED_ROWS, DISCONNECTED, Wanted};
 use crate::causes::PROCESSING_ERROR;
+use crate::expression::{COMPARED_AS_TEXT, DIGITS_DROPPED};
 use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE};
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
@@ -139,7 +140,7 @@ fn warnings_in(response: &str, is_lookup: bool) -> Vec<Diagnostic> {
     let header = first.get("header").unwrap_or(&first);
     let mut found = warnings::read(header);
     found.retain(|warning| match &*warning.code {
-        DISCONNECTED | DELETED_ROWS | PROCESSING_ERROR => true,
+        DISCONNECTED | DELETED_ROWS | PROCESSING_ERROR | DIGITS_DROPPED | COMPARED_AS_TEXT => true,
         COLLECTION_FULL | INACCURATE_AGGREGATE => is_lookup,
         _ => false,
     });

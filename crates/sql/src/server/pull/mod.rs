@@ -19,6 +19,7 @@ mod sample;
 mod scan;
 mod snapshot;
 mod stores;
+mod subqueries;
 mod topic;
 
 use std::sync::Arc;
@@ -119,10 +120,25 @@ impl Engine {
         asked: Asked<'_>,
         query: &Query,
     ) -> Result<(Vec<Column>, String), Fault> {
-        let (origin, _) = self.origin(asked, query, &self.settings(asked.session)).await?;
+        let settings = self.settings(asked.session);
+        for (inner, clauses) in &asked.clauses.scalars {
+            if inner.has_source() {
+                Box::pin(self.origin(Asked { clauses, ..asked }, inner, &settings)).await?;
+            }
+        }
+        if !query.has_source() {
+            return Ok((Vec::new(), "Query of one row without columns".to_owned()));
+        }
+        let (origin, _) = self.origin(asked, query, &settings).await?;
         // EXPLAIN reads no records: the console runs it for users who may not see them.
         if let Origin::Topic { name, .. } = &origin {
             return Ok((Vec::new(), format!("Query of topic {name}, whose columns are inferred when it runs")));
+        }
+        if !asked.clauses.scalars.is_empty() {
+            return Ok((
+                Vec::new(),
+                format!("Scan of topic {}, planned after its subqueries have run", origin.topic()),
+            ));
         }
         let (_place, mut plan) = (self.readers.enter()?, format!("Scan of topic {}", origin.topic()));
         let prepared = Box::pin(self.prepare_scan(asked, query, origin, &sample::Progress::default())).await?;
@@ -139,6 +155,18 @@ impl Engine {
 
     /// Answers a pull query.
     pub(crate) async fn pull(self: &Arc<Self>, asked: Asked<'_>, query: &Query) -> Result<Rows, Fault> {
+        if asked.clauses.scalars.is_empty() {
+            self.pull_resolved(asked, query).await
+        } else {
+            Box::pin(self.pull_with_subqueries(asked, query)).await
+        }
+    }
+
+    /// Answers a pull query in which constants have replaced any scalar subqueries.
+    async fn pull_resolved(self: &Arc<Self>, asked: Asked<'_>, query: &Query) -> Result<Rows, Fault> {
+        if !query.has_source() {
+            return Box::pin(self.scan_without_source(asked, query)).await;
+        }
         let settings = self.settings(asked.session);
         let (origin, warning) = Box::pin(self.origin(asked, query, &settings)).await?;
         let mut rows = self.read_origin(asked, query, origin, settings).await?;

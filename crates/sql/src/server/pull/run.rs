@@ -37,6 +37,8 @@ enum Input {
     /// Records, with the index of the next one.
     Records(Box<Chunk>, usize),
     EndOfPartition,
+    /// The only input of a query without `FROM`.
+    EmptyRow,
     /// With the time that fetching took, if a table may have lost tombstones meanwhile.
     End(Option<Duration>),
 }
@@ -114,6 +116,7 @@ impl Work {
                     false
                 }
                 Input::EndOfPartition => self.scan.drain_partition()?,
+                Input::EmptyRow => self.scan.add_empty_row().map(|()| false)?,
                 Input::End(_) => self.scan.drain()?,
             };
             if !has_more {
@@ -167,14 +170,21 @@ pub(super) struct Run {
 }
 
 impl Run {
-    /// Sends all items but the last. The caller drops the future if the client disconnects.
-    pub(super) async fn serve(&self, scan: Scan, snapshot: Snapshot) -> Result<End, Fault> {
-        let total: u64 = snapshot.cursors.iter().map(Cursor::remaining).sum();
+    /// Sends all items but the last. The caller drops the future if the client disconnects. A query without `FROM` has
+    /// no snapshot.
+    pub(super) async fn serve(&self, scan: Scan, snapshot: Option<Snapshot>) -> Result<End, Fault> {
+        let total: u64 = snapshot.as_ref().map_or(0, |snapshot| snapshot.cursors.iter().map(Cursor::remaining).sum());
+        let topic = snapshot.is_some().then_some(self.source.topic.name.as_str());
         let (fetched, mut inputs) = mpsc::channel(1);
         let is_table = self.source.kind == SourceKind::Table;
         let previews = scan.expires_windows();
         let fetcher = async move {
-            let last = fetch(&snapshot, is_table, previews, &fetched).await;
+            let last = if let Some(snapshot) = &snapshot {
+                fetch(snapshot, is_table, previews, &fetched).await
+            } else {
+                let sent = fetched.send(Ok(VecDeque::from([Input::EmptyRow]))).await;
+                sent.map(|()| VecDeque::from([Input::End(None)])).map_err(Fault::server)
+            };
             // The query may have ended.
             let _ = fetched.send(last).await;
         };
@@ -187,13 +197,18 @@ impl Run {
             {
                 work.input = next.ok_or_else(|| Fault::server("The query failed with an internal error"))??;
             }
-            access::check(&self.actor, Operation::Read, [self.source.topic.name.as_str()])?;
+            access::check(&self.actor, Operation::Read, topic)?;
             let is_end = matches!(work.input.front(), Some(Input::End(_)));
             let exposure = if let Some(Input::End(exposure)) = work.input.front() { *exposure } else { None };
             let permit = self.engine.registry_permit(self.source.topic.uses_registry()).await?;
             let outcome;
             (work, outcome) = work.slice().await;
             drop(permit);
+            // Groups and sorted rows can cause these after the last record.
+            let checked = work.scan.checks.take();
+            for warning in checked {
+                self.send(warning.into()).await;
+            }
             // Warnings precede the remaining rows, so that most results can have them in their header.
             if !is_read && (is_end || work.scan.is_at_limit()) {
                 is_read = true;

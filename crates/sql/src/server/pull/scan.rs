@@ -6,20 +6,20 @@ use std::time::Duration;
 use ottla_client::rights::{Actor, Operation};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::{task, time};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 use super::lag::Consistency;
 use super::run::Run;
 use super::sample::{Progress, sample};
 use super::snapshot::Snapshot;
-use super::{Asked, MAX_WAITING};
-use crate::ast::{Query, SourceKind};
+use super::{Asked, MAX_WAITING, check};
+use crate::ast::{NO_SOURCE, Query, SourceKind};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME};
-use crate::catalog::{Column, Place, Source};
-use crate::formats::ReaderSchema;
+use crate::catalog::{Coding, Column, Place, Schema, Source, Topic};
+use crate::formats::{Format, FormatName, ReaderSchema, Wrapping};
 use crate::functions::CHECKED_SUMS;
 use crate::planner::{ScanQuery, Settings, is_plain, with_resolved_times};
-use crate::scan::{Bounds, KEY, MEMORY_MAX, Memory, Options, SAMPLE_RECORDS, Sample, Scan};
+use crate::scan::{Bounds, Inferred, KEY, MEMORY_MAX, Memory, Options, SAMPLE_RECORDS, Sample, Scan};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::policy::{PULL_QUERIES, fails_on_deserialization};
@@ -76,6 +76,47 @@ impl Drop for Listing {
 
 fn canceled() -> Fault {
     Fault::server("The query was canceled")
+}
+
+/// What a query without `FROM` reads.
+fn no_source() -> Source {
+    let coding = Coding { format: Format::from(FormatName::None), wrapping: Wrapping::Default };
+    Source {
+        name: NO_SOURCE.to_owned(),
+        kind: SourceKind::Stream,
+        schema: Schema::default(),
+        topic: Topic { name: NO_SOURCE.to_owned(), key: coding.clone(), value: coding, window: None },
+        timestamp: None,
+        is_query_result: false,
+        is_read_only: true,
+        text: String::new(),
+    }
+}
+
+fn columns_of(scan: &Scan) -> Vec<Column> {
+    scan.fields().iter().map(|field| Column { field: field.clone(), place: Place::Value }).collect()
+}
+
+/// Runs a scan in a task of its own, which keeps `held` until it has sent the rows.
+fn spawn(
+    run: Run,
+    scan: Scan,
+    snapshot: Option<Snapshot>,
+    mut stopped: watch::Receiver<bool>,
+    held: (Listing, OwnedSemaphorePermit),
+) {
+    task::spawn("scan", async move {
+        let outcome = tokio::select! {
+            biased;
+            () = run.sender.closed() => None,
+            _ = stopped.changed() => None,
+            outcome = Box::pin(run.serve(scan, snapshot)) => Some(outcome),
+        };
+        drop(held);
+        let outcome = outcome.unwrap_or_else(|| Err(canceled()));
+        // The client may have disconnected.
+        let _ = run.sender.send(outcome.map_or_else(|fault| Item::Error(fault.message), Item::End)).await;
+    });
 }
 
 fn uses_binary_key(query: &Query, source: &Source) -> bool {
@@ -209,6 +250,21 @@ impl Engine {
         task::blocking("sample bounds", bounds).await
     }
 
+    fn scan_settings(&self, asked: Asked<'_>) -> Settings {
+        let mut session = asked.session.clone();
+        session.insert(CHECKED_SUMS.0.to_owned(), CHECKED_SUMS.1.to_owned());
+        self.settings(&session)
+    }
+
+    /// Adds the queries around the first one to its scan.
+    fn enclose(&self, scan: &mut Scan, query: &ScanQuery<'_>, settings: &Settings) -> Result<(), Fault> {
+        for outer in &query.clauses.outer {
+            let plan = query.plan_outer(outer, scan.fields(), &self.functions, settings)?;
+            scan.enclose(&plan, &self.environment(settings))?;
+        }
+        Ok(())
+    }
+
     /// Plans a scan. The caller has checked the user's permission, and holds a reader's place.
     pub(super) async fn prepare_scan(
         self: &Arc<Self>,
@@ -217,9 +273,7 @@ impl Engine {
         origin: Origin,
         progress: &Progress,
     ) -> Result<Box<Prepared>, Fault> {
-        let mut session = asked.session.clone();
-        session.insert(CHECKED_SUMS.0.to_owned(), CHECKED_SUMS.1.to_owned());
-        let settings = self.settings(&session);
+        let settings = self.scan_settings(asked);
         let memory = self.scan_memory(&settings)?;
         let is_ksqldb = self.is_ksqldb(asked, query, &origin);
         if is_ksqldb {
@@ -282,10 +336,7 @@ impl Engine {
                     }
                     error
                 })?;
-            for outer in &clauses.outer {
-                let plan = query.plan_outer(outer, scan.fields(), &engine.functions, &settings)?;
-                scan.enclose(&plan, &engine.environment(&settings))?;
-            }
+            engine.enclose(&mut scan, &query, &settings)?;
             let bounds = plan
                 .filter
                 .as_ref()
@@ -295,7 +346,7 @@ impl Engine {
         let (source, reader, scan, bounds) = task::blocking("scan planning", plan).await?;
         snapshot.with_headers = source.topic.uses_registry() || source.schema.headers().next().is_some();
         snapshot.restrict(&bounds, source.kind == SourceKind::Table).await?;
-        let columns = scan.fields().iter().map(|field| Column { field: field.clone(), place: Place::Value }).collect();
+        let columns = columns_of(&scan);
         Ok(Box::new(Prepared { source, reader, scan, snapshot, columns }))
     }
 
@@ -346,18 +397,45 @@ impl Engine {
         let (sender, items) = mpsc::channel(MAX_WAITING);
         let rows = Rows { id: Some(id), requires_warnings: scan.is_standard(), ..Rows::new(columns, warnings, items) };
         let run = Run { engine: Arc::clone(self), actor: asked.actor.clone(), source, reader, sender };
-        task::spawn("scan", async move {
-            let outcome = tokio::select! {
-                biased;
-                () = run.sender.closed() => None,
-                _ = stopped.changed() => None,
-                outcome = Box::pin(run.serve(scan, snapshot)) => Some(outcome),
+        spawn(run, scan, Some(snapshot), stopped, (listing, place));
+        Ok(rows)
+    }
+
+    /// Starts a query without `FROM`, which reads one row without columns. It follows the rules for topics.
+    pub(super) async fn scan_without_source(self: &Arc<Self>, asked: Asked<'_>, query: &Query) -> Result<Rows, Fault> {
+        self.check_enabled(PULL_QUERIES)?;
+        let settings = self.scan_settings(asked);
+        check(query, &settings)?;
+        asked.clauses.outer.iter().try_for_each(|(outer, _)| check(outer, &settings))?;
+        let (place, memory) = (self.readers.enter()?, self.scan_memory(&settings)?);
+        let (engine, text, query, clauses) =
+            (Arc::clone(self), asked.parsed.text.clone(), query.clone(), asked.clauses.clone());
+        let plan = move || -> Result<(Arc<Source>, Scan), Fault> {
+            let source = Arc::new(no_source());
+            let query = ScanQuery {
+                text: &text,
+                query: &query,
+                clauses: &clauses,
+                source: &source,
+                is_topic: true,
+                is_subquery: true,
+                hidden: &[],
+                now_ms: time::wall_clock_ms(),
             };
-            drop((listing, place));
-            let outcome = outcome.unwrap_or_else(|| Err(canceled()));
-            // The client may have disconnected.
-            let _ = run.sender.send(outcome.map_or_else(|fault| Item::Error(fault.message), Item::End)).await;
-        });
+            let (plan, inferred) = (query.plan(&engine.functions, &settings)?, Some(Inferred::default()));
+            let options = Options { is_standard: true, fails_on_invalid: false, inferred, memory, retention: None };
+            let mut scan = Scan::new(&plan, &source, &engine.environment(&settings), options)?;
+            engine.enclose(&mut scan, &query, &settings)?;
+            Ok((source, scan))
+        };
+        let (source, scan) = task::blocking("scan planning", plan).await?;
+        let id = format!("transient_{}", self.pushes.next_number());
+        let stopped = self.pushes.register(&id, &asked.parsed.text, asked.actor);
+        let listing = Listing { engine: Arc::clone(self), id: id.clone() };
+        let ((sender, items), warnings) = (mpsc::channel(MAX_WAITING), scan.plan_warnings().cloned().collect());
+        let rows = Rows { id: Some(id), requires_warnings: true, ..Rows::new(columns_of(&scan), warnings, items) };
+        let run = Run { engine: Arc::clone(self), actor: asked.actor.clone(), source, reader: None, sender };
+        spawn(run, scan, None, stopped, (listing, place));
         Ok(rows)
     }
 }

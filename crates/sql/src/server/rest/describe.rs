@@ -1,6 +1,6 @@
 //! `DESCRIBE` and `EXPLAIN`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_client::rights::{Actor, Operation};
@@ -288,9 +288,11 @@ async fn scan_description(engine: &Arc<Engine>, parsed: &Parsed, request: &Reque
         progress: None,
     };
     let (columns, plan) = engine.explain_scan(asked, query).await?;
+    let all = clauses.scalars.iter().map(|(inner, _)| inner).chain([query]);
+    let sources = BTreeSet::from_iter(all.filter(|one| one.has_source()).map(|one| &one.from.source));
     Ok(Some(json!({
         "id": format!("transient_{}_0", query.from.alias), "statementText": parsed.text, "windowType": null,
-        "fields": fields(&columns), "sources": [query.from.source], "sinks": [], "topology": "", "executionPlan": plan,
+        "fields": fields(&columns), "sources": sources, "sinks": [], "topology": "", "executionPlan": plan,
         "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PULL", "queryErrors": [], "tasksMetadata": [],
         "consumerGroupId": null, "state": null,
     })))

@@ -1,0 +1,119 @@
+//! [`typed_order`]: the order of two strings as the numbers, times or dates that they contain.
+
+use std::cmp::Ordering;
+
+use crate::time::{date_numbers, parse_time, time_of_day};
+
+/// The formats of `TO_DATE`, each with the positions of the year, the month and the day.
+const DATE_FORMATS: [(&str, [usize; 3]); 3] =
+    [("YYYY-MM-DD", [0, 1, 2]), ("MM-DD-YYYY", [2, 0, 1]), ("DD-MM-YYYY", [2, 1, 0])];
+
+/// What two strings contain.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Content {
+    Numbers,
+    Times,
+    Dates { format: &'static str, has_time: bool },
+}
+
+impl Content {
+    /// The name of the content, and an expression that converts these strings.
+    pub(super) fn describe(self, left: &str, right: &str) -> (&'static str, String) {
+        let has_meridiem = [left, right].iter().any(|text| text.ends_with(['M', 'm']));
+        match self {
+            Self::Numbers => ("numbers", "TRY_CAST(x AS DOUBLE)".to_owned()),
+            Self::Times if parse_time(left).is_ok() && parse_time(right).is_ok() => ("times", "x::TIME".to_owned()),
+            Self::Times if has_meridiem => ("times", "PARSE_TIME(x, 'h:mm[:ss] a')".to_owned()),
+            Self::Times => ("times", "PARSE_TIME(x, 'H:mm[:ss]')".to_owned()),
+            Self::Dates { format, has_time } => {
+                let format = if left.contains('年') { "YYYY年MM月DD日" } else { format };
+                let conversion = match (has_time, has_meridiem) {
+                    (false, _) => format!("TO_DATE(x, '{format}')"),
+                    (true, false) => format!("TO_TIMESTAMP(x, '{format} HH24:MI:SS')"),
+                    (true, true) => format!("TO_TIMESTAMP(x, '{format} HH12:MI AM')"),
+                };
+                ("dates", conversion)
+            }
+        }
+    }
+}
+
+/// `None` unless both strings have the same kind of content, and its order is certain. Only times can be equal: `007`
+/// and `7` are usually different identifiers.
+pub(super) fn typed_order(left: &str, right: &str) -> Option<(Ordering, Content)> {
+    if let Some(left) = number(left) {
+        return left.partial_cmp(&number(right)?).filter(|order| order.is_ne()).map(|order| (order, Content::Numbers));
+    }
+    if let Some(left) = time_of_day(left) {
+        return Some((left.cmp(&time_of_day(right)?), Content::Times));
+    }
+    date_order(left, right).filter(|(order, _)| order.is_ne())
+}
+
+/// An exponent is not accepted, because a hexadecimal identifier can look like one.
+fn number(text: &str) -> Option<f64> {
+    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'-' | b'+')).then(|| text.parse().ok())?
+}
+
+/// The order on which all formats that fit both dates agree.
+fn date_order(left: &str, right: &str) -> Option<(Ordering, Content)> {
+    let ((left, left_time), (right, right_time)) = (date_numbers(left)?, date_numbers(right)?);
+    let times = left_time.zip(right_time);
+    let mut orders = DATE_FORMATS.into_iter().filter_map(|(format, positions)| {
+        let day = |numbers: [i64; 3]| {
+            Some(positions.map(|position| numbers[position]))
+                .filter(|day| matches!(day, [1_000..=9_999, 1..=12, 1..=31]))
+        };
+        let order = day(left)?.cmp(&day(right)?).then(times.map_or(Ordering::Equal, |(left, right)| left.cmp(&right)));
+        Some((order, Content::Dates { format, has_time: times.is_some() }))
+    });
+    let first = orders.next()?;
+    orders.all(|(order, _)| order == first.0).then_some(first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::expression::tests::evaluate;
+
+    #[test]
+    fn the_suggested_conversion_gives_the_order() {
+        for (earlier, later, noun) in [
+            ("9", "100", "numbers"),
+            ("-2.5", "-1", "numbers"),
+            ("9:30", "13:05:10", "times"),
+            ("12:00", "12:00:00.5", "times"),
+            ("12:30 AM", "1:00 PM", "times"),
+            ("2026年9月5日", "2026年10月15日", "dates"),
+            ("2026/9/5", "2026/10/1", "dates"),
+            ("12/25/2025", "1/2/2026", "dates"),
+            ("25.12.2025", "02.01.2026", "dates"),
+            ("2026-09-05 9:30", "2026-09-05 13:05", "dates"),
+            ("9/25/2026 9:30 AM", "9/25/2026 1:05 PM", "dates"),
+        ] {
+            let (order, content) = typed_order(earlier, later).expect(earlier);
+            let (found, conversion) = content.describe(earlier, later);
+            assert_eq!((order, found), (Ordering::Less, noun), "{earlier}");
+            let [left, right] = [earlier, later].map(|text| conversion.replacen('x', &format!("'{text}'"), 1));
+            assert_eq!(evaluate(&format!("{left} < {right}")), "BOOLEAN true", "{left}");
+        }
+    }
+
+    #[test]
+    fn other_strings_have_no_order() {
+        for (left, right) in [
+            ("9", "unknown"),
+            ("", "1"),
+            ("007", "7"),
+            ("123456e7", "12345712"),
+            ("9:30", "100"),
+            ("9:30", "45:10"),
+            ("10.0.0.9", "10.0.0.10"),
+            ("1.9.0", "1.10.0"),
+            // The order depends on whether the day or the month comes first.
+            ("1/2/2026", "2/1/2026"),
+        ] {
+            assert!(typed_order(left, right).is_none(), "{left} and {right}");
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! A query warns if, and only if, its values make a division drop digits or make the order of text misleading.
+
+use serde_json::json;
+
+use crate::server::scans::{response, topic};
+use crate::server::support::{Sql, with_node};
+
+/// Each case has a query, a row of its result, and a part of its only warning, which is empty if it has none.
+async fn check(sql: &Sql, cases: &[(&str, &str, &str)]) {
+    let mut failures = Vec::new();
+    for (query, row, warning) in cases {
+        let body = response(sql, query, &json!({ "ottla.sql.query.lag.wait.ms": 60_000 })).await;
+        let warnings = body.matches("digits_dropped").count() + body.matches("compared_as_text").count();
+        let has_row = body.lines().any(|line| line == *row);
+        if !has_row || !body.contains(warning) || warnings != usize::from(!warning.is_empty()) {
+            failures.push(format!("{query}\nexpected {row} {warning}\n{body:.2000}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn a_division_warns_if_it_drops_digits() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        topic(&cluster, "t", &[r#"{"a":7,"b":2,"n":1}"#; 3]).await;
+        let cases = [
+            ("SUM(a) / SUM(b) FROM t", "[3]", "21 / 6 returned 3. To keep it, write a::DOUBLE / b"),
+            ("(a / b - 1) * 100 FROM t", "[200]", "7 / 2 returned 3"),
+            ("SUM(n / 3.0) FROM t", "[0.999999]", "1 / 3.0 returned 0.333333. For more digits"),
+            ("n / 1024.0 FROM t", "[0.000977]", "returned 0.000977"),
+            ("ROUND(a / b, 1) FROM t", "[3]", "7 / 2"),
+            ("COUNT(*) FROM (SELECT * FROM t) WHERE -a / b = -3", "[3]", "-7 / 2 returned -3"),
+            ("n / 3.0 * 3.0 FROM t", "[0.9999990]", "was rounded"),
+            (
+                "SUM(a)::DOUBLE / SUM(b), SUM(n::DOUBLE / 3.0), MAX(n::DOUBLE / 1024.0) * 1024 FROM t",
+                "[3.5,1.0,1.0]",
+                "",
+            ),
+            ("(a + 1) / b, a / 2.0, NULLIF(a, 7) / b FROM t", "[4,3.500000,null]", ""),
+            ("CASE WHEN a % b = 0 THEN a / b END FROM t", "[null]", ""),
+            ("a / 5 * 5, 5 * (a / 5), FLOOR(a / b), CAST(a / b AS INT) FROM t", "[5,5,3,3]", ""),
+            ("ROUND(n / 3.0, 2), (n / 3.0)::NUMERIC(3, 2) FROM t", "[0.33,0.33]", ""),
+            ("1.000000000000 / 3.0", "[0.333333333333333]", ""),
+        ];
+        check(&sql, &cases).await;
+        // Only the last group has a remainder, and several batches of rows precede it.
+        let late = "REPEAT('x', 100000), 24 / n FROM (SELECT UNNEST(ARRAY[1, 2, 3, 4, 6, 8, 12, 24, 5]) n) GROUP BY n";
+        assert!(response(&sql, late, &json!({})).await.contains("24 / 5 returned 4"));
+        // A response that cannot carry the warning is still complete.
+        assert_eq!(sql.rows("SELECT 7 / 2;").await, [json!([3])]);
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn lookups_and_push_queries_check_their_values_but_persistent_queries_do_not() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        cluster.create("t", 1).await;
+        cluster.produce("t", &[("k", r#"{"a":7,"v":"9"}"#.to_owned())]).await;
+        sql.execute(
+            "CREATE STREAM s (a INT, v STRING) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');
+             CREATE TABLE halves AS SELECT v, SUM(a / 2) half FROM s GROUP BY v;",
+        )
+        .await;
+        sql.has("SELECT half FROM halves;", &[json!([3])]).await;
+        let cases = [
+            ("a / 2 FROM s", "[3]", "7 / 2"),
+            ("a / 2 FROM s EMIT CHANGES LIMIT 1", "[3]", "7 / 2"),
+            ("v < '100' FROM s EMIT CHANGES LIMIT 1", "[false]", "not as numbers"),
+            ("a / 7 FROM s EMIT CHANGES LIMIT 1", "[1]", ""),
+            ("half / 2 FROM halves WHERE v = '9'", "[1]", "3 / 2"),
+            ("half FROM halves WHERE v = '9'", "[3]", ""),
+            ("LEN(key) / 2 FROM t WHERE key = 'k'", "[0]", "1 / 2"),
+        ];
+        check(&sql, &cases).await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn text_warns_if_its_order_is_not_that_of_its_content() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        let rows = [
+            r#"{"n":"9","clock":"9:30","padded":"09:30:00","d":"2026年9月5日","g":1}"#,
+            r#"{"n":"100","clock":"13:05","padded":"13:05:00","d":"2026年10月15日","g":2}"#,
+            r#"{"n":"unknown"}"#,
+        ];
+        topic(&cluster, "t", &rows).await;
+        let cases = [
+            ("COUNT(*) FROM t WHERE clock < '12:00'", "[0]", "'9:30' and '12:00' were compared as text, not as times"),
+            ("COUNT(*) FROM t WHERE clock BETWEEN '08:00' AND '12:00'", "[0]", "PARSE_TIME(x, 'H:mm[:ss]')"),
+            ("MAX(d) FROM t", r#"["2026年9月5日"]"#, "TO_DATE(x, 'YYYY年MM月DD日')"),
+            ("MAX(n) FROM t WHERE n <> 'unknown'", r#"["9"]"#, "TRY_CAST(x AS DOUBLE)"),
+            ("MIN(n) FROM t", r#"["100"]"#, "not as numbers"),
+            ("g FROM t ORDER BY n", "[2]", "not as numbers"),
+            ("UNNEST(ARRAY['1', '2', '10']) AS n ORDER BY n LIMIT 2", r#"["10"]"#, "not as numbers"),
+            ("UNNEST(ARRAY['2', '3', '10']) AS n ORDER BY n DESC LIMIT 1", r#"["3"]"#, "not as numbers"),
+            ("COUNT(*) FROM t WHERE padded <= '13:05'", "[1]", "x::TIME"),
+            ("COUNT(*) FROM t WHERE padded = '13:05'", "[0]", "x::TIME"),
+            ("COUNT(*) FROM t WHERE padded::TIME = '13:05'", "[1]", ""),
+            ("HOUR(padded) FROM t WHERE padded < '12:00' ORDER BY padded", "[9]", ""),
+            ("COUNT(*) FROM t WHERE PARSE_TIME(clock, 'H:mm[:ss]') < '12:00'", "[1]", ""),
+            ("MAX(TRY_CAST(n AS DOUBLE)), MAX(padded) FROM t", r#"[100.0,"13:05:00"]"#, ""),
+            // The strings decide no comparison.
+            ("g, MAX(n) FROM t GROUP BY g ORDER BY g, 2", r#"[1,"9"]"#, ""),
+            ("COUNT(*) FROM t WHERE n = '09'", "[0]", ""),
+        ];
+        check(&sql, &cases).await;
+        sql.server.stop().await;
+    });
+}
