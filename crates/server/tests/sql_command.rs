@@ -183,6 +183,23 @@ Version: 0.29.0
 }
 
 #[test]
+fn a_wrong_server_argument_gets_a_remedy() {
+    // The port stays reserved, but nothing listens on it.
+    let reserved = tokio::net::TcpSocket::new_v4().unwrap();
+    reserved.bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).unwrap();
+    let closed = format!("http://{}", reserved.local_addr().unwrap());
+    for (arguments, remedy) in [
+        (vec!["sql", "select * from t"], "use -e"),
+        (vec!["sql", "select 'http://a@b'"], "use -e"),
+        (vec!["sql", "report.sql"], "use -f report.sql"),
+        (vec!["sql", closed.as_str(), "-e", "SHOW STREAMS;"], "`ottla server` or `ottla dev --services`"),
+    ] {
+        let ran = ottla(arguments);
+        assert!(ran.code == Some(1) && ran.stderr.contains(remedy), "{}", ran.stderr);
+    }
+}
+
+#[test]
 fn the_first_error_ends_a_script() {
     with_server(|server, address| {
         let script = tempfile::NamedTempFile::new().unwrap();

@@ -106,10 +106,23 @@ impl SqlArgs {
     }
 }
 
+/// Rejects a statement or a script in place of the server's URL.
+fn check_server(server: &str) -> anyhow::Result<()> {
+    let first_word = server.split_whitespace().next().unwrap_or_default();
+    if !first_word.contains("://") {
+        ensure!(
+            !server.contains(|c: char| c.is_whitespace() || c == ';'),
+            "the argument must be a server URL; to run a statement, use -e: ottla sql -e 'SELECT …'"
+        );
+        ensure!(!server.ends_with(".sql"), "the argument must be a server URL; to run a file, use -f {server}");
+    }
+    client::check_url(server)
+}
+
 pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
+    args.server.as_deref().map_or(Ok(()), check_server)?;
     let endpoints = args.profile.service(SQL, args.server.as_deref())?;
     let export = args.export()?;
-    args.server.as_deref().map_or(Ok(()), client::check_url)?;
     let login = match (args.user, args.password) {
         (None, _) => None,
         (Some(user), Some(password)) => Some(format!("{user}:{password}")),

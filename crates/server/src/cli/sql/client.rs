@@ -77,6 +77,11 @@ impl Client {
     /// Sends a GET, or with a body a POST, and reads the head of the response.
     pub(super) async fn ask(&self, path: &str, body: Option<&Value>) -> anyhow::Result<Response> {
         let (head, body) = match self.http.open(Self::request(path, body)?, TIMEOUT).await {
+            Err(NoResponse::Connect { cause, .. }) if cause.kind() == io::ErrorKind::ConnectionRefused => bail!(
+                "cannot reach the SQL server at {}: {cause}. Start one with `ottla server` or `ottla dev --services`, \
+                 or specify its URL: ottla sql http://HOST:PORT",
+                self.url()
+            ),
             Err(NoResponse::Connect { cause, .. }) => {
                 return Err(cause).with_context(|| format!("cannot reach the SQL server at {}", self.url()));
             }
