@@ -1,4 +1,4 @@
-//! `ottla dev --json`: the protocol, the reserved ports, and the cleanup.
+//! `ottla dev`: the JSON protocol, typed commands, the services, the reserved ports, and the cleanup.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::{BufRead as _, BufReader, ErrorKind, Lines, Write as _};
@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{binary, eventually, ottla};
+use crate::support::{binary, eventually, http, ottla};
 
 /// The command, with a private `TMPDIR`.
 struct Dev {
@@ -217,4 +217,77 @@ fn each_node_reports_a_registry_whose_port_survives_a_restart() {
     let (dev, refused) = Dev::start(&["--set=ottla.schema.registry.listener=127.0.0.1:1"]);
     assert_error(&refused, "cannot share the port");
     assert_eq!(dev.close(), Some(1));
+}
+
+#[test]
+fn each_service_has_one_address_that_outlives_a_node() {
+    let (mut dev, ready) = Dev::start(&["--services"]);
+    let urls = ready["urls"].as_object().unwrap();
+    let built = [
+        ("connect", cfg!(feature = "connect")),
+        ("sql", cfg!(feature = "sql")),
+        ("rest_proxy", cfg!(feature = "rest-proxy")),
+    ];
+    for (name, is_built) in built {
+        assert_eq!(urls.contains_key(name), is_built, "{ready}");
+    }
+    let runtime = Runtime::new(1).unwrap();
+    let get = |name: &str, path: &str| {
+        let address = urls[name].as_str().unwrap().trim_start_matches("http://").parse().unwrap();
+        runtime.block_on(http::get(address, path))
+    };
+    for (command, node, serving) in [("pause", 1, 2), ("resume", 1, 1), ("stop", 3, 1)] {
+        dev.run(command, node);
+        assert_eq!(get("console", "/api/console").json()["node_id"], serving, "{command}");
+    }
+    for (name, path) in [("schema_registry", "/subjects"), ("connect", "/connectors"), ("sql", "/info")] {
+        let url = urls.get(name).and_then(Value::as_str);
+        let Some(url) = url else { continue };
+        ottla_env::polling::Polling::DEFAULT.until_blocking(name, || get(name, path).status == 200);
+        let profile = format!("{}/profiles/dev.properties", ready["directory"].as_str().unwrap());
+        assert!(fs::read_to_string(profile).unwrap().contains(&format!("{}.url={url}\n", name.replace('_', "."))));
+    }
+    assert_eq!(dev.close(), Some(0));
+}
+
+#[test]
+fn a_plain_cluster_names_the_other_commands_and_leaves_its_input_unread() {
+    let (temp, output) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+    let (unread, mut input) = std::io::pipe().unwrap();
+    input.write_all(b"quit\n").unwrap();
+    drop(input);
+    let mut command = Command::new(binary());
+    command.args(["dev", "--nodes=1", "--port=0"]).env("TMPDIR", temp.path()).stdin(unread.try_clone().unwrap());
+    let mut child = command.stdout(Stdio::piped()).stderr(output.reopen().unwrap()).spawn().unwrap();
+    let first = BufReader::new(child.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    let created = ottla(["topic", "create", "t"].into_iter().chain(first.split(' ')));
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+    assert_eq!((child.wait().unwrap().code(), created.code), (Some(0), Some(0)), "{}", created.stderr);
+    let notes = fs::read_to_string(output.path()).unwrap();
+    assert!(notes.contains("`ottla dev --services`") && notes.contains("`ottla demo`"), "{notes}");
+    assert_eq!(std::io::read_to_string(unread).unwrap(), "quit\n");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_terminal_is_read_only_in_the_foreground() {
+    if !crate::support::is_installed("script") {
+        return;
+    }
+    // The input is waiting from the start. The last sleep outlasts several checks for it.
+    const SCRIPT: &str = r#"set -m; "$OTTLA" dev --nodes=1 --port=0 2> notes &
+        until grep -qs -e 'to control' -e error notes; do sleep 0.1; done; sleep 0.5; jobs; fg"#;
+    let temp = tempfile::tempdir().unwrap();
+    let mut command = Command::new("script");
+    command.args(["-qec", SCRIPT, "/dev/null"]).env("SHELL", "/bin/sh").env("OTTLA", binary());
+    command.current_dir(temp.path()).env("TMPDIR", temp.path());
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut input = child.stdin.take().unwrap();
+    input.write_all(b"kill 1\nstart 1\nquit\n").unwrap();
+    let output = child.wait_with_output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{printed}");
+    for text in ["Running", "node 1 is stopped", "node 1 is running"] {
+        assert!(printed.contains(text), "{text}: {printed}");
+    }
 }

@@ -47,6 +47,8 @@ mod damaged_records;
 mod degraded;
 mod delay;
 mod delegation_tokens_kafka;
+#[cfg(all(feature = "connect", feature = "sql"))]
+mod demo;
 mod dev;
 mod disaster_recovery;
 #[cfg(all(feature = "connect", feature = "rest-proxy", feature = "sql"))]

@@ -1,15 +1,19 @@
 //! `ottla dev`: runs a cluster of several processes on this machine, for a user at a terminal or for a test.
 //!
 //! ```text
-//!   terminal, or control (JSON lines) ── cluster ──┬── plan       reserved ports, properties
-//!                                                  ├── node       one `ottla server` process each
-//!                                                  └── watchdog   a process that cleans up if this one is killed
+//!   prompt (typed commands) ──┬── cluster ──┬── plan        reserved ports, properties
+//!   control (JSON lines) ─────┘             ├── node        one `ottla server` process each, with its log
+//!                                           ├── forwarder   one address for a service, whichever nodes are running
+//!                                           └── watchdog    a process that cleans up if this one is killed
 //! ```
 
 mod cluster;
 mod control;
+mod forwarder;
+mod log;
 mod node;
 mod plan;
+pub(super) mod prompt;
 mod services;
 mod temporary;
 mod watchdog;
@@ -18,19 +22,19 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::ensure;
 use clap::Args;
-use ottla_env::time;
 
 use super::interrupts::Interrupts;
 use crate::{exit, output};
-use cluster::Cluster;
-use node::State;
+pub(super) use cluster::Cluster;
+use prompt::Prompt;
 
 /// Interval of the checks for nodes that have exited unexpectedly.
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval of the checks while a node starts or shuts down.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// Timeout of each command, and of the startup with `--json`.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Run a cluster of local processes for development
 #[derive(Debug, Args)]
@@ -51,6 +55,9 @@ pub(crate) struct DevArgs {
     /// Create the topics of these KafkaTopic files or directories, with at most one replica per node; repeatable
     #[arg(long, value_name = "PATH")]
     apply: Vec<PathBuf>,
+    /// Also run the console, schema registry, REST proxy, SQL and Connect, as `ottla server` does
+    #[arg(long)]
+    services: bool,
     /// Print events as JSON lines, and read commands such as {"command":"kill","node":2} until standard input is
     /// closed. Commands: status, kill, stop, start, pause, resume
     #[arg(long)]
@@ -58,6 +65,26 @@ pub(crate) struct DevArgs {
     /// Run as the watchdog of a cluster, with the ID of its temporary directory if it has one
     #[arg(long, hide = true, value_name = "ID")]
     watchdog: Option<Option<u128>>,
+    /// Whether the size of the node logs is limited.
+    #[arg(skip)]
+    rotate_logs: bool,
+}
+
+impl DevArgs {
+    /// The cluster of `ottla demo`: three temporary nodes with all services.
+    pub(super) fn of_demo(port: Option<u16>, set: Vec<String>) -> Self {
+        Self {
+            nodes: 3,
+            port,
+            data: None,
+            set,
+            apply: Vec::new(),
+            services: true,
+            json: false,
+            watchdog: None,
+            rotate_logs: true,
+        }
+    }
 }
 
 pub(super) async fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
@@ -71,7 +98,7 @@ pub(super) async fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     let mut cluster = Cluster::create(&args).await?;
     let outcome = tokio::select! {
         () = interrupts.first() => Ok(()),
-        outcome = supervise(&mut cluster) => outcome,
+        outcome = supervise(&mut cluster, args.services) => outcome,
     };
     if let Err(error) = outcome {
         output::note(&format!("the node logs are kept in {}", cluster.directory.display()));
@@ -84,30 +111,39 @@ pub(super) async fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     shut_down(cluster, &interrupts).await
 }
 
-/// Starts the nodes, and reports those that exit. Fails when none is left.
-async fn supervise(cluster: &mut Cluster) -> anyhow::Result<()> {
+/// Starts the nodes, and executes typed commands until `quit`. Fails when the last node exits unexpectedly.
+async fn supervise(cluster: &mut Cluster, has_services: bool) -> anyhow::Result<()> {
     let count = cluster.nodes.len();
     output::announced(|| format!("{count} nodes to start"), cluster.start()).await?;
     println!("--bootstrap-server {}", cluster.bootstrap_servers());
     output::note(&format!("{count} nodes are running in {}; press Ctrl-C to stop", cluster.directory.display()));
-    for (node, services) in cluster.nodes.iter().zip(&cluster.services) {
-        services
-            .iter()
-            .for_each(|service| output::note(&format!("node {}: {} {}", node.id, service.name, service.url)));
-    }
-    loop {
-        for node in &mut cluster.nodes {
-            if let Some(report) = node.check_exit()? {
-                output::note(&format!("{report}\n  log file: {}", node.log().display()));
+    if has_services {
+        output::note(&format!("\n{}", cluster.addresses()));
+    } else {
+        for (node, services) in cluster.nodes.iter().zip(&cluster.services) {
+            for service in services {
+                output::note(&format!("node {}: {} {}", node.id, service.kind.name, service.url));
             }
         }
-        ensure!(cluster.nodes.iter().any(|node| node.state() == State::Running), "all nodes have exited");
-        time::sleep(WATCH_INTERVAL).await;
+        output::note("`ottla dev --services` adds the console, schema registry, REST proxy, SQL and Connect");
+        output::note("`ottla demo` also adds live sample data");
+    }
+    let mut input = Prompt::if_typed();
+    if input.is_enabled() {
+        output::note("type `stop 1`, `start 1` or `help` to control the nodes");
+    }
+    loop {
+        let line = input.next_line(cluster).await?;
+        match prompt::words(&line).as_slice() {
+            ["quit" | "exit"] => return Ok(()),
+            ["help"] => println!("{}", prompt::help(&[])),
+            words => prompt::respond(prompt::execute(cluster, words).await),
+        }
     }
 }
 
 /// Shuts the cluster down. A second signal kills the nodes.
-async fn shut_down(cluster: Cluster, interrupts: &Interrupts) -> anyhow::Result<ExitCode> {
+pub(super) async fn shut_down(cluster: Cluster, interrupts: &Interrupts) -> anyhow::Result<ExitCode> {
     tokio::select! {
         biased;
         outcome = cluster.shut_down() => outcome.map(|()| ExitCode::SUCCESS),

@@ -6,7 +6,7 @@ use crate::Ottla;
 
 /// Headings with their commands. A build may lack some of the commands.
 const GROUPS: [(&str, &[&str]); 7] = [
-    ("Get started", &["server", "dev", "profile"]),
+    ("Get started", &["demo", "server", "dev", "profile"]),
     ("Topics and records", &["topic", "produce", "import", "consume", "get", "group", "delay", "redrive"]),
     ("SQL, schemas and connectors", &["sql", "query", "schema", "connector"]),
     (
@@ -33,6 +33,7 @@ const EXAMPLES: &[&str] = &[
     "server --port 19092",
     "server server.properties --set num.partitions=6",
     "dev --nodes 3 --data ./cluster",
+    "dev --services",
     "profile create prod --from client.properties",
     "profile create test -b kafka:9092 --schema-registry http://kafka:8081",
     "profile set test sql.url=http://kafka:8088",
@@ -112,8 +113,8 @@ mod tests {
     use super::*;
 
     /// Commands that do not connect to a cluster, or have a configuration file of their own.
-    const WITHOUT_PROFILE: &str = "server,dev,schema-registry,rest-proxy,sql-server,connect,delay server,storage,log,\
-        security,profile,backup list,backup status,backup verify,backup prune,install-tools,completions";
+    const WITHOUT_PROFILE: &str = "server,dev,demo,schema-registry,rest-proxy,sql-server,connect,delay server,storage,\
+        log,security,profile,backup list,backup status,backup verify,backup prune,install-tools,completions";
 
     /// The visible commands without subcommands, each with its words.
     fn leaves(parent: &Command, path: &str) -> Vec<(String, Command)> {

@@ -13,6 +13,7 @@ mod connect;
 mod console;
 mod consume;
 mod delay;
+mod demo;
 mod dev;
 mod doctor;
 #[cfg(test)]
@@ -82,6 +83,8 @@ pub(crate) enum Command {
     Server(serve::ServerArgs),
     /// Run a cluster of local processes for development
     Dev(dev::DevArgs),
+    /// Run a local cluster with live sample data, and stop its nodes while you watch the console
+    Demo(demo::DemoArgs),
     /// Save and select connection profiles: brokers, service URLs and credentials
     #[command(subcommand)]
     Profile(profile::ProfileCommand),
@@ -208,6 +211,8 @@ impl Command {
             Self::Backup(command) if command.is_service() => "info",
             // Log lines would cover the screen.
             Self::Top(_) => "off",
+            // Its consumers would warn about each node that the user stops.
+            Self::Demo(_) => "error",
             _ => "warn",
         }
     }
@@ -239,6 +244,7 @@ impl Command {
         match self {
             Self::Server(args) => serve::run(&args),
             Self::Dev(args) => tool(Box::pin(dev::run(args))),
+            Self::Demo(args) => tool(Box::pin(demo::run(args))),
             #[cfg(feature = "connect")]
             Self::Connect(command) => tool(Box::pin(kafka_connect::run(command))),
             Self::SchemaRegistry(args) => tool(Box::pin(schema_registry::run(args))),

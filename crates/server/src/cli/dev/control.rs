@@ -9,15 +9,13 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
-use super::cluster::Cluster;
-use super::node::{Node, State};
-use super::{DevArgs, WATCH_INTERVAL};
+use super::cluster::{Action, Cluster};
+use super::node::Node;
+use super::{DevArgs, TIMEOUT, WATCH_INTERVAL};
 use crate::cli::interrupts::Interrupts;
 use crate::cli::json_lines::{self, LINE_MAX, Line};
 use crate::output;
 
-/// Timeout of the startup and of each command.
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of events that are queued for a caller that does not read.
 const EVENTS_AHEAD: usize = 8;
 /// Time to write the queued events on exit.
@@ -91,10 +89,8 @@ async fn serve(cluster: &mut Cluster, mut input: Receiver<Line>, events: &Sender
     emit(state_event("ready", cluster)).await;
     while !events.is_closed() {
         let received = time::timeout(WATCH_INTERVAL, input.recv()).await;
-        for node in &mut cluster.nodes {
-            if let Some(message) = node.check_exit()? {
-                emit(json!({"event": "exited", "node": node.id, "message": message})).await;
-            }
+        for (node, message) in cluster.check()? {
+            emit(json!({"event": "exited", "node": node, "message": message})).await;
         }
         let line = match received {
             Ok(Some(line)) => line,
@@ -127,7 +123,7 @@ async fn attempt(
         () = closed => return None,
     };
     Some(outcome.unwrap_or_else(|time::Elapsed| {
-        let log = |node: &Node| format!("\nthe log of node {} ends with:{}", node.id, node.log_tail());
+        let log = |node: &Node| format!("\nthe log of node {} ends with:{}", node.id, node.log.tail());
         Err(anyhow!("timed out after {} s{}", TIMEOUT.as_secs(), cluster.nodes.iter().map(log).collect::<String>()))
     }))
 }
@@ -137,30 +133,24 @@ async fn execute(cluster: &mut Cluster, request: Request) -> anyhow::Result<()> 
         return Ok(());
     }
     let count = cluster.nodes.len();
-    let node = request.node.and_then(|id| cluster.nodes.iter_mut().find(|node| id == node.id));
-    let node = node.with_context(|| format!("`node` must be an integer from 1 to {count}"))?;
-    match (request.command, node.state()) {
-        (Command::Status, _) => bail!("`status` does not take a `node`"),
-        (Command::Kill, State::Running | State::Paused) => node.kill()?,
-        (Command::Stop, State::Running | State::Paused) => node.stop().await?,
-        (Command::Pause, State::Running) => node.pause()?,
-        (Command::Resume, State::Paused) => node.resume()?,
-        (Command::Start, State::Stopped) => node.start()?,
-        (command, state) => {
-            bail!("cannot {} node {}: it is {}", format!("{command:?}").to_lowercase(), node.id, state.name())
-        }
-    }
-    if node.state() == State::Running {
-        cluster.wait_until_ready().await?;
-    }
-    Ok(())
+    let id = request.node.and_then(|node| (1..=count).find(|id| node == *id));
+    let id = id.with_context(|| format!("`node` must be an integer from 1 to {count}"))?;
+    let action = match request.command {
+        Command::Status => bail!("`status` does not take a `node`"),
+        Command::Kill => Action::Kill,
+        Command::Stop => Action::Stop,
+        Command::Start => Action::Start,
+        Command::Pause => Action::Pause,
+        Command::Resume => Action::Resume,
+    };
+    cluster.act(action, id).await
 }
 
 fn state_event(event: &str, cluster: &Cluster) -> Value {
     let describe = |node: &Node| {
         let mut urls = Map::new();
         for service in &cluster.services[node.id - 1] {
-            urls.insert(service.name.to_owned(), service.url.as_str().into());
+            urls.insert(service.kind.name.to_owned(), service.url.as_str().into());
         }
         json!({
             "id": node.id,
@@ -169,14 +159,19 @@ fn state_event(event: &str, cluster: &Cluster) -> Value {
             "controller_address": cluster.plan.controller_address(node.id),
             "urls": urls,
             "pid": node.pid(),
-            "log": node.log().to_string_lossy(),
+            "log": node.log.path().to_string_lossy(),
         })
     };
+    let mut urls = Map::new();
+    for (kind, forwarder) in &cluster.forwarders {
+        urls.insert(kind.name.to_owned(), forwarder.url().into());
+    }
     json!({
         "event": event,
         "bootstrap_servers": cluster.bootstrap_servers(),
         "cluster_id": cluster.id,
         "directory": cluster.directory.to_string_lossy(),
+        "urls": urls,
         "nodes": cluster.nodes.iter().map(describe).collect::<Value>(),
     })
 }

@@ -1,21 +1,16 @@
 //! One node as a child process that can be killed, paused and restarted.
 
 use std::io;
-use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use anyhow::{Context as _, ensure};
-use ottla_env::fs::{self, File};
-use ottla_env::time;
+use ottla_env::{fs, time};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::POLL_INTERVAL;
-
-/// Limits of the log excerpt in an error message.
-const TAIL_BYTES: u64 = 8192;
-const TAIL_LINES: usize = 10;
+use super::log::Log;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -38,8 +33,7 @@ impl State {
 pub(super) struct Node {
     pub(super) id: usize,
     command: Command,
-    /// Standard error of all runs of the node.
-    log: File,
+    pub(super) log: Log,
     child: Option<Child>,
     is_paused: bool,
 }
@@ -55,13 +49,9 @@ impl Node {
     /// Prepares the directory of a node without starting it.
     pub(super) fn create(id: usize, dir: &Path, properties: &str, launch: &Launch<'_>) -> anyhow::Result<Self> {
         fs::create_dir_all(dir)?;
-        let (config, log) = (dir.join("server.properties"), dir.join("log.txt"));
+        let config = dir.join("server.properties");
         fs::replace_unsynced(&config, properties)?;
-        // A log of an earlier run would mix with this one.
-        if fs::exists(&log) {
-            fs::remove_file(&log)?;
-        }
-        let log = File::create_new(&log)?;
+        let log = Log::create(dir)?;
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["server", "--stop-with-stdin", "--config"]).arg(config).env("CLUSTER_ID", launch.cluster_id);
         for property in launch.overrides {
@@ -74,7 +64,7 @@ impl Node {
                 command.env_remove(name);
             }
         }
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log.as_fd().try_clone_to_owned()?);
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log.writer()?);
         command.process_group(launch.process_group);
         Ok(Self { id, command, log, child: None, is_paused: false })
     }
@@ -89,10 +79,6 @@ impl Node {
 
     pub(super) fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
-    }
-
-    pub(super) fn log(&self) -> &Path {
-        self.log.path()
     }
 
     /// Starts the process of a stopped node.
@@ -163,16 +149,7 @@ impl Node {
     }
 
     fn exit_report(&self, status: ExitStatus) -> String {
-        format!("node {} exited ({status}); its log ends with:{}", self.id, self.log_tail())
-    }
-
-    /// The last lines of the log, each indented on a new line.
-    pub(super) fn log_tail(&self) -> String {
-        let mut tail = [0; TAIL_BYTES as usize];
-        let read = self.log.len().and_then(|len| self.log.read_full_at(&mut tail, len.saturating_sub(TAIL_BYTES)));
-        let tail = String::from_utf8_lossy(&tail[..read.unwrap_or(0)]);
-        let skipped = tail.lines().count().saturating_sub(TAIL_LINES);
-        tail.lines().skip(skipped).flat_map(|line| ["\n  ", line]).collect()
+        format!("node {} exited ({status}); its log ends with:{}", self.id, self.log.tail())
     }
 }
 

@@ -52,6 +52,11 @@ impl Plan {
         self.ports.len() / 2
     }
 
+    /// Whether the first node has the port that clients use by default.
+    pub(super) fn has_default_port(&self) -> bool {
+        self.address(1).port() == DEFAULT_PORT
+    }
+
     /// The number of voters, which are the first nodes.
     pub(super) fn voters(&self) -> usize {
         // Two voters tolerate no failure, so a cluster of two has one.
