@@ -13,6 +13,7 @@ const TYPED_PYTHON: &[&str] = &[
     "bench/connect.py",
     "bench/connect_bench",
     "bench/delayed.py",
+    "bench/demo.py",
     "bench/event_time.py",
     "bench/hardware",
     "bench/link.py",
