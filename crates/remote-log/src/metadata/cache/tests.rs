@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -165,6 +163,15 @@ fn a_copy_of_a_former_leader_that_ends_late_hides_no_records() {
 }
 
 #[test]
+fn the_deletion_of_a_redundant_copy_hides_no_records() {
+    let mut cache = RemoteLogMetadataCache::default();
+    copy(&mut cache, 1, 17, 25, &[(0, 17)]);
+    copy(&mut cache, 2, 17, 25, &[(0, 17)]);
+    cache.update(update(2, DeleteSegmentStarted)).unwrap();
+    assert_eq!(cache.find(0, 17).map(number), Some(1));
+}
+
+#[test]
 fn the_last_possible_offset_ends_the_search_for_a_transaction_index() {
     let mut cache = RemoteLogMetadataCache::default();
     copy(&mut cache, 1, 0, i64::MAX, &[(0, 0)]);
@@ -174,24 +181,6 @@ fn the_last_possible_offset_ends_the_search_for_a_transaction_index() {
 /// Epoch 1 begins at this offset.
 const SECOND_EPOCH: i64 = 20;
 
-/// The copied segments of an epoch, in the order of their copies.
-#[derive(Default)]
-struct Model(Vec<(i64, i64, u128)>);
-
-impl Model {
-    fn copied(&mut self, start: i64, end: i64, number: u128) {
-        if !self.0.iter().any(|other| other.0 <= start && other.1 > end) {
-            self.0.retain(|other| other.0 < start || other.1 > end);
-            self.0.push((start, end, number));
-        }
-    }
-
-    fn find(&self, offset: i64) -> Option<u128> {
-        let with_offset = self.0.iter().filter(|segment| segment.0 <= offset && offset <= segment.1);
-        with_offset.max_by_key(|segment| segment.0).map(|segment| segment.2)
-    }
-}
-
 proptest! {
     #![proptest_config(ProptestConfig {
         rng_seed: RngSeed::Fixed(405), failure_persistence: None, ..ProptestConfig::with_cases(300)
@@ -199,38 +188,25 @@ proptest! {
 
     #[test]
     fn every_copied_offset_is_found_whatever_the_order_of_the_copies(
-        copies in proptest::collection::vec((0..40i64, 0..15i64, any::<bool>()), 1..12)
+        copies in proptest::collection::vec((0..40i64, 0..15i64, 0..24u128), 1..12)
     ) {
         let mut cache = RemoteLogMetadataCache::default();
-        let mut models: BTreeMap<i32, Model> = BTreeMap::from([(0, Model::default()), (1, Model::default())]);
-        let is_any_deleted = copies.iter().any(|(_, _, is_deleted)| *is_deleted);
         let mut copied = Vec::new();
-        for (number, (start, length, is_deleted)) in (0u128..).zip(copies) {
+        for (number, (start, length, deleted)) in (0u128..).zip(copies) {
             let end = start + length;
-            let first = if start < SECOND_EPOCH { vec![(0, start, end.min(SECOND_EPOCH - 1))] } else { Vec::new() };
-            let second = (end >= SECOND_EPOCH).then_some((1, start.max(SECOND_EPOCH), end));
-            let epochs: Vec<_> = first.into_iter().chain(second).collect();
-            let starts: Vec<_> = epochs.iter().map(|(epoch, start, _)| (*epoch, *start)).collect();
-            copy(&mut cache, number, start, end, &starts);
-            for (epoch, start, end) in epochs {
-                let model = models.get_mut(&epoch).unwrap();
-                model.copied(start, end, number);
-                copied.extend((start..=end).map(|offset| (epoch, offset)));
-                if is_deleted {
-                    model.0.retain(|segment| segment.2 != number);
-                }
+            let first = (start < SECOND_EPOCH).then_some((0, start));
+            let second = (end >= SECOND_EPOCH).then_some((1, start.max(SECOND_EPOCH)));
+            copy(&mut cache, number, start, end, &Vec::from_iter(first.into_iter().chain(second)));
+            copied.push((number, start..=end));
+            if deleted <= number {
+                cache.update(update(deleted, DeleteSegmentStarted)).unwrap();
+                copied.retain(|(number, _)| *number != deleted);
             }
-            if is_deleted {
-                cache.update(update(number, DeleteSegmentStarted)).unwrap();
+            for offset in 0..60 {
+                let found = cache.find(i32::from(offset >= SECOND_EPOCH), offset).map(self::number);
+                let with_offset: Vec<_> = copied.iter().filter(|copy| copy.1.contains(&offset)).map(|c| c.0).collect();
+                prop_assert!(found.map_or(with_offset.is_empty(), |found| with_offset.contains(&found)), "{offset}");
             }
-            for (epoch, model) in &models {
-                for offset in 0..60 {
-                    prop_assert_eq!(cache.find(*epoch, offset).map(self::number), model.find(offset));
-                }
-            }
-        }
-        if !is_any_deleted {
-            prop_assert!(copied.iter().all(|(epoch, offset)| cache.find(*epoch, *offset).is_some()));
         }
     }
 }
