@@ -9,7 +9,7 @@ use ottla_metadata::config;
 use ottla_metadata::config::alter::{AlterError, AlterOp};
 use ottla_metadata::config::extensions::{protects_topic, starts_service};
 use ottla_metadata::image::{ConfigResource, ConfigResourceType};
-use ottla_metadata::records::{ClearElrRecord, ConfigRecord, MetadataRecord};
+use ottla_metadata::records::{ConfigRecord, MetadataRecord};
 use ottla_protocol::error_code::ErrorCode;
 use ottla_protocol::messages::alter_configs_request::AlterConfigsRequest;
 use ottla_protocol::messages::alter_configs_response::{self, AlterConfigsResponse};
@@ -23,7 +23,7 @@ use crate::configs::{
 };
 use crate::decision::{Decision, RECORDS_PER_REQUEST_MAX, Refusal, View};
 use crate::mirror_topics;
-use crate::partitions::restored_elr;
+use crate::outdated_elr;
 use crate::policies::Policies;
 
 type Values = BTreeMap<String, String>;
@@ -68,7 +68,7 @@ pub(crate) fn incremental_alter(
         });
         Altered { kind: r.resource_type, name: r.resource_name, outcome }
     });
-    let altered = bounded(altered.collect());
+    let altered = bounded(view, altered.collect());
     let responses = altered.iter().map(|a| incremental_alter_configs_response::AlterConfigsResourceResponse {
         error_code: a.error_code(),
         error_message: a.error_message(),
@@ -94,7 +94,7 @@ pub(crate) fn alter(view: &View<'_>, request: &AlterConfigsRequest<'_>, version:
             });
         Altered { kind: r.resource_type, name: r.resource_name, outcome }
     });
-    let altered = bounded(altered.collect());
+    let altered = bounded(view, altered.collect());
     let responses = altered.iter().map(|a| alter_configs_response::AlterConfigsResourceResponse {
         error_code: a.error_code(),
         error_message: a.error_message(),
@@ -134,9 +134,13 @@ fn named_twice<'r>(resources: impl Iterator<Item = (i8, &'r str)>) -> BTreeSet<(
     resources.filter(|resource| !seen.insert(*resource)).collect()
 }
 
-/// Refuses the whole request if its records exceed the limit. AlterConfigs removes properties that it does not name, so
-/// the number of configs alone does not bound them.
-fn bounded(mut altered: Vec<Altered<'_>>) -> Vec<Altered<'_>> {
+/// Adds the records for the ELR, and refuses the whole request if its records exceed the limit. AlterConfigs removes
+/// properties that it does not name, so the number of configs alone does not bound them.
+fn bounded<'a>(view: &View<'_>, mut altered: Vec<Altered<'a>>) -> Vec<Altered<'a>> {
+    let cleared = outdated_elr::clear(view, altered.iter().flat_map(|a| &a.outcome).flatten());
+    if let Some(last) = altered.iter_mut().rev().find_map(|a| a.outcome.as_mut().ok()) {
+        last.extend(cleared);
+    }
     let total: usize = altered.iter().map(|a| a.outcome.as_ref().map_or(0, Vec::len)).sum();
     if total > RECORDS_PER_REQUEST_MAX {
         altered.iter_mut().for_each(|a| a.outcome = Err(Refusal::too_many_records("configs", total)));
@@ -277,29 +281,13 @@ fn changes(
         }
     }
     records.extend(old.keys().filter(|key| !new.contains_key(*key)).map(|key| record(key, None)));
-    if min_isr_changes && elr_enabled(view.image) {
-        // The ELR was computed with the old min.insync.replicas. An empty topic name clears it for all topics.
-        let topic_name = if kind == TOPIC { name.to_owned() } else { String::new() };
-        records.push(ClearElrRecord { topic_name }.into());
-        let value = new.get(MIN_INSYNC_REPLICAS).map(String::as_str);
-        records.extend(restored_elr(view, |topic| {
-            let configs = &view.image.configs;
-            let (own, default) = if kind == TOPIC {
-                (value, configs.broker(None).and_then(|all| all.get(MIN_INSYNC_REPLICAS)).map(String::as_str))
-            } else {
-                (configs.topic(topic).and_then(|own| own.get(MIN_INSYNC_REPLICAS)).map(String::as_str), value)
-            };
-            let min_isr = own.or(default).and_then(|text| text.trim().parse().ok());
-            (kind != TOPIC || topic == name).then_some(min_isr.unwrap_or(1))
-        }));
-    }
     Ok(records)
 }
 
 #[cfg(test)]
 mod tests {
     use ottla_metadata::config::extensions::DELETE_PROTECTION;
-    use ottla_metadata::records::{FeatureLevelRecord, PartitionRecord, TopicRecord};
+    use ottla_metadata::records::{ClearElrRecord, FeatureLevelRecord, PartitionRecord, TopicRecord};
     use ottla_protocol::ids::Uuid;
     use ottla_protocol::messages::alter_configs_request as whole;
     use ottla_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
@@ -446,11 +434,8 @@ mod tests {
         }
     }
 
-    /// The leader may have lost power without being fenced yet. Only the ELR then prevents its election.
-    #[test]
-    fn a_partition_below_the_new_minimum_keeps_its_elr() {
-        let mut cluster = cluster();
-        let partition = PartitionRecord {
+    fn below_minimum() -> PartitionRecord {
+        PartitionRecord {
             partition_id: 0,
             topic_id: Uuid([9; 16]),
             replicas: vec![1, 2, 3],
@@ -459,8 +444,14 @@ mod tests {
             eligible_leader_replicas: Some(vec![2]),
             directories: vec![Uuid([51; 16]); 3],
             ..Default::default()
-        };
-        cluster.apply(&[partition.into()]);
+        }
+    }
+
+    /// The leader may have lost power without being fenced yet. Only the ELR then prevents its election.
+    #[test]
+    fn a_partition_below_the_new_minimum_keeps_its_elr() {
+        let mut cluster = cluster();
+        cluster.apply(&[below_minimum().into()]);
         for (kind, name, value, elr) in [
             (BROKER, "", Some("3"), &[2][..]),
             (TOPIC, "orders", Some("2"), &[2]),
@@ -473,6 +464,19 @@ mod tests {
             assert_eq!(change_resource(&mut cluster, kind, name, &change), 0);
             assert_eq!(cluster.image.topics.partition("orders", 0).expect("there").elr, elr, "{name:?} {value:?}");
         }
+    }
+
+    #[test]
+    fn the_elr_depends_on_all_changes_of_a_request() {
+        let mut cluster = cluster();
+        cluster.apply(&[below_minimum().into()]);
+        let resources = [(TOPIC, "orders", "1"), (BROKER, "", "3")].map(|(resource_type, resource_name, value)| {
+            let configs = vec![AlterableConfig { name: MIN_INSYNC_REPLICAS, value: Some(value), ..Default::default() }];
+            AlterConfigsResource { resource_type, resource_name, configs, ..Default::default() }
+        });
+        let request = IncrementalAlterConfigsRequest { resources: resources.into(), ..Default::default() };
+        cluster.decide(|view| incremental_alter(view, &request, 1).unwrap(), |decision| decision.records.clone());
+        assert!(cluster.image.topics.partition("orders", 0).expect("there").elr.is_empty());
     }
 
     /// The search for duplicate names took quadratic time, before the limit was checked.

@@ -71,6 +71,7 @@ mod mirror_topics;
 mod mutation_quota;
 mod operations;
 mod options;
+mod outdated_elr;
 mod partition_change;
 mod partitions;
 mod pending;

@@ -240,26 +240,6 @@ pub(crate) fn broker_is_outdated(view: &View<'_>, broker: i32) -> Vec<MetadataRe
     })
 }
 
-/// Records that follow a ClearElrRecord and give partitions their lists back. A high watermark does not advance while
-/// the partition has no leader, or fewer in-sync replicas than min.insync.replicas, so the ELR then stays complete.
-/// `min_isr` returns the new value for a topic, or `None` if the ClearElrRecord does not apply to it.
-pub(crate) fn restored_elr(view: &View<'_>, min_isr: impl Fn(&str) -> Option<usize>) -> Vec<MetadataRecord> {
-    for_each_partition(view, |image, partition_id, partition| {
-        let has_lists = !partition.elr.is_empty() || !partition.last_known_elr.is_empty();
-        let is_stalled = |min_isr: usize| {
-            partition.leader == NO_LEADER || partition.isr.len() < min_isr.min(partition.replicas.len())
-        };
-        let restored = || PartitionChangeRecord {
-            partition_id,
-            topic_id: image.id,
-            eligible_leader_replicas: Some(partition.elr.clone()),
-            last_known_elr: Some(partition.last_known_elr.clone()),
-            ..Default::default()
-        };
-        (has_lists && min_isr(&image.name).is_some_and(is_stalled)).then(restored).map(MetadataRecord::from)
-    })
-}
-
 /// Records before the ELR is disabled: the ISR of a partition without a leader gets the replicas that may lead again,
 /// as elections then ask the ISR alone.
 pub(crate) fn elr_as_isr(view: &View<'_>) -> Vec<MetadataRecord> {
