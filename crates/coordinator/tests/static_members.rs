@@ -213,3 +213,14 @@ fn the_next_coordinator_knows_an_id_that_was_given_during_a_rebalance() {
         assert_eq!(tokens.map(|token| next.joined(token).generation_id), [a.generation_id + 1; 2]);
     }
 }
+
+#[test]
+fn an_id_that_cannot_be_written_during_a_rebalance_is_not_given() {
+    let mut driver = Driver::new(prompt_config());
+    let (a, _) = stable_pair(&mut driver);
+    join_as(&mut driver, &a.member_id, "a", true);
+    driver.refuse = Some(ErrorCode::NotEnoughReplicas);
+    let token = join_as(&mut driver, "", "a", true);
+    let refused = driver.joined(token);
+    assert_eq!((refused.error, refused.member_id.as_str()), (ErrorCode::CoordinatorNotAvailable, ""));
+}

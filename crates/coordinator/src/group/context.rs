@@ -44,6 +44,8 @@ pub(crate) enum OnCommit {
     Assignment { group: Arc<str>, generation: i32, assignment: BTreeMap<Arc<str>, Opaque> },
     /// Answer a static member that replaced its old member id.
     StaticMember(Box<ReplacedMember>),
+    /// Refuse the JoinGroup of a static member if its new member id is not written during a rebalance.
+    MemberId { group: Arc<str>, member_id: Arc<str> },
     /// Restore these deleted groups if the write fails.
     Deleted(Vec<(Arc<str>, Group)>),
     /// Restore these pending offsets of a producer's transaction if the write fails.

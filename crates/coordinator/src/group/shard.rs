@@ -191,7 +191,10 @@ impl CoordinatorShard for GroupShard {
             Some(Group::Classic(_)) | None => {}
         }
         match write.on_commit {
-            OnCommit::Nothing | OnCommit::Deleted(_) | OnCommit::TransactionalOffsets { .. } => {}
+            OnCommit::Nothing
+            | OnCommit::MemberId { .. }
+            | OnCommit::Deleted(_)
+            | OnCommit::TransactionalOffsets { .. } => {}
             OnCommit::Assignment { group: id, generation, assignment } => {
                 self.with_group(&id, cx, |group, cx| group.assignment_written(generation, assignment, cx));
             }
@@ -213,6 +216,9 @@ impl CoordinatorShard for GroupShard {
                 let id = replaced.group.clone();
                 self.with_group(&id, cx, |group, cx| group.static_member_not_written(*replaced, error, cx));
             }
+            OnCommit::MemberId { group: id, member_id } => {
+                self.with_group(&id, cx, |group, cx| group.member_id_not_written(&member_id, error, cx));
+            }
             OnCommit::Deleted(deleted) => self.restore_groups(deleted, cx),
             OnCommit::TransactionalOffsets { producer_id, before } => self.offsets.release(producer_id, before),
         }
@@ -222,7 +228,10 @@ impl CoordinatorShard for GroupShard {
         let error = ErrorCode::RequestTimedOut;
         let Some(write) = cx.write_mut(id) else { return };
         match std::mem::replace(&mut write.on_commit, OnCommit::Nothing) {
-            OnCommit::Nothing | OnCommit::Deleted(_) | OnCommit::TransactionalOffsets { .. } => {}
+            OnCommit::Nothing
+            | OnCommit::MemberId { .. }
+            | OnCommit::Deleted(_)
+            | OnCommit::TransactionalOffsets { .. } => {}
             // Members rebalance. If the assignment is committed later, it belongs to an old generation.
             OnCommit::Assignment { group: id, generation, .. } => {
                 self.with_group(&id, cx, |group, cx| group.assignment_not_written(generation, error, cx));

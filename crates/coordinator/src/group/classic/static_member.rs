@@ -60,7 +60,16 @@ impl ClassicGroup {
     /// write. Otherwise the next coordinator would fence the member if the rebalance did not complete.
     pub(super) fn store_member_id(&mut self, member_id: &str, cx: &mut Context<'_>) {
         if let Some(stored) = self.rename_in_last_record(member_id).cloned() {
-            cx.write(None, &[Record::Group(self.id.clone(), Some(stored))], OnCommit::Nothing);
+            let on_commit = OnCommit::MemberId { group: self.id.clone(), member_id: member_id.into() };
+            cx.write(None, &[Record::Group(self.id.clone(), Some(stored))], on_commit);
+        }
+    }
+
+    /// Answers the pending JoinGroup of a static member with an error and without its id, so that it joins again.
+    pub(crate) fn member_id_not_written(&mut self, member_id: &str, error: ErrorCode, cx: &mut Context<'_>) {
+        if let Some(token) = self.take_join(member_id) {
+            cx.reply_now(token, GroupResponse::Join(JoinResponse::error("", write_error(error))));
+            self.restart_session(member_id, cx);
         }
     }
 
