@@ -101,6 +101,7 @@ async fn delete_records(topic: Arc<Topic>) {
             let partition = &mut topic.model.lock().partitions[index];
             partition.deletable =
                 partition.deletable.max(partition.end - random::below(3) as i64 * random::below(40) as i64);
+            partition.deletions.push((partition.deletable, partition.end));
             partition.deletable
         };
         // A broker that is down does not delay the response, and can later be elected from the ELR.

@@ -57,6 +57,8 @@ pub(super) struct Partition {
     /// The highest offset of a DeleteRecords request, and of an acknowledged one.
     pub(super) deletable: i64,
     pub(super) deleted: i64,
+    /// The offset of each DeleteRecords request, and the known end at that time.
+    pub(super) deletions: Vec<(i64, i64)>,
 }
 
 #[derive(Debug, Default)]
@@ -106,7 +108,8 @@ impl Model {
             (*partition.placed.entry(offset).or_insert(number), *sent.offset.get_or_insert(offset));
         ensure!(other == number, "offset {offset} had record {other}, and now has {number}");
         // A replica that has never had the first copy does not know the producer, and accepts a retry.
-        let is_deleted = elsewhere.min(offset) < partition.deletable;
+        let (first, last) = (elsewhere.min(offset), *sent.offset.insert(elsewhere.max(offset)));
+        let is_deleted = partition.deletions.iter().any(|(below, end)| first < *below && last >= *end);
         ensure!(elsewhere == offset || is_deleted, "record {number} is at the offsets {elsewhere} and {offset}");
         ensure!(offset >= sent.after, "record {number} is at offset {offset}, but was sent after {}", sent.after);
         partition.end = partition.end.max(offset + 1);
@@ -125,7 +128,8 @@ impl Model {
 
     pub(super) fn check_order(&self, index: usize) -> anyhow::Result<()> {
         let mut latest = BTreeMap::new();
-        for (offset, number) in self.partitions[index].placed.range(self.partitions[index].deletable..) {
+        let is_last_copy = |(offset, number): &(&i64, &usize)| self.sent[**number].offset == Some(**offset);
+        for (offset, number) in self.partitions[index].placed.iter().filter(is_last_copy) {
             let earlier = self.sent[*number].acknowledged_to.and_then(|producer| latest.insert(producer, *number));
             ensure!(earlier < Some(*number), "record {number} at offset {offset} follows record {earlier:?}");
         }
