@@ -27,6 +27,8 @@ const WITH_JAVA_PATTERN: [&str; 10] = [
 pub(crate) struct Mistakes {
     pub(crate) warnings: Vec<Diagnostic>,
     type_checks: usize,
+    /// Only other queries check the values that they divide.
+    is_persistent: bool,
 }
 
 /// The declared sources of a query.
@@ -49,7 +51,7 @@ impl Mistakes {
             Statement::CreateSource(create) => (None, Some(&create.properties)),
             _ => (None, None),
         };
-        let mut mistakes = Self::default();
+        let mut mistakes = Self { is_persistent: !matches!(statement, Statement::Query(_)), ..Self::default() };
         if let Some(Value::String(pattern)) = properties.and_then(|properties| properties.get("TIMESTAMP_FORMAT")) {
             mistakes.warnings.extend(java_pattern(pattern).map(warning));
         }
@@ -79,6 +81,7 @@ impl Mistakes {
                     .or_else(|| squared_deviation(part, functions))
                     .or_else(|| unquoted_column(part, scope, functions))
                     .or_else(|| partial_date(part, &mut type_of))
+                    .or_else(|| self.is_persistent.then(|| lost_fraction(part, &mut type_of))?)
                     .map(warning);
                 let new =
                     found.filter(|warning| self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(warning));
@@ -191,4 +194,29 @@ fn partial_date(expression: &Expression, type_of: &mut dyn FnMut(&Expression) ->
     };
     let unit = if text.len() == 4 { "year" } else { "month" };
     is_time.then(|| format!("'{text}' means only the start of {day}. To compare whole {unit}s, apply DATE_TRUNC('{unit}', …) to the column"))
+}
+
+/// An integer division whose result is treated as if it had a fraction.
+fn lost_fraction(expression: &Expression, type_of: &mut dyn FnMut(&Expression) -> Option<SqlType>) -> Option<String> {
+    let (quotient, factor) = match expression {
+        Expression::Call { name, arguments } if matches!(name.as_str(), "ROUND" | "CEIL" | "CEILING") => {
+            (arguments.first()?, None)
+        }
+        // In PostgreSQL, a date part is not an integer.
+        Expression::Binary { operator: Operator::Divide, left, .. } if matches!(&**left, Expression::Call { name, arguments } if name == "DATE_PART" && arguments.first().and_then(string) != Some("year")) => {
+            (expression, None)
+        }
+        Expression::Cast(value, SqlType::Double | SqlType::Decimal { .. }) => (&**value, None),
+        Expression::Binary { operator: Operator::Multiply, left, right } => match (&**left, &**right) {
+            (quotient, factor @ Expression::Literal(_)) | (factor @ Expression::Literal(_), quotient) => {
+                (quotient, Some(factor))
+            }
+            _ => return None,
+        },
+        _ => return None,
+    };
+    let Expression::Binary { operator: Operator::Divide, right: divisor, .. } = quotient else { return None };
+    // `n / 10 * 10` rounds down on purpose.
+    (factor != Some(divisor) && matches!(type_of(quotient)?, SqlType::Integer | SqlType::Bigint))
+        .then(|| "Dividing two integers drops the fraction. To keep it, write a::DOUBLE / b".to_owned())
 }
