@@ -402,7 +402,7 @@ fn runs_that_have_failed_once() {
 fn the_runs_reach_stable_generations_and_acknowledged_offsets() {
     let mut generations = 0;
     let mut acknowledged = 0;
-    for seed in 1..40 {
+    for seed in 1..48 {
         let mut world = World::new(seed * 7_919);
         for _ in 0..STEPS {
             world.step();
