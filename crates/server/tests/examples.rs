@@ -1,9 +1,11 @@
-//! Runs the shell and SQL examples of the README and the guides in order, on one node.
+//! Runs the shell and SQL examples of the README and the guides in order, on one node, and those of the
+//! tour on `ottla demo`.
 //!
 //! This file translates the Markdown into calls of the functions in `support/examples.sh`. The markers that a page can
 //! put before a code block are described in `docs/develop/development.md`.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -13,10 +15,19 @@ use crate::support::{binary, is_installed};
 
 /// The examples use their documented ports, cannot reach another host, and leave no process behind.
 const NAMESPACES: [&str; 5] = ["--map-root-user", "--net", "--mount", "--pid", "--kill-child"];
-const TIMEOUT: &str = "300s";
 /// The last two released commits.
 const RELEASES: [&str; 2] = ["dc9df425", "7e6ff98f"];
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const TOUR: &str = "docs/start/tour.md";
+/// The pages that have a Simplified Chinese translation.
+const TRANSLATED: [&str; 2] = ["README.md", TOUR];
+
+/// How long a script waits for one condition, and how long it can run in total.
+#[derive(Clone, Copy)]
+struct Limits {
+    wait_seconds: u64,
+    total_seconds: u64,
+}
 
 /// A comment before a code block: ``<!-- test ACTION `SELECTOR`: ARGUMENT -->``.
 struct Marker<'a> {
@@ -118,12 +129,22 @@ fn pages(root: &Path, directory: &str) -> Vec<String> {
 
 /// Runs the examples of the manual under `root`.
 fn run_examples(root: &Path, at_terminal: bool) {
-    let mut script = fs::read_to_string(Path::new(ROOT).join("crates/server/tests/support/examples.sh")).unwrap();
+    let mut calls = "start_shared_node\n".to_owned();
     let [readme, mut tutorial] = ["README.md", "docs/start/csv-to-postgresql.md"].map(|page| vec![page.to_owned()]);
     tutorial.retain(|page| root == Path::new(ROOT) || fs::exists(root.join(page)));
     for page in [readme, pages(root, "docs/use"), pages(root, "docs/operate"), tutorial].concat() {
-        script += &page_script(&page, &fs::read_to_string(root.join(&page)).unwrap()).unwrap();
+        calls += &page_script(&page, &fs::read_to_string(root.join(&page)).unwrap()).unwrap();
     }
+    run_calls(&calls, Limits { wait_seconds: 30, total_seconds: 300 }, at_terminal);
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(Path::new(ROOT).join(path)).unwrap()
+}
+
+/// Runs calls of the functions in `support/examples.sh` in new namespaces.
+fn run_calls(calls: &str, Limits { wait_seconds, total_seconds }: Limits, at_terminal: bool) {
+    let script = read("crates/server/tests/support/examples.sh") + calls;
     let required = "ip link set lo up && mount -o remount,bind,ro / && curl -V && openssl version";
     let probe = Command::new("unshare").args(NAMESPACES).args(["sh", "-c", required]).output();
     if !probe.is_ok_and(|probe| probe.status.success()) {
@@ -133,8 +154,8 @@ fn run_examples(root: &Path, at_terminal: bool) {
     let directory = tempfile::tempdir().unwrap();
     fs::write_atomically(directory.path().join("examples.sh"), script + "finish\n").unwrap();
     let (namespaces, binary) = (NAMESPACES.join(" "), quoted(binary().to_str().unwrap()));
-    let mut line =
-        format!("timeout --foreground --signal=KILL {TIMEOUT} unshare {namespaces} bash examples.sh {binary}");
+    let timeout = format!("timeout --foreground --signal=KILL {total_seconds}s");
+    let mut line = format!("{timeout} unshare {namespaces} bash examples.sh {binary} {wait_seconds}");
     if at_terminal {
         // Ctrl-D ends the input of commands that read it, and makes a question fail instead of waiting.
         line = format!(r"while printf '\004'; do sleep 0.2; done | script -qec {} /dev/null", quoted(&line));
@@ -149,6 +170,35 @@ fn run_examples(root: &Path, at_terminal: bool) {
 #[test]
 fn the_examples_work_in_order_on_one_node() {
     run_examples(Path::new(ROOT), false);
+}
+
+#[test]
+#[cfg(all(feature = "connect", feature = "sql"))]
+fn the_tour_works_on_the_demonstration() {
+    let limits = Limits { wait_seconds: ottla_env::polling::TEST_TIMEOUT.as_secs(), total_seconds: 480 };
+    run_calls(&page_script(TOUR, &read(TOUR)).unwrap(), limits, false);
+}
+
+/// The commands, outputs and markers of a page, without their line numbers and comments.
+fn examples(text: &str) -> Vec<String> {
+    let script = page_script("page", text).unwrap();
+    script.split("'page:").map(|call| call.trim_start_matches(|c: char| c.is_ascii_digit()).to_owned()).collect()
+}
+
+fn numbers(text: &str) -> BTreeSet<&str> {
+    let words = text.split(|c: char| !c.is_ascii_digit() && c != '.' && c != ',');
+    words.map(|word| word.trim_matches(['.', ','])).filter(|word| !word.is_empty()).collect()
+}
+
+#[test]
+fn a_translation_has_the_examples_and_numbers_of_the_english_page() {
+    for page in TRANSLATED {
+        let translation = page.replace(".md", ".zh-CN.md");
+        let (english, chinese) = (read(page), read(&translation));
+        assert_eq!(examples(&chinese), examples(&english), "the code blocks of {translation}");
+        let missing = &numbers(&english) - &numbers(&chinese);
+        assert!(missing.is_empty(), "{translation} lacks these numbers of {page}: {missing:?}");
+    }
 }
 
 fn run_released_examples(at_terminal: bool) {

@@ -1,13 +1,14 @@
 # shellcheck shell=bash
 # Functions that run the examples of the manual. ../examples.rs appends the calls, and runs the result in new
-# namespaces and a temporary directory. $1 is the ottla binary.
+# namespaces and a temporary directory. $1 is the ottla binary, and $2 the seconds to wait for a
+# condition.
 set -o pipefail
 if [[ $$ != 1 ]]; then
     echo "this script must run in the namespaces that examples.rs creates" >&2
     exit 1
 fi
 
-readonly WAIT_SECONDS=30
+readonly WAIT_SECONDS=$2
 # The only programs that examples can call besides ottla. An unmarked `docker` or `systemctl` is not found.
 readonly PROGRAMS=(cat curl cut grep head mkdir openssl rm sleep tail tr)
 # The commands that ask for confirmation even in a script, unless standard error is redirected. This must not grow.
@@ -19,6 +20,9 @@ readonly ASKING scratch=$PWD
 set -e
 ip link set lo up
 mkdir bin user tmp
+# The standard input of a server that reads typed commands.
+mkfifo keyboard
+exec {keyboard}<> keyboard
 ln -s "$1" bin/ottla
 for program in "${PROGRAMS[@]}"; do
     ln -s "$(command -v "$program" || echo "$program")" "bin/$program"
@@ -32,7 +36,7 @@ cd "$HOME"
 set +e
 
 declare -A servers=() # process IDs by port
-shared_node=''        # process ID of the node that all pages use
+shared_node=''        # process ID of the node that all pages use, if any
 block='' block_output='' output='' commands=0 skipped=0 failures=0
 
 fail() {
@@ -44,7 +48,8 @@ retry() {
     local deadline=$((SECONDS + WAIT_SECONDS))
     until "$@"; do
         ((SECONDS < deadline)) || return 1
-        sleep 0.05
+        # A slow condition is checked less often, so that the checks do not delay it further.
+        if ((deadline - SECONDS < WAIT_SECONDS - 2)); then sleep 0.5; else sleep 0.05; fi
     done
 }
 
@@ -122,12 +127,24 @@ was_printed() {
     return 1
 }
 
+# type_line LOCATION LINE RESPONSE: types the line for the server on port 9092, and waits for a new response.
+type_line() {
+    local log=$scratch/9092.log before
+    before=$(grep -cF "$3" "$log")
+    echo "[${SECONDS}s] $1: $2"
+    echo "$2" >&"$keyboard"
+    retry has_more_lines "$log" "$3" "$before" || fail "$1: $2" "$(tail "$log")"
+}
+
+has_more_lines() { (($(grep -cF "$2" "$1") > $3)); }
+
 # use_block LOCATION TEXT [ACTION ARGUMENT]...: handles a block that contains a file or output instead of commands.
 use_block() {
     local location=$1 text=$2 line
     while shift 2 && (($#)); do
         case $1 in
             file) printf '%s\n' "$text" >> "$2" ;;
+            type) type_line "$location" "$text" "$2" ;;
             output)
                 [[ -t 0 ]] && continue # at a terminal, standard error is not captured
                 while read -r line; do
@@ -150,7 +167,7 @@ end_page() {
     for port in "${!servers[@]}"; do
         [[ $port == 9092 ]] || stop_server "$port"
     done
-    [[ ${servers[9092]} == "$shared_node" ]] || start_shared_node
+    [[ ! $shared_node || ${servers[9092]} == "$shared_node" ]] || start_shared_node
 }
 
 finish() {
@@ -158,5 +175,3 @@ finish() {
     echo "$commands commands ran, $skipped were skipped, $failures checks failed"
     ((commands > 0 && failures == 0))
 }
-
-start_shared_node
