@@ -85,8 +85,9 @@ pub(super) fn arithmetic<'e>(
     let (left, right) = (left.converted(&left_type)?, right.converted(&right_type)?);
     let scale = if let SqlType::Decimal { scale, .. } = &result { *scale } else { 0 };
     let checker = checker.filter(|_| operator == Operator::Divide && result != SqlType::Double);
+    let is_floored = checker.is_some_and(|checker| checker.is_floored(expression));
     let node = match checker.and_then(|checker| checker.of_division(expression, scale)) {
-        Some(checks) => reporting_division(scale, left, right, mode, checks),
+        Some(checks) => reporting_division(scale, left, right, mode, checks, is_floored),
         None => node(operator, scale, left, right, mode),
     };
     Ok(Typed::new(expression, result, node))
@@ -120,11 +121,18 @@ fn node(operator: Operator, scale: u32, left: Node, right: Node, mode: Mode) -> 
 }
 
 /// A division that reports dropped digits.
-fn reporting_division(scale: u32, left: Node, right: Node, mode: Mode, checks: Arc<ValueChecks>) -> Node {
+fn reporting_division(
+    scale: u32,
+    left: Node,
+    right: Node,
+    mode: Mode,
+    checks: Arc<ValueChecks>,
+    is_floored: bool,
+) -> Node {
     Box::new(move |context| {
         let operands = (left(context)?, right(context)?);
         let quotient = apply(Operator::Divide, scale, mode, operands.clone())?;
-        checks.divided(&operands.0, &operands.1, &quotient);
+        checks.divided(&operands.0, &operands.1, &quotient, is_floored);
         Ok(quotient)
     })
 }

@@ -1,7 +1,9 @@
 //! Calls of functions, with their lambdas.
 
 use std::fmt;
+use std::sync::Arc;
 
+use super::checks::ValueChecks;
 use super::compiler::{Compiler, Typed, is_printable};
 use super::error::TypeError;
 use super::node::{Context, Frame, Node, constant, forgiving};
@@ -14,6 +16,9 @@ use crate::functions::{
 use crate::time::{Interval, TimeError};
 use crate::types::SqlType;
 use crate::value::Value;
+
+/// The functions that order their arguments, or the elements of their array.
+const ORDERING: [&str; 5] = ["GREATEST", "LEAST", "ARRAY_MAX", "ARRAY_MIN", "ARRAY_SORT"];
 
 /// What a call has before the overload is known. Lambdas are compiled afterwards.
 pub(super) enum Part<'e> {
@@ -248,7 +253,9 @@ impl Compiler<'_> {
         let returns = super::compiler::bounded(returns)?;
         let old_body = version_1_body(&canonical(name), count).filter(|_| self.mode().is_version_1());
         let body = old_body.unwrap_or(found.overload.body);
-        let node = arguments.call(body, found.overload.takes_null, returns.clone());
+        let checker = self.checker.filter(|_| ORDERING.contains(&canonical(name).as_str()));
+        let checks = checker.map(|checker| Arc::clone(&checker.checks));
+        let node = arguments.call(body, found.overload.takes_null, returns.clone(), checks);
         Ok((returns, node))
     }
 }
@@ -284,7 +291,7 @@ impl Arguments {
         Ok(())
     }
 
-    fn call(self, body: Body, takes_null: bool, returns: SqlType) -> Node {
+    fn call(self, body: Body, takes_null: bool, returns: SqlType, checks: Option<Arc<ValueChecks>>) -> Node {
         let Self { nodes, types, lambdas } = self;
         Box::new(move |context| {
             let mut arguments = Vec::with_capacity(nodes.len());
@@ -293,6 +300,9 @@ impl Arguments {
             }
             if !takes_null && arguments.iter().any(Value::is_null) {
                 return Ok(Value::Null);
+            }
+            if let Some(checks) = &checks {
+                checks.ordered_arguments(&arguments);
             }
             let lambdas: Vec<Bound<'_>> = lambdas.iter().map(|node| Bound { node, context }).collect();
             let lambdas: Vec<&dyn Lambda> = lambdas.iter().map(|lambda| lambda as &dyn Lambda).collect();

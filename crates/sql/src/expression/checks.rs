@@ -4,7 +4,7 @@
 //! without the checks.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use ottla_env::diagnostic::{Diagnostic, Severity};
 use parking_lot::Mutex;
 
-use super::text_order::typed_order;
+use super::text_order::{KINDS, kind, typed_order};
 use crate::ast::{Expression, Operator, cast_target};
 use crate::planner::visit;
 use crate::types::SqlType;
@@ -48,13 +48,13 @@ impl ValueChecks {
         }
     }
 
-    /// Checks a division that has succeeded.
-    pub(super) fn divided(&self, dividend: &Value, divisor: &Value, quotient: &Value) {
+    /// Checks a division that has succeeded. `is_floored` is set for the argument of `FLOOR`.
+    pub(super) fn divided(&self, dividend: &Value, divisor: &Value, quotient: &Value, is_floored: bool) {
         match (dividend, divisor, quotient) {
             (Value::Integer(a), Value::Integer(b), Value::Integer(q)) => {
-                self.divided_integers(i64::from(*a), i64::from(*b), i64::from(*q));
+                self.divided_integers(i64::from(*a), i64::from(*b), i64::from(*q), is_floored);
             }
-            (Value::Bigint(a), Value::Bigint(b), Value::Bigint(q)) => self.divided_integers(*a, *b, *q),
+            (Value::Bigint(a), Value::Bigint(b), Value::Bigint(q)) => self.divided_integers(*a, *b, *q, is_floored),
             (Value::Decimal(a), Value::Decimal(b), Value::Decimal(q))
                 if !self.has_rounded.load(Relaxed) && q.digits() < DOUBLE_DIGITS && q * b != *a =>
             {
@@ -69,12 +69,17 @@ impl ValueChecks {
         }
     }
 
-    fn divided_integers(&self, a: i64, b: i64, quotient: i64) {
+    fn divided_integers(&self, a: i64, b: i64, quotient: i64, is_floored: bool) {
+        // A division rounds toward zero, which is downward only for a positive quotient.
+        if is_floored && (a < 0) == (b < 0) {
+            return;
+        }
         if !self.has_truncated.load(Relaxed) && a.checked_rem(b).is_some_and(|remainder| remainder != 0) {
             self.report(&self.has_truncated, || {
                 let message = format!("An integer division dropped its fraction: {a} / {b} returned {quotient}");
-                Diagnostic::warning(DIGITS_DROPPED, "", message)
-                    .with_remedy("To keep it, write a::DOUBLE / b in place of a / b; to drop it, write FLOOR(a / b)")
+                Diagnostic::warning(DIGITS_DROPPED, "", message).with_remedy(
+                    "To keep it, write a::DOUBLE / b in place of a / b; to drop it, write CAST(a / b AS BIGINT)",
+                )
             });
         }
     }
@@ -99,6 +104,29 @@ impl ValueChecks {
     pub(crate) fn ordered(&self, left: &Value, right: &Value) {
         self.compared(Operator::Less, left, right);
     }
+
+    /// Checks sorted values. Each is compared with the previous one of its kind, because other text can lie between.
+    pub(crate) fn sorted<'v>(&self, values: impl Iterator<Item = &'v Value>) {
+        let mut previous = [None; KINDS];
+        for value in values.take_while(|_| !self.has_misordered.load(Relaxed)) {
+            if let Some(before) = kind(value).and_then(|kind| previous[kind].replace(value)) {
+                self.ordered(before, value);
+            }
+        }
+    }
+
+    /// Checks the arguments of a function that orders them, or the elements of its array.
+    pub(super) fn ordered_arguments(&self, arguments: &[Value]) {
+        let values = if let [Value::Array(elements), ..] = arguments { &elements[..] } else { arguments };
+        let mut texts = Vec::from_iter(values.iter().filter(|value| Self::applies_to(value)));
+        texts.sort_unstable();
+        self.sorted(texts.into_iter());
+    }
+
+    /// Whether a value is a string that contains a number, a time or a date.
+    pub(crate) fn applies_to(value: &Value) -> bool {
+        kind(value).is_some()
+    }
 }
 
 /// The result of a comparison, or of its negation: only a difference between two results matters.
@@ -115,16 +143,27 @@ pub(super) struct Checker {
     pub(super) checks: Arc<ValueChecks>,
     /// The scales at which the dropped digits of a quotient do not matter, by the address of its expression.
     harmless: BTreeMap<usize, RangeInclusive<u32>>,
+    /// The addresses of the arguments of `FLOOR`.
+    floored: BTreeSet<usize>,
 }
 
 impl Checker {
     pub(super) fn new(checks: Arc<ValueChecks>, expression: &Expression) -> Self {
-        let mut harmless = BTreeMap::new();
+        let (mut harmless, mut floored) = (BTreeMap::new(), BTreeSet::new());
         visit(expression, &mut |part| {
             harmless.extend(discarding(part).map(|(operand, scales)| (address(operand), scales)));
+            if let Expression::Call { name, arguments } = part
+                && name == "FLOOR"
+            {
+                floored.extend(arguments.iter().map(address));
+            }
             true
         });
-        Self { checks, harmless }
+        Self { checks, harmless, floored }
+    }
+
+    pub(super) fn is_floored(&self, division: &Expression) -> bool {
+        self.floored.contains(&address(division))
     }
 
     /// The checks for a division whose result has this scale, unless the statement discards the same digits.
@@ -147,11 +186,10 @@ fn discarding(expression: &Expression) -> Option<(&Expression, RangeInclusive<u3
     };
     Some(match expression {
         Expression::Call { name, arguments } => match (name.as_str(), arguments.as_slice()) {
-            ("FLOOR", [value]) => (value, 0..=u32::MAX),
             ("ROUND", [value, Expression::Literal(Value::Integer(places))]) => {
                 (value, u32::try_from(*places).map_or(0..=u32::MAX, beyond))
             }
-            ("ROUND" | "CEIL" | "CEILING", [value]) => (value, beyond(0)),
+            ("ROUND" | "FLOOR" | "CEIL" | "CEILING", [value]) => (value, beyond(0)),
             // Unlike CAST, `::` rounds.
             (name, [value]) if cast_target(name).is_some() => (value, beyond(0)),
             _ => return None,

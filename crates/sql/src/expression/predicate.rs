@@ -1,6 +1,6 @@
 //! Conditions: comparisons, `AND`, `OR`, `NOT`, `BETWEEN`, `IN`, `LIKE` and `CASE`.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use super::checks::{Checker, ValueChecks};
@@ -82,6 +82,9 @@ impl Compiler<'_> {
         let Some(common) = common_type([&value].into_iter().chain(&list).map(|typed| &typed.shape))? else {
             return Ok(constant(boolean(unknown)));
         };
+        let checks = list.iter().find_map(|element| text_checks(self.checker, Operator::Equal, [&value, element]));
+        let literals = list.iter().filter_map(Typed::literal);
+        let times = BTreeMap::from_iter(literals.filter_map(|literal| Some((time_in(literal)?, literal.clone()))));
         let value = value.converted(&common)?;
         let (mut constants, mut others) = (HashSet::new(), Vec::new());
         for element in list {
@@ -103,7 +106,15 @@ impl Compiler<'_> {
                 if element == value {
                     return Ok(Value::Boolean(true));
                 }
+                if let Some(checks) = &checks {
+                    checks.compared(Operator::Equal, &value, &element);
+                }
                 has_null |= element.is_null();
+            }
+            if let Some(checks) = &checks
+                && let Some(same_time) = time_in(&value).and_then(|time| times.get(&time))
+            {
+                checks.compared(Operator::Equal, &value, same_time);
             }
             Ok(boolean(if has_null { unknown } else { Some(false) }))
         }))
@@ -175,8 +186,12 @@ impl Compiler<'_> {
             for (condition, result) in &nodes {
                 let is_met = match condition {
                     Condition::True(condition) => truth(condition, context, mode.allows_null())? == Some(true),
-                    Condition::Equal(comparison, value) => {
-                        comparison.holds(Operator::Equal, &operand, &value(context)?)?
+                    Condition::Equal(comparison, value, checks) => {
+                        let value = value(context)?;
+                        if let Some(checks) = checks {
+                            checks.compared(Operator::Equal, &operand, &value);
+                        }
+                        comparison.holds(Operator::Equal, &operand, &value)?
                     }
                 };
                 if is_met {
@@ -191,8 +206,9 @@ impl Compiler<'_> {
     fn condition(&self, operand: Option<&Typed<'_>>, condition: &Expression) -> Result<Condition, TypeError> {
         let typed = self.compile(condition)?;
         if let Some(operand) = operand {
+            let checks = text_checks(self.checker, Operator::Equal, [operand, &typed]);
             let (comparison, value) = comparison(Operator::Equal, operand, typed, self.mode())?;
-            return Ok(Condition::Equal(comparison, value));
+            return Ok(Condition::Equal(comparison, value, checks));
         }
         if typed.sql_type() == Some(&SqlType::Boolean) {
             return Ok(Condition::True(typed.node));
@@ -280,8 +296,13 @@ fn text_checks<const N: usize>(
     let orders =
         matches!(operator, Operator::Less | Operator::LessOrEqual | Operator::Greater | Operator::GreaterOrEqual);
     let mut literals = operands.iter().filter_map(|operand| operand.literal());
-    let has_time = literals.any(|literal| matches!(literal, Value::String(text) if time_of_day(text).is_some()));
+    let has_time = literals.any(|literal| time_in(literal).is_some());
     (is_text && (orders || has_time)).then(|| Arc::clone(checks))
+}
+
+/// The time of day in a string.
+fn time_in(value: &Value) -> Option<i64> {
+    if let Value::String(text) = value { time_of_day(text) } else { None }
 }
 
 /// Converts an operand that ksqlDB cannot compare with the other one.
@@ -328,7 +349,7 @@ enum Condition {
     /// `CASE WHEN condition`.
     True(Node),
     /// `CASE operand WHEN value`.
-    Equal(Comparison, Node),
+    Equal(Comparison, Node, Option<Arc<ValueChecks>>),
 }
 
 /// A literal of a list with the common type.

@@ -3,10 +3,14 @@
 use std::cmp::Ordering;
 
 use crate::time::{date_numbers, parse_time, time_of_day};
+use crate::value::Value;
 
 /// The formats of `TO_DATE`, each with the positions of the year, the month and the day.
 const DATE_FORMATS: [(&str, [usize; 3]); 3] =
     [("YYYY-MM-DD", [0, 1, 2]), ("MM-DD-YYYY", [2, 0, 1]), ("DD-MM-YYYY", [2, 1, 0])];
+
+/// The number of results of [`kind`].
+pub(super) const KINDS: usize = 3;
 
 /// What two strings contain.
 #[derive(Debug, Clone, Copy)]
@@ -21,6 +25,9 @@ impl Content {
     pub(super) fn describe(self, left: &str, right: &str) -> (&'static str, String) {
         let has_meridiem = [left, right].iter().any(|text| text.ends_with(['M', 'm']));
         match self {
+            Self::Numbers if [left, right].iter().any(|text| text.contains([',', '%'])) => {
+                ("numbers", "TRY_CAST(REGEXP_REPLACE(x, '[,%]', '') AS DOUBLE)".to_owned())
+            }
             Self::Numbers => ("numbers", "TRY_CAST(x AS DOUBLE)".to_owned()),
             Self::Times if parse_time(left).is_ok() && parse_time(right).is_ok() => ("times", "x::TIME".to_owned()),
             Self::Times if has_meridiem => ("times", "PARSE_TIME(x, 'h:mm[:ss] a')".to_owned()),
@@ -38,6 +45,12 @@ impl Content {
     }
 }
 
+/// An index for strings that contain a number, a time or a date. [`typed_order`] needs two of the same kind.
+pub(super) fn kind(value: &Value) -> Option<usize> {
+    let Value::String(text) = value else { return None };
+    number(text).map(|_| 0).or_else(|| time_of_day(text).map(|_| 1)).or_else(|| date_numbers(text).map(|_| 2))
+}
+
 /// `None` unless both strings have the same kind of content, and its order is certain. Only times can be equal: `007`
 /// and `7` are usually different identifiers.
 pub(super) fn typed_order(left: &str, right: &str) -> Option<(Ordering, Content)> {
@@ -50,9 +63,20 @@ pub(super) fn typed_order(left: &str, right: &str) -> Option<(Ordering, Content)
     date_order(left, right).filter(|(order, _)| order.is_ne())
 }
 
-/// An exponent is not accepted, because a hexadecimal identifier can look like one.
+/// Accepts a percent sign, and commas between groups of three digits. An exponent is not accepted, because a
+/// hexadecimal identifier can look like one.
 fn number(text: &str) -> Option<f64> {
-    text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'-' | b'+')).then(|| text.parse().ok())?
+    let text = text.strip_suffix('%').unwrap_or(text);
+    if !text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b',' | b'-' | b'+')) {
+        return None;
+    }
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let Some((first, groups)) = whole.trim_start_matches(['-', '+']).split_once(',') else { return text.parse().ok() };
+    let is_grouped = matches!(first.as_bytes(), [b'1'..=b'9', ..])
+        && first.len() <= 3
+        && groups.split(',').all(|group| group.len() == 3)
+        && !fraction.contains(',');
+    is_grouped.then(|| text.replace(',', "").parse().ok())?
 }
 
 /// The order on which all formats that fit both dates agree.
@@ -81,6 +105,9 @@ mod tests {
         for (earlier, later, noun) in [
             ("9", "100", "numbers"),
             ("-2.5", "-1", "numbers"),
+            ("5%", "10.5%", "numbers"),
+            ("900", "1,200", "numbers"),
+            ("-1,200,000.5", "-1,100", "numbers"),
             ("9:30", "13:05:10", "times"),
             ("12:00", "12:00:00.5", "times"),
             ("12:30 AM", "1:00 PM", "times"),
@@ -104,6 +131,11 @@ mod tests {
         for (left, right) in [
             ("9", "unknown"),
             ("", "1"),
+            ("1,5", "9"),
+            ("0,125", "9"),
+            ("1234,567", "9"),
+            ("1.200,5", "9"),
+            ("%", "9%"),
             ("007", "7"),
             ("123456e7", "12345712"),
             ("9:30", "100"),

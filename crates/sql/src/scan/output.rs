@@ -28,6 +28,8 @@ pub(super) struct Output {
     candidates: Vec<Vec<Value>>,
     /// Whether the first `left` candidates are sorted, so that a new row must precede the last of them.
     has_cutoff: bool,
+    /// The last of those candidates that has a number, a time or a date as text in a sort key.
+    last_checked: Option<usize>,
     sorted: std::vec::IntoIter<Vec<Value>>,
     scratch: Vec<Value>,
     /// Rows for the client or the enclosing query.
@@ -65,6 +67,7 @@ impl Output {
             is_subquery: false,
             candidates: Vec::new(),
             has_cutoff: false,
+            last_checked: None,
             sorted: Vec::new().into_iter(),
             scratch: Vec::new(),
             ready: VecDeque::new(),
@@ -77,7 +80,9 @@ impl Output {
         }
         evaluator.values(&self.expressions, row, &mut self.scratch)?;
         if self.has_cutoff && compare(&self.order, &self.scratch, &self.candidates[self.left - 1]).is_ge() {
-            self.check_order(&self.scratch, &self.candidates[self.left - 1]);
+            if let Some(index) = self.last_checked {
+                self.check_order(&self.scratch, &self.candidates[index]);
+            }
             return Ok(());
         }
         if let Some(seen) = &mut self.distinct
@@ -109,9 +114,16 @@ impl Output {
 
     fn sort(&mut self) {
         self.candidates.sort_by(|left, right| compare(&self.order, left, right));
-        if self.checks.is_some() {
-            self.candidates.windows(2).for_each(|pair| self.check_order(&pair[0], &pair[1]));
+        let Some(checks) = &self.checks else { return };
+        // A sort key decides only among the rows whose earlier keys are equal.
+        for (position, (index, _)) in self.order.iter().enumerate() {
+            for tied in self.candidates.chunk_by(|left, right| compare(&self.order[..position], left, right).is_eq()) {
+                checks.sorted(tied.iter().map(|row| &row[*index]));
+            }
         }
+        let mut kept = self.candidates.iter().take(self.left);
+        self.last_checked =
+            kept.rposition(|row| self.order.iter().any(|(index, _)| ValueChecks::applies_to(&row[*index])));
     }
 
     /// Checks the sort key that decides the order of two rows.

@@ -77,6 +77,8 @@ pub(crate) struct Asked<'r> {
     pub(crate) form: Form,
     /// Receives the progress of a scan until its columns are known.
     pub(crate) progress: Option<&'r mpsc::Sender<Item>>,
+    /// The value of `NOW()` in all scans of the statement.
+    pub(crate) now_ms: i64,
 }
 
 impl Engine {

@@ -235,7 +235,7 @@ impl Engine {
     }
 
     /// The bounds of a query over a topic whose columns are not known yet. Its plan reports an invalid condition.
-    async fn topic_bounds(&self, query: &Query) -> Bounds {
+    async fn topic_bounds(&self, query: &Query, now_ms: i64) -> Bounds {
         let is_position = |name: &str| matches!(name, ROWPARTITION | ROWOFFSET | ROWTIME);
         let filter = query
             .filter
@@ -244,7 +244,7 @@ impl Engine {
         let Some(filter) = filter.cloned() else { return Bounds::Any };
         let functions = Arc::clone(&self.functions);
         let bounds = move || {
-            let resolved = with_resolved_times(&filter, time::wall_clock_ms());
+            let resolved = with_resolved_times(&filter, now_ms);
             resolved.map_or(Bounds::Any, |filter| Bounds::new(&filter, None, &functions))
         };
         task::blocking("sample bounds", bounds).await
@@ -286,13 +286,14 @@ impl Engine {
         let (sampled, uses_registry) = match &origin {
             Origin::Declared(source) => (Sample::default(), source.topic.uses_registry()),
             Origin::Topic { .. } => {
-                let bounds = self.topic_bounds(query).await;
+                let bounds = self.topic_bounds(query, asked.now_ms).await;
                 (Box::pin(sample(&snapshot, sample_size(&settings)?, &bounds, progress)).await?, self.schemas.is_some())
             }
         };
         let permit = self.registry_permit(uses_registry).await?;
         let (engine, text, mut query, clauses) =
             (Arc::clone(self), asked.parsed.text.clone(), query.clone(), asked.clauses.clone());
+        let now_ms = asked.now_ms;
         let plan = move || -> Result<(Arc<Source>, _, Scan, Bounds), Fault> {
             let _permit = permit;
             let (source, inferred) = match origin {
@@ -315,7 +316,7 @@ impl Engine {
                 is_topic: inferred.is_some(),
                 is_subquery: false,
                 hidden,
-                now_ms: time::wall_clock_ms(),
+                now_ms,
             };
             let plan = query.plan(&engine.functions, &settings).map_err(|error| {
                 match inferred.as_ref().and_then(|inferred| inferred.note) {
@@ -410,6 +411,7 @@ impl Engine {
         let (place, memory) = (self.readers.enter()?, self.scan_memory(&settings)?);
         let (engine, text, query, clauses) =
             (Arc::clone(self), asked.parsed.text.clone(), query.clone(), asked.clauses.clone());
+        let now_ms = asked.now_ms;
         let plan = move || -> Result<(Arc<Source>, Scan), Fault> {
             let source = Arc::new(no_source());
             let query = ScanQuery {
@@ -420,7 +422,7 @@ impl Engine {
                 is_topic: true,
                 is_subquery: true,
                 hidden: &[],
-                now_ms: time::wall_clock_ms(),
+                now_ms,
             };
             let (plan, inferred) = (query.plan(&engine.functions, &settings)?, Some(Inferred::default()));
             let options = Options { is_standard: true, fails_on_invalid: false, inferred, memory, retention: None };

@@ -286,6 +286,7 @@ async fn scan_description(engine: &Arc<Engine>, parsed: &Parsed, request: &Reque
         login: None,
         form: Form::Objects,
         progress: None,
+        now_ms: ottla_env::time::wall_clock_ms(),
     };
     let (columns, plan) = engine.explain_scan(asked, query).await?;
     let all = clauses.scalars.iter().map(|(inner, _)| inner).chain([query]);

@@ -86,9 +86,10 @@ impl Body {
         };
         match &parsed.statement {
             Statement::Query(query) if query.emit.is_none() => {
-                let rows = engine
-                    .pull(Asked { parsed, clauses: &clauses, session: &session, actor, login, form, progress }, query)
-                    .await;
+                let now_ms = ottla_env::time::wall_clock_ms();
+                let asked =
+                    Asked { parsed, clauses: &clauses, session: &session, actor, login, form, progress, now_ms };
+                let rows = engine.pull(asked, query).await;
                 rows.map(annotated).map_err(|fault| fault.of_statement(&parsed.text, &[]))
             }
             Statement::Query(_) => engine.push(parsed, &session, actor, login).await.map(annotated),
