@@ -120,6 +120,7 @@ fn produce_writes_what_it_is_given_and_refers_to_import() {
             assert_eq!(said.matches("`ottla import FILE --topic t`").count(), 1, "{said}");
         }
         assert_eq!(node.offset("t", OffsetSpec::Latest).await, 1 + 2 + 3 + 1 + 8);
+        assert!(produce("", b"\n \n[{\"a\":1}]\n").unwrap().1.contains("a JSON array"));
         assert!(produce("", &gzip(b"{}")).unwrap().1.contains("gzip"));
         for (flag, input) in
             [(" --json", Vec::from(VALUES)), (" --csv", Vec::from(VALUES)), (" --csv", gzip(b"a\n1\n"))]

@@ -270,7 +270,7 @@ impl Column {
         let is_open = |doubt: Doubt| match doubt {
             Doubt::Percent => true,
             // Codes such as `008.45` are never negative.
-            Doubt::LeadingZeros => !(locale.is_import && cells.has_negative_fraction),
+            Doubt::LeadingZeros => cells.has_padded_integer || !(locale.is_import && cells.has_negative_fraction),
             _ => !is_quantity,
         };
         if let (Some((doubt, cell)), None) = (cells.doubts.iter().find(|(doubt, _)| is_open(*doubt)), self.requested) {

@@ -125,6 +125,8 @@ pub(super) struct Evidence {
     /// The same for a fraction that cannot be an item number such as `1.1` or a list such as `1,3`.
     pub(super) has_certain_fraction: [bool; 2],
     pub(super) has_negative_fraction: bool,
+    /// Whether a number has leading zeros and no fraction.
+    pub(super) has_padded_integer: bool,
     pub(super) has_short_year: bool,
     /// For each order, a two-digit year that would be years ahead, as in a date of birth.
     pub(super) unclear_century: [Option<Example>; 3],
@@ -187,6 +189,7 @@ impl Evidence {
         let Some(number) = numbers.iter().flatten().next() else { return false };
         let digits = number.json.bytes().take_while(u8::is_ascii_digit).count();
         self.serial_dates += u64::from(digits == 5 && SERIAL_DATES.contains(&&*number.json));
+        self.has_padded_integer |= number.doubt == Some(Doubt::LeadingZeros) && !number.json.contains('.');
         if let Some(doubt) = number.doubt.filter(|doubt| self.doubts.iter().all(|(known, _)| known != doubt)) {
             self.doubts.push((doubt, Example::new(line, cell)));
         }

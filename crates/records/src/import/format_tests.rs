@@ -204,6 +204,15 @@ fn invalid_json_is_rejected_with_its_position() {
 }
 
 #[test]
+fn a_gzip_file_can_end_with_padding() {
+    for length in [1, 512] {
+        let padded = [gzip(b"{}\n"), gzip(b"{}\n"), vec![0; length]].concat();
+        assert_eq!(read(&padded, "").unwrap(), "{}\n{}");
+        assert_rejected(read([padded, gzip(b"{}")].concat(), ""), "line 3", "corrupt");
+    }
+}
+
+#[test]
 fn records_are_limited_but_files_are_not() {
     let record = |bytes: usize| format!("{{\n  \"a\": \"{}\"\n}}", "x".repeat(bytes - r#"{"a":""}"#.len()));
     assert_eq!(read(record(MAX_ROW_BYTES), "").unwrap().len(), MAX_ROW_BYTES);
@@ -265,6 +274,9 @@ fn only_an_import_converts_times_chinese_dates_and_padded_decimals() {
     for cells in
         ["1:2|4:3", "12:30.5", "3分45秒", "9:30-10:00", "9:30|24:00", "2026年2月30日", "115年9月5日", "008.45|250.00"]
     {
+        assert_eq!(column(read(file(cells), "").unwrap()), cells);
+    }
+    for cells in ["007|-1.5|01067", "-086.5|007"] {
         assert_eq!(column(read(file(cells), "").unwrap()), cells);
     }
     assert!(summary(&file("9:30|tbd")).contains("\"tbd\" in line 3 is not a time of day"));

@@ -1,10 +1,10 @@
 //! [`Source`]: the bytes of a file. [`Utf8Input`]: their text in UTF-8.
 
-use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read as _};
+use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 
 use bytes::Bytes;
 use encoding_rs::{DecoderResult, Encoding};
-use flate2::bufread::MultiGzDecoder;
+use flate2::bufread::GzDecoder;
 
 use super::error::InvalidFile;
 use crate::stream::FileStream;
@@ -54,7 +54,9 @@ impl Source {
         match self {
             Self::Memory(bytes) => Box::new(Cursor::new(bytes.clone())),
             Self::File(file) => Box::new(BufReader::with_capacity(BUFFER_BYTES, file.rewound())),
-            Self::Gzip(file) => Box::new(BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(file.open()))),
+            Self::Gzip(file) => {
+                Box::new(BufReader::with_capacity(BUFFER_BYTES, Members(Some(GzDecoder::new(file.open())))))
+            }
         }
     }
 
@@ -63,6 +65,41 @@ impl Source {
         let mut start = Vec::new();
         self.open().take(64).read_to_end(&mut start)?;
         Ok(start)
+    }
+}
+
+/// Decompresses all members of a gzip file. Like `gzip`, it accepts NUL bytes after the last one.
+struct Members(Option<GzDecoder<Box<dyn BufRead + Send>>>);
+
+impl Read for Members {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = &mut self.0 {
+            let length = member.read(into)?;
+            if length > 0 || into.is_empty() {
+                return Ok(length);
+            }
+            let has_next = has_member(member.get_mut())?;
+            self.0 = self.0.take().filter(|_| has_next).map(|ended| GzDecoder::new(ended.into_inner()));
+        }
+        Ok(0)
+    }
+}
+
+/// Whether another member follows. Consumes any padding, which must extend to the end of the file.
+fn has_member(input: &mut impl BufRead) -> io::Result<bool> {
+    if input.fill_buf()?.first().is_some_and(|byte| *byte != 0) {
+        return Ok(true);
+    }
+    loop {
+        let padding = input.fill_buf()?;
+        if padding.iter().any(|byte| *byte != 0) {
+            return Err(ErrorKind::InvalidInput.into());
+        }
+        let length = padding.len();
+        if length == 0 {
+            return Ok(false);
+        }
+        input.consume(length);
     }
 }
 

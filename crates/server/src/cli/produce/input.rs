@@ -66,7 +66,7 @@ pub(super) struct Input<'a> {
     loader: Loader,
     pub(super) order: Order,
     diagnostics: Diagnostics,
-    /// Whether the first line has been read. It can be read twice.
+    /// Whether the first line that is not blank has been read. It can be read twice.
     has_started: bool,
     pub(super) headers: Vec<(String, Option<Vec<u8>>)>,
 }
@@ -143,10 +143,11 @@ impl<'a> Input<'a> {
         'a: 'l,
     {
         let place = || format!("line {number}");
-        if !std::mem::replace(&mut self.has_started, true)
-            && let Some(warning) = hints::for_first_line(self.args, line)
-        {
-            output::note(&format!("warning: {warning}"));
+        if !self.has_started && !text::is_blank(line) {
+            self.has_started = true;
+            if let Some(warning) = hints::for_first_line(self.args, number, line) {
+                output::note(&format!("warning: {warning}"));
+            }
         }
         if self.skips(line) {
             return Ok(None);
