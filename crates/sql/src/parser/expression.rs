@@ -90,13 +90,20 @@ impl Parser<'_> {
     fn operation(&mut self, least: Level) -> Result<Expression> {
         let depth = self.depth;
         let mut greatest = Level::Multiply;
-        let mut left = if least <= Level::Not && self.is(0, "NOT") {
+        let left = if least <= Level::Not && self.is(0, "NOT") {
             greatest = Level::And;
             self.advance();
             Expression::Not(Box::new(self.nested(|parser| parser.operation(Level::Not))?))
         } else {
             self.signed()?
         };
+        let result = self.operators(left, least, greatest);
+        self.depth = depth;
+        result
+    }
+
+    /// The operators after a first operand. Its large stack frame is not in use while that operand is parsed.
+    fn operators(&mut self, mut left: Expression, least: Level, mut greatest: Level) -> Result<Expression> {
         loop {
             // What follows contains the expression so far.
             self.deeper(1)?;
@@ -125,7 +132,6 @@ impl Parser<'_> {
             left = Expression::Binary { operator, left: Box::new(left), right: Box::new(right) };
             greatest = if level == Level::Predicate { Level::And } else { level };
         }
-        self.depth = depth;
         self.expected.push(OPERATOR);
         Ok(left)
     }
@@ -206,7 +212,12 @@ impl Parser<'_> {
             return Ok(Expression::Sign { is_minus, value });
         }
         let start = self.position;
-        let mut base = self.primary()?;
+        let base = self.primary()?;
+        self.suffixes(base, start)
+    }
+
+    /// The subscripts, fields and casts after an operand that begins at `start`.
+    fn suffixes(&mut self, mut base: Expression, start: usize) -> Result<Expression> {
         let depth = self.depth;
         loop {
             self.deeper(1)?;
