@@ -1,12 +1,14 @@
 //! [`Loader`]: makes records of saved JSON lines, for the command line and the console.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::ConfigResource;
-use ottla_client::{Admin, ProducerConfig, ProducerRecord};
+use ottla_client::{Admin, ErrorCode, ProducerConfig, ProducerRecord};
 use ottla_config::text;
 use ottla_env::time;
 use ottla_protocol::compression::Compression;
+use ottla_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use ottla_protocol::{hex, record_batch, varint};
 
 use crate::avro::branches;
@@ -97,31 +99,33 @@ impl Loader {
 pub struct SizeLimits {
     request: usize,
     buffer: usize,
-    batch: usize,
+    /// The topic's limit, or why it cannot be checked.
+    batch: Result<usize, &'static str>,
     /// Whether the topic is known to be compacted.
     pub(crate) is_compacted: bool,
 }
 
 impl SizeLimits {
-    /// The topic's limit is omitted if it cannot be read, or if the producer compresses.
+    /// The topic's limit is omitted if it cannot be read, or if the producer compresses. A missing topic has the limit
+    /// with which it would be created.
     pub async fn new(admin: &Admin, topic: &str, config: &ProducerConfig) -> Self {
-        let of_topic = async {
-            crate::topic::view(admin, topic).await.ok()?;
-            admin.describe_configs(&ConfigResource::Topic(topic.to_owned())).await.ok()
-        };
-        let entries = time::timeout(CONFIG_TIMEOUT, of_topic).await.ok().flatten().unwrap_or_default();
-        let value = |name: &str| entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.clone());
-        let is_compacted = value("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let entries =
+            time::timeout(CONFIG_TIMEOUT, topic_config(admin, topic)).await.ok().flatten().unwrap_or_default();
+        let is_compacted = entries.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let limit = entries.get("max.message.bytes").and_then(|bytes| bytes.parse::<usize>().ok());
         let batch = match config.compression {
-            Compression::None => value("max.message.bytes").and_then(|bytes| bytes.parse::<usize>().ok()),
-            _ => None,
+            Compression::None => limit.ok_or("the topic's configuration could not be read"),
+            _ => Err("it applies to the compressed records"),
         };
-        Self {
-            request: config.max_request_size,
-            buffer: config.buffer_memory,
-            batch: batch.unwrap_or(usize::MAX),
-            is_compacted,
-        }
+        Self { request: config.max_request_size, buffer: config.buffer_memory, batch, is_compacted }
+    }
+
+    /// A warning if [`Self::check`] omits the topic's limit.
+    pub fn warning(&self) -> Option<String> {
+        let cause = self.batch.err()?;
+        Some(format!(
+            "warning: max.message.bytes was not checked, because {cause}; the broker can still reject a record"
+        ))
     }
 
     /// Checks a record as the producer does, and as the broker does for a batch of this record alone.
@@ -136,7 +140,7 @@ impl SizeLimits {
         for (property, limit, bytes) in [
             ("max.request.size", self.request, estimate),
             ("buffer.memory", self.buffer, estimate),
-            ("max.message.bytes", self.batch, batch),
+            ("max.message.bytes", self.batch.unwrap_or(usize::MAX), batch),
         ] {
             if bytes > limit {
                 return Err(format!("the record is {bytes} bytes, but {property} is {limit}"));
@@ -144,6 +148,32 @@ impl SizeLimits {
         }
         Ok(())
     }
+}
+
+/// The configuration of a topic, whether or not it exists yet.
+async fn topic_config(admin: &Admin, topic: &str) -> Option<BTreeMap<String, String>> {
+    match crate::topic::view(admin, topic).await.err() {
+        None => {
+            let entries = admin.describe_configs(&ConfigResource::Topic(topic.to_owned())).await.ok()?;
+            Some(entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect())
+        }
+        Some(Error::Client(error)) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+            new_topic_config(admin, topic).await
+        }
+        Some(_) => None,
+    }
+}
+
+/// The configuration that a new topic would get. Unlike reading a broker's, this needs no permission on the cluster.
+async fn new_topic_config(admin: &Admin, name: &str) -> Option<BTreeMap<String, String>> {
+    let topic = CreatableTopic { name, num_partitions: -1, replication_factor: -1, ..Default::default() };
+    let timeout_ms = CONFIG_TIMEOUT.as_millis() as i32;
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, validate_only: true, ..Default::default() };
+    let connection = admin.cluster().any_broker().await.ok()?;
+    let response = connection.send(&request).await.ok()?;
+    let decoded = response.decode().ok()?;
+    let entries = decoded.topics.first()?.configs.as_ref()?;
+    Some(entries.iter().filter_map(|entry| Some((entry.name.to_owned(), entry.value?.to_owned()))).collect())
 }
 
 /// Describes a value that fits the first Protobuf message of its schema, if it also fits another.

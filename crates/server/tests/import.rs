@@ -1,6 +1,9 @@
 //! `ottla import` and the console's import, and the warnings with which `ottla produce` refers to them.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::io::Write as _;
+use std::process::Stdio;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ottla_client::admin::OffsetSpec;
@@ -9,7 +12,7 @@ use ottla_protocol::compression::{Compression, compress};
 use serde_json::json;
 
 use crate::records::with_registry;
-use crate::saved_records::run;
+use crate::saved_records::{command, run};
 use crate::support::http::post;
 use crate::support::{Node, Ran, ottla, with_node};
 
@@ -79,6 +82,50 @@ fn an_invalid_file_and_a_dry_run_leave_no_topic() {
         assert!(import(&node, "销售.csv", FILES[0].1, &[]).stderr.contains("specify --topic"));
         let topics = on(&node, "topic list");
         assert!(topics.code == Some(0) && !topics.stdout.contains("refused"), "{}", topics.stdout);
+    });
+}
+
+#[test]
+fn a_rejected_record_is_reported_with_all_that_were_written() {
+    with_node(&[], |node| async move {
+        node.create("t", &[("max.message.bytes", "2000")]).await;
+        // Compression prevents the check of the limit, and cannot make these digits fit it.
+        let large = String::from_iter((1..2_000_u64).map(|n| (n.pow(3) % 999_983).to_string()));
+        let file = format!("{}\"{large}\"\n{}", VALUES.repeat(50), VALUES.repeat(100));
+        let ran = import(&node, "t.jsonl", file, &["-z", "gzip"]);
+        let written = node.offset("t", OffsetSpec::Latest).await;
+        assert_eq!(ran.code, Some(1));
+        let later = if written > 100 { format!(", including {} after line 101", written - 100) } else { String::new() };
+        let summary = format!(
+            "{written} records were written to t{later}; 1 record was not written (line 101); line {} was the last",
+            written + 1
+        );
+        for part in [summary.as_str(), "line 101: ", "max.message.bytes was not checked"] {
+            assert!(ran.stderr.contains(part), "{part}: {}", ran.stderr);
+        }
+    });
+}
+
+#[test]
+fn the_limit_of_a_new_topic_is_checked_before_it_is_created() {
+    with_node(&[], |node| async move {
+        let file = format!("{{}}\n\"{}\"\n{{}}\n", "x".repeat(1_500_000));
+        let said = import(&node, "big.json", file, &["-X", "max.request.size=3000000"]).stderr;
+        assert!(said.contains("nothing was written to big: line 2") && said.contains("max.message.bytes is"), "{said}");
+        let topics = on(&node, "topic list");
+        assert!(topics.code == Some(0) && !topics.stdout.contains("big"), "{}", topics.stdout);
+    });
+}
+
+#[test]
+fn a_pipe_is_imported_by_its_path() {
+    with_registry(|node, _, registry| async move {
+        let mut piped = command(&node, &registry, "import /dev/stdin --topic t");
+        let mut child = piped.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(FILES[0].1.as_bytes()).unwrap();
+        let said = String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap();
+        assert!(said.ends_with("2 records written to t\n") && !said.contains("not checked"), "{said}");
+        assert_eq!(on(&node, "consume t --from-beginning -e").stdout, VALUES);
     });
 }
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use ottla_client::{ErrorCode, Producer, ProducerRecord};
+use ottla_client::{Delivery, ErrorCode, Producer, ProducerRecord};
 use ottla_env::time;
 
-use super::Import;
+use super::{Import, Incomplete, Outcomes};
 use crate::Records;
 use crate::error::Error;
 
@@ -17,21 +17,30 @@ const ACKNOWLEDGMENT_TIMEOUT: Duration = Duration::from_secs(30);
 type Failure = (String, Option<ErrorCode>);
 
 impl Records {
-    /// Writes the records in order. Returns how many were confirmed before the first failure, and that failure.
+    /// Writes the records in order, and sends no more once one has failed. Returns how many were written, and the first
+    /// failure, whose message says which records are missing.
     #[doc(hidden)]
     pub async fn write_import(&self, topic: &str, import: &Import) -> Result<(u64, Option<Failure>), Error> {
-        let (producer, mut written) = (self.producer(topic).await?, 0);
-        let failure = send(&producer, topic, import, &mut written).await.err();
+        let (producer, mut outcomes, mut pending) = (self.producer(topic).await?, Outcomes::default(), Vec::new());
+        let unsent = send(&producer, topic, import, &mut pending, &mut outcomes).await.err();
+        await_deliveries(&producer, &mut pending, &mut outcomes).await;
         let _ = producer.close(Duration::ZERO).await;
-        Ok((
-            written,
-            failure.map(|(cause, code)| (format!("{cause}; unconfirmed records may also have been written"), code)),
-        ))
+        let failure = outcomes
+            .incomplete(topic)
+            .map(|Incomplete { position, cause, summary }| (format!("{position}: {cause}; {summary}"), cause.code()));
+        Ok((outcomes.written(), failure.or(unsent)))
     }
 }
 
-async fn send(producer: &Producer, topic: &str, import: &Import, written: &mut u64) -> Result<(), Failure> {
-    let (mut pending, mut bytes) = (Vec::new(), 0);
+/// Sends until the records end or one fails. Returns an error if a record cannot be read or sent.
+async fn send(
+    producer: &Producer,
+    topic: &str,
+    import: &Import,
+    pending: &mut Vec<(u64, Delivery)>,
+    outcomes: &mut Outcomes,
+) -> Result<(), Failure> {
+    let mut bytes = 0;
     for record in import.records() {
         let record = record.map_err(|error| (error.to_string(), None))?;
         let sent = ProducerRecord { key: record.key.as_deref(), ..ProducerRecord::new(topic, &record.value) };
@@ -39,16 +48,28 @@ async fn send(producer: &Producer, topic: &str, import: &Import, written: &mut u
             producer.send(sent).await.map_err(|error| (format!("line {}: {error}", record.line), error.code()))?;
         pending.push((record.line, delivery));
         bytes += record.value.len();
-        if pending.len() >= WINDOW.0 || bytes >= WINDOW.1 || *written + pending.len() as u64 == import.summary.rows {
-            for (line, delivery) in std::mem::take(&mut pending) {
-                let outcome = time::timeout(ACKNOWLEDGMENT_TIMEOUT, delivery.wait()).await;
-                let outcome =
-                    outcome.map_err(|_| (format!("line {line}: the record was not acknowledged in time"), None))?;
-                outcome.map_err(|error| (format!("line {line}: {error}"), error.code()))?;
-                *written += 1;
+        if pending.len() >= WINDOW.0 || bytes >= WINDOW.1 {
+            await_deliveries(producer, pending, outcomes).await;
+            if outcomes.has_failure() {
+                break;
             }
             bytes = 0;
         }
     }
     Ok(())
+}
+
+/// Waits for every record in flight. A timeout closes the producer, which ends the wait for the others.
+async fn await_deliveries(producer: &Producer, pending: &mut Vec<(u64, Delivery)>, outcomes: &mut Outcomes) {
+    for (line, delivery) in std::mem::take(pending) {
+        let error = match time::timeout(ACKNOWLEDGMENT_TIMEOUT, delivery.wait()).await.ok() {
+            Some(outcome) => outcome.err(),
+            None => {
+                let (what, last) = ("writing the record".to_owned(), producer.last_failure().map(Box::new));
+                let _ = producer.clone().close(Duration::ZERO).await;
+                Some(ottla_client::Error::Timeout { what, after: ACKNOWLEDGMENT_TIMEOUT, last })
+            }
+        };
+        outcomes.add(line, error);
+    }
 }

@@ -7,7 +7,8 @@
 //! With a schema, each line is JSON. `input.rs` makes records of lines. Files and arguments are read twice: the
 //! first pass validates them. With `--csv`, and for `ottla import`, `file.rs` supplies the records.
 //!
-//! Both queues are bounded, so a fast input waits for a slow cluster. The first record that fails ends the input.
+//! Both queues are bounded, so a fast input waits for a slow cluster. The first record that fails ends the input;
+//! the records in flight are still awaited and counted.
 
 mod file;
 mod hints;
@@ -27,6 +28,7 @@ use clap::{Args, ValueEnum};
 use ottla_client::admin::NewTopic;
 use ottla_client::{Admin, Delivery, Error, ErrorCode, Producer, ProducerRecord};
 use ottla_env::{task, time};
+use ottla_records::import::{Incomplete, Outcomes};
 use ottla_records::load::SizeLimits;
 use tokio::sync::mpsc;
 
@@ -223,13 +225,12 @@ async fn produce(
     let waited_for =
         || format!("the last records to be written to {}; press Ctrl-C twice to exit immediately", args.topic);
     let closed = output::announced(waited_for, close(producer, interrupts)).await;
-    let delivered = report.await.context("delivery reporting stopped unexpectedly")?;
+    let outcomes = report.await.context("delivery reporting stopped unexpectedly")?;
     let (topic, written) = (&args.topic, progress.written());
     // The first failure of a record is the cause of all others.
-    if let Err(failed) = delivered {
-        let cause = if matches!(failed, Error::Closed) { closed.err().unwrap_or(failed) } else { failed };
-        let known = if written == 1 { "1 record is".to_owned() } else { format!("{written} records are") };
-        return Err(cause).context(format!("{known} confirmed written to {topic}"));
+    if let Some(Incomplete { position, cause, summary }) = outcomes.incomplete(topic) {
+        let cause = if matches!(cause, Error::Closed) { closed.err().unwrap_or(cause) } else { cause };
+        return Err(anyhow::Error::new(cause).context(position).context(summary));
     }
     if written > 0 {
         let known = if written == 1 { "1 record was".to_owned() } else { format!("{written} records were") };
@@ -267,7 +268,7 @@ async fn close(producer: Producer, interrupts: &Interrupts) -> Result<(), Error>
 async fn send_lines(
     args: &ProduceArgs,
     producer: &Producer,
-    deliveries: mpsc::Sender<Delivery>,
+    deliveries: mpsc::Sender<(u64, Delivery)>,
     progress: &Progress,
 ) -> anyhow::Result<()> {
     let mut input = Input::new(args, producer.cluster()).await?;
@@ -302,7 +303,7 @@ async fn send_lines(
     loop {
         let line = tokio::select! {
             biased;
-            // The report ends at the first failure, which must be told also if no further line comes.
+            // The first failure closes the queue, and must be reported even if no further line comes.
             () = deliveries.closed() => return Ok(()),
             line = lines.recv() => line,
         };
@@ -324,7 +325,7 @@ async fn send_lines(
 async fn send_rows(
     args: &ProduceArgs,
     producer: &Producer,
-    deliveries: &mpsc::Sender<Delivery>,
+    deliveries: &mpsc::Sender<(u64, Delivery)>,
     progress: &Progress,
     reader: file::Reader,
 ) -> anyhow::Result<()> {
@@ -353,7 +354,7 @@ async fn send_rows(
 async fn send(
     args: &ProduceArgs,
     producer: &Producer,
-    deliveries: &mpsc::Sender<Delivery>,
+    deliveries: &mpsc::Sender<(u64, Delivery)>,
     progress: &Progress,
     number: u64,
     record: Line<'_>,
@@ -368,7 +369,7 @@ async fn send(
         headers: &headers,
         timestamp_ms: record.timestamp_ms,
     };
-    // Reserve the place first: a record that was sent must be counted. The report ends at the first failure.
+    // Reserve the place first: a record that was sent must be counted. The first failure closes the queue.
     let Ok(place) = deliveries.reserve().await else { return Ok(()) };
     let waited_for = || format!("{} to accept line {number}", args.topic);
     let delivery =
@@ -376,7 +377,7 @@ async fn send(
     if progress.sent.fetch_add(1, Ordering::Relaxed) == 0 && progress.creates_topic.load(Ordering::Relaxed) {
         output::note(&format!("created topic {}", args.topic));
     }
-    place.send(delivery);
+    place.send((number, delivery));
     Ok(())
 }
 
@@ -404,17 +405,26 @@ async fn size_limits(args: &ProduceArgs, producer: &Producer) -> anyhow::Result<
     Ok(SizeLimits::new(&Admin::with_cluster(producer.cluster().clone()), &args.topic, &config).await)
 }
 
-/// Waits for deliveries in the order of sending, and counts them.
+/// Waits for deliveries in the order of sending, and counts them. The first failure closes the queue to new records.
 async fn report(
-    mut deliveries: mpsc::Receiver<Delivery>,
+    mut deliveries: mpsc::Receiver<(u64, Delivery)>,
     verbose: bool,
     is_typed: bool,
     progress: Arc<Progress>,
-) -> Result<(), Error> {
+) -> Outcomes {
+    let mut outcomes = Outcomes::default();
     // Created at the first delivery, so that it does not overwrite the messages of the validation.
     let mut counter = None;
-    while let Some(delivery) = deliveries.recv().await {
-        let at = delivery.wait().await?;
+    while let Some((line, delivery)) = deliveries.recv().await {
+        let at = match delivery.wait().await {
+            Ok(at) => at,
+            Err(error) => {
+                deliveries.close();
+                outcomes.add(line, Some(error));
+                continue;
+            }
+        };
+        outcomes.add(line, None);
         let written = progress.written.fetch_add(1, Ordering::Relaxed) + 1;
         let counter = counter.get_or_insert_with(|| output::counter("records written", !verbose && !is_typed));
         // Each update reads the clock.
@@ -428,7 +438,7 @@ async fn report(
     if let Some(counter) = counter {
         counter.finish_and_clear();
     }
-    Ok(())
+    outcomes
 }
 
 /// Makes the records of all lines without sending them. Returns the number of lines.

@@ -50,12 +50,14 @@ pub(super) async fn load(
         !new_topic && value_subject.is_none() && matches!(records.newest_schema(topic, Side::Value).await, Ok(Some(_)));
     let targets = (target(records, key_subject).await?, target(records, value_subject).await?);
     let limits = SizeLimits::new(records.admin(), topic, &ProducerConfig::default()).await;
+    let unchecked = limits.warning();
     let (import, preview) =
         task::blocking("file-import", move || validate(Source::Memory(bytes.into()), &options, targets, &limits)).await;
-    let import = import.map_err(|error| {
+    let mut import = import.map_err(|error| {
         let flags = error.flags().map(|flags| format!("\nTo import {}, use these options: {flags}", error.outcome()));
         Fault::invalid(format!("{error}{}", flags.unwrap_or_default()))
     })?;
+    import.summary.notes.extend(unchecked);
     let mut answer = json!({ "written": 0, "error": null, "summary": import.summary, "preview": preview });
     if lacks_schema {
         let cause = format!("the latest values in {topic} use a schema: consumers that expect it will fail on JSON");

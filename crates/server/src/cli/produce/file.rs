@@ -1,6 +1,6 @@
 //! The flags of `ottla import` and `ottla produce --csv`, and the thread that validates and reads the file.
 
-use std::io;
+use std::io::{self, Read, Seek as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -142,6 +142,9 @@ impl Reader {
         progress.finish_and_clear();
         let import =
             import.map_err(|error| with_command(&error)).with_context(|| format!("nothing was written to {topic}"))?;
+        if let Some(warning) = limits.warning() {
+            output::note(&warning);
+        }
         print_summary(&import.summary);
         let (mut batch, mut bytes) = (Vec::new(), 0);
         for (number, record) in (1..).zip(import.records()) {
@@ -189,11 +192,22 @@ fn with_command(error: &InvalidFile) -> anyhow::Error {
     }
 }
 
-/// Opens a file. Standard input (`-`) is copied, because it is read more than once.
+/// Opens a file. Standard input (`-`) and files that cannot seek are copied, because they are read more than once.
 fn open(path: &Path) -> anyhow::Result<FileStream> {
-    if path != Path::new("-") {
-        return Ok(FileStream::new(fs::File::open(path)?));
+    if path == Path::new("-") {
+        return copy(io::stdin().lock(), "standard input");
     }
-    let copy = FileStream::temporary().and_then(|mut copy| io::copy(&mut io::stdin().lock(), &mut copy).map(|_| copy));
-    copy.context("cannot copy standard input to a temporary file; set TMPDIR, or specify a file")
+    #[allow(clippy::disallowed_methods, reason = "ottla_env::fs reads at offsets, which a pipe does not have")]
+    let opened = std::fs::File::open(path);
+    if let Ok(mut file) = opened
+        && file.stream_position().is_err()
+    {
+        return copy(file, &path.to_string_lossy());
+    }
+    Ok(FileStream::new(fs::File::open(path)?))
+}
+
+fn copy(mut input: impl Read, name: &str) -> anyhow::Result<FileStream> {
+    let copy = FileStream::temporary().and_then(|mut copy| io::copy(&mut input, &mut copy).map(|_| copy));
+    copy.with_context(|| format!("cannot copy {name} to a temporary file; set TMPDIR, or specify a regular file"))
 }

@@ -12,6 +12,8 @@ use crate::cli::connect::ConnectArgs;
 
 /// The extensions that select JSON. The format of any other file is detected from its content.
 const JSON_EXTENSIONS: [&str; 3] = ["json", "jsonl", "ndjson"];
+/// The directories of names such as `/dev/stdin` and `/dev/fd/63`, which say nothing about the content.
+const DESCRIPTOR_DIRECTORIES: [&str; 3] = ["/dev", "/dev/fd", "/proc/self/fd"];
 
 // Three flags of `FileArgs` also apply to JSON.
 #[derive(Debug, Args)]
@@ -54,8 +56,11 @@ pub(crate) async fn run(args: ImportArgs) -> anyhow::Result<ExitCode> {
         .await
 }
 
-/// The name of a file and its extension, in lowercase and without `.gz`.
+/// The name of a file and its extension, in lowercase and without `.gz`. A file descriptor has neither.
 fn split_name(path: &Path) -> (String, String) {
+    if DESCRIPTOR_DIRECTORIES.iter().any(|directory| path.parent() == Some(Path::new(directory))) {
+        return (String::new(), String::new());
+    }
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let name = name.strip_suffix(".gz").unwrap_or(&name);
     let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
@@ -81,6 +86,9 @@ mod tests {
             ("orders", Some("orders"), ""),
             ("销售2026.csv", None, "csv"),
             ("-", None, ""),
+            ("/dev/stdin", None, ""),
+            ("/dev/fd/63", None, ""),
+            ("/dev/shm/orders.csv", Some("orders"), "csv"),
         ] {
             let (stem, found) = split_name(Path::new(path));
             assert_eq!((topic_of(&stem).as_deref(), found.as_str()), (topic, extension), "{path}");
