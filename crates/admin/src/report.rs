@@ -11,10 +11,12 @@ mod groups;
 mod lag;
 mod majority;
 mod map;
+mod min_isr;
 mod partition;
 mod polling;
 mod positions;
 mod retries;
+mod silent;
 mod topic;
 mod topics;
 
@@ -22,7 +24,7 @@ pub use balance::{Balance, BalancedBroker, PartitionMove, balance};
 pub use cluster::{Broker, Cluster, Replica, UnhealthyPartition, cluster, cluster_with_quorum_error};
 pub use events::{ClusterEvent, LastEvents, events};
 pub use group::{
-    Group, GroupPartition, described_group, described_group_within, group, membership, streams_membership,
+    Group, GroupPartition, LagDoubts, described_group, described_group_within, group, membership, streams_membership,
     subscription_lag,
 };
 pub use groups::{GroupPage, GroupRow, ListedGroup, Reader, assigned_partitions, group_listing, groups, readers};
@@ -31,5 +33,6 @@ pub use map::{ClusterMap, cluster_map};
 pub use partition::{PartitionLog, partition_log};
 pub use positions::{Positions, positions};
 pub use retries::{Retries, retries};
+pub use silent::SilentBrokers;
 pub use topic::{Topic, TopicPartition, offsets, topic, view, visible_topic};
-pub use topics::{ListedTopic, TopicOrder, TopicPage, TopicRow, sizes, topic_rows, topics};
+pub use topics::{ListedTopic, TopicOrder, TopicPage, TopicRow, sizes, sizes_without, topic_rows, topics};

@@ -16,6 +16,7 @@ function subject(nodes, singular = "is", plural = "are") {
 function causes({ nodes, lost_majority }) {
   const inState = (state) => nodes.filter((node) => node.state === state);
   const down = inState("down"), unreachable = inState("unreachable"), active = inState("active");
+  const silent = inState("unresponsive");
   const failed = active.filter((node) => node.failed > 0);
   const behind = active.filter((node) => node.out_of_sync > 0 && !node.failed);
   const racks = [...Map.groupBy(nodes.filter((node) => node.rack != null), (node) => node.rack)];
@@ -25,6 +26,8 @@ function causes({ nodes, lost_majority }) {
     down.length && [`${subject(down)} down`,
       `${down.length > 1 ? "They are" : "It is"} stopped, starting, or cut off from the controller.`],
     unreachable.length && [`${subject(unreachable)} unreachable`, "There is no contact with the other controllers."],
+    silent.length && [`${subject(silent)} not responding`,
+      "The metadata may be outdated, so replicas there are shown as offline or out of sync."],
     lost_majority && ["No controller is active", sentence(lost_majority.message)],
     failed.length && [`${subject(failed, "has", "have")} offline replicas`, "A log directory may have failed."],
     behind.length && [`${subject(behind)} out of sync`, "Followers have not caught up with their leaders."],
@@ -47,12 +50,13 @@ function affected({ affected: own, affected_internal: internal }) {
 }
 
 /** What the report cannot tell. */
-function doubts({ quorum_error, hidden_topics, nodes, lost_majority }) {
+function doubts({ quorum_error, hidden_topics, nodes, lost_majority, unknown_min_isr }) {
   const unknown = nodes.filter((node) => node.state === "unknown");
   return [
     quorum_error && `The state of the controllers is unknown: ${quorum_error}.`,
     unknown.length && `${subject(unknown)} in an unknown state.`,
     lost_majority && "More partitions may be affected.",
+    unknown_min_isr && `Writes may fail: min.insync.replicas of ${many(unknown_min_isr, "topic")} could not be read.`,
     hidden_topics && `Your roles exclude ${many(hidden_topics, "topic")}.`,
   ].filter(Boolean);
 }
@@ -64,8 +68,12 @@ const panel = (kind, ...children) => h("section", { class: `health ${kind}`, "ar
 export function health(map) {
   if (map.error) return panel("unknown", cause(["The state of the cluster is unknown", map.error]));
   const found = causes(map), notes = doubts(map), nodes = map.nodes.length;
-  const kind = map.offline || map.lost_majority ? "offline" : found.length || map.under_replicated ? "degraded"
-    : notes.length ? "unknown" : "healthy";
+  const kind = map.offline || map.lost_majority || map.under_min_isr ? "offline"
+    : found.length || map.under_replicated ? "degraded" : notes.length ? "unknown" : "healthy";
+  if (map.under_min_isr) {
+    found.push([`Writes with acks=all fail on ${many(map.under_min_isr, "partition")}`,
+      "Fewer replicas than min.insync.replicas are in sync."]);
+  }
   if (!found.length) {
     const inSync = map.partitions ? `${many(map.partitions, "partition")}, all in sync.` : "No partitions are visible.";
     found.push({

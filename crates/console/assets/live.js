@@ -27,10 +27,15 @@ export function live(draw, attributes) {
 }
 
 /** Labels for numbers of partitions. Offline ones are unavailable, so they stand out more. */
-export const conditions = ({ offline, under_replicated }) => [
+export const conditions = ({ offline, under_replicated, under_min_isr = 0 }) => [
   offline > 0 && [" ", pill(`${count(offline)} offline`, "offline")],
-  under_replicated > 0 && [" ", pill(`${count(under_replicated)} under-replicated`, "warn")],
+  under_min_isr > 0 && [" ", pill(`${count(under_min_isr)} below min ISR`, "bad")],
+  under_replicated > under_min_isr && [" ", pill(`${count(under_replicated - under_min_isr)} under-replicated`, "warn")],
 ];
+
+/** A lag with what is known of it: it may exclude partitions, or include offsets that hold no readable record. */
+export const lagText = (lag, isPartial, isUpperBound) =>
+  (isPartial && isUpperBound ? "about " : isPartial ? "at least " : isUpperBound ? "at most " : "") + count(lag);
 
 /** Ends a message of the server as a sentence. */
 export const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1)}.`;

@@ -1,5 +1,6 @@
 // The members of a group, each with its partitions.
 import { count, empty, h, many, pill } from "./dom.js";
+import { lagText } from "./live.js";
 import { chip } from "./map.js";
 
 const MAX_MEMBERS = 100, MAX_CHIPS = 100;
@@ -10,7 +11,7 @@ function card(title, details, byTopic, states, offline, isAssigned) {
   const all = topics.flatMap(([topic, numbers]) => numbers.map((number) => states.get(`${topic}-${number}`)));
   const known = all.filter((p) => p?.lag != null), lag = known.reduce((sum, p) => sum + p.lag, 0);
   const isPartial = all.some((p) => p?.lag == null && p?.end_offset !== 0);
-  const lagText = isPartial && !lag ? "lag unknown" : `lag ${isPartial ? "at least " : ""}${count(lag)}`;
+  const amount = isPartial && !lag ? "unknown" : lagText(lag, isPartial, known.some((p) => p.isUpperBound));
   let room = MAX_CHIPS;
   const lines = topics.map(([topic, numbers]) => {
     const shown = numbers.slice(0, room);
@@ -24,14 +25,15 @@ function card(title, details, byTopic, states, offline, isAssigned) {
   return h("li", { class: `node ${isAssigned ? "" : "unknown"}` },
     h("div", { class: "title" }, h("b", {}, title), lost > 0 && pill(`${count(lost)} offline`, "offline")),
     details && h("p", { class: "id", title: details }, details),
-    h("p", {}, all.length ? `${many(all.length, "partition")}, ${lagText}` : "no partitions"), lines,
+    h("p", {}, all.length ? `${many(all.length, "partition")}, lag ${amount}` : "no partitions"), lines,
     all.length > MAX_CHIPS && h("p", {}, `and ${count(all.length - MAX_CHIPS)} more`));
 }
 
 /** `group` is the JSON of /groups/NAME. */
-export function members({ assignments, partitions, offline_partitions }) {
+export function members({ assignments, partitions, offline_partitions, upper_bound_partitions }) {
   if (!assignments.length) return empty("The group has no members.");
-  const states = new Map(partitions.map((p) => [`${p.topic}-${p.partition}`, p]));
+  const bounds = new Set(upper_bound_partitions), key = (p) => `${p.topic}-${p.partition}`;
+  const states = new Map(partitions.map((p) => [key(p), { ...p, isUpperBound: bounds.has(key(p)) }]));
   const offline = new Set(offline_partitions), name = (member) => member.instance_id ?? member.client_id;
   const order = (member) => `${name(member)} ${member.member_id}`;
   const sorted = assignments.toSorted((a, b) => order(a).localeCompare(order(b), "en", { numeric: true }));

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use ottla_client::admin::NewTopic;
 use ottla_client::{Admin, OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_env::time;
 use serde_json::{Value, json};
@@ -38,6 +39,15 @@ fn each(entries: &Value, field: &str) -> Value {
 async fn commit(admin: &Admin, group: &str, topic: &str, offset: i64) {
     let offsets = BTreeMap::from([(TopicPartition::new(topic, 0), OffsetAndMetadata::new(offset))]);
     admin.alter_group_offsets(group, &offsets).await.unwrap();
+}
+
+/// Starts a console in a process of its own, and returns its address.
+async fn console(broker: &str) -> (Running, SocketAddr) {
+    let console = Running::start(&["console", "--listen", "127.0.0.1:0", "-b", broker]);
+    let http = || console.told().split_once("listening on http://")?.1.split_once('\n')?.0.trim().parse().ok();
+    eventually("the console listens", async || http().is_some()).await;
+    let http: SocketAddr = http().unwrap();
+    (console, http)
 }
 
 #[test]
@@ -107,8 +117,14 @@ fn a_restricted_user_sees_less_and_is_told_so() {
         node.fill("orders", 3, 1).await;
         commit(&admin, "billing", "orders", 1).await;
         commit(&admin, "secret", "orders", 2).await;
+        awaited(http, "/groups/billing", |group| group["upper_bound_partitions"] == json!([])).await;
         // Once a resource has an ACL, it allows only what its ACLs name.
-        for rule in ["other describe salaries", "other describe group:secret", "ANONYMOUS cluster-action cluster"] {
+        for rule in [
+            "other describe salaries",
+            "other describe group:secret",
+            "ANONYMOUS describe orders",
+            "ANONYMOUS cluster-action cluster",
+        ] {
             let added = ottla(format!("acl add {rule} -b {server}").split(' '));
             assert_eq!(added.code, Some(0), "{}", added.stderr);
         }
@@ -122,6 +138,11 @@ fn a_restricted_user_sees_less_and_is_told_so() {
         for path in ["/api/topics/salaries/partitions/0", "/api/topics/salaries/partitions/0/groups"] {
             assert_eq!(get(http, path).await.status, 403, "{path}");
         }
+
+        let group =
+            awaited(http, "/groups/billing", |group| group["upper_bound_partitions"] == json!(["orders-0"])).await;
+        assert_eq!(group["total_lag"], 2);
+        awaited(http, "/groups?limit=9&lag=1", |page| page["groups"][0]["is_lag_upper_bound"] == true).await;
     });
 }
 
@@ -134,10 +155,7 @@ fn a_stopped_node_is_named_with_its_consequences() {
         let admin = cluster.admin().await;
         commit(&admin, "billing", "orders", 1).await;
         commit(&admin, "billing", "scratch", 0).await;
-        let console = Running::start(&["console", "--listen", "127.0.0.1:0", "-b", &cluster.brokers[0]]);
-        let http = || console.told().split_once("listening on http://")?.1.split_once('\n')?.0.trim().parse().ok();
-        eventually("the console listens", async || http().is_some()).await;
-        let http: SocketAddr = http().unwrap();
+        let (_console, http) = console(&cluster.brokers[0]).await;
         let is_healthy = |map: &Value| map["affected"]["topics"] == 0 && map["active_controller"].is_number();
         awaited(http, MAP, |map| is_healthy(map) && map["matching_topics"] == 2).await;
         awaited(http, LOG, |log| each(&log["replicas"], "log_end_offset") == json!([4, 4, 4])).await;
@@ -146,8 +164,8 @@ fn a_stopped_node_is_named_with_its_consequences() {
         let states = json!(["active", "active", "down"]);
         let map = awaited(http, MAP, |map| each(&map["nodes"], "state") == states && map["offline"] == 1).await;
         let expected = json!([
-            { "name": "scratch", "partitions": 1, "offline": 1, "under_replicated": 0 },
-            { "name": "orders", "partitions": 1, "offline": 0, "under_replicated": 1 },
+            { "name": "scratch", "partitions": 1, "offline": 1, "under_replicated": 0, "under_min_isr": 0 },
+            { "name": "orders", "partitions": 1, "offline": 0, "under_replicated": 1, "under_min_isr": 0 },
         ]);
         assert_eq!(map["affected"]["listed"], expected, "{map}");
         assert_eq!(each(&map["affected_internal"]["listed"], "name"), json!(["__consumer_offsets"]));
@@ -168,5 +186,45 @@ fn a_stopped_node_is_named_with_its_consequences() {
         let patient = Admin::connect(&config).await.unwrap();
         let described = time::timeout(PATIENCE, ottla_admin::report::group(&patient, "billing")).await;
         assert_eq!(described.unwrap().unwrap().unavailable_partitions(), ["scratch-0"]);
+    });
+}
+
+#[test]
+fn without_a_controller_no_view_trusts_the_metadata() {
+    with_cluster(["broker,controller"; 3], |mut cluster| async move {
+        let admin = cluster.admin().await;
+        cluster.assign("scratch", &[&[2]]).await;
+        commit(&admin, "billing", "scratch", 0).await;
+        let coordinator = admin.group_coordinator("billing").await.unwrap().id;
+        let survivor: i32 = if coordinator == 1 { 3 } else { 1 };
+        let killed = [2, 4 - survivor];
+        let orders = NewTopic {
+            name: "orders".to_owned(),
+            assignments: [(0, vec![survivor, killed[0], killed[1]])].into_iter().collect(),
+            configs: [("min.insync.replicas".to_owned(), "2".to_owned())].into(),
+            ..NewTopic::default()
+        };
+        admin.create_topics(&[orders], false).await.unwrap().remove("orders").unwrap().unwrap();
+        let (_console, http) = console(&cluster.brokers[usize::try_from(survivor - 1).unwrap()]).await;
+        let topics = "/topics?limit=9";
+        awaited(http, topics, |page| each(&page["topics"], "healthy") == json!([true, true])).await;
+
+        for id in killed {
+            cluster.node(id).kill().unwrap();
+        }
+        let page = awaited(http, topics, |page| each(&page["topics"], "offline") == json!([0, 1])).await;
+        assert_eq!(each(&page["topics"], "healthy"), json!([false, false]), "{page}");
+        assert!(page["warning"].as_str().unwrap().starts_with("No response from broker"), "{page}");
+        let expected = json!([
+            { "name": "scratch", "partitions": 1, "offline": 1, "under_replicated": 0, "under_min_isr": 0 },
+            { "name": "orders", "partitions": 1, "offline": 0, "under_replicated": 1, "under_min_isr": 1 },
+        ]);
+        awaited(http, MAP, |map| map["affected"]["listed"] == expected).await;
+        awaited(http, LOG, |log| log["under_min_isr"] == true && log["min_insync_replicas"] == 2).await;
+        let names_brokers = |found: &Value| found["unknown"].to_string().contains(" did not list them");
+        awaited(http, &format!("{LOG}/groups"), names_brokers).await;
+        let group = get(http, "/api/groups/billing").await;
+        assert_eq!(group.status, 503, "{group:?}");
+        assert!(group.json()["error"].as_str().unwrap().starts_with("the coordinator of group billing is unavailable"));
     });
 }

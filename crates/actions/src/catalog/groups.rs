@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::StatusCode;
 use ottla_admin::offsets::{self, Plan, Position};
 use ottla_admin::report::{self, GroupPage};
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::admin::{ConfigResource, DescribedMember};
+use ottla_client::{Error, ErrorCode};
 use serde_json::{Value, json};
 
 use super::action::{Action, Effect, Need, group};
@@ -161,12 +163,20 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, id) = (scope.admin()?, arguments.required(GROUP.name()));
-    let found = report::membership(&admin, &id).await?;
+    let found = match report::membership(&admin, &id).await {
+        Err(error) if scope.host().is_some() && lacks_coordinator(&error) => {
+            let remedy = "The Cluster page shows which nodes are down";
+            let message = format!("the coordinator of group {id} is unavailable. {remedy}");
+            return Err(Fault::new(StatusCode::SERVICE_UNAVAILABLE, message));
+        }
+        found => found?,
+    };
     let patience = scope.host().map(|_| PATIENCE);
-    let (group, offline) = report::described_group_within(&admin, &found, patience).await?;
+    let (group, doubts) = report::described_group_within(&admin, &found, patience).await?;
     let mut described = json!(group);
     described["assignments"] = found.members.iter().map(assignment).collect();
-    described["offline_partitions"] = offline.iter().map(ToString::to_string).collect();
+    described["offline_partitions"] = doubts.offline.iter().map(ToString::to_string).collect();
+    described["upper_bound_partitions"] = doubts.upper_bounds.iter().map(ToString::to_string).collect();
     described["is_lag_partial"] = json!(group.is_lag_partial());
     if found.is_share()
         && let Some(retries) = report::retries(&admin, &group).await?
@@ -179,6 +189,15 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         fields.insert("rebalances".to_owned(), json!(host.map(|host| host.rebalances(&id))));
     }
     Ok(described)
+}
+
+/// Whether a request to a group's coordinator failed because there is none, or it does not respond.
+fn lacks_coordinator(error: &Error) -> bool {
+    match error {
+        Error::Timeout { last, .. } => last.as_deref().is_none_or(lacks_coordinator),
+        Error::Connection(_) => error.is_retriable(),
+        _ => matches!(error.code(), Some(ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator)),
+    }
 }
 
 /// A member with its partitions by topic.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_admin::offsets;
-use ottla_admin::report::{self, TopicOrder, TopicPage, TopicRow};
+use ottla_admin::report::{self, SilentBrokers, TopicOrder, TopicPage, TopicRow};
 use ottla_admin::topics;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::admin::{ConfigResource, NewTopic, OffsetSpec};
@@ -183,7 +183,7 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
         limit: arguments.count(LIMIT.name(), 100),
         counts: arguments.flag("counts"),
     };
-    let (total, topics) = page.read(&admin, &|topic| scope.shows_topic(topic)).await?;
+    let (total, topics, silent) = page.read(&admin, &|topic| scope.shows_topic(topic)).await?;
     let mut configs = BTreeMap::new();
     if page.counts {
         let names: Vec<&str> =
@@ -195,18 +195,25 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
         listed["configs"] = configs.remove(&topic.listed.name).unwrap_or_default();
         listed
     });
-    Ok(json!({ "total": total, "topics": topics.collect::<Value>() }))
+    Ok(json!({ "total": total, "topics": topics.collect::<Value>(), "warning": silent.warning() }))
 }
 
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, name) = (scope.admin()?, arguments.required(TOPIC.name()));
-    let found = report::view(&admin, &name).await?;
+    let mut found = report::view(&admin, &name).await?;
+    let mut silent = SilentBrokers::default();
+    if scope.host().is_some() {
+        silent = SilentBrokers::remove_from(&admin, std::slice::from_mut(&mut found)).await;
+    }
     let (topic, configs_error) = report::visible_topic(&admin, &found, false).await?;
     let mut described = json!(topic);
     if let Some(error) = configs_error {
         described["configs_error"] = json!(error.to_string());
     }
-    let sizes = report::sizes(&admin, std::slice::from_ref(&found)).await.unwrap_or_default();
+    if let Some(warning) = silent.warning() {
+        described["warning"] = json!(warning);
+    }
+    let sizes = report::sizes_without(&admin, std::slice::from_ref(&found), &silent).await.unwrap_or_default();
     for partition in described["partitions"].as_array_mut().into_iter().flatten() {
         let index = partition["partition"].as_i64().and_then(|index| i32::try_from(index).ok()).unwrap_or(-1);
         partition["size_bytes"] = json!(sizes.get(&TopicPartition::new(name.as_str(), index)));

@@ -115,14 +115,24 @@ pub async fn described_group(admin: &Admin, found: &DescribedGroup) -> Result<Gr
     Ok(Box::pin(described_group_within(admin, found, None)).await?.0)
 }
 
-/// As [`described_group`], and also returns the group's offline partitions. With `patience`, the partitions of a leader
-/// that takes longer have no end offset and no lag.
+/// The partitions of a group whose lag is not exact.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct LagDoubts {
+    /// Without a leader, and so without a lag.
+    pub offline: BTreeSet<TopicPartition>,
+    /// Their records could not be read, so the lag includes transaction markers and aborted records.
+    pub upper_bounds: BTreeSet<TopicPartition>,
+}
+
+/// As [`described_group`], and also says where the lag is not exact. With `patience`, the partitions of a leader that
+/// takes longer have no end offset and no lag.
 #[doc(hidden)]
 pub async fn described_group_within(
     admin: &Admin,
     found: &DescribedGroup,
     patience: Option<Duration>,
-) -> Result<(Group, BTreeSet<TopicPartition>), Error> {
+) -> Result<(Group, LagDoubts), Error> {
     let committed = GroupOffsets::of(admin, &found.id, found.is_share()).await?;
     // Kafka before 4.0 describes an unknown group as a dead one.
     if found.state == "Dead" && committed.offsets.is_empty() {
@@ -159,7 +169,8 @@ pub async fn described_group_within(
         total_lag: partitions.iter().filter_map(|p| p.lag).sum(),
         partitions,
     };
-    Ok((group, offline))
+    let upper_bounds = all.iter().filter(|tp| lags.is_upper_bound(&committed, tp)).cloned().collect();
+    Ok((group, LagDoubts { offline, upper_bounds }))
 }
 
 /// The lag of a group that reads `partitions` from their start unless it has committed an offset, as sink connectors

@@ -47,6 +47,9 @@ pub struct GroupRow {
     pub listed: ListedGroup,
     /// As [`super::Group::is_lag_partial`]; also set if the offsets or the members were not read.
     pub is_lag_partial: bool,
+    /// Whether the records of a partition could not be read, so that its lag is a difference of offsets.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_lag_upper_bound: bool,
 }
 
 /// Lists the groups that the client may describe, and whose ids are wanted.
@@ -88,9 +91,15 @@ async fn with_lag(admin: &Admin, groups: Vec<Found>, most: usize) -> Result<Vec<
         let is_lag_partial = committed.zip(assigned.get(&group.id)).is_none_or(|(group, assigned)| {
             group.offsets.keys().chain(assigned).any(|tp| lags.of(group, tp).is_none() && ends.get(tp) != Some(&0))
         });
+        let is_lag_upper_bound =
+            committed.is_some_and(|group| group.offsets.keys().any(|tp| lags.is_upper_bound(group, tp)));
         let commits = matches!(group.protocol_type.as_str(), "consumer" | "streams");
         let committed = committed.filter(|group| !commits || !group.offsets.is_empty());
-        GroupRow { listed: listed(group, topics, committed.and_then(|group| lags.total(group))), is_lag_partial }
+        GroupRow {
+            listed: listed(group, topics, committed.and_then(|group| lags.total(group))),
+            is_lag_partial,
+            is_lag_upper_bound,
+        }
     });
     Ok(listed.collect())
 }
@@ -145,7 +154,11 @@ impl GroupPage {
         } else {
             self.cut(groups)
                 .into_iter()
-                .map(|group| GroupRow { listed: listed(group, None, None), is_lag_partial: true })
+                .map(|group| GroupRow {
+                    listed: listed(group, None, None),
+                    is_lag_partial: true,
+                    is_lag_upper_bound: false,
+                })
                 .collect()
         };
         Ok((total, Listing { items, completeness, warning }))

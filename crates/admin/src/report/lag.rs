@@ -68,6 +68,11 @@ impl<'e> Lags<'e> {
         group.offsets.keys().map(records).sum()
     }
 
+    /// Whether the lag in a partition is only a difference of offsets, because no record could be read.
+    pub(super) fn is_upper_bound(&self, group: &GroupOffsets, tp: &TopicPartition) -> bool {
+        self.of(group, tp).is_some_and(|lag| lag.records > 0 && lag.first.is_none())
+    }
+
     /// The lag of a group in a partition; `None` if it is not known.
     pub(super) fn of(&self, group: &GroupOffsets, tp: &TopicPartition) -> Option<Lag> {
         let offset = group.offsets.get(tp)?;

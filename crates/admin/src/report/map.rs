@@ -15,7 +15,9 @@ use serde::Serialize;
 
 use self::nodes::{Node, NodeState};
 use super::majority::{LostMajority, quorum};
+use super::min_isr;
 use super::polling::{PATIENCE, from_any_broker, lacks_describe, within};
+use super::silent::SilentBrokers;
 
 /// Most affected topics that are listed, for internal topics and for the others.
 const MAX_AFFECTED: usize = 100;
@@ -39,6 +41,8 @@ pub struct ClusterMap {
     counts: Counts,
     /// Topics that the user may list, but that the report excludes.
     pub hidden_topics: usize,
+    /// Topics with under-replicated partitions whose `min.insync.replicas` could not be read.
+    unknown_min_isr: usize,
     affected: Affected,
     affected_internal: Affected,
     /// Number of topics that match the filter.
@@ -53,6 +57,8 @@ struct Counts {
     partitions: usize,
     offline: usize,
     under_replicated: usize,
+    /// The under-replicated ones that are known to have fewer in-sync replicas than `min.insync.replicas`.
+    under_min_isr: usize,
 }
 
 /// Topics with offline or under-replicated partitions.
@@ -106,7 +112,11 @@ struct Facts {
     cluster: ClusterDescription,
     quorum: Option<QuorumDescription>,
     lost: Option<LostMajority>,
+    /// Brokers are probed only if no controller is known to be active.
+    silent: SilentBrokers,
     topics: Vec<Arc<TopicView>>,
+    /// `min.insync.replicas` of the topics with under-replicated partitions.
+    min_isr: BTreeMap<String, usize>,
     reassigning: BTreeMap<TopicPartition, PartitionReassignment>,
 }
 
@@ -144,7 +154,14 @@ pub async fn cluster_map(
         let found = within(PATIENCE, "listing reassignments", admin.list_partition_reassignments()).await;
         reassigning = found.unwrap_or_default();
     }
-    let facts = Facts { cluster, quorum: led, lost, topics, reassigning };
+    let mut silent = SilentBrokers::default();
+    if led.is_none() {
+        let unfenced: Vec<i32> = cluster.brokers.iter().filter(|b| !b.is_fenced).map(|b| b.id).collect();
+        silent = Box::pin(SilentBrokers::probe(admin, &unfenced)).await;
+    }
+    let mut facts = Facts { cluster, quorum: led, lost, silent, topics, min_isr: BTreeMap::new(), reassigning };
+    let under_replicated = facts.under_replicated_topics();
+    facts.min_isr = min_isr::of_topics(admin, &under_replicated).await;
     Ok(ClusterMap { quorum_error, hidden_topics, ..facts.map(filter) })
 }
 
@@ -163,11 +180,12 @@ impl Counts {
         self.partitions += more.partitions;
         self.offline += more.offline;
         self.under_replicated += more.under_replicated;
+        self.under_min_isr += more.under_min_isr;
     }
 
-    /// Sorts topics with offline partitions first, and healthy ones last.
-    fn rank(self) -> (bool, bool) {
-        (self.offline == 0, self.offline + self.under_replicated == 0)
+    /// Sorts topics with offline partitions first, then those that reject writes, and healthy ones last.
+    fn rank(self) -> (bool, bool, bool) {
+        (self.offline == 0, self.under_min_isr == 0, self.offline + self.under_replicated == 0)
     }
 }
 
@@ -182,8 +200,18 @@ impl Affected {
 }
 
 impl Facts {
+    fn under_replicated_topics(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for topic in &self.topics {
+            if topic.partitions.iter().any(|p| self.worst(topic, p) == Role::OutOfSync) {
+                names.push(topic.name.to_string());
+            }
+        }
+        names
+    }
+
     fn map(&self, filter: Option<&str>) -> ClusterMap {
-        let mut nodes = nodes::of(&self.cluster, self.quorum.as_ref(), self.lost.as_ref());
+        let mut nodes = nodes::of(&self.cluster, self.quorum.as_ref(), self.lost.as_ref(), &self.silent);
         let mut topics: Vec<(&TopicView, Counts)> = Vec::new();
         for topic in &self.topics {
             topics.push((topic.as_ref(), self.count(topic, &mut nodes)));
@@ -199,6 +227,7 @@ impl Facts {
         let filter = filter.filter(|filter| !filter.is_empty()).map(str::to_lowercase);
         for (topic, counts) in topics {
             map.counts.add(counts);
+            map.unknown_min_isr += usize::from(counts.under_replicated > 0 && !self.min_isr.contains_key(&*topic.name));
             if counts.offline + counts.under_replicated > 0 {
                 let affected = if is_internal(topic) { &mut map.affected_internal } else { &mut map.affected };
                 affected.add(topic, counts);
@@ -238,7 +267,12 @@ impl Facts {
             }
             match self.worst(topic, p) {
                 Role::Offline => counts.offline += 1,
-                Role::OutOfSync => counts.under_replicated += 1,
+                Role::OutOfSync => {
+                    counts.under_replicated += 1;
+                    let in_sync = p.isr.iter().filter(|id| self.runs(**id)).count();
+                    let least = self.min_isr.get(&*topic.name).copied().unwrap_or(0);
+                    counts.under_min_isr += usize::from(min_isr::is_below(least, in_sync, p.replicas.len()));
+                }
                 Role::Adding | Role::Follower | Role::Leader => {}
             }
         }
@@ -262,15 +296,18 @@ impl Facts {
     }
 
     /// Without a majority of the controllers, the metadata still has the leaders and the ISR of before.
+    fn runs(&self, broker: i32) -> bool {
+        !self.silent.0.contains(&broker) && self.lost.as_ref().is_none_or(|lost| !lost.lacks(broker))
+    }
+
     fn role(&self, topic: &TopicView, p: &PartitionView, broker: i32) -> Role {
-        let runs = |id: i32| self.lost.as_ref().is_none_or(|lost| !lost.lacks(id));
-        if p.leader < 0 || !runs(p.leader) {
+        if p.leader < 0 || !self.runs(p.leader) {
             return Role::Offline;
         }
         if broker == p.leader {
             return Role::Leader;
         }
-        if p.isr.contains(&broker) && runs(broker) {
+        if p.isr.contains(&broker) && self.runs(broker) {
             return Role::Follower;
         }
         let reassignment = self.reassigning.get(&TopicPartition::new(Arc::clone(&topic.name), p.partition));

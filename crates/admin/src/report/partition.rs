@@ -3,13 +3,14 @@
 //! Any replica answers ListOffsets from a debugging consumer, in Apache Kafka too. Only Ottla lists segments.
 
 use futures_util::future::join_all;
-use ottla_client::cluster::{Lane, PartitionView, Topics};
+use ottla_client::cluster::PartitionView;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use serde::{Deserialize, Serialize};
 
-use super::polling::{PATIENCE, lacks_describe, within};
+use super::min_isr;
+use super::polling::{PATIENCE, lacks_describe, learn_addresses, quick_connection, within};
 
 /// The tagged field of DescribeLogDirs in which a broker lists the segments of a replica.
 const SEGMENTS_TAG: u32 = 10_004;
@@ -30,6 +31,10 @@ pub struct PartitionLog {
     #[serde(flatten)]
     offsets: Offsets,
     replicas: Vec<LogReplica>,
+    /// Only read if the partition has a leader and lacks a replica.
+    min_insync_replicas: Option<usize>,
+    /// Whether fewer in-sync replicas than that respond, so that writes with `acks=all` fail.
+    under_min_isr: bool,
     #[serde(flatten)]
     files: Files,
     /// Why values are missing.
@@ -100,7 +105,7 @@ impl Query {
     /// `None` if there is no such offset, or the broker is too old for the query.
     async fn send(self, admin: &Admin, broker: i32, tp: &TopicPartition) -> Result<Option<i64>, Error> {
         let Self { replica_id, isolation_level, timestamp, since } = self;
-        let connection = admin.cluster().broker(Lane::General, broker).await?;
+        let connection = quick_connection(admin, broker).await?;
         if connection.version::<ListOffsetsRequest<'_>>()? < since {
             return Ok(None);
         }
@@ -152,7 +157,30 @@ pub async fn partition_log(admin: &Admin, tp: &TopicPartition) -> Result<Partiti
         unknown.extend(cause.map(|cause| format!("the segments are unknown: {cause}")));
     }
     let (topic, partition, leader_epoch) = (tp.topic.to_string(), tp.partition, view.leader_epoch);
-    Ok(PartitionLog { topic, partition, partitions, leader, leader_epoch, offsets, replicas, files, unknown })
+    let in_sync = replicas.iter().filter(|replica| replica.in_sync && replica.error.is_none()).count();
+    let mut min_insync_replicas = None;
+    let has_leader = replicas.iter().any(|replica| replica.broker == leader && replica.error.is_none());
+    if has_leader && in_sync < replicas.len() {
+        min_insync_replicas = min_isr::of_topics(admin, std::slice::from_ref(&topic)).await.remove(&topic);
+        if min_insync_replicas.is_none() {
+            let cause = "reading min.insync.replicas failed or requires DescribeConfigs on the topic";
+            unknown.push(format!("writes with acks=all may fail: {cause}"));
+        }
+    }
+    let under_min_isr = min_insync_replicas.is_some_and(|least| min_isr::is_below(least, in_sync, replicas.len()));
+    Ok(PartitionLog {
+        topic,
+        partition,
+        partitions,
+        leader,
+        leader_epoch,
+        offsets,
+        replicas,
+        min_insync_replicas,
+        under_min_isr,
+        files,
+        unknown,
+    })
 }
 
 /// The number of partitions of the topic, and the current metadata of this one.
@@ -166,12 +194,8 @@ pub(super) async fn find(admin: &Admin, tp: &TopicPartition) -> Result<(usize, P
         return Err(missing(topic.error));
     }
     let view = topic.partition(tp.partition).ok_or_else(|| missing(ErrorCode::UnknownTopicOrPartition))?;
-    let known = cluster.view();
-    let has_new_broker =
-        view.replicas.iter().any(|id| !view.offline_replicas.contains(id) && !known.brokers.contains_key(id));
-    if has_new_broker || cluster.needs_refresh() {
-        cluster.refresh(Topics::Used, false).await?;
-    }
+    let online: Vec<i32> = view.replicas.iter().copied().filter(|id| !view.offline_replicas.contains(id)).collect();
+    learn_addresses(admin, &online).await;
     Ok((topic.partitions.len(), view.clone()))
 }
 
@@ -217,7 +241,7 @@ async fn replica_range(admin: &Admin, broker: i32, tp: &TopicPartition) -> Resul
 
 /// `None` if the user may not describe log directories.
 async fn leader_files(admin: &Admin, leader: i32, tp: &TopicPartition) -> Result<Option<Files>, Error> {
-    let connection = admin.cluster().broker(Lane::General, leader).await?;
+    let connection = quick_connection(admin, leader).await?;
     if lacks_describe(&connection).await {
         return Ok(None);
     }

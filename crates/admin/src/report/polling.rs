@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ottla_client::admin::acl::Operation;
+use ottla_client::cluster::{Lane, Topics};
 use ottla_client::connection::Connection;
 use ottla_client::{Admin, Error};
 use ottla_env::time;
@@ -10,6 +11,8 @@ use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 
 /// How long a report waits for one broker.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+/// Brokers that are asked at a time.
+pub(super) const BROKERS_AT_ONCE: usize = 128;
 
 /// Runs a request with a timeout. `what` names it in the error.
 pub(super) async fn within<T>(
@@ -32,6 +35,23 @@ where
     // This opens a second connection if the slow one is the only one. Requests prefer idle connections.
     admin.cluster().describe(&[]).await?;
     Box::pin(request()).await
+}
+
+/// A connection to a broker for a quick request. A broker answers each connection in order, and the general one may
+/// be waiting for a request that the broker has forwarded to an unavailable controller.
+pub(super) async fn quick_connection(admin: &Admin, broker: i32) -> Result<Connection, Error> {
+    let is_busy = admin.cluster().ready(Lane::General, broker).is_some_and(|open| open.in_flight() > 0);
+    admin.cluster().broker(if is_busy { Lane::Group } else { Lane::General }, broker).await
+}
+
+/// Refreshes the addresses of brokers if one is missing or they may be outdated. A failure keeps the known ones.
+pub(super) async fn learn_addresses(admin: &Admin, brokers: &[i32]) {
+    let cluster = admin.cluster();
+    let known = cluster.view();
+    let has_new_broker = brokers.iter().any(|id| !known.brokers.contains_key(id));
+    if has_new_broker || cluster.needs_refresh() {
+        let _ = within(PATIENCE, "fetching metadata", cluster.refresh(Topics::Used, false)).await;
+    }
 }
 
 /// Whether the broker says that the user lacks Describe on the cluster. Unlike a denied request, this question leaves

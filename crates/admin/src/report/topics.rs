@@ -9,6 +9,9 @@ use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, Error, TopicPartition};
 use serde::Serialize;
 
+use super::polling::from_any_broker;
+use super::silent::SilentBrokers;
+
 /// Most partitions whose offsets the list of topics asks for.
 const MAX_COUNTED: usize = 5_000;
 
@@ -55,7 +58,7 @@ struct Counts {
 
 impl Counts {
     /// Counts some topics. The records of too many partitions are not counted.
-    async fn of(admin: &Admin, topics: &[Arc<TopicView>]) -> Result<Self, Error> {
+    async fn of(admin: &Admin, topics: &[Arc<TopicView>], silent: &SilentBrokers) -> Result<Self, Error> {
         let led = |topic: &Arc<TopicView>| {
             let led = topic.partitions.iter().filter(|p| p.leader >= 0);
             led.map(|p| TopicPartition::new(&*topic.name, p.partition)).collect::<Vec<_>>()
@@ -65,7 +68,7 @@ impl Counts {
             true => Some(records(admin, &partitions).await?),
             false => None,
         };
-        Ok(Self { sizes: sizes(admin, topics).await, records })
+        Ok(Self { sizes: sizes_without(admin, topics, silent).await, records })
     }
 
     fn list(&self, topic: &TopicView) -> TopicRow {
@@ -102,8 +105,9 @@ pub async fn topics(admin: &Admin) -> Result<Vec<ListedTopic>, Error> {
 /// As [`topics`], with the numbers of offline and under-replicated partitions.
 #[doc(hidden)]
 pub async fn topic_rows(admin: &Admin) -> Result<Vec<TopicRow>, Error> {
-    let topics = admin.list_topics().await?;
-    let counts = Counts::of(admin, &topics).await?;
+    let mut topics = from_any_broker(admin, || admin.list_topics()).await?;
+    let silent = SilentBrokers::remove_from(admin, &mut topics).await;
+    let counts = Counts::of(admin, &topics, &silent).await?;
     Ok(topics.iter().map(|topic| counts.list(topic)).collect())
 }
 
@@ -136,32 +140,33 @@ pub struct TopicPage {
 }
 
 impl TopicPage {
-    /// Reads the page. Returns the number of all topics that match, and those of the page. The order reveals nothing
-    /// but the name of a topic for which `is_shown` is false.
+    /// Reads the page. Returns the number of all topics that match, those of the page, and the brokers that count as
+    /// failed. The order reveals nothing but the name of a topic for which `is_shown` is false.
     pub async fn read(
         &self,
         admin: &Admin,
         is_shown: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<(usize, Vec<TopicRow>), Error> {
+    ) -> Result<(usize, Vec<TopicRow>, SilentBrokers), Error> {
         let part = self.contains.as_deref().map(str::to_lowercase);
-        let mut topics = admin.list_topics().await?;
+        let mut topics = from_any_broker(admin, || admin.list_topics()).await?;
         topics.retain(|topic| {
             (self.internal || !topic.is_internal)
                 && !(self.hide_underscore && topic.name.starts_with('_'))
                 && part.as_deref().is_none_or(|part| topic.name.to_lowercase().contains(part))
         });
         let total = topics.len();
+        let silent = SilentBrokers::remove_from(admin, &mut topics).await;
         // An order by counts needs those of all topics.
         let counts_all = matches!(self.order, TopicOrder::Records | TopicOrder::Size);
         if counts_all {
-            let counts = Counts::of(admin, &topics).await?;
+            let counts = Counts::of(admin, &topics, &silent).await?;
             let mut listed: Vec<TopicRow> = topics.iter().map(|topic| counts.list(topic)).collect();
             self.sort(&mut listed, |row| match self.order {
                 _ if !is_shown(&row.listed.name) => None,
                 TopicOrder::Size => row.listed.size_bytes,
                 _ => row.listed.records,
             });
-            return Ok((total, self.cut(listed)));
+            return Ok((total, self.cut(listed), silent));
         }
         // Names are sorted already.
         self.sort(&mut topics, |topic| match self.order {
@@ -174,8 +179,8 @@ impl TopicPage {
             topics.reverse();
         }
         let topics = self.cut(topics);
-        let counts = if self.counts { Counts::of(admin, &topics).await? } else { Counts::default() };
-        Ok((total, topics.iter().map(|topic| counts.list(topic)).collect()))
+        let counts = if self.counts { Counts::of(admin, &topics, &silent).await? } else { Counts::default() };
+        Ok((total, topics.iter().map(|topic| counts.list(topic)).collect(), silent))
     }
 
     /// Topics with the same key keep their order.
@@ -205,6 +210,16 @@ async fn records(admin: &Admin, partitions: &[TopicPartition]) -> Result<BTreeMa
 
 /// The size of the largest replica of each partition of some topics. `None` if the client may not see log directories.
 pub async fn sizes(admin: &Admin, topics: &[Arc<TopicView>]) -> Option<BTreeMap<TopicPartition, i64>> {
+    sizes_without(admin, topics, &SilentBrokers::default()).await
+}
+
+/// As [`sizes`], but does not wait for brokers that are known not to respond.
+#[doc(hidden)]
+pub async fn sizes_without(
+    admin: &Admin,
+    topics: &[Arc<TopicView>],
+    silent: &SilentBrokers,
+) -> Option<BTreeMap<TopicPartition, i64>> {
     let of = |topic: &Arc<TopicView>| {
         topic.partitions.iter().map(|p| TopicPartition::new(&*topic.name, p.partition)).collect::<Vec<_>>()
     };
@@ -212,6 +227,9 @@ pub async fn sizes(admin: &Admin, topics: &[Arc<TopicView>]) -> Option<BTreeMap<
     let mut sizes: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     let mut has_answer = false;
     for broker in admin.describe_cluster().await.ok()?.brokers.iter().filter(|broker| !broker.is_fenced) {
+        if silent.0.contains(&broker.id) {
+            continue;
+        }
         let Ok(dirs) = admin.describe_log_dirs_of(broker.id, &partitions).await else { continue };
         has_answer = true;
         for (tp, info) in dirs.into_iter().flat_map(|dir| dir.replicas).filter(|(_, info)| !info.is_future) {

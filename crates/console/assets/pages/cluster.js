@@ -39,7 +39,7 @@ const nodes = ({ nodes, node_id }) => table([
   { name: "Metadata lag", value: (n) => n.metadata_lag, cell: (n) => count(n.metadata_lag), number: true },
   { name: "Rack", value: (n) => n.rack ?? "–", wide: true },
 ], nodes);
-const STATES = { active: "good", down: "offline", unreachable: "offline", unknown: "muted" };
+const STATES = { active: "good", down: "offline", unreachable: "offline", unresponsive: "offline", unknown: "muted" };
 
 /** The main figures, or dashes while they are not known. */
 function figures(map) {
@@ -50,7 +50,9 @@ function figures(map) {
       "active brokers", isComplete ? null : "bad"),
     tile(count(map?.partitions), "partitions"),
     tile(count(map?.offline), "offline partitions", map?.offline ? "bad" : null),
-    tile(count(map?.under_replicated), "under-replicated", map?.under_replicated ? "warn" : null),
+    map?.under_min_isr
+      ? tile(count(map.under_replicated), `under-replicated, ${count(map.under_min_isr)} below min ISR`, "bad")
+      : tile(count(map?.under_replicated), "under-replicated", map?.under_replicated ? "warn" : null),
   ];
 }
 

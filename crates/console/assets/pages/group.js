@@ -3,7 +3,7 @@ import { api, count, duration, empty, h, link, many, may, path, pill, repeat, sh
 import { chart } from "../chart.js";
 import { act, button } from "../act.js";
 import { configs } from "../configs.js";
-import { live, poll } from "../live.js";
+import { lagText, live, poll } from "../live.js";
 import { members as memberCards } from "../members.js";
 import { logLink } from "./partition.js";
 
@@ -36,11 +36,21 @@ function actions(name, found) {
     isEmpty && button("Delete group", "delete_group", { group: name }, { danger: true, type: name, done: () => document.dispatchEvent(new CustomEvent("go", { detail: "/groups" })) }));
 }
 
+function partitionLag(p, { offline_partitions, upper_bound_partitions }) {
+  const name = `${p.topic}-${p.partition}`;
+  if (offline_partitions.includes(name)) return pill("offline", "offline");
+  return lagText(p.lag, false, upper_bound_partitions.includes(name));
+}
+
+const upperBounds = (names) => names.length > 0 && h("p", { class: "muted" },
+  `The lag of ${many(names.length, "partition")} is an upper bound that includes transaction markers and aborted `,
+  "records, because the records could not be read. Reading them requires Read on the topic.");
+
 const partitions = (found) => table([
   { name: "Topic", value: (p) => p.topic, cell: (p) => link(path("topics", p.topic), p.topic), class: "name" },
   { name: "Partition", value: (p) => p.partition, cell: (p) => logLink(p.topic, p.partition), number: true },
   { name: "Committed", value: (p) => p.committed_offset, cell: (p) => count(p.committed_offset), number: true }, { name: "End", value: (p) => p.end_offset, cell: (p) => count(p.end_offset), number: true, wide: true },
-  { name: "Lag", value: (p) => p.lag, cell: (p) => [found.offline_partitions.includes(`${p.topic}-${p.partition}`) ? pill("offline", "offline") : count(p.lag), p.open_transaction_offset != null && [" ", pill("open transaction", "bad")]], number: true },
+  { name: "Lag", value: (p) => p.lag, cell: (p) => [partitionLag(p, found), p.open_transaction_offset != null && [" ", pill("open transaction", "bad")]], number: true },
   { name: "Time lag", value: (p) => p.lag_ms, cell: (p) => p.lag_ms ? duration(p.lag_ms) : "–", number: true, wide: true },
   { name: "Client", value: (p) => p.client_id, cell: (p) => p.client_id == null ? "–" : `${p.client_id} ${p.host}`, class: "name", wide: true },
 ], found.partitions);
@@ -61,6 +71,7 @@ function retries(found) {
 
 async function overview(name, signal, first, buttons) {
   const lag = chart("Lag in records", [{ name: "lag", value: (p) => p.lag }], short), tiles = h("div", { class: "tiles" }), last = h("div");
+  const note = live(upperBounds);
   const cards = live(memberCards), list = live(partitions), trouble = h("div", { class: "trouble" });
   let points = first.trend.map(([at_ms, lag]) => ({ at_ms, lag })), members = null;
   const draw = (found) => {
@@ -69,18 +80,19 @@ async function overview(name, signal, first, buttons) {
     const unknown = found.partitions.filter((p) => p.lag == null).length;
     const late = Math.max(0, ...found.partitions.map((p) => p.lag_ms ?? 0));
     tiles.replaceChildren(tile(found.state, "state", found.state === "Stable" ? "good" : null), tile(count(found.members), found.members === 1 ? "member" : "members"),
-      tile(count(found.total_lag), "total lag" + (unknown ? `, excluding ${many(unknown, "partition")} with unknown lag` : " of committed offsets")), tile(late ? duration(late) : "–", "time lag"),
+      tile(lagText(found.total_lag, false, found.upper_bound_partitions.length > 0), "total lag" + (unknown ? `, excluding ${many(unknown, "partition")} with unknown lag` : " of committed offsets")), tile(late ? duration(late) : "–", "time lag"),
       ...retries(found.retries));
-    const { assignments, offline_partitions } = found;
-    cards.show({ assignments, offline_partitions, partitions: found.partitions });
-    list.show({ offline_partitions, partitions: found.partitions });
+    const { assignments, offline_partitions, upper_bound_partitions } = found;
+    cards.show({ assignments, offline_partitions, upper_bound_partitions, partitions: found.partitions });
+    list.show({ offline_partitions, upper_bound_partitions, partitions: found.partitions });
+    note.show(upper_bound_partitions);
     last.replaceChildren(rebalances(found));
     if (members !== found.members) buttons.replaceChildren(actions(name, found));
     members = found.members;
   };
   draw(first);
   repeat(signal, 3, async () => draw(await poll(path("groups", name))), { isDrawn: true, trouble });
-  return [trouble, tiles, h("h2", {}, "Members"), cards.element, h("div", { class: "charts" }, lag.element),
+  return [trouble, tiles, note.element, h("h2", {}, "Members"), cards.element, h("div", { class: "charts" }, lag.element),
     h("h2", {}, "Partitions"), list.element, h("h2", {}, "Rebalances"), last];
 }
 

@@ -10,9 +10,11 @@ const GROUPS_WAIT_MS = 300;
 export const logLink = (topic, number) => !may("describe_partition", { topic }) ? String(number)
   : h("a", { href: path("topics", topic, "partitions", number), title: "Show the log" }, number);
 
-function state({ leader, high_watermark, replicas }) {
+function state({ leader, high_watermark, replicas, under_min_isr }) {
   if (leader < 0) return pill("offline", "offline");
-  if (high_watermark == null) return pill("leader not responding", "offline");
+  if (under_min_isr) return pill("below min ISR", "bad");
+  const responds = replicas.some((replica) => replica.broker === leader && replica.log_end_offset != null);
+  if (high_watermark == null) return responds ? pill("unknown", "warn") : pill("leader not responding", "offline");
   if (replicas.some((replica) => !replica.in_sync)) return pill("under-replicated", "warn");
   const isSilent = replicas.some((replica) => replica.error || replica.offline);
   return isSilent ? pill("replica not responding", "warn") : pill("in sync", "good");
@@ -33,6 +35,8 @@ function facts(log) {
 function draw({ log, readers }) {
   const notes = [
     log.leader < 0 && "the partition has no leader, so it cannot be read or written, and its offsets are unknown",
+    log.under_min_isr
+      && `writes with acks=all fail: fewer replicas are in sync than min.insync.replicas (${log.min_insync_replicas})`,
     ...log.unknown, ...readers?.unknown ?? [],
   ].filter(Boolean);
   const none = !readers ? "Searching for groups…" : readers.unknown.length ? "Unknown."

@@ -5,7 +5,7 @@ import { recordsTab, writeTab } from "../records.js";
 import { configs, retention, TOPIC_PROPERTIES } from "../configs.js";
 import { progress, reassignButton } from "../reassign.js";
 import { lookUp } from "../look-up.js";
-import { conditions } from "../live.js";
+import { conditions, lagText } from "../live.js";
 import * as partition from "./partition.js";
 
 export const json = ([name, tab, number]) => tab === "partitions" && number != null ? path("topics", name, tab, number)
@@ -43,6 +43,12 @@ function factor(partitions) {
   return all.length > 1 ? `${all[0]}–${all.at(-1)}` : String(all[0]);
 }
 
+/** Whether a partition rejects writes with acks=all. `entries` is empty if the user may not read the properties. */
+function isBelowMinIsr(p, entries) {
+  const least = Number(entries.find((entry) => entry.name === "min.insync.replicas")?.value ?? 0);
+  return p.isr.length < Math.min(least, p.replicas.length);
+}
+
 /** The figures below the name of a topic. */
 function facts(partitions, entries) {
   const properties = Object.fromEntries(entries.map((entry) => [entry.name, entry.value]));
@@ -54,13 +60,14 @@ function facts(partitions, entries) {
   const records = (p) => p.start_offset == null || p.end_offset == null ? null : BigInt(String(p.end_offset)) - BigInt(String(p.start_offset));
   const offline = partitions.filter((p) => p.leader < 0).length, led = partitions.filter((p) => p.leader >= 0);
   const under_replicated = led.filter((p) => p.isr.length < p.replicas.length).length;
+  const under_min_isr = led.filter((p) => isBelowMinIsr(p, entries)).length;
   const silent = led.filter((p) => p.end_offset == null).length;
   return h("dl", { class: "facts" },
     fact(properties["cleanup.policy"]?.includes("compact") ? "Records, at most" : "Records", total(records, count), "End offsets minus start offsets. Includes transaction markers and compacted records."),
     fact("Size", total((p) => p.size_bytes, bytes), "One replica per partition, excluding remote storage"), fact("Retention", retention(properties)),
     fact("Cleanup policy", properties["cleanup.policy"] || "–"), fact("Replication factor", factor(partitions)),
     fact("Partitions", offline + under_replicated + silent === 0 ? h("span", { class: "good" }, "all in sync")
-      : [conditions({ offline, under_replicated }), silent > 0 && [" ", pill(`${count(silent)} not responding`, "warn")]]));
+      : [conditions({ offline, under_replicated, under_min_isr }), silent > 0 && [" ", pill(`${count(silent)} not responding`, "warn")]]));
 }
 
 function actions(name, { partitions, internal }) {
@@ -73,11 +80,13 @@ function actions(name, { partitions, internal }) {
   return h("div", { class: "buttons" }, more, reassignButton(name, factor(partitions)), records, !internal && may("delete_topic", { topic: name }) && h("button", { type: "button", class: "danger", click: () => remove(name, partitions) }, "Delete topic"));
 }
 
-const STATES = { offline: "offline", "not responding": "warn", "under-replicated": "warn", "in sync": "good" };
-const state = (p) => p.leader < 0 ? "offline" : p.end_offset == null ? "not responding"
-  : p.isr.length < p.replicas.length ? "under-replicated" : "in sync";
+const STATES = {
+  offline: "offline", "not responding": "warn", "below min ISR": "bad", "under-replicated": "warn", "in sync": "good",
+};
 
-async function partitionsTab(name, partitions, isTiered) {
+async function partitionsTab(name, partitions, isTiered, entries) {
+  const state = (p) => p.leader < 0 ? "offline" : p.end_offset == null ? "not responding"
+    : isBelowMinIsr(p, entries) ? "below min ISR" : p.isr.length < p.replicas.length ? "under-replicated" : "in sync";
   const largest = Math.max(1, ...partitions.map((p) => p.size_bytes ?? 0));
   const tiers = isTiered ? await api(path("topics", name, "tiers")) : [], tier = (p) => tiers.find((tier) => tier.partition === p.partition);
   return table([
@@ -100,6 +109,7 @@ const MAX_WITH_LAG = 100;
 /** Adds the lag of a group in this topic. It stays unknown if the group cannot be described. */
 async function addLag(topic, group) {
   const found = await api(path("groups", group.group)).catch(() => null), own = found?.partitions.filter((p) => p.topic === topic && p.lag != null);
+  group.isUpperBound = own?.some((p) => found.upper_bound_partitions.includes(`${topic}-${p.partition}`));
   if (own?.length) Object.assign(group, { counted: own.length, lag: own.reduce((sum, p) => sum + p.lag, 0), lag_ms: Math.max(...own.map((p) => p.lag_ms ?? 0)) });
 }
 
@@ -111,7 +121,7 @@ async function usesTab(name, partitions) {
     uses.unknown.length > 0 && h("p", { class: "notice" }, "This list may be incomplete. ", uses.unknown.join("; ")), nobody && empty("No producer, group, connector or query uses this topic."),
     uses.groups?.length > 0 && [h("h2", {}, "Consumer groups"), table([
       { name: "Group", value: (g) => g.group, cell: (g) => link(path("groups", g.group), g.group), class: "name" }, { name: "State", value: (g) => g.state, cell: (g) => pill(g.state, g.state === "Stable" ? "good" : null) },
-      { name: "Lag", value: (g) => g.lag, cell: (g) => [count(g.lag), g.counted < partitions.length && h("span", { class: "muted" }, ` in ${g.counted} of ${partitions.length} partitions`)], number: true },
+      { name: "Lag", value: (g) => g.lag, cell: (g) => [lagText(g.lag, false, g.isUpperBound), g.counted < partitions.length && h("span", { class: "muted" }, ` in ${g.counted} of ${partitions.length} partitions`)], number: true },
       { name: "Time lag", value: (g) => g.lag_ms, cell: (g) => g.lag_ms ? duration(g.lag_ms) : "–", number: true },
       { name: "Partitions", value: (g) => g.partitions, number: true }, { name: "Clients", value: (g) => g.clients.join(", ") || "–", class: "name", wide: true },
     ], uses.groups)],
@@ -131,13 +141,14 @@ export async function show([name, tab = "", number], signal) {
   const [found, entries] = await Promise.all([api(path("topics", name)), described.catch(() => [])]), partitions = found.partitions;
   const content = {
     "": () => recordsTab(name, partitions),
-    partitions: async () => [await progress(name, found.configs, signal), await partitionsTab(name, partitions, found.configs["remote.storage.enable"] === "true")],
+    partitions: async () => [await progress(name, found.configs, signal), await partitionsTab(name, partitions, found.configs["remote.storage.enable"] === "true", entries)],
     keys: () => lookUp(name),
     uses: () => usesTab(name, partitions),
     configs: async () => configs(await described, may("alter_topic_config", { topic: name }) ? ["alter_topic_config", { topic: name }] : null, TOPIC_PROPERTIES),
     write: () => writeTab(name, partitions),
   }[tab];
   return h("div", {}, h("div", { class: "head" }, h("h1", {}, name, h("small", {}, many(partitions.length, "partition"))), actions(name, found)), facts(partitions, entries),
+    found.warning && h("p", { class: "notice warn" }, found.warning),
     tabs(path("topics", name), [["", "Records"], ["keys", "Look up a key"], ["partitions", "Partitions"], ["uses", "Producers and consumers"], ["configs", "Configuration"], may("produce_records", { topic: name }) && ["write", "Write"]].filter(Boolean), tab),
     content ? await content() : empty("Page not found."));
 }

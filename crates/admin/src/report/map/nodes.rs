@@ -6,6 +6,7 @@ use ottla_client::admin::{ClusterDescription, QuorumDescription};
 use serde::Serialize;
 
 use crate::report::majority::LostMajority;
+use crate::report::silent::SilentBrokers;
 
 /// A voter that has not fetched from the active controller for this long is unreachable.
 const SILENT_MS: i64 = 10_000;
@@ -18,6 +19,8 @@ pub(super) enum NodeState {
     Down,
     /// Its controller has no contact with the others.
     Unreachable,
+    /// Its broker is not fenced, but does not respond.
+    Unresponsive,
     Unknown,
 }
 
@@ -64,6 +67,7 @@ pub(super) fn of(
     cluster: &ClusterDescription,
     quorum: Option<&QuorumDescription>,
     lost: Option<&LostMajority>,
+    silent: &SilentBrokers,
 ) -> BTreeMap<i32, Node> {
     let mut nodes = BTreeMap::new();
     // Only an active controller fences brokers.
@@ -84,6 +88,11 @@ pub(super) fn of(
     }
     if let Some(quorum) = quorum {
         add_quorum(&mut nodes, quorum);
+    }
+    for id in &silent.0 {
+        if let Some(node) = nodes.get_mut(id).filter(|node| node.state != NodeState::Unreachable) {
+            node.state = NodeState::Unresponsive;
+        }
     }
     nodes
 }

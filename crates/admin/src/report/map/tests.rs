@@ -26,7 +26,8 @@ fn facts(brokers: i32, down: &[i32], topics: Vec<Arc<TopicView>>) -> Facts {
     };
     let brokers = (1..=brokers).map(broker).collect();
     let cluster = ClusterDescription { cluster_id: "c".to_owned(), controller_id: 1, brokers };
-    Facts { cluster, quorum: None, lost: None, topics, reassigning: BTreeMap::new() }
+    let (silent, min_isr) = (SilentBrokers::default(), BTreeMap::new());
+    Facts { cluster, quorum: None, lost: None, silent, topics, min_isr, reassigning: BTreeMap::new() }
 }
 
 /// A field of each entry.
@@ -77,6 +78,28 @@ fn without_a_majority_the_metadata_is_not_trusted() {
     let map = json!(facts.map(None));
     assert_eq!(each(&map["nodes"], "state"), json!(["active", "unreachable", "unreachable", "unknown"]));
     assert_eq!([&map["offline"], &map["under_replicated"]], [1, 1]);
+}
+
+#[test]
+fn without_a_known_quorum_silent_brokers_are_the_cause() {
+    let mut facts = facts(3, &[], vec![topic("t", &[vec![1, 2, 3], vec![2, 3, 1], vec![1]], &[])]);
+    facts.silent = SilentBrokers([2, 3].into());
+    let map = json!(facts.map(None));
+    assert_eq!(each(&map["nodes"], "state"), json!(["active", "unresponsive", "unresponsive"]));
+    assert_eq!([&map["offline"], &map["under_replicated"]], [1, 1]);
+}
+
+#[test]
+fn partitions_below_the_minimum_isr_are_counted_where_it_is_known() {
+    let names = ["a-enough", "b-hidden", "c-short"];
+    let mut topics = Vec::from_iter(names.map(|name| topic(name, &[vec![1, 2, 3]], &[3])));
+    topics.push(topic("d-single", &[vec![1]], &[3]));
+    let mut facts = facts(3, &[3], topics);
+    assert_eq!(facts.under_replicated_topics(), names);
+    facts.min_isr = [("a-enough", 2), ("c-short", 3), ("d-single", 2)].map(|(name, n)| (name.to_owned(), n)).into();
+    let map = json!(facts.map(None));
+    assert_eq!([&map["under_replicated"], &map["under_min_isr"], &map["unknown_min_isr"]], [3, 1, 1]);
+    assert_eq!(each(&map["affected"]["listed"], "name"), json!(["c-short", "a-enough", "b-hidden"]));
 }
 
 #[test]
