@@ -30,7 +30,8 @@ export function live(draw, attributes) {
 export const conditions = ({ offline, under_replicated, under_min_isr = 0 }) => [
   offline > 0 && [" ", pill(`${count(offline)} offline`, "offline")],
   under_min_isr > 0 && [" ", pill(`${count(under_min_isr)} below min ISR`, "bad")],
-  under_replicated > under_min_isr && [" ", pill(`${count(under_replicated - under_min_isr)} under-replicated`, "warn")],
+  under_replicated > under_min_isr
+    && [" ", pill(`${count(under_replicated - under_min_isr)} under-replicated`, "warn")],
 ];
 
 /** A lag with what is known of it: it may exclude partitions, or include offsets that hold no readable record. */

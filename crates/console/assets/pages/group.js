@@ -92,7 +92,8 @@ async function overview(name, signal, first, buttons) {
   };
   draw(first);
   repeat(signal, 3, async () => draw(await poll(path("groups", name))), { isDrawn: true, trouble });
-  return [trouble, tiles, note.element, h("h2", {}, "Members"), cards.element, h("div", { class: "charts" }, lag.element),
+  return [trouble, tiles, note.element, h("h2", {}, "Members"), cards.element,
+    h("div", { class: "charts" }, lag.element),
     h("h2", {}, "Partitions"), list.element, h("h2", {}, "Rebalances"), last];
 }
 
