@@ -72,6 +72,7 @@ impl Source {
 struct Members(Option<GzDecoder<Box<dyn BufRead + Send>>>);
 
 impl Read for Members {
+    #[allow(clippy::disallowed_methods, reason = "implements `Read`")]
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while let Some(member) = &mut self.0 {
             let length = member.read(into)?;
