@@ -154,7 +154,14 @@ impl Administrator {
 
 impl Workload for Arc<Administrator> {
     fn verify(&self) -> LocalBoxFuture<'_, ()> {
-        Box::pin(Law::Safety.eventually("metadata", || self.check()))
+        Box::pin(async {
+            Law::Safety.eventually("metadata", || self.check()).await;
+            // Nobody consumes in these groups, so they would rightly raise the alert for consumer lag.
+            let (admin, registers) = (self.world.admin().await, std::mem::take(&mut *self.registers.lock()));
+            for key in registers.into_keys().filter(|(kind, _)| *kind == Kind::Offset) {
+                let _ = admin.delete_group(&name(key)).await;
+            }
+        })
     }
 }
 
