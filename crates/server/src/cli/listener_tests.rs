@@ -135,6 +135,14 @@ const LISTENERS: &[Listener] = &[
         acts_as: "the Kafka user in the cluster's properties, restricted by the console user's roles",
     },
     Listener {
+        serves: "the services of a development cluster",
+        property: None,
+        commands: &["dev", "demo"],
+        opened_in: &["server/src/cli/dev/forwarder.rs"],
+        admits: "those on the same host whom the service of the node admits",
+        acts_as: "as in that service",
+    },
+    Listener {
         serves: "machines joining a secured cluster",
         property: None,
         commands: &["security invite"],
