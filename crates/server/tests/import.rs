@@ -100,7 +100,7 @@ fn a_rejected_record_is_reported_with_all_that_were_written() {
             "{written} records were written to t{later}; 1 record was not written (line 101); line {} was the last",
             written + 1
         );
-        for part in [summary.as_str(), "line 101: ", "max.message.bytes was not checked"] {
+        for part in [summary.as_str(), "MESSAGE_TOO_LARGE", "max.message.bytes was not checked"] {
             assert!(ran.stderr.contains(part), "{part}: {}", ran.stderr);
         }
     });
