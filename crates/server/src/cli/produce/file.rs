@@ -1,6 +1,7 @@
 //! The flags of `ottla import` and `ottla produce --csv`, and the thread that validates and reads the file.
 
 use std::io::{self, Read, Seek as _};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -197,14 +198,10 @@ fn open(path: &Path) -> anyhow::Result<FileStream> {
     if path == Path::new("-") {
         return copy(io::stdin().lock(), "standard input");
     }
-    #[allow(clippy::disallowed_methods, reason = "ottla_env::fs reads at offsets, which a pipe does not have")]
-    let opened = std::fs::File::open(path);
-    if let Ok(mut file) = opened
-        && file.stream_position().is_err()
-    {
-        return copy(file, &path.to_string_lossy());
-    }
-    Ok(FileStream::new(fs::File::open(path)?))
+    let file = fs::File::open(path)?;
+    // `fs::File` reads at offsets, which a pipe does not have.
+    let mut stream = std::fs::File::from(file.as_fd().try_clone_to_owned()?);
+    if stream.stream_position().is_err() { copy(stream, &path.to_string_lossy()) } else { Ok(FileStream::new(file)) }
 }
 
 fn copy(mut input: impl Read, name: &str) -> anyhow::Result<FileStream> {
