@@ -367,8 +367,9 @@ fn is_fenced(code: ErrorCode) -> bool {
 
 /// Loads the state of a share partition. Without success the next fetch tries again.
 async fn load(leaders: Arc<ShareLeaders>, leader: Arc<ShareLeader>) {
-    let loaded =
-        load::state(&leaders.context, &leaders.persister, &leader.key, &leader.partition, leader.leader_epoch).await;
+    let ShareLeader { key, partition, leader_epoch, state, .. } = &*leader;
+    let has_ended = || matches!(*state.lock(), State::Ended(_));
+    let loaded = load::state(&leaders.context, &leaders.persister, key, partition, *leader_epoch, has_ended).await;
     match loaded {
         Ok(StoredState { state_epoch, start_offset, batches, .. }) => {
             let mut partition = SharePartition::new(start_offset, &batches);

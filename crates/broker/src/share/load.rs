@@ -28,6 +28,7 @@ pub(super) async fn state(
     key: &Key,
     partition: &Partition,
     leader_epoch: i32,
+    has_ended: impl Fn() -> bool + Send,
 ) -> Result<StoredState, ErrorCode> {
     let ask = |operation| {
         let request = ShareRequest { partition: key.clone(), operation };
@@ -36,6 +37,10 @@ pub(super) async fn state(
     // The answer to the read does not say who wrote the state.
     let written_by = ask(ShareOperation::ReadSummary).await?.leader_epoch;
     let mut stored = ask(ShareOperation::Read { leader_epoch }).await?;
+    // A later load in the same leader epoch is not fenced. Its writes would be mistaken for those of `written_by`.
+    if has_ended() {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
     let log = partition.log();
     let (before, end) = (stored.start_offset, end_for(&log, leader_epoch, written_by, &stored));
     let is_ahead = stored.cut(end);
