@@ -1,7 +1,7 @@
 //! The reasons for which records may be removed, and the evidence that each requires.
 //!
 //! Every deletion of a segment, truncation of a log and removal of a partition directory takes a [`Reason`]. Missing
-//! information is not among them: a directory that cannot be identified or trusted is [set aside](Doubt) instead.
+//! information is not among them: a directory that cannot be identified or trusted is set aside instead.
 //!
 //! A reason covers a range of offsets, which its constructor derives from the evidence. No other code can create one.
 

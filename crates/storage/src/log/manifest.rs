@@ -1,4 +1,4 @@
-//! Keeps the [manifest](crate::manifest) of a log current.
+//! Keeps the [manifest] of a log current.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
