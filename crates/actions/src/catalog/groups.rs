@@ -191,7 +191,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     Ok(described)
 }
 
-/// Whether a request to a group's coordinator failed because there is none, or it does not respond.
+/// Whether a request failed because the group's coordinator is unavailable or does not respond.
 fn lacks_coordinator(error: &Error) -> bool {
     match error {
         Error::Timeout { last, .. } => last.as_deref().is_none_or(lacks_coordinator),

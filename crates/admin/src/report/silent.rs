@@ -72,7 +72,7 @@ impl SilentBrokers {
         self.names().map(|names| format!("No response from {names}. {effect}"))
     }
 
-    /// Such as `brokers 2, 3`; `None` if there are none.
+    /// Formats the IDs, as in `brokers 2, 3`. Returns `None` if the set is empty.
     pub(super) fn names(&self) -> Option<String> {
         let ids = self.0.iter().take(MAX_NAMED).map(ToString::to_string).collect::<Vec<_>>().join(", ");
         match self.0.len() {

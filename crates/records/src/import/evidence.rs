@@ -87,7 +87,7 @@ impl Notations {
         );
     }
 
-    /// Whether any cell has fit, or there was none.
+    /// Whether at least one cell has matched, or no cell has been checked yet.
     fn is_candidate(&self) -> bool {
         self.misfit.is_none() || self.count > 0
     }
