@@ -6,7 +6,9 @@ from random import Random
 UNITS = ["year", "quarter", "month", "week", "day", "hour", "minute", "second", "millisecond"]
 PARTS = [*UNITS, "decade", "dow", "isodow", "doy", "isoyear"]
 SPECIFIERS = [*"aAbBdGHIjmMpSuUVwWyYgfxXc", "-d", "-m", "-H"]
-REGEX_MATCH = re.compile(r"\(([a-z |]+) (!?)~(\*?) ('[^']*'|NULL)\)")
+# The operands are never null: `||` ignores a null in Ottla, as in ksqlDB, and returns null in DuckDB.
+CONCATENATION = "COALESCE(item, '') || COALESCE(region, '')"
+REGEX_MATCH = re.compile(rf"\(([a-z]+|{re.escape(CONCATENATION)}) (!?)~(\*?) ('[^']*'|NULL)\)")
 
 
 def interval(r: Random) -> str:
@@ -66,7 +68,7 @@ def of_text(r: Random) -> str:
     inner = text(r)
     tests = [f"{name}({inner}, 't')" for name in ["STRPOS", "CONTAINS", "STARTS_WITH", "REGEXP_MATCHES"]]
     others = [f"LENGTH({inner})", f"STRLEN({inner})", f"POSITION('d' IN {inner})", "TRY_CAST(item AS INT)"]
-    return r.choice([inner, r.choice(tests + others), regex_match(r, r.choice(["item", "region", "item || region"]))])
+    return r.choice([inner, r.choice(tests + others), regex_match(r, r.choice(["item", "region", CONCATENATION]))])
 
 
 def regex_match(r: Random, operand: str) -> str:
