@@ -11,16 +11,16 @@ use crate::kafka;
 use crate::support::{Node, binary, eventually, with_node};
 
 #[allow(dead_code, unreachable_pub, reason = "`main` and its arguments are for `cargo run --example`")]
-#[path = "../../../examples/consume_group.rs"]
+#[path = "../../client/examples/consume_group.rs"]
 mod consume_group;
 #[allow(dead_code, unreachable_pub, reason = "`main` and its arguments are for `cargo run --example`")]
-#[path = "../../../examples/produce.rs"]
+#[path = "../../client/examples/produce.rs"]
 mod produce;
 #[allow(dead_code, unreachable_pub, reason = "`main` and its arguments are for `cargo run --example`")]
-#[path = "../../../examples/share_consumer.rs"]
+#[path = "../../client/examples/share_consumer.rs"]
 mod share_consumer;
 #[allow(dead_code, unreachable_pub, reason = "`main` and its arguments are for `cargo run --example`")]
-#[path = "../../../examples/transaction.rs"]
+#[path = "../../client/examples/transaction.rs"]
 mod transaction;
 
 const SILENCE: Duration = Duration::from_secs(5);
