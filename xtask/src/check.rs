@@ -22,6 +22,7 @@ const TYPED_PYTHON: &[&str] = &[
     "bench/csv_import.py",
     "bench/paused_leader.py",
     "bench/queues.py",
+    "bench/rust_client.py",
     "bench/scaling.py",
     "bench/sql_scan.py",
     "compat/certificates",
@@ -84,7 +85,9 @@ pub(crate) fn format(count: &mut Count) {
     }
     step(count, "check: fmt", &[], &|| {
         Cmd::cargo(["fmt", "--all", "--check"]).run()?;
-        Cmd::cargo(["fmt", "--manifest-path", BENCH, "--check"]).run()
+        [BENCH, "bench/rust-client/Cargo.toml"]
+            .into_iter()
+            .try_for_each(|manifest| Cmd::cargo(["fmt", "--manifest-path", manifest, "--check"]).run())
     });
 }
 
