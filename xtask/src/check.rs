@@ -173,8 +173,7 @@ pub(crate) fn fmt() -> Result<()> {
 /// them.
 pub(crate) fn docs() -> Result<()> {
     // The features and the compiler of the other tests, so that nothing is built twice.
-    let tests =
-        ["test", "--quiet", "--workspace", "--lib", "--test", "metadata", "--test", "broker", "--bin", "ottla", "--"];
-    let names = ["document::", "document_tests::", "listener_tests::", "api_support::"];
-    Cmd::cargo(tests).with_clippy().args(names).env("OTTLA_WRITE_DOCS", "1").run()
+    let tests = ["test", "--quiet", "--workspace", "--lib", "--test", "metadata", "--test", "broker", "--bin", "ottla"];
+    let names = ["document::", "document_tests::", "listener_tests::", "api_support::", "tidy::diagnostics::"];
+    Cmd::cargo(tests).with_clippy().args(["--bin", "xtask", "--"]).args(names).env("OTTLA_WRITE_DOCS", "1").run()
 }

@@ -6,6 +6,8 @@ mod arrows;
 mod circles;
 mod comments;
 mod connectors;
+#[cfg(test)]
+mod diagnostics;
 mod docs;
 mod imports;
 mod map;
