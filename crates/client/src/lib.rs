@@ -53,6 +53,8 @@ pub mod end_offsets;
 pub mod error;
 mod keys;
 pub mod lag;
+#[doc(hidden)]
+pub mod leaders;
 mod offsets;
 pub mod producer;
 mod range;

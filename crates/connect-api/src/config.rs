@@ -45,6 +45,12 @@ impl From<InvalidConfig> for DataError {
     }
 }
 
+impl<const N: usize> From<[(&str, &str); N]> for Config {
+    fn from(properties: [(&str, &str); N]) -> Self {
+        Self(properties.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+    }
+}
+
 impl Config {
     /// The properties whose values cannot be used, in the order of the keys. Defaults are not checked.
     #[must_use]

@@ -11,6 +11,7 @@ use ottla_schemas::json::Json;
 use crate::config::{Config, ConfigKey, InvalidConfig, Unserved, effect};
 use crate::data::Record;
 use crate::position::CompactRecord;
+use crate::sink::{Adapter, Sink};
 use crate::{DataError, Health, History, HistoryTopic, Work};
 
 /// The direction of a connector.
@@ -60,12 +61,13 @@ pub struct SinkRecord {
 }
 
 /// The topic of consecutive records, before transformations.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
+    /// The name of the topic.
     pub topic: Arc<str>,
-    /// `None` if the cluster has no topic IDs.
+    /// Changes when the topic is recreated. `None` if the cluster has no topic IDs.
     pub topic_id: Option<String>,
+    /// The number of records.
     pub records: usize,
 }
 
@@ -75,8 +77,8 @@ pub type Offsets = BTreeMap<(String, i32), i64>;
 /// A record that the target system refuses (KIP-610).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Errant {
-    /// Its place among the records that were [unjudged](SinkTask::unjudged) before the last [`SinkTask::put`], followed
-    /// by those of that put.
+    /// Its index among the records that were [pending](crate::sink::Progress::pending) before the call, followed by
+    /// those of the call's batch. A [`SinkTask`] reports the pending records in [`SinkTask::unjudged`].
     pub place: usize,
     /// The cause.
     pub cause: DataError,
@@ -159,7 +161,11 @@ pub trait Plugin: Debug + Send + Sync {
         let _ = (config, offsets);
         Err(DataError::new(format!("{} has no source tasks", self.class())))
     }
-    /// Makes a task. Every sink connector defines it.
+    /// Makes a task. Every sink connector defines it, or else [`Self::sink_task`].
+    fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
+        Ok(Box::new(Adapter(self.sink_task(config)?)))
+    }
+    /// Makes a task with the older interface. The default of [`Self::sink`] calls it.
     fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
         let _ = config;
         Err(DataError::new(format!("{} has no sink tasks", self.class())))
@@ -327,7 +333,7 @@ pub trait SourceTask: Debug + Send {
     }
 }
 
-/// Writes into the target system.
+/// Writes into the target system. New connectors implement [`Sink`] instead; the worker runs both.
 ///
 /// ```text
 ///   put, flush ──> errant ──> unjudged ──> rewound      after each put and flush

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 /// What keeps a task from making progress. Every task that retries without a limit reports it. Clones share the state.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct Health(Arc<Mutex<State>>);
 

@@ -5,6 +5,7 @@
 //! * [`Converter`] turns data into bytes and back; [`converters`] has Kafka's and those of the schema registry.
 //! * [`Transformation`] changes records on their way; [`transforms`] has Kafka's, with its predicates.
 //! * [`connector`] has the traits of connectors and their tasks. A [`History`] is a topic that one keeps for itself.
+//! * [`sink`] has the trait of sink tasks, with an example.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -20,6 +21,7 @@ mod history;
 mod memory;
 #[doc(hidden)]
 pub mod position;
+pub mod sink;
 mod transformation;
 pub mod transforms;
 #[doc(hidden)]

@@ -49,8 +49,6 @@ pub mod generator;
 pub mod http;
 pub mod iceberg;
 pub mod jdbc;
-#[doc(hidden)]
-pub mod leaders;
 mod local_files;
 mod login;
 pub mod mirror;
@@ -62,8 +60,11 @@ pub mod public_files;
 pub mod redis;
 mod renamed;
 mod selection;
+mod sink_task;
 mod warnings;
 
+#[doc(hidden)]
+pub use ottla_client::leaders;
 use ottla_connect_api::connector::Plugin;
 
 /// Makes [`ALL`] and [`LOGGERS`] of the folders and the classes in them.

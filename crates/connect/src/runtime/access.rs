@@ -11,13 +11,13 @@ use ottla_config::text::trimmed;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Guard, Plugin};
 use ottla_connect_api::{DataError, Work};
-use ottla_connectors::file::FileStreamSource;
 
 use super::config::WorkerConfig;
 use super::context::Context;
 use super::fault::Fault;
 use super::{files, urls};
 
+const FILE_SOURCE: &str = "org.apache.kafka.connect.file.FileStreamSourceConnector";
 const ICEBERG: &str = "IcebergSinkConnector";
 const ICEBERG_KEY: &str = "iceberg.catalog.s3.access-key-id";
 
@@ -47,7 +47,7 @@ async fn check_resolved(
         ));
     }
     // A background process that reads its terminal is suspended, and the broker with it.
-    if worker.is_embedded && plugin.class() == FileStreamSource.class() && plugin.files(resolved).is_empty() {
+    if worker.is_embedded && plugin.class() == FILE_SOURCE && plugin.files(resolved).is_empty() {
         return Err("An embedded worker cannot read standard input: set the property `file`".to_owned());
     }
     let kept = files::kept(plugin, known, resolved);

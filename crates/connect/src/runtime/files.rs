@@ -6,6 +6,7 @@ use std::path::{Component, Path};
 use ottla_client::config::{SecurityConfig, providers};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Plugin;
+#[cfg(feature = "connectors")]
 use ottla_connectors::public_files;
 
 use super::config::WorkerConfig;
@@ -14,6 +15,18 @@ use super::config::WorkerConfig;
 pub(crate) const ALLOWED: &str = "connector.allowed.paths";
 /// The maximum number of truststores and schemas outside these directories that one check reads.
 const MAX_PUBLIC_FILES: usize = 16;
+
+/// Without the built-in connectors, a truststore must be in an allowed directory, like any other file.
+#[cfg(not(feature = "connectors"))]
+mod public_files {
+    pub(super) fn named(_: &dyn super::Plugin, _: &super::Config) -> Vec<String> {
+        Vec::new()
+    }
+
+    pub(super) fn has_public_content(_: &str) -> bool {
+        false
+    }
+}
 
 /// A file or program that a connector is not allowed to use.
 #[derive(Debug)]
@@ -97,6 +110,7 @@ pub(super) fn is_below(path: &str, allowed: &[String]) -> bool {
 mod tests {
     use super::*;
 
+    #[cfg(feature = "connectors")]
     #[test]
     fn an_existing_connector_keeps_a_file_only_in_the_same_property() {
         let plugin = &ottla_connectors::file::FileStreamSource;

@@ -14,9 +14,13 @@ const ENDING: &str = "Connector";
 pub struct Plugins(pub &'static [&'static dyn Plugin]);
 
 impl Default for Plugins {
-    /// The connectors in the box.
+    /// The built-in connectors, or none without the feature `connectors`.
     fn default() -> Self {
-        Self(crate::connectors::ALL)
+        #[cfg(feature = "connectors")]
+        let all = crate::connectors::ALL;
+        #[cfg(not(feature = "connectors"))]
+        let all: &[&dyn Plugin] = &[];
+        Self(all)
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Admin, Cluster};
+use ottla_config::ConfigError;
 use ottla_connect_api::config::Config;
 use ottla_env::{net, task, time};
 use ottla_http::{Bound, HttpServer, Listener};
@@ -54,6 +55,21 @@ pub struct Options {
     pub mode: Mode,
     /// The classes of connectors.
     pub plugins: Plugins,
+}
+
+impl Options {
+    /// Settings from the properties of a worker, by the names in Kafka's `connect-standalone.properties` and
+    /// `connect-distributed.properties`.
+    ///
+    /// # Errors
+    /// When a property is unknown or refused, or its value is invalid.
+    pub fn new(mode: Mode, plugins: Plugins, properties: &[(&str, &str)]) -> Result<Self, ConfigError> {
+        let mut config = WorkerConfig::default();
+        for (name, value) in properties {
+            config.set(name, value)?;
+        }
+        Ok(Self { config, mode, plugins })
+    }
 }
 
 /// Why a worker does not start.

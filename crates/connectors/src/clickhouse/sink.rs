@@ -9,7 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ottla_connect_api::connector::{Errant, Offsets, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Offsets, SinkRecord};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
@@ -371,11 +372,24 @@ impl ClickHouseTask {
         let held = self.partitions.values().filter_map(|partition| partition.held.first());
         held.map(|row| row.number).min().unwrap_or(self.next)
     }
+
+    /// What has happened to the records since the last call.
+    fn progress(&mut self) -> Progress {
+        let first_unjudged = self.first_unjudged();
+        let remembered = std::mem::replace(&mut self.remembered, first_unjudged);
+        let place = |number: u64| usize::try_from(number.saturating_sub(remembered)).unwrap_or(usize::MAX);
+        let errant = std::mem::take(&mut self.errant).into_iter();
+        let rejected = errant.map(|(number, cause)| Errant { place: place(number), cause }).collect();
+        let pending = usize::try_from(self.next - self.remembered).unwrap_or(usize::MAX);
+        Progress::default().with_rejected(rejected).with_pending(pending)
+    }
 }
 
-impl SinkTask for ClickHouseTask {
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+impl Sink for ClickHouseTask {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let SinkBatch { records, group_offsets, .. } = batch;
         Box::pin(async move {
+            self.committed(group_offsets).await?;
             self.columns.clear();
             self.view_keys.retain(|_, (expiry_ms, _)| time::monotonic_ms() < *expiry_ms);
             let mut of_partitions: BTreeMap<Place, Vec<(u64, SinkRecord)>> = BTreeMap::new();
@@ -391,24 +405,12 @@ impl SinkTask for ClickHouseTask {
                     break;
                 }
             }
-            Ok(())
+            Ok(self.progress())
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        let first_unjudged = self.first_unjudged();
-        let remembered = std::mem::replace(&mut self.remembered, first_unjudged);
-        let place = |number: u64| usize::try_from(number.saturating_sub(remembered)).unwrap_or(usize::MAX);
-        let errant = std::mem::take(&mut self.errant).into_iter();
-        errant.map(|(number, cause)| Errant { place: place(number), cause }).collect()
-    }
-
-    fn unjudged(&self) -> usize {
-        usize::try_from(self.next - self.remembered).unwrap_or(usize::MAX)
-    }
-
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async move { Ok(self.progress()) })
     }
 
     fn offsets(&self) -> Option<Offsets> {
@@ -421,7 +423,7 @@ impl SinkTask for ClickHouseTask {
         !self.received.contains(&(topic.to_owned(), partition))
     }
 
-    fn group_offsets(&mut self, offsets: Offsets) -> Work<'_, Result<(), DataError>> {
+    fn committed(&mut self, offsets: Offsets) -> Work<'_, Result<(), SinkError>> {
         Box::pin(async move {
             for (place, offset) in offsets {
                 self.remember(&place, |state| state.committed = state.committed.max(offset)).await?;

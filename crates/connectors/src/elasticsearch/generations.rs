@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Origin;
+use ottla_connect_api::sink::SinkError;
 use ottla_env::time::{self, Instant};
 use ottla_http::{Method, path_segment};
 use serde_json::{Map, Value as Json, json};
@@ -32,8 +33,6 @@ pub(super) struct Generations {
     known: BTreeMap<String, BTreeMap<Arc<str>, Vec<String>>>,
     /// The known entries that are compared with the mapping when they are next used.
     expired: BTreeMap<String, BTreeSet<Arc<str>>>,
-    /// Whether only this task knows that a topic was recreated, so that a restart would discard records.
-    pub(super) needs_user: bool,
 }
 
 impl Generations {
@@ -44,7 +43,7 @@ impl Generations {
     }
 
     /// The generation of a topic in an index, alias or data stream.
-    pub(super) async fn of(&mut self, client: &Client, resource: &str, origin: &Origin) -> Result<i64, DataError> {
+    pub(super) async fn of(&mut self, client: &Client, resource: &str, origin: &Origin) -> Result<i64, SinkError> {
         let Origin { topic, topic_id: Some(id), .. } = origin else { return Ok(0) };
         let position =
             |ids: &[String]| (0..).zip(ids).last().filter(|(_, known)| *known == id).map(|(position, _)| position);
@@ -62,11 +61,11 @@ impl Generations {
         let mut ids = known.to_vec();
         if let Err(cause) = register(client, resource, &format!("{PREFIX}{topic}"), Some(id), &mut ids).await? {
             if ids.iter().any(|known| known != id) {
-                self.needs_user = true;
-                return Err(DataError(format!(
+                // Only this task knows that the topic was recreated.
+                return Err(SinkError::Permanent(DataError(format!(
                     "topic {topic} was recreated, and its ID cannot be stored in the mapping of {resource}: {cause}; \
                      use a new index, because a restart with this one discards records"
-                )));
+                ))));
             }
             tracing::warn!(%topic, index = resource, cause, "cannot store the topic ID in the mapping; records are lost if the topic is recreated");
             ids = vec![id.clone()];

@@ -24,6 +24,7 @@ mod verdict;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{Direction, Plugin, SinkTask};
+use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
 use ottla_env::time;
@@ -85,7 +86,11 @@ impl Plugin for DocumentSink {
         })
     }
 
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(ElasticsearchTask::new(Settings::new(*self, &config)?)?))
+    }
+
+    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+        self.sink(config).map(crate::sink_task::adapt)
     }
 }

@@ -10,8 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, Origin, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Origin, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkError, SinkResult};
 use ottla_connect_api::warnings::diagnostics;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::task::{self, AbortOnDrop};
@@ -40,8 +41,6 @@ pub(super) struct ElasticsearchTask {
     indexes: Indexes,
     generations: Generations,
     cached_since: Instant,
-    /// The topics of the next records.
-    origins: Vec<Origin>,
     /// Operations of the next request.
     waiting: Vec<Numbered>,
     waiting_bytes: usize,
@@ -73,7 +72,6 @@ impl ElasticsearchTask {
             indexes: Indexes::default(),
             generations: Generations::default(),
             cached_since: Instant::now(),
-            origins: Vec::new(),
             waiting: Vec::new(),
             waiting_bytes: 0,
             waiting_since: Instant::now(),
@@ -85,7 +83,7 @@ impl ElasticsearchTask {
     }
 
     /// Adds the operation of a record to the next request.
-    async fn add(&mut self, record: SinkRecord, origin: Option<&Origin>) -> Result<(), DataError> {
+    async fn add(&mut self, record: SinkRecord, origin: Option<&Origin>) -> Result<(), SinkError> {
         let (settings, client) = (Arc::clone(&self.settings), Arc::clone(&self.client));
         let number = self.next;
         self.next += 1;
@@ -179,14 +177,22 @@ impl ElasticsearchTask {
     fn left(&self) -> Duration {
         self.settings.batches.linger.saturating_sub(self.waiting_since.elapsed())
     }
+
+    /// What has happened to the records since the last call.
+    fn progress(&mut self) -> Progress {
+        let first_unjudged = self.first_unjudged();
+        let remembered = std::mem::replace(&mut self.remembered, first_unjudged);
+        let place = |number: u64| usize::try_from(number.saturating_sub(remembered)).unwrap_or(usize::MAX);
+        let errant = std::mem::take(&mut self.errant).into_iter();
+        let rejected = errant.map(|(number, cause)| Errant { place: place(number), cause }).collect();
+        let pending = usize::try_from(self.next - self.remembered).unwrap_or(usize::MAX);
+        Progress::default().with_rejected(rejected).with_pending(pending)
+    }
 }
 
-impl SinkTask for ElasticsearchTask {
-    fn origins(&mut self, origins: Vec<Origin>) {
-        self.origins = origins;
-    }
-
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+impl Sink for ElasticsearchTask {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let SinkBatch { records, origins: runs, .. } = batch;
         Box::pin(async move {
             while self.flights.front().is_some_and(|flight| flight.outcome.is_finished()) {
                 self.land().await?;
@@ -195,7 +201,6 @@ impl SinkTask for ElasticsearchTask {
                 (self.indexes, self.cached_since) = (Indexes::default(), Instant::now());
                 self.generations.expire();
             }
-            let runs = std::mem::take(&mut self.origins);
             let origins: Vec<_> = runs.iter().flat_map(|run| std::iter::repeat_n(run, run.records)).collect();
             for (place, record) in records.into_iter().enumerate() {
                 self.add(record, origins.get(place).copied()).await?;
@@ -204,27 +209,14 @@ impl SinkTask for ElasticsearchTask {
                 }
                 self.limit().await?;
             }
-            if self.left().is_zero() { self.send().await } else { Ok(()) }
+            if self.left().is_zero() {
+                self.send().await?;
+            }
+            Ok(self.progress())
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        let first_unjudged = self.first_unjudged();
-        let remembered = std::mem::replace(&mut self.remembered, first_unjudged);
-        let place = |number: u64| usize::try_from(number.saturating_sub(remembered)).unwrap_or(usize::MAX);
-        let errant = std::mem::take(&mut self.errant).into_iter();
-        errant.map(|(number, cause)| Errant { place: place(number), cause }).collect()
-    }
-
-    fn needs_user(&self) -> bool {
-        self.generations.needs_user
-    }
-
-    fn unjudged(&self) -> usize {
-        usize::try_from(self.next - self.remembered).unwrap_or(usize::MAX)
-    }
-
-    fn patience(&self) -> Option<Duration> {
+    fn idle_timeout(&self) -> Option<Duration> {
         match (self.waiting.is_empty(), self.flights.is_empty()) {
             (false, _) => Some(self.left()),
             (true, false) => Some(LOOK),
@@ -232,11 +224,12 @@ impl SinkTask for ElasticsearchTask {
         }
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         Box::pin(async move {
             let patience = self.settings.batches.flush_timeout;
             let late = || DataError::new(format!("records were not written within {} ms", patience.as_millis()));
-            time::timeout(patience, self.land_all()).await.unwrap_or_else(|_| Err(late()))
+            time::timeout(patience, self.land_all()).await.unwrap_or_else(|_| Err(late()))?;
+            Ok(self.progress())
         })
     }
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
 use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceTask};
+use ottla_connect_api::sink::Sink;
 
 use crate::renamed::Stored;
 use properties::{BATCH_SIZE, SINK_FILE, SOURCE_FILE, TOPIC};
@@ -84,7 +85,11 @@ impl Plugin for FileStreamSink {
         path(config, &SINK_FILE).into_iter().collect()
     }
 
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(sink::FileSink::new(path(&config, &SINK_FILE))))
+    }
+
+    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+        self.sink(config).map(crate::sink_task::adapt)
     }
 }

@@ -3,8 +3,8 @@
 use std::io::Write as _;
 use std::sync::Arc;
 
-use ottla_connect_api::connector::{SinkRecord, SinkTask};
 use ottla_connect_api::data::{Data, Value, append_java_text};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::fs::File;
 use ottla_env::task;
@@ -58,19 +58,22 @@ fn write_line(lines: &mut Vec<u8>, text: &mut String, data: &Data) {
     lines.push(b'\n');
 }
 
-impl SinkTask for FileSink {
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+impl Sink for FileSink {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
         Box::pin(async move {
             let (mut lines, mut text) = (Vec::new(), String::new());
             // The records are freed before the write, after which another thread may run the task.
-            for record in records {
+            for record in batch.records {
                 write_line(&mut lines, &mut text, &record.record.value);
             }
-            if lines.is_empty() { Ok(()) } else { self.append(lines).await }
+            if !lines.is_empty() {
+                self.append(lines).await?;
+            }
+            Ok(Progress::default())
         })
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async { Ok(Progress::default()) })
     }
 }

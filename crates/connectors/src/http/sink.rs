@@ -4,9 +4,10 @@ use std::io;
 use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
-use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::Value;
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{Converter as _, DataError, Health, Work};
 use ottla_env::time;
 use ottla_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
@@ -230,12 +231,13 @@ fn place(record: &SinkRecord) -> String {
     format!("{}-{}@{}", record.record.topic, record.partition, record.offset)
 }
 
-impl SinkTask for HttpTask {
-    fn health(&self) -> Health {
-        self.health.clone()
+impl Sink for HttpTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.health = context.health.clone();
     }
 
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let records = batch.records;
         Box::pin(async move {
             let size = self.batch.as_ref().map_or(1, |batch| batch.max_size.max(1));
             for (index, records) in records.chunks(size).enumerate() {
@@ -251,19 +253,15 @@ impl SinkTask for HttpTask {
                         self.errant.push(Errant { place: index, cause: DataError(cause) });
                     }
                     Err(Failure::Lasting(cause) | Failure::Passing(cause)) => {
-                        return Err(DataError(format!("{from}: {cause}")));
+                        return Err(SinkError::Retriable(DataError(format!("{from}: {cause}"))));
                     }
                 }
             }
-            Ok(())
+            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        std::mem::take(&mut self.errant)
-    }
-
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async { Ok(Progress::default()) })
     }
 }

@@ -1,11 +1,11 @@
 //! [`IcebergTask`]: writes the records of its partitions into files, and adds these to their tables at intervals.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::connector::{Errant, Guard, Offsets, Origin, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Offsets, SinkRecord};
 use ottla_connect_api::data::Value;
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 
@@ -56,8 +56,6 @@ pub(super) struct IcebergTask {
     errant: Vec<Errant>,
     /// The worker reads these partitions again.
     rewound: Offsets,
-    /// The topics of the next batch.
-    origins: Vec<Origin>,
     /// See [`Reading::has_resumed`].
     resumed: BTreeMap<(String, i32), bool>,
 }
@@ -76,7 +74,6 @@ impl IcebergTask {
             health: Health::default(),
             errant: Vec::new(),
             rewound: Offsets::new(),
-            origins: Vec::new(),
             resumed: BTreeMap::new(),
         }
     }
@@ -199,27 +196,33 @@ impl IcebergTask {
         self.positions.values_mut().for_each(|position| position.committed = position.next);
         Ok(())
     }
+
+    /// What has happened to the records since the last call.
+    fn progress(&mut self) -> Progress {
+        let rejected = std::mem::take(&mut self.errant);
+        Progress::default().with_rejected(rejected).with_rewind(std::mem::take(&mut self.rewound))
+    }
 }
 
-impl SinkTask for IcebergTask {
-    fn health(&self) -> Health {
-        self.health.clone()
+impl Sink for IcebergTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.health = context.health.clone();
+        if let Some(guard) = context.guard.clone() {
+            self.settings.files.guard = Some(guard);
+            self.catalog = self.settings.catalog();
+        }
     }
 
-    fn guard(&mut self, guard: Arc<dyn Guard>) {
-        self.settings.files.guard = Some(guard);
-        self.catalog = self.settings.catalog();
-    }
-
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let SinkBatch { records, origins, group_offsets, .. } = batch;
         Box::pin(async move {
+            self.committed(group_offsets).await?;
             // A missing table may have been created in the meantime.
             if self.missing_since.elapsed() >= MISSING {
                 self.missing_since = Instant::now();
                 self.tables.retain(|_, sink| sink.is_some());
             }
             self.tables.values_mut().flatten().for_each(|sink| sink.is_current = false);
-            let origins = std::mem::take(&mut self.origins);
             let mut topic_ids =
                 origins.iter().flat_map(|origin| std::iter::repeat_n(origin.topic_id.as_deref(), origin.records));
             for (place, record) in records.iter().enumerate() {
@@ -237,40 +240,29 @@ impl SinkTask for IcebergTask {
                     .await?;
                 self.errant.extend(refused.map(|cause| Errant { place, cause }));
             }
-            self.spare_memory().await
+            self.spare_memory().await?;
+            Ok(self.progress())
         })
-    }
-
-    fn origins(&mut self, origins: Vec<Origin>) {
-        self.origins = origins;
     }
 
     fn needs_group_offset(&self, topic: &str, partition: i32) -> bool {
         !self.resumed.contains_key(&(topic.to_owned(), partition))
     }
 
-    fn group_offsets(&mut self, offsets: Offsets) -> Work<'_, Result<(), DataError>> {
+    fn committed(&mut self, offsets: Offsets) -> Work<'_, Result<(), SinkError>> {
         for (id, offset) in offsets {
             self.resumed.entry(id).or_insert(offset > 0);
         }
         Box::pin(async { Ok(()) })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        std::mem::take(&mut self.errant)
-    }
-
-    fn rewound(&mut self) -> Offsets {
-        std::mem::take(&mut self.rewound)
-    }
-
-    fn patience(&self) -> Option<Duration> {
+    fn idle_timeout(&self) -> Option<Duration> {
         Some(LOOK.min(self.settings.interval))
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         // Files go on beyond a commit of offsets.
-        Box::pin(async { Ok(()) })
+        Box::pin(async move { Ok(self.progress()) })
     }
 
     fn offsets(&self) -> Option<Offsets> {
@@ -281,16 +273,17 @@ impl SinkTask for IcebergTask {
         Instant::now() >= self.due && self.positions.values().any(|position| position.committed < position.next)
     }
 
-    fn committed(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn finish_commit(&mut self) -> Work<'_, SinkResult> {
         Box::pin(async move {
             let outcome = self.commit().await;
             self.due = Instant::now() + self.settings.interval;
-            outcome
+            outcome?;
+            Ok(self.progress())
         })
     }
 
-    fn finish_topic<'a>(&'a mut self, _: &'a str) -> Work<'a, Result<(), DataError>> {
-        Box::pin(self.commit())
+    fn finish_topic<'a>(&'a mut self, _: &'a str) -> Work<'a, Result<(), SinkError>> {
+        Box::pin(async move { self.commit().await.map_err(SinkError::Retriable) })
     }
 
     /// Files have records of several partitions. If one goes to another task, the others are read again too.

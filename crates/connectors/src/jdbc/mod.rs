@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, SinkTask, SourceTask};
+use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
 use crate::login;
@@ -106,8 +107,12 @@ impl Plugin for JdbcSink {
         Box::pin(refused_login(config))
     }
 
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(sink::JdbcSinkTask::new(&config)?))
+    }
+
+    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+        self.sink(config).map(crate::sink_task::adapt)
     }
 }
 

@@ -20,6 +20,7 @@ use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, Unserved};
 use ottla_connect_api::connector::{
     Connector, Direction, OffsetReader, Plugin, SameTasks, SinkTask, SourceKey, SourceTask,
 };
+use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
 use crate::capture_task::CaptureTask;
@@ -83,8 +84,12 @@ impl Plugin for MqttSink {
         refused_login
     );
 
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
         Ok(Box::new(MqttSinkTask::new(SinkSettings::new(&config)?)))
+    }
+
+    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
+        self.sink(config).map(crate::sink_task::adapt)
     }
 
     fn files(&self, config: &Config) -> Vec<String> {

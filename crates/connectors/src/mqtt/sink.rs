@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
+use ottla_connect_api::connector::Errant;
 use ottla_connect_api::data::{Record, Value};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
@@ -34,8 +35,6 @@ pub(super) struct MqttSinkTask {
     connection: Option<Connection>,
     errant: Vec<Errant>,
     health: Health,
-    /// Whether the broker has rejected a message. Each automatic restart would repeat the messages before it.
-    needs_user: bool,
 }
 
 /// Messages on their way.
@@ -61,7 +60,7 @@ fn late(_: time::Elapsed) -> DatabaseError {
 
 impl MqttSinkTask {
     pub(super) fn new(settings: SinkSettings) -> Self {
-        Self { settings, connection: None, errant: Vec::new(), health: Health::default(), needs_user: false }
+        Self { settings, connection: None, errant: Vec::new(), health: Health::default() }
     }
 
     /// Makes the message of a record.
@@ -91,7 +90,7 @@ impl MqttSinkTask {
     }
 
     /// Publishes all messages, again while no broker is there.
-    async fn publish(&mut self, messages: &mut [Message]) -> Result<(), DataError> {
+    async fn publish(&mut self, messages: &mut [Message]) -> Result<(), SinkError> {
         let (mut done, mut began, mut pause) = (0, Instant::now(), BACKOFF);
         while let Some(rest) = messages.get_mut(done..).filter(|rest| !rest.is_empty()) {
             let mut flight = Flight::default();
@@ -107,8 +106,10 @@ impl MqttSinkTask {
                 (began, pause) = (Instant::now(), BACKOFF);
             }
             if !error.is_passing || began.elapsed() > self.settings.access.retry_time {
-                self.needs_user = flight.is_rejected && !error.is_passing;
-                return Err(error.into());
+                // After a rejection, each automatic restart would repeat the messages before it.
+                let is_permanent = flight.is_rejected && !error.is_passing;
+                let cause = DataError::from(error);
+                return Err(if is_permanent { SinkError::Permanent(cause) } else { SinkError::Retriable(cause) });
             }
             self.health.blocked(&error);
             tracing::warn!(%error, "retrying the publish in {} ms", pause.delay().as_millis());
@@ -195,12 +196,13 @@ async fn acknowledged(
     }
 }
 
-impl SinkTask for MqttSinkTask {
-    fn health(&self) -> Health {
-        self.health.clone()
+impl Sink for MqttSinkTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.health = context.health.clone();
     }
 
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let records = batch.records;
         Box::pin(async move {
             self.errant.clear();
             if records.is_empty() {
@@ -211,7 +213,7 @@ impl SinkTask for MqttSinkTask {
                 {
                     self.connection = None;
                 }
-                return Ok(());
+                return Ok(Progress::default());
             }
             let mut messages = Vec::with_capacity(records.len());
             for (place, record) in records.into_iter().enumerate() {
@@ -226,23 +228,16 @@ impl SinkTask for MqttSinkTask {
                     }
                 }
             }
-            self.publish(&mut messages).await
+            self.publish(&mut messages).await?;
+            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        std::mem::take(&mut self.errant)
-    }
-
-    fn needs_user(&self) -> bool {
-        self.needs_user
-    }
-
-    fn patience(&self) -> Option<Duration> {
+    fn idle_timeout(&self) -> Option<Duration> {
         self.connection.as_ref().map(|connection| connection.keepalive / 2)
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async { Ok(Progress::default()) })
     }
 }

@@ -5,12 +5,12 @@
 //! ```
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, Guard, SinkRecord, SinkTask};
+use ottla_connect_api::connector::Errant;
 use ottla_connect_api::converters::JsonConverter;
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
@@ -165,16 +165,14 @@ fn position(topic: &str, partition: i32, offset: i64) -> [String; 2] {
     [format!("com.redis.kafka.connect.sink.offset.{topic}.{partition}"), position.to_string()]
 }
 
-impl SinkTask for RedisSinkTask {
-    fn guard(&mut self, guard: Arc<dyn Guard>) {
-        self.nodes.guard = Some(guard);
+impl Sink for RedisSinkTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.nodes.guard.clone_from(&context.guard);
+        self.health = context.health.clone();
     }
 
-    fn health(&self) -> Health {
-        self.health.clone()
-    }
-
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let records = batch.records;
         Box::pin(async move {
             self.errant.clear();
             let mut writes = Vec::with_capacity(records.len());
@@ -195,15 +193,11 @@ impl SinkTask for RedisSinkTask {
                 self.offsets.insert((record.record.topic, record.partition), record.offset + 1);
             }
             self.errant.sort_by_key(|errant| errant.place);
-            Ok(())
+            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        std::mem::take(&mut self.errant)
-    }
-
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         Box::pin(async move {
             for ((topic, partition), offset) in std::mem::take(&mut self.offsets) {
                 let [key, value] = position(&topic, partition, offset);
@@ -216,7 +210,7 @@ impl SinkTask for RedisSinkTask {
                     }
                 }
             }
-            Ok(())
+            Ok(Progress::default())
         })
     }
 }

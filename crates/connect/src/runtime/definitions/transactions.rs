@@ -34,6 +34,7 @@ pub(super) fn transactions(plugin: &dyn Plugin, config: &Config, worker: &Worker
 }
 
 #[cfg(test)]
+#[cfg(feature = "connectors")]
 mod tests {
     use ottla_connectors::file::FileStreamSource;
 

@@ -3,6 +3,7 @@
 use ottla_client::{Error, ErrorCode};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::InvalidConfig;
+use ottla_connect_api::sink::SinkError;
 
 use crate::runtime::lease::Expired;
 
@@ -51,6 +52,12 @@ impl Halt {
 impl From<DataError> for Halt {
     fn from(cause: DataError) -> Self {
         Self { cause, kind: HaltKind::Retriable }
+    }
+}
+
+impl From<SinkError> for Halt {
+    fn from(error: SinkError) -> Self {
+        Self::new(error.cause().clone(), error.is_retriable())
     }
 }
 

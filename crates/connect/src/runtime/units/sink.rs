@@ -15,7 +15,8 @@ use ottla_client::consumer::Rebalance;
 use ottla_client::{Cluster, Consumer, ConsumerRecord, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, Guard, Plugin, SinkTask};
+use ottla_connect_api::connector::{Errant, Guard, Offsets as TaskOffsets, Plugin};
+use ottla_connect_api::sink::{Progress, Sink as Task, SinkBatch, SinkContext};
 use ottla_env::time::{self, Instant};
 use ottla_pattern::Budget;
 use ottla_pattern::java::Pattern;
@@ -58,7 +59,7 @@ struct Sink<'c> {
     consumer: Consumer,
     /// A client of its own. Refreshing the consumer's metadata would keep it from noticing new topics and partitions.
     metadata: Cluster,
-    task: Box<dyn SinkTask>,
+    task: Box<dyn Task>,
     class: &'static str,
     /// Whether records were put since the last commit.
     is_dirty: bool,
@@ -141,7 +142,7 @@ pub(super) async fn run(
         errors,
         consumer,
         metadata,
-        task: plugin.sink_task(config.clone()).map_err(Halt::lasting)?,
+        task: plugin.sink(config.clone()).map_err(Halt::lasting)?,
         class: plugin.class(),
         is_dirty: false,
         topics: BTreeSet::new(),
@@ -150,9 +151,10 @@ pub(super) async fn run(
         committed: Offsets::new(),
         gone,
     };
-    sink.task.guard(guard);
-    sink.task.max_poll_interval(max_poll_interval);
-    stalls.retries.get_or_init(|| sink.task.health());
+    let mut task_context = SinkContext::default();
+    (task_context.guard, task_context.max_poll_interval) = (Some(guard), max_poll_interval);
+    sink.task.open(&mut task_context);
+    stalls.retries.get_or_init(|| task_context.health.clone());
     let probe = stalls.probe(sink.metadata.clone());
     let outcome = tokio::select! {
         biased;
@@ -180,6 +182,10 @@ pub(super) async fn run(
         tracing::debug!(%unit, %error, "failed to close the consumer gracefully");
     }
     outcome
+}
+
+fn task_offsets(offsets: &Offsets) -> TaskOffsets {
+    offsets.iter().map(|(tp, at)| ((tp.topic.to_string(), tp.partition), at.offset)).collect()
 }
 
 fn subscribe(consumer: &mut Consumer, connector: &Config) -> Result<(), DataError> {
@@ -225,7 +231,7 @@ impl Sink<'_> {
                 // A poll that is interrupted by each commit never reaches the check in `put`.
                 self.rewind_recreated().await?;
                 self.commit_if_wanted().await?;
-                let patience = self.task.patience().map_or(POLL, |patience| patience.min(POLL));
+                let timeout = self.task.idle_timeout().map_or(POLL, |timeout| timeout.min(POLL));
                 tokio::select! {
                     biased;
                     changed = wishes.changed() => match changed {
@@ -249,7 +255,7 @@ impl Sink<'_> {
                         self.commit().await?;
                         commit_at = Instant::now() + interval;
                     }
-                    polled = self.consumer.poll_at_most(self.batches.room(), patience) => match polled.map_err(failed)? {
+                    polled = self.consumer.poll_at_most(self.batches.room(), timeout) => match polled.map_err(failed)? {
                         records if is_paused => {
                             self.give_back(&records)?;
                             self.put(Vec::new()).await?;
@@ -349,9 +355,7 @@ impl Sink<'_> {
         self.writes.has_records |= !records.is_empty();
         self.errors.counters.read.add(records.len() as u64);
         let keeps_offsets = self.task.offsets().is_some();
-        if keeps_offsets {
-            self.fetch_group_offsets(&records).await?;
-        }
+        let group_offsets = if keeps_offsets { self.fetch_group_offsets(&records).await? } else { TaskOffsets::new() };
         let awaits_commit = keeps_offsets && self.context.failures.is_write_canceled(self.unit);
         let mut converted = Vec::with_capacity(records.len());
         for record in records {
@@ -376,40 +380,36 @@ impl Sink<'_> {
                 Err(failure) => self.errors.divert(&failure, &record).await?,
             }
         }
-        if converted.is_empty() && self.task.patience().is_none() {
+        if converted.is_empty() && self.task.idle_timeout().is_none() {
             return Ok(());
         }
         if awaits_commit && !converted.is_empty() {
             self.recovery.update(true).await;
         }
         let count = converted.len() as u64;
-        self.task.origins(self.topic_ids.origins(self.unjudged.range(self.unjudged.len() - converted.len()..)));
-        let outcome = self.writes.run(self.task.put(converted)).await?;
-        outcome.map_err(|cause| Halt::new(cause, !self.task.needs_user()))?;
+        let origins = self.topic_ids.origins(self.unjudged.range(self.unjudged.len() - converted.len()..));
+        let mut batch = SinkBatch::new(converted);
+        (batch.origins, batch.group_offsets) = (origins, group_offsets);
+        let progress = self.writes.run(self.task.put(batch)).await??;
         self.errors.counters.written.add(count);
-        self.judge().await
+        self.apply(progress).await
     }
 
-    /// Fetches the committed offsets that the task needs before it gets these records.
-    async fn fetch_group_offsets(&mut self, records: &[ConsumerRecord]) -> Result<(), Halt> {
+    /// Fetches the committed offsets that the task needs with these records.
+    async fn fetch_group_offsets(&mut self, records: &[ConsumerRecord]) -> Result<TaskOffsets, Halt> {
         let runs = records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic);
         let mut needed: Vec<_> = runs.filter_map(|run| run.first().map(ConsumerRecord::topic_partition)).collect();
         needed.retain(|partition| self.task.needs_group_offset(&partition.topic, partition.partition));
         if needed.is_empty() {
-            return Ok(());
+            return Ok(TaskOffsets::new());
         }
         let committed = self.consumer.committed(&needed).await.map_err(failed)?;
-        self.report_group_offsets(&committed).await
-    }
-
-    async fn report_group_offsets(&mut self, committed: &Offsets) -> Result<(), Halt> {
-        let offsets = committed.iter().map(|(tp, at)| ((tp.topic.to_string(), tp.partition), at.offset)).collect();
-        Ok(self.writes.run(self.task.group_offsets(offsets)).await??)
+        Ok(task_offsets(&committed))
     }
 
     /// Skips the records that the task refuses, and reads those again that it has dropped.
-    async fn judge(&mut self) -> Result<(), Halt> {
-        for Errant { place, cause } in self.task.errant() {
+    async fn apply(&mut self, progress: Progress) -> Result<(), Halt> {
+        for Errant { place, cause } in progress.rejected {
             let failure = Failure {
                 stage: Stage::TaskPut,
                 class: self.class.to_owned(),
@@ -421,10 +421,10 @@ impl Sink<'_> {
                 self.errors.divert(&failure, record).await?;
             }
         }
-        let judged = self.unjudged.len().saturating_sub(self.task.unjudged());
+        let judged = self.unjudged.len().saturating_sub(progress.pending);
         self.unjudged.drain(..judged);
         let assigned = self.consumer.assignment();
-        for ((topic, partition), offset) in self.task.rewound() {
+        for ((topic, partition), offset) in progress.rewind {
             let partition = TopicPartition::new(topic.as_str(), partition);
             if assigned.contains(&partition) {
                 self.consumer.seek(&partition, offset).map_err(failed)?;
@@ -437,8 +437,8 @@ impl Sink<'_> {
         self.close_lost().await?;
         if self.is_dirty {
             let began = Instant::now();
-            self.writes.run(self.task.flush()).await??;
-            self.judge().await?;
+            let progress = self.writes.run(self.task.flush()).await??;
+            self.apply(progress).await?;
             self.batches.spend(began.elapsed());
             if self.task.offsets().is_none() {
                 self.context.failures.set_write_canceled(self.unit, false);
@@ -511,8 +511,8 @@ impl Sink<'_> {
         self.close_lost().await?;
         let offsets = self.offsets().unwrap_or_default();
         if self.commit_own(offsets).await? {
-            self.writes.run(self.task.committed()).await??;
-            self.judge().await?;
+            let progress = self.writes.run(self.task.finish_commit()).await??;
+            self.apply(progress).await?;
         }
         Ok(())
     }
@@ -528,7 +528,7 @@ impl Sink<'_> {
         let outcome = self.consumer.commit_offsets(offsets.clone()).await;
         let is_committed = self.judge_commit(outcome)?;
         if is_committed {
-            self.report_group_offsets(&offsets).await?;
+            self.writes.run(self.task.committed(task_offsets(&offsets))).await??;
             self.recovery.committed(&offsets);
             self.committed.extend(offsets);
         }

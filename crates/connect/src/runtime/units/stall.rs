@@ -95,7 +95,7 @@ impl Stalls {
         loop {
             time::sleep((self.timeout / 3).clamp(CHECK_INTERVAL, PROBE_INTERVAL)).await;
             let assigned = Vec::from_iter(self.assigned.lock().iter().cloned());
-            let mut check = Box::pin(ottla_connectors::leaders::check(&cluster, &assigned));
+            let mut check = Box::pin(ottla_client::leaders::check(&cluster, &assigned));
             let outcome = if let Ok(outcome) = time::timeout(PROBE_TIMEOUT, &mut check).await {
                 outcome
             } else {

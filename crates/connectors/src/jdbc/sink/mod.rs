@@ -23,8 +23,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::data::{Schema, Value};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time::{self, Instant};
 
@@ -80,12 +81,13 @@ pub(super) struct JdbcSinkTask {
     foreign_key_timeout: Duration,
 }
 
-impl SinkTask for JdbcSinkTask {
-    fn max_poll_interval(&mut self, interval: Duration) {
-        self.foreign_key_timeout = interval / 2;
+impl Sink for JdbcSinkTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.foreign_key_timeout = context.max_poll_interval / 2;
     }
 
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let records = batch.records;
         Box::pin(async move {
             self.errant.clear();
             self.put_at = Instant::now();
@@ -96,16 +98,12 @@ impl SinkTask for JdbcSinkTask {
                     break;
                 }
             }
-            Ok(())
+            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        std::mem::take(&mut self.errant)
-    }
-
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async { Ok(Progress::default()) })
     }
 }
 

@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use ottla_connect_api::connector::SinkTask as _;
 use ottla_connect_api::data::{Data, Field, Logical, Record, Type};
 use ottla_env::task::Runtime;
 
 use super::super::credentials;
 use super::*;
+use crate::sink_task::TaskAdapter;
 
 /// A file, and a task with the properties that all tests share.
 struct Shop {
@@ -22,11 +24,11 @@ impl Shop {
         self.directory.path().join("shop.db").to_str().unwrap().to_owned()
     }
 
-    fn task(&self, properties: &[(&str, &str)]) -> JdbcSinkTask {
+    fn task(&self, properties: &[(&str, &str)]) -> TaskAdapter<JdbcSinkTask> {
         let url = format!("jdbc:sqlite:{}", self.path());
         let all = [("connection.url", url.as_str()), ("retry.backoff.ms", "1")];
         let config = all.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        JdbcSinkTask::new(&Config(config.collect())).unwrap()
+        TaskAdapter::new(Box::new(JdbcSinkTask::new(&Config(config.collect())).unwrap()))
     }
 
     /// The rows of a query, with their values between bars.
@@ -243,7 +245,7 @@ fn a_record_waits_for_its_parent_row_and_violations_name_a_remedy() {
 }
 
 /// A task for a table whose foreign key allows only the state `new`.
-async fn child_task(shop: &Shop, properties: &[(&str, &str)]) -> JdbcSinkTask {
+async fn child_task(shop: &Shop, properties: &[(&str, &str)]) -> TaskAdapter<JdbcSinkTask> {
     let mut task = shop.task(properties);
     for sql in [
         "CREATE TABLE states (name TEXT PRIMARY KEY)",

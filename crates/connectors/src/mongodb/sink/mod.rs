@@ -27,7 +27,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, Guard, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, SinkRecord};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
@@ -191,23 +192,21 @@ fn model(settings: &Settings, record: SinkRecord) -> Result<Option<(Namespace, M
     Ok(Some((namespace, model)))
 }
 
-impl SinkTask for MongoSinkTask {
-    fn guard(&mut self, guard: Arc<dyn Guard>) {
-        self.client.guard = Some(guard);
+impl Sink for MongoSinkTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.client.guard.clone_from(&context.guard);
     }
 
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
-        Box::pin(self.put_all(records))
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        Box::pin(async move {
+            self.put_all(batch.records).await?;
+            self.errant.sort_by_key(|errant| errant.place);
+            Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
+        })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        let mut errant = std::mem::take(&mut self.errant);
-        errant.sort_by_key(|errant| errant.place);
-        errant
-    }
-
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         // Every document is written when `put` returns.
-        Box::pin(async { Ok(()) })
+        Box::pin(async { Ok(Progress::default()) })
     }
 }

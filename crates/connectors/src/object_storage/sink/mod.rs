@@ -25,8 +25,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::connector::{Errant, Offsets, Origin, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Offsets, SinkRecord};
 use ottla_connect_api::data::Value;
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time;
 use ottla_object_store::{Error, open};
@@ -141,19 +142,23 @@ impl ObjectTask {
     fn pause(&self) -> Option<Duration> {
         (!self.rewound.is_empty()).then_some(self.target.settings.retry_backoff)
     }
+
+    /// What has happened to the records since the last call.
+    fn progress(&mut self) -> Progress {
+        let rejected = std::mem::take(&mut self.errant);
+        Progress::default().with_rejected(rejected).with_rewind(std::mem::take(&mut self.rewound))
+    }
 }
 
-impl SinkTask for ObjectTask {
-    fn health(&self) -> Health {
-        self.health.clone()
+impl Sink for ObjectTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.health = context.health.clone();
     }
 
-    fn origins(&mut self, origins: Vec<Origin>) {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        let SinkBatch { records, origins, .. } = batch;
         let ids = origins.into_iter().filter_map(|origin| Some((origin.topic, origin.topic_id?)));
         self.target.topic_ids = Arc::new(ids.collect());
-    }
-
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
         Box::pin(async move {
             for (place, record) in records.iter().enumerate() {
                 let id = (record.record.topic.clone(), record.partition);
@@ -168,19 +173,11 @@ impl SinkTask for ObjectTask {
             if let Some(pause) = self.pause() {
                 time::sleep(pause).await;
             }
-            Ok(())
+            Ok(self.progress())
         })
     }
 
-    fn errant(&mut self) -> Vec<Errant> {
-        std::mem::take(&mut self.errant)
-    }
-
-    fn rewound(&mut self) -> Offsets {
-        std::mem::take(&mut self.rewound)
-    }
-
-    fn patience(&self) -> Option<Duration> {
+    fn idle_timeout(&self) -> Option<Duration> {
         self.target.settings.rotation.is_scheduled().then_some(LOOK)
     }
 
@@ -190,7 +187,7 @@ impl SinkTask for ObjectTask {
         self.partitions.values().any(|partition| partition.is_due(&self.target, now_ms))
     }
 
-    fn committed(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn finish_commit(&mut self) -> Work<'_, SinkResult> {
         Box::pin(async move {
             let now_ms = time::wall_clock_ms();
             let due = self.partitions.iter().filter(|(_, partition)| partition.is_due(&self.target, now_ms));
@@ -206,13 +203,13 @@ impl SinkTask for ObjectTask {
             if let Some(pause) = self.pause() {
                 time::sleep(pause).await;
             }
-            Ok(())
+            Ok(self.progress())
         })
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         // Files go on beyond a commit.
-        Box::pin(async { Ok(()) })
+        Box::pin(async move { Ok(self.progress()) })
     }
 
     fn offsets(&self) -> Option<Offsets> {
@@ -220,7 +217,7 @@ impl SinkTask for ObjectTask {
         Some(self.partitions.iter().filter_map(committable).collect())
     }
 
-    fn finish_topic<'a>(&'a mut self, topic: &'a str) -> Work<'a, Result<(), DataError>> {
+    fn finish_topic<'a>(&'a mut self, topic: &'a str) -> Work<'a, Result<(), SinkError>> {
         Box::pin(async move {
             for (_, partition) in self.partitions.iter_mut().filter(|(id, _)| id.0 == topic) {
                 let cause = match partition.finish(&self.target).await {
@@ -228,9 +225,8 @@ impl SinkTask for ObjectTask {
                     Err(Failure::Encoder(cause) | Failure::Conflict(cause)) => cause.0,
                     Err(Failure::Store(cause)) => cause.to_string(),
                 };
-                return Err(DataError(format!(
-                    "the last records of the deleted topic {topic} were not written: {cause}"
-                )));
+                let cause = format!("the last records of the deleted topic {topic} were not written: {cause}");
+                return Err(SinkError::Retriable(DataError(cause)));
             }
             Ok(())
         })

@@ -18,6 +18,7 @@ use parquet::record::RowAccessor as _;
 
 use super::super::ObjectSink;
 use super::{ObjectTask, Settings};
+use crate::sink_task::TaskAdapter;
 
 fn config(properties: &[(&str, &str)]) -> Config {
     let basic = [
@@ -29,12 +30,12 @@ fn config(properties: &[(&str, &str)]) -> Config {
     Config(basic.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
 }
 
-pub(in super::super) fn task(root: &Path, properties: &[(&str, &str)]) -> ObjectTask {
+pub(in super::super) fn task(root: &Path, properties: &[(&str, &str)]) -> TaskAdapter<ObjectTask> {
     let config = config(properties);
     assert_eq!(ObjectSink::S3.check(&config), []);
     let mut settings = Settings::new(ObjectSink::S3, &config).unwrap();
     settings.store = ObjectStoreConfig::Directory(root.to_owned());
-    ObjectTask::new(settings).unwrap()
+    TaskAdapter::new(Box::new(ObjectTask::new(settings).unwrap()))
 }
 
 pub(in super::super) fn record(partition: i32, offset: i64, value: Data) -> SinkRecord {
@@ -358,7 +359,7 @@ fn sinks_with_different_file_boundaries_detect_each_other() {
     let directory = tempfile::tempdir().unwrap();
     Runtime::new(2).unwrap().block_on(async {
         let [mut first, mut replay, mut second] = [(); 3].map(|()| task(directory.path(), &[]));
-        let write = async |task: &mut ObjectTask, offsets| {
+        let write = async |task: &mut TaskAdapter<ObjectTask>, offsets| {
             task.put(numbers(offsets)).await.unwrap();
             task.partitions[&("t".to_owned(), 0)].overlaps.found.as_ref()?.filename().map(str::to_owned)
         };

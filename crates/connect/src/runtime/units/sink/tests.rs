@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use ottla_client::{ClientConfig, ConsumerConfig, TimestampType};
 use ottla_config::secrets::Secrets;
 use ottla_connect_api::Work;
-use ottla_connect_api::connector::SinkRecord;
+use ottla_connect_api::sink::{SinkError, SinkResult};
 use ottla_env::polling::eventually;
 use ottla_env::task::Runtime;
 
@@ -23,17 +23,17 @@ struct Down {
     closed: Arc<Mutex<Vec<(String, i32)>>>,
 }
 
-impl SinkTask for Down {
+impl Task for Down {
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
         Box::pin(async { self.closed.lock().extend_from_slice(partitions) })
     }
 
-    fn put(&mut self, _: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Err(DataError::new("down")) })
+    fn put(&mut self, _: SinkBatch) -> Work<'_, SinkResult> {
+        Box::pin(async { Err(SinkError::Retriable(DataError::new("down"))) })
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async { Ok(()) })
+    fn flush(&mut self) -> Work<'_, SinkResult> {
+        Box::pin(async { Ok(Progress::default()) })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Checks that partitions can be read. A consumer's polls do not distinguish an outage from idle topics.
 
-use ottla_client::cluster::Topics;
-use ottla_client::{Cluster, TopicPartition};
+use crate::cluster::Topics;
+use crate::{Cluster, TopicPartition};
 
 /// Refreshes the metadata of `cluster`, which must not be that of a consumer.
 ///
