@@ -1,4 +1,4 @@
-//! The diagnostics that connectors report. `docs/use/connect-diagnostics.md` lists their codes.
+//! The diagnostics that connectors report. `docs/reference/diagnostics.md` lists their codes.
 
 use ottla_connect_api::warnings::Warning;
 
