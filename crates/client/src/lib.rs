@@ -55,6 +55,7 @@ mod keys;
 pub mod lag;
 #[doc(hidden)]
 pub mod leaders;
+pub mod metrics;
 mod offsets;
 pub mod producer;
 mod range;
@@ -64,6 +65,7 @@ pub mod rights;
 pub mod state_topic;
 pub mod streams_group;
 mod topic_partition;
+pub mod trace;
 
 pub use ottla_protocol::compression::Compression;
 pub use ottla_protocol::record_batch::TimestampType;
@@ -73,7 +75,8 @@ pub use admin::Admin;
 pub use cluster::Cluster;
 pub use config::{ClientConfig, ConsumerConfig, ProducerConfig};
 pub use consumer::{
-    AcknowledgeType, Consumer, ConsumerGroupMetadata, ConsumerRecord, OffsetAndMetadata, ShareConsumer, SharedRecord,
+    AcknowledgeType, CommitHandle, Completion, Consumer, ConsumerGroupMetadata, ConsumerRecord, OffsetAndMetadata,
+    ShareConsumer, SharedRecord,
 };
 pub use error::{ConnectionError, Error};
 #[doc(hidden)]

@@ -8,11 +8,12 @@ use ottla_env::time::Instant;
 use ottla_protocol::ErrorCode;
 
 use super::Consumer;
+use super::flush::Offsets;
 use super::group::Membership;
-use super::rebalance::Offsets;
 use super::record::{ConsumerGroupMetadata, OffsetAndMetadata};
 use super::requests::Event;
 use super::subscription::Group;
+use super::tracking::Tracking;
 use crate::TopicPartition;
 use crate::coordinator::Coordinator;
 use crate::error::Error;
@@ -24,6 +25,11 @@ impl Consumer {
         let mut positions = self.assignment.positions();
         positions.retain(|tp, _| !self.seems_recreated(tp));
         positions
+    }
+
+    /// The positions to commit before partitions are given up. Tracked records are committed by their own task.
+    pub(super) fn positions_to_auto_commit(&self) -> Offsets {
+        if self.config.enable_auto_commit && self.tracking.is_none() { self.positions() } else { Offsets::new() }
     }
 
     /// The identity for commits. A subscriber commits only as a member: the coordinator of an empty group accepts
@@ -41,21 +47,26 @@ impl Consumer {
         group.membership.committer()
     }
 
-    /// Commits the positions of all partitions: the offsets after the records that were polled so far.
+    /// Commits the positions of all partitions: the offsets after the records that were polled so far. In a consumer
+    /// that tracks its records, this is [`CommitHandle::commit`](super::CommitHandle::commit).
     ///
     /// # Errors
     /// When there is no `group.id`, or the coordinator refuses. `REBALANCE_IN_PROGRESS`: poll, then commit again.
     /// `UNKNOWN_MEMBER_ID`, `ILLEGAL_GENERATION`: the group has removed this consumer, and other members read its
     /// partitions.
     pub async fn commit(&mut self) -> Result<(), Error> {
+        if let Some(handle) = self.tracking.as_ref().map(Tracking::handle) {
+            return handle.commit().await;
+        }
         self.commit_offsets(self.positions()).await
     }
 
     /// Commits these offsets. An offset is that of the next record to read.
     ///
     /// # Errors
-    /// As [`Self::commit`].
+    /// As [`Self::commit`], and when the consumer [tracks its records](Self::commit_handle).
     pub async fn commit_offsets(&mut self, offsets: BTreeMap<TopicPartition, OffsetAndMetadata>) -> Result<(), Error> {
+        self.check_untracked("commit_offsets", "commit")?;
         let coordinator = self.group_coordinator()?;
         if offsets.is_empty() {
             return Ok(());
@@ -101,6 +112,9 @@ impl Consumer {
     }
 
     pub(super) fn start_auto_commit(&mut self) {
+        if self.tracking.is_some() {
+            return;
+        }
         // A join commits positions itself.
         let joining = self.group.as_ref().is_some_and(Group::is_joining);
         let interval = self.config.auto_commit_interval;

@@ -53,13 +53,14 @@ impl Consumer {
     }
 
     fn start_join(&mut self, membership: Arc<Membership>) {
-        let mut to_commit = if self.config.enable_auto_commit { self.positions() } else { BTreeMap::new() };
+        let mut to_commit = self.positions_to_auto_commit();
         if !membership.is_cooperative() {
             self.give_up(&BTreeSet::new(), Rebalance::Revoked);
         }
-        let owned = self.assignment.partitions();
+        let (owned, tracked) = (self.assignment.partitions(), self.tracked_flush());
         let Some(group) = &mut self.group else { return };
         to_commit.append(&mut group.to_commit);
+        group.flushes.extend(tracked);
         let flushes = std::mem::take(&mut group.flushes);
         let (alive, ended) = oneshot::channel();
         group.in_flight = Some(alive);
@@ -96,9 +97,7 @@ impl Consumer {
             // The subscription has changed during the join.
             membership.want_join();
         }
-        if membership.take_lost() {
-            self.lose_partitions();
-        }
+        self.lose_partitions_if(|| membership.take_lost());
         if !membership.is_member_of(joined.generation) {
             // The group has removed this member since: the next poll joins again.
             return;
@@ -107,7 +106,7 @@ impl Consumer {
         let stays: BTreeSet<TopicPartition> = before.intersection(&joined.assigned).cloned().collect();
         if stays != before {
             // Another member waits for the revoked partitions: commit their positions, then rebalance again.
-            let mut positions = if self.config.enable_auto_commit { self.positions() } else { BTreeMap::new() };
+            let mut positions = self.positions_to_auto_commit();
             positions.retain(|tp, _| !stays.contains(tp));
             if let Some(group) = &mut self.group {
                 group.to_commit = positions;

@@ -15,11 +15,13 @@ mod commits;
 pub(crate) mod decode;
 pub(crate) mod fetch;
 mod fetching;
+mod flush;
 mod group;
 mod join;
 mod locate;
 mod memory;
 mod metadata;
+mod metrics;
 mod rebalance;
 mod reconcile;
 mod record;
@@ -30,6 +32,7 @@ mod seek;
 pub(crate) mod session;
 mod share;
 mod subscription;
+mod tracking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -45,6 +48,7 @@ pub(crate) use group::classic::protocol::decode_assignment;
 pub use rebalance::Rebalance;
 pub use record::{ConsumerGroupMetadata, ConsumerRecord, OffsetAndMetadata};
 pub use share::{AcknowledgeType, ShareConsumer, SharedRecord};
+pub use tracking::{CommitHandle, Completion, UnfinishedRecord};
 
 use crate::TopicPartition;
 use crate::backoff::Backoff;
@@ -59,11 +63,13 @@ use rebalance::Listeners;
 use requests::{Event, Requests};
 use session::FetchSession;
 use subscription::Group;
+use tracking::Tracking;
 
 /// Time between two looks for memory that others use.
 const ROOM_PAUSE: Duration = Duration::from_millis(50);
 
-/// A consumer. Every call takes it mutably, so one task uses it at a time.
+/// A consumer. Every call takes it mutably, so one task uses it at a time. To process records concurrently, see
+/// [`Self::commit_handle`].
 pub struct Consumer {
     config: Arc<ConsumerConfig>,
     cluster: Cluster,
@@ -92,12 +98,15 @@ pub struct Consumer {
     refresh_backoff: Backoff,
     committing: bool,
     committed_at: Instant,
+    /// See [`Self::commit_handle`].
+    tracking: Option<Tracking>,
     /// When [`Self::recv`] last did more than take a record from the buffer.
     driven_at: Instant,
     /// An error that the next poll returns.
     failed: Option<Error>,
     /// See [`Self::take_resets`].
     resets: BTreeMap<TopicPartition, (i64, i64)>,
+    meter: metrics::Meter,
 }
 
 impl fmt::Debug for Consumer {
@@ -151,9 +160,11 @@ impl Consumer {
             denied: BTreeSet::new(),
             committing: false,
             committed_at: Instant::now(),
+            tracking: None,
             driven_at: Instant::now(),
             failed,
             resets: BTreeMap::new(),
+            meter: metrics::Meter::default(),
         }
     }
 
@@ -193,6 +204,8 @@ impl Consumer {
             coordinator.topic_ids.lock().retain(|tp, _| self.assignment.get(tp).is_some() || is_revoked(tp));
         }
         self.assignment.replace(partitions, Place::Committed);
+        self.publish_metrics();
+        self.update_tracker();
     }
 
     /// The assigned partitions.
@@ -215,6 +228,7 @@ impl Consumer {
     /// Like [`Self::poll`], with a further limit on the number of records. A limit of zero counts as one.
     #[doc(hidden)]
     pub async fn poll_at_most(&mut self, limit: usize, timeout: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        self.check_untracked("poll", "recv_tracked")?;
         let limit = limit.max(1).min(self.config.max_poll_records);
         let records = self.poll_up_to(limit, timeout).await?;
         // Taking turns leaves a decoded batch in memory for each partition.
@@ -228,18 +242,22 @@ impl Consumer {
         let deadline = Instant::now() + timeout;
         loop {
             self.apply_finished_requests();
+            // Before requests start: the tracker must see every reset before its new position is known.
+            self.update_tracker();
             // Before records are taken: positions then cover only records that the application has had time to process.
             self.drive_group();
             self.start_auto_commit();
             // The next fetch is in flight while the application works on these records.
             self.start_requests();
-            if let Some(e) = self.failed.take() {
+            if let Some(e) = self.failed.take().or_else(|| self.take_dropped()) {
                 return Err(e);
             }
             let records = self.take_buffered(most)?;
             if !records.is_empty() {
                 return Ok(records);
             }
+            // Positions may have passed transaction markers and aborted records.
+            self.update_tracker();
             if !self.wait_until(deadline).await {
                 // A caller that polls without a timeout in a loop must let the tasks of the connections run.
                 task::yield_now().await;
@@ -301,7 +319,8 @@ impl Consumer {
         true
     }
 
-    /// Commits positions if `enable.auto.commit` is set, and leaves the group.
+    /// Commits positions if `enable.auto.commit` is set, and leaves the group. A consumer that
+    /// [tracks its records](Self::commit_handle) first waits for those in progress, and commits the finished ones.
     ///
     /// # Errors
     /// When the last commit or the leave fails. The consumer is closed in any case.
@@ -311,6 +330,12 @@ impl Consumer {
             return self.unsubscribe().await;
         }
         let wants_commit = self.config.enable_auto_commit && self.coordinator.is_some();
+        if wants_commit && self.tracking.is_some() {
+            let partitions = self.assignment.partitions();
+            self.revoke_tracked(&partitions);
+            let Some(commit) = self.commit_revoked_records() else { return Ok(()) };
+            return commit.await;
+        }
         if wants_commit { self.commit().await } else { Ok(()) }
     }
 }

@@ -4,14 +4,15 @@
 //! [`Consumer::on_revoke`] returns offsets. The way there depends on the group protocol: see [`super::join`] and
 //! [`super::reconcile`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::future::Future;
-use std::pin::Pin;
+
+use futures_util::FutureExt;
 
 use super::Consumer;
+use super::flush::{Flush, Offsets};
 use super::group::Membership;
 use super::reconcile::Reconciliation;
-use super::record::OffsetAndMetadata;
 use crate::TopicPartition;
 
 /// A change of a subscriber's partitions.
@@ -25,16 +26,17 @@ pub enum Rebalance {
     Lost(BTreeSet<TopicPartition>),
 }
 
-/// Offsets by partition, for a commit.
-pub(super) type Offsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
-/// The work of the application before revoked partitions move.
-pub(super) type Flush = Pin<Box<dyn Future<Output = Offsets> + Send>>;
-
 /// The application's listeners.
 #[derive(Default)]
 pub(super) struct Listeners {
     rebalance: Option<Box<dyn FnMut(Rebalance) + Send>>,
     revoke: Option<Box<dyn FnMut(Offsets) -> Flush + Send>>,
+}
+
+impl Listeners {
+    pub(super) fn has_revoke(&self) -> bool {
+        self.revoke.is_some()
+    }
 }
 
 impl Consumer {
@@ -48,6 +50,10 @@ impl Consumer {
     ///
     /// This is where a consumer with `enable.auto.commit=false` commits what it has processed. The rebalance waits for
     /// the future, at most `max.poll.interval.ms`.
+    ///
+    /// In a consumer that [tracks its records](Self::commit_handle), `listener` receives the offsets that are finished
+    /// so far. After its future, the consumer waits for the records in progress, and commits what is finished then
+    /// instead of the returned offsets.
     ///
     /// ```no_run
     /// # async fn flush() {}
@@ -82,6 +88,7 @@ impl Consumer {
     }
 
     pub(super) fn tell(&mut self, rebalance: Rebalance) {
+        self.meter.rebalanced(&rebalance);
         if let Some(listener) = &mut self.listeners.rebalance {
             listener(rebalance);
         }
@@ -94,12 +101,20 @@ impl Consumer {
             return;
         }
         let change = how(gone);
+        let finished = match &change {
+            Rebalance::Revoked(gone) => self.revoke_tracked(gone),
+            Rebalance::Assigned(_) | Rebalance::Lost(_) => None,
+        };
         if let (Rebalance::Revoked(gone), Some(listener), Some(group)) =
             (&change, &mut self.listeners.revoke, &mut self.group)
         {
-            let mut positions = self.assignment.positions();
-            positions.retain(|tp, _| gone.contains(tp));
-            group.flushes.push(listener(positions));
+            if let Some(finished) = finished {
+                group.flushes.push(Box::pin(listener(finished).map(|_| Offsets::new())));
+            } else {
+                let mut positions = self.assignment.positions();
+                positions.retain(|tp, _| gone.contains(tp));
+                group.flushes.push(listener(positions));
+            }
         }
         self.tell(change);
         self.set_assignment(kept.clone());
@@ -111,9 +126,7 @@ impl Consumer {
         let membership = group.membership.clone();
         membership.touch();
         let is_joining = group.is_joining();
-        if membership.take_lost() {
-            self.lose_partitions();
-        }
+        self.lose_partitions_if(|| membership.take_lost());
         if is_joining {
             return;
         }
@@ -123,8 +136,15 @@ impl Consumer {
         }
     }
 
-    /// Other members may read the partitions already: commits nothing.
-    pub(super) fn lose_partitions(&mut self) {
+    /// Gives up all partitions if `take_lost` returns true. Other members may read them already: commits nothing.
+    pub(super) fn lose_partitions_if(&mut self, take_lost: impl FnOnce() -> bool) {
+        let is_lost = match &self.tracking {
+            Some(tracking) => tracking.clear_if(take_lost),
+            None => take_lost(),
+        };
+        if !is_lost {
+            return;
+        }
         if let Some(group) = &mut self.group {
             group.to_commit.clear();
             group.flushes.clear();

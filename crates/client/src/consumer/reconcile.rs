@@ -111,14 +111,19 @@ impl Consumer {
 
     /// Revokes all partitions but those that stay, and commits their positions.
     fn revoke(&mut self, membership: &Arc<Membership>, stays: &BTreeSet<TopicPartition>, target: &Named) {
-        let mut positions = if self.config.enable_auto_commit { self.positions() } else { BTreeMap::new() };
+        let mut positions = self.positions_to_auto_commit();
         // A partition with a new topic id begins at the start: the topic was created again.
         positions.retain(|tp, _| !stays.contains(tp) && !target.contains_key(tp));
         self.give_up(stays, Rebalance::Revoked);
+        if let Some(tracking) = &self.tracking {
+            tracking.retain(|tp| stays.contains(tp) || !target.contains_key(tp));
+        }
+        let tracked = self.tracked_flush();
         let Some(group) = &mut self.group else { return };
         group.reconciliation.owned.retain(|tp, _| stays.contains(tp));
         // `unsubscribe` ends the task below, and then commits the positions itself.
         group.to_commit.clone_from(&positions);
+        group.flushes.extend(tracked);
         let flushes = std::mem::take(&mut group.flushes);
         let (alive, ended) = oneshot::channel();
         group.in_flight = Some(alive);

@@ -22,6 +22,11 @@ impl Consumer {
     /// # Errors
     /// As [`Self::poll`].
     pub async fn recv(&mut self) -> Result<ConsumerRecord, Error> {
+        self.check_untracked("recv or stream", "recv_tracked or tracked_stream")?;
+        self.next_record().await
+    }
+
+    pub(super) async fn next_record(&mut self) -> Result<ConsumerRecord, Error> {
         if self.driven_at.elapsed() < DRIVE_INTERVAL
             && let Some(record) = self.take_buffered(1)?.pop()
         {
@@ -36,14 +41,15 @@ impl Consumer {
     }
 
     /// Puts back a record that is too much for now: the next [`Self::recv`] returns it again, and commits do not cover
-    /// it. If it is the last record that was returned, it is not fetched again. Otherwise this is a [`Self::seek`].
+    /// it. If it is the last record that was returned, it is not fetched again. Otherwise, and in a consumer that
+    /// tracks its records, this is a [`Self::seek`].
     ///
     /// # Errors
-    /// When the partition is not assigned.
+    /// As [`Self::seek`].
     pub fn put_back(&mut self, record: ConsumerRecord) -> Result<(), Error> {
         let (tp, offset) = (record.topic_partition(), record.offset);
         let front = self.buffer.front_mut().filter(|front| *front.topic_partition() == tp);
-        if !front.is_some_and(|front| front.put_back(record)) {
+        if self.tracking.is_some() || !front.is_some_and(|front| front.put_back(record)) {
             return self.seek(&tp, offset);
         }
         if let Some(state) = self.assignment.get_mut(&tp)
@@ -57,6 +63,9 @@ impl Consumer {
     }
 
     /// The records as an endless stream. An error does not end it.
+    ///
+    /// Commits cover every record that the stream has returned. To process records concurrently, or to commit while
+    /// the stream exists, use [`Self::tracked_stream`].
     pub fn stream(&mut self) -> impl Stream<Item = Result<ConsumerRecord, Error>> + '_ {
         stream::unfold(self, |consumer| async move { Some((consumer.recv().await, consumer)) })
     }

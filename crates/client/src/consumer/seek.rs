@@ -9,7 +9,7 @@ impl Consumer {
     /// Continues at an offset.
     ///
     /// # Errors
-    /// When the partition is not assigned.
+    /// When the partition is not assigned, or has an [unfinished record](Self::commit_handle) before the offset.
     pub fn seek(&mut self, tp: &TopicPartition, offset: i64) -> Result<(), Error> {
         // A rewind refers to records that were read, even if their topic has been recreated in the meantime.
         let rewinds = self.position(tp).is_some_and(|position| (1..=position).contains(&offset));
@@ -35,7 +35,7 @@ impl Consumer {
     /// Continues at the end of the partition.
     ///
     /// # Errors
-    /// When the partition is not assigned.
+    /// When the partition is not assigned, or has an [unfinished record](Self::commit_handle).
     pub fn seek_to_end(&mut self, tp: &TopicPartition) -> Result<(), Error> {
         self.move_to(tp, Place::Reset(ResetTo::Latest))
     }
@@ -43,17 +43,21 @@ impl Consumer {
     /// Continues at the first record with this timestamp or a later one, or at the end if there is none.
     ///
     /// # Errors
-    /// When the partition is not assigned.
+    /// When the partition is not assigned, or has an [unfinished record](Self::commit_handle).
     pub fn seek_to_timestamp(&mut self, tp: &TopicPartition, timestamp_ms: i64) -> Result<(), Error> {
         self.move_to(tp, Place::Reset(ResetTo::Timestamp(timestamp_ms.max(0))))
     }
 
     fn move_to(&mut self, tp: &TopicPartition, place: Place) -> Result<(), Error> {
-        self.buffer.retain(|buffered| buffered != tp);
-        match self.assignment.move_to(tp, place) {
-            true => Ok(()),
-            false => Err(Error::IllegalState(format!("{tp} is not assigned to this consumer"))),
+        if let Some(tracking) = &self.tracking {
+            tracking.check_seek(tp, place)?;
         }
+        self.buffer.retain(|buffered| buffered != tp);
+        if !self.assignment.move_to(tp, place) {
+            return Err(Error::IllegalState(format!("{tp} is not assigned to this consumer")));
+        }
+        self.update_tracker();
+        Ok(())
     }
 
     /// The offset of the next record of a partition; `None` while it is not known.

@@ -7,9 +7,10 @@ use ottla_env::task::AbortOnDrop;
 use tokio::sync::oneshot;
 
 use super::Consumer;
+use super::flush::{Flush, Offsets};
 use super::group::{Membership, classic, consumer};
 use super::join::LastJoin;
-use super::rebalance::{Flush, Offsets, Rebalance};
+use super::rebalance::Rebalance;
 use super::reconcile::Reconciliation;
 use crate::config::GroupProtocol;
 use crate::error::Error;
@@ -188,22 +189,24 @@ impl Consumer {
     /// session times out.
     pub async fn unsubscribe(&mut self) -> Result<(), Error> {
         let Some(membership) = self.group.as_ref().map(|g| g.membership.clone()) else { return Ok(()) };
-        if membership.take_lost() {
-            self.lose_partitions();
-        }
-        let mut offsets = if self.config.enable_auto_commit { self.positions() } else { BTreeMap::new() };
+        self.lose_partitions_if(|| membership.take_lost());
+        let mut offsets = self.positions_to_auto_commit();
         self.give_up(&BTreeSet::new(), Rebalance::Revoked);
+        let mut committed = Ok(());
         // Dropping the group ends a join that is in flight.
         if let Some(mut group) = self.group.take() {
             offsets.append(&mut group.to_commit);
             for flush in group.flushes {
                 offsets.extend(flush.await);
             }
+            let tracked = self.commit_revoked_records();
+            if let Some(commit) = tracked {
+                committed = commit.await;
+            }
         }
-        let committed = match offsets.is_empty() {
-            true => Ok(()),
-            false => membership.commit(&offsets).await,
-        };
+        if !offsets.is_empty() {
+            committed = committed.and(membership.commit(&offsets).await);
+        }
         membership.leave("the consumer unsubscribed").await?;
         committed
     }

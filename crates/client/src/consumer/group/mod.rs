@@ -16,7 +16,7 @@ use std::time::Duration;
 use ottla_env::{task, time};
 use tokio::sync::Notify;
 
-use super::rebalance::{Flush, Offsets};
+use super::flush::{Flush, Offsets};
 use crate::connection::Boxed;
 use crate::error::Error;
 use crate::offsets::Committer;
@@ -118,7 +118,7 @@ async fn finish(flushes: Vec<Flush>, mut to_commit: Offsets, patience: Duration)
 }
 
 /// Warns that other members get partitions without the last positions.
-fn warn_uncommitted(error: &Error) {
+pub(super) fn warn_uncommitted(error: &Error) {
     tracing::warn!(%error, "offset commit before the rebalance failed; records may be read twice");
 }
 

@@ -30,7 +30,7 @@ use crate::TopicPartition;
 use crate::cluster::{AutoCreate, Topics};
 use crate::config::ConsumerConfig;
 use crate::consumer::assignor::{Assignments, Assignor, GroupMember};
-use crate::consumer::rebalance::{Flush, Offsets};
+use crate::consumer::flush::{Flush, Offsets};
 use crate::coordinator::Coordinator;
 use crate::error::Error;
 use crate::offsets::{self, Committer};

@@ -23,7 +23,7 @@ use tokio::sync::Notify;
 use super::{finish, warn_uncommitted};
 use crate::cluster::Attempts;
 use crate::config::ConsumerConfig;
-use crate::consumer::rebalance::{Flush, Offsets};
+use crate::consumer::flush::{Flush, Offsets};
 use crate::coordinator::Coordinator;
 use crate::error::Error;
 use crate::offsets::{self, Committer};
@@ -182,7 +182,9 @@ impl Membership {
     /// When it is no member: its partitions may belong to others.
     pub(in crate::consumer) fn committer(&self) -> Result<Committer, Error> {
         let state = self.state.lock();
-        let (code, why) = match state.phase {
+        // It can be a member again before the consumer has dropped the positions of its lost partitions.
+        let phase = if state.lost && state.phase == Phase::Member { Phase::Out } else { state.phase };
+        let (code, why) = match phase {
             Phase::Member => {
                 return Ok(Committer {
                     generation: state.epoch,

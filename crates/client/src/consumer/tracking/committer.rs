@@ -1,0 +1,142 @@
+//! The task that sends all commits of a consumer that tracks records.
+//!
+//! It sends one request at a time and reads the offsets again for each attempt, so commits cannot be reordered. Callers
+//! only wait for its result: one that is not polled, or is dropped, cannot block the others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_env::time::{self, Instant};
+use ottla_protocol::ErrorCode;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use super::tracker::Tracker;
+use crate::cluster::Attempts;
+use crate::consumer::flush::Offsets;
+use crate::consumer::group::Membership;
+use crate::coordinator::Coordinator;
+use crate::error::Error;
+use crate::offsets::{self, Committer};
+
+/// Keeps the task from spinning with `auto.commit.interval.ms=0`.
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Delivers the result of one commit to all callers that wait for it.
+type Waiters = watch::Sender<Result<(), Error>>;
+
+/// What the consumer, its handles, its completions and the task share.
+#[derive(Debug)]
+pub(super) struct Shared {
+    /// Taken before the locks of the membership and the cluster.
+    pub(super) state: Mutex<State>,
+    /// Wakes those who wait for the records of revoked partitions.
+    pub(super) drained: Notify,
+    requested: Notify,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) tracker: Tracker,
+    /// The membership under which the partitions of the tracker were assigned; `None` for a manual assignment.
+    pub(super) membership: Option<Membership>,
+    /// The callers of the next commit; `None` when the consumer is closed.
+    waiters: Option<Waiters>,
+}
+
+impl Shared {
+    pub(super) fn new() -> Self {
+        let state = State { tracker: Tracker::default(), membership: None, waiters: Some(Waiters::new(Ok(()))) };
+        Self { state: Mutex::new(state), drained: Notify::new(), requested: Notify::new() }
+    }
+
+    /// Fails all further commits, and releases the connections that the membership holds.
+    pub(super) fn close(&self) {
+        *self.state.lock() = State { tracker: Tracker::default(), membership: None, waiters: None };
+    }
+
+    /// Waits for a commit that begins after this call.
+    pub(super) async fn commit(&self) -> Result<(), Error> {
+        let outcome = self.state.lock().waiters.as_ref().map(Waiters::subscribe);
+        let mut outcome = outcome.ok_or(Error::Closed)?;
+        self.requested.notify_one();
+        outcome.changed().await.map_err(|_| Error::Closed)?;
+        Result::clone(&outcome.borrow())
+    }
+
+    /// Waits until no revoked partition has a record in progress.
+    pub(super) async fn drain(&self) {
+        loop {
+            let drained = self.drained.notified();
+            let is_draining = self.state.lock().tracker.is_draining();
+            if !is_draining {
+                return;
+            }
+            drained.await;
+        }
+    }
+
+    /// Commits on request, and after each `interval` if there is one, until the consumer is closed.
+    pub(super) async fn run(self: Arc<Self>, coordinator: Arc<Coordinator>, interval: Option<Duration>) {
+        let mut committed_at = Instant::now();
+        loop {
+            let wait = interval.map(|interval| interval.saturating_sub(committed_at.elapsed()).max(MIN_INTERVAL));
+            let is_automatic = tokio::select! {
+                biased;
+                () = self.requested.notified() => false,
+                () = time::sleep(wait.unwrap_or_default()), if wait.is_some() => true,
+            };
+            let Some(waiters) = self.take_waiters() else { return };
+            // The previous commit may have served the caller already.
+            if !is_automatic && waiters.receiver_count() == 0 {
+                continue;
+            }
+            committed_at = Instant::now();
+            let outcome = self.commit_retrying(&coordinator).await;
+            if let Err(watch::error::SendError(Err(e))) = waiters.send(outcome) {
+                tracing::warn!(error = %e, "the commit of finished records failed");
+            }
+        }
+    }
+
+    fn take_waiters(&self) -> Option<Waiters> {
+        self.state.lock().waiters.as_mut().map(|waiters| std::mem::replace(waiters, Waiters::new(Ok(()))))
+    }
+
+    async fn commit_retrying(&self, coordinator: &Coordinator) -> Result<(), Error> {
+        use ErrorCode::{IllegalGeneration, RebalanceInProgress, StaleMemberEpoch};
+        let mut attempts = Attempts::new(coordinator.cluster(), "committing offsets");
+        loop {
+            match attempts.run(self.commit_once(coordinator)).await {
+                Ok(()) => return Ok(()),
+                // Joins and heartbeats continue without a poll. They bring the new generation, or end the membership.
+                Err(e) if matches!(e.code(), Some(IllegalGeneration | RebalanceInProgress | StaleMemberEpoch)) => {
+                    attempts.wait_anyway(e).await?;
+                }
+                Err(e) => attempts.wait_after(e).await?,
+            }
+        }
+    }
+
+    async fn commit_once(&self, coordinator: &Coordinator) -> Result<(), Error> {
+        if self.snapshot()?.is_none() {
+            return Ok(());
+        }
+        // Connecting can take so long that offsets from before belong to an earlier assignment or topic.
+        coordinator.connection().await?;
+        let Some((committer, offsets)) = self.snapshot()? else { return Ok(()) };
+        offsets::commit(coordinator, &committer, &offsets).await
+    }
+
+    /// The offsets to commit, if any, and the identity for them. One lock covers both, so a new generation never
+    /// commits the partitions that an earlier one has lost.
+    fn snapshot(&self) -> Result<Option<(Committer, Offsets)>, Error> {
+        let state = self.state.lock();
+        let offsets = state.tracker.offsets();
+        if offsets.is_empty() {
+            return Ok(None);
+        }
+        let committer = state.membership.as_ref().map_or_else(|| Ok(Committer::outsider()), Membership::committer)?;
+        Ok(Some((committer, offsets)))
+    }
+}
