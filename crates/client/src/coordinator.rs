@@ -50,7 +50,7 @@ pub(crate) struct Coordinator {
 impl Coordinator {
     /// Of a group.
     pub(crate) fn new(cluster: Cluster, group: &str) -> Self {
-        let (joins, key) = (cluster.with_own_connections(), group.to_owned());
+        let (joins, key) = (cluster.with_additional_connections(), group.to_owned());
         Self {
             cluster,
             joins,

@@ -37,6 +37,7 @@ use crate::cluster::{Attempts, Cluster, Lane, Topics};
 use crate::config::ClientConfig;
 use crate::connection::{Connection, Response};
 use crate::error::Error;
+use crate::metrics::NetworkMetrics;
 use crate::requests::Request;
 
 pub use ottla_protocol::acl;
@@ -95,6 +96,12 @@ impl Admin {
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Returns a snapshot of the metrics. They include all users of its connections: see [`Self::with_cluster`].
+    #[must_use]
+    pub fn metrics(&self) -> NetworkMetrics {
+        self.cluster.traffic().snapshot()
     }
 
     /// Sends a request to any broker, once.

@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 use crate::backoff::Backoff;
 use crate::connection::{Address, Connection, ConnectionOptions, Identity, OnLost};
 use crate::error::ConnectionError;
+use crate::metrics::Traffic;
 
 /// The purpose of a connection. Brokers answer a connection in order, so a request that a broker delays (a fetch, a
 /// join) must not precede one that must be quick (a heartbeat).
@@ -29,6 +30,7 @@ pub(super) struct Links {
     options: ConnectionOptions,
     backoff: Backoff,
     on_lost: OnLost,
+    pub(super) traffic: Arc<Traffic>,
     links: Mutex<BTreeMap<(Lane, Address), Arc<Link>>>,
     /// One permit: its holder refreshes metadata over these connections.
     pub(super) refreshing: Semaphore,
@@ -43,12 +45,18 @@ impl fmt::Debug for Links {
 impl Links {
     /// `on_lost` runs when a connection ends for another reason than idleness or [`Self::close`].
     pub(super) fn new(options: ConnectionOptions, backoff: Backoff, on_lost: OnLost) -> Self {
-        Self { options, backoff, on_lost, links: Mutex::default(), refreshing: Semaphore::new(1) }
+        let traffic = Arc::new(Traffic::new(options.client_id.as_deref().unwrap_or_default()));
+        Self { options, backoff, on_lost, traffic, links: Mutex::default(), refreshing: Semaphore::new(1) }
     }
 
     /// Connections of the same client to the same brokers, none open yet.
     pub(super) fn separate(&self) -> Self {
         Self::new(self.options.clone(), self.backoff.clone(), Arc::clone(&self.on_lost))
+    }
+
+    /// As [`Self::separate`], but these connections count in the same metrics.
+    pub(super) fn additional(&self) -> Self {
+        Self { traffic: Arc::clone(&self.traffic), ..self.separate() }
     }
 
     /// Returns the connection if it is open now.
@@ -72,7 +80,7 @@ impl Links {
             self.links
                 .lock()
                 .entry((lane, address.clone()))
-                .or_insert_with(|| Arc::new(Link::new(self.backoff.clone()))),
+                .or_insert_with(|| Arc::new(Link::new(self.backoff.clone(), Arc::clone(&self.traffic)))),
         );
         link.get(address, expected, &self.options, &self.on_lost).await
     }
@@ -92,6 +100,7 @@ struct Link {
     /// One permit: its holder connects, the others wait for the outcome.
     turn: Semaphore,
     state: Mutex<LinkState>,
+    traffic: Arc<Traffic>,
 }
 
 #[derive(Debug)]
@@ -103,9 +112,9 @@ struct LinkState {
 }
 
 impl Link {
-    fn new(backoff: Backoff) -> Self {
+    fn new(backoff: Backoff, traffic: Arc<Traffic>) -> Self {
         let state = LinkState { connection: None, is_verified: false, backoff, not_before: None };
-        Self { turn: Semaphore::new(1), state: Mutex::new(state) }
+        Self { turn: Semaphore::new(1), state: Mutex::new(state), traffic }
     }
 
     fn ready(&self) -> Option<Connection> {
@@ -167,7 +176,7 @@ impl Link {
         }
         let mut outcome = match self.ready() {
             Some(connection) => Ok(connection),
-            None => Connection::connect_watched(address, options, on_lost).await,
+            None => Connection::connect_watched(address, options, on_lost, Arc::clone(&self.traffic)).await,
         };
         if let (Ok(connection), Some(expected)) = (&outcome, &expected)
             && let Err(error) = connection.verify(expected).await

@@ -39,6 +39,7 @@ use crate::backoff::Backoff;
 use crate::config::{ClientConfig, ConfigError};
 use crate::connection::{Address, Connection, ConnectionOptions, Identity, OnLost};
 use crate::error::{ConnectionError, Error, check};
+use crate::metrics::Traffic;
 use links::Links;
 
 /// First version of Metadata whose leader epochs are right while a partition is reassigned (Kafka:
@@ -179,6 +180,19 @@ impl Cluster {
             true => self.clone(),
             false => Self { links: Arc::new(self.links.separate()), ..self.clone() },
         }
+    }
+
+    /// As [`Self::with_own_connections`], for the same client: the connections count in its metrics.
+    pub(crate) fn with_additional_connections(&self) -> Self {
+        match self.shares_connections {
+            true => self.clone(),
+            false => Self { links: Arc::new(self.links.additional()), ..self.clone() },
+        }
+    }
+
+    /// The counters of this handle's connections.
+    pub(crate) fn traffic(&self) -> &Arc<Traffic> {
+        &self.links.traffic
     }
 
     /// Makes all clients of this handle use the same connections, which saves file descriptors and adds latency.

@@ -16,6 +16,7 @@ use ottla_security::Transport;
 use super::shared::OnLost;
 use super::{Address, Boxed, Connection, ConnectionOptions, versions};
 use crate::error::ConnectionError;
+use crate::metrics::Traffic;
 use crate::requests::Request;
 
 /// An attempt that is this old no longer holds up the next address of the name. It goes on beside the next one.
@@ -111,13 +112,15 @@ impl Connection {
         }
     }
 
-    /// As [`Self::connect`]; calls `on_lost` when the connection is lost later.
+    /// As [`Self::connect`]; counts the connection in `traffic`, and calls `on_lost` when it is lost later.
     pub(crate) async fn connect_watched(
         address: &Address,
         options: &ConnectionOptions,
         on_lost: OnLost,
+        traffic: Arc<Traffic>,
     ) -> Result<Self, ConnectionError> {
-        let connection = Self::connect(address, options).await?;
+        let connection = Self::connect(address, options).await.inspect_err(|_| traffic.connection_failed())?;
+        connection.inner.shared.count_in(traffic);
         connection.inner.shared.watch(on_lost);
         Ok(connection)
     }

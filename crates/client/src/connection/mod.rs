@@ -322,18 +322,19 @@ impl Connection {
         permit: OwnedSemaphorePermit,
     ) -> Result<Pending<R::Owned>, ConnectionError> {
         let (correlation_id, bytes) = self.encode(version, request)?;
-        Ok(Pending::new(self.push(queue, correlation_id, bytes, permit)?, version, self.clone()))
+        Ok(Pending::new(self.push(queue, R::NAME, correlation_id, bytes, permit)?, version, self.clone()))
     }
 
     fn push(
         &self,
         queue: Queue,
+        api: &'static str,
         correlation_id: i32,
         bytes: Vec<u8>,
         permit: OwnedSemaphorePermit,
     ) -> Result<ResponseFrame, ConnectionError> {
         let (answer, receiver) = oneshot::channel();
-        let in_flight = InFlight { correlation_id, answer, _permit: permit };
+        let in_flight = InFlight { correlation_id, api, queued_at: time::Instant::now(), answer, _permit: permit };
         self.inner.shared.push(queue, Outgoing { bytes, written: None }, Some(in_flight))?;
         Ok(receiver)
     }

@@ -14,6 +14,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use super::frames::FrameReader;
 use super::{ApiVersions, ConnectionOptions};
 use crate::error::ConnectionError;
+use crate::metrics::{ConnectionMeter, Traffic};
 
 /// The writer joins small frames up to this many bytes into one write.
 const JOIN_BYTES: usize = 64 << 10;
@@ -51,6 +52,8 @@ pub(super) struct State {
     pub(super) closed: Option<Arc<str>>,
     /// Requests that wait while the client authenticates again.
     held: Option<Vec<(Outgoing, Option<InFlight>)>>,
+    /// Counts the traffic of an open connection that belongs to a client.
+    meter: Option<ConnectionMeter>,
 }
 
 /// The place of a request among the others.
@@ -70,6 +73,8 @@ pub(super) struct Outgoing {
 
 pub(super) struct InFlight {
     pub(super) correlation_id: i32,
+    pub(super) api: &'static str,
+    pub(super) queued_at: time::Instant,
     pub(super) answer: oneshot::Sender<Result<Vec<u8>, ConnectionError>>,
     /// Held until the response arrives.
     pub(super) _permit: OwnedSemaphorePermit,
@@ -95,6 +100,9 @@ impl Shared {
         let mut state = self.state.lock();
         if let Some(cause) = &state.closed {
             return Err(self.lost(cause));
+        }
+        if let Some(meter) = &mut state.meter {
+            meter.request(outgoing.bytes.len(), in_flight.is_some());
         }
         if let (Queue::Ordinary, Some(held)) = (queue, &mut state.held) {
             held.push((outgoing, in_flight));
@@ -126,7 +134,12 @@ impl Shared {
     /// Hands a response frame to the oldest request in flight.
     fn deliver(&self, frame: Vec<u8>) -> Result<(), String> {
         let found = frame.get(4..8).and_then(|b| b.try_into().ok()).map(i32::from_be_bytes);
-        let oldest = self.state.lock().in_flight.pop_front();
+        let mut state = self.state.lock();
+        let oldest = state.in_flight.pop_front();
+        if let (Some(meter), Some(request)) = (&mut state.meter, &oldest) {
+            meter.response(request.api, frame.len(), request.queued_at.elapsed());
+        }
+        drop(state);
         match (found, oldest) {
             (Some(id), Some(request)) if id == request.correlation_id => {
                 // The receiver is gone if the caller dropped its future.
@@ -154,6 +167,7 @@ impl Shared {
                 return;
             }
             state.closed = Some(cause.into());
+            state.meter = None;
             for (outgoing, in_flight) in state.held.take().unwrap_or_default() {
                 state.outgoing.push_back(outgoing);
                 state.in_flight.extend(in_flight);
@@ -178,6 +192,14 @@ impl Shared {
         let _ = self.on_lost.set(Arc::clone(&on_lost));
         if self.state.lock().closed.is_some() {
             on_lost();
+        }
+    }
+
+    /// Counts the connection and its requests from now on, unless it is closed already.
+    pub(super) fn count_in(&self, traffic: Arc<Traffic>) {
+        let mut state = self.state.lock();
+        if state.closed.is_none() {
+            state.meter = Some(ConnectionMeter::open(traffic, Arc::clone(&self.address)));
         }
     }
 

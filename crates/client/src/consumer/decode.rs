@@ -113,6 +113,8 @@ pub(crate) struct FetchedRecords {
     returned: Option<i64>,
     /// What the batch that was decoded last takes.
     unpacked: Unpacked,
+    /// The uncompressed bytes of the records that were decoded since [`Self::take_decoded_bytes`].
+    decoded_bytes: usize,
     /// The bytes for which there was no room.
     missing: Option<usize>,
     /// Whether [`Self::sift`] has stopped at a data batch of format 2 that is too large to decompress.
@@ -143,6 +145,7 @@ impl FetchedRecords {
             next_offset: from_offset,
             returned: None,
             unpacked: Unpacked::default(),
+            decoded_bytes: 0,
             missing: None,
             is_oversized: false,
             options,
@@ -178,6 +181,11 @@ impl FetchedRecords {
     /// What the batches take whose records have all been returned.
     pub(super) fn returned_batches(&mut self) -> Unpacked {
         if self.open.is_empty() { std::mem::take(&mut self.unpacked) } else { Unpacked::default() }
+    }
+
+    /// Returns the uncompressed bytes of the records that were decoded since the previous call.
+    pub(super) fn take_decoded_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.decoded_bytes)
     }
 
     /// Bytes not yet decoded.
@@ -386,6 +394,8 @@ impl FetchedRecords {
         if compressed {
             self.take(open.iter().map(size).sum())?;
         }
+        self.decoded_bytes +=
+            if compressed { scratch.len() } else { batch.len().saturating_sub(record_batch::HEADER_BYTES) };
         self.open = open;
         Ok(())
     }
@@ -418,7 +428,9 @@ impl FetchedRecords {
             });
         }
         let (len, next_offset) = (entry.bytes.len(), entry.offset.saturating_add(1));
-        self.take(open.iter().map(size).sum())?;
+        let bytes: usize = open.iter().map(size).sum();
+        self.take(bytes)?;
+        self.decoded_bytes += bytes;
         self.open = open;
         self.opened(next_offset, -1);
         let _ = self.bytes.split_to(len);

@@ -27,6 +27,8 @@ const MIN_READ_AHEAD_BYTES: usize = 1 << 20;
 impl Consumer {
     /// Starts a fetch from each broker that has none in flight, while the buffer has room.
     pub(super) fn start_fetches(&mut self, now_ms: i64) {
+        // Every poll passes here, also before each wait.
+        self.publish_metrics();
         let buffered = self.buffer.bytes();
         let read_ahead = self.sessions.values().map(|session| session.response_bytes).sum::<usize>();
         if buffered >= read_ahead.max(MIN_READ_AHEAD_BYTES).min(self.config.fetch_max_bytes as usize)
@@ -83,6 +85,7 @@ impl Consumer {
             Ok(response) => response,
             Err(e) => {
                 session.failed();
+                self.meter.fetch_errors += 1;
                 self.cluster.mark_stale();
                 self.delay(&plan, retry_ms);
                 if !e.is_retriable() {
@@ -99,11 +102,14 @@ impl Consumer {
             Ok(decoded) => decoded,
             Err(e) => {
                 session.failed();
+                self.meter.fetch_errors += 1;
                 self.failed = Some(e.into());
                 return;
             }
         };
+        self.meter.throttle_time.record_ms(decoded.throttle_time_ms);
         if decoded.error_code != 0 {
+            self.meter.fetch_errors += 1;
             // The broker has dropped the session, or topic ids have changed: the next request is a full one.
             session.failed();
             if decoded.error_code != ErrorCode::FetchSessionIdNotFound.code() {
@@ -118,6 +124,9 @@ impl Consumer {
         let mut omitted: BTreeMap<_, _> = unconfirmed.filter_map(|(tp, _)| plan.all.get_key_value(tp)).collect();
         for (tp, outcome) in fetch::outcomes(&self.cluster, isolation, &plan, &response, &decoded) {
             omitted.remove(&tp);
+            if matches!(outcome, PartitionOutcome::Again { .. } | PartitionOutcome::Failed(_)) {
+                self.meter.fetch_errors += 1;
+            }
             self.apply_outcome(&tp, &plan, outcome, retry_ms);
         }
         // An incremental response omits idle partitions, which also confirms that their topics exist.
@@ -257,6 +266,7 @@ impl Consumer {
             });
             let next_offset = front.next_offset();
             self.returned.add(front.returned_batches());
+            self.meter.bytes += front.take_decoded_bytes() as u64;
             if let Some(state) = self.assignment.get_mut(&tp)
                 && let Place::At { position, fetch } = &mut state.place
             {
@@ -283,6 +293,11 @@ impl Consumer {
                     return Err(e);
                 }
             }
+        }
+        self.meter.records += records.len() as u64;
+        // `recv` takes single records, which must not cost a lock each.
+        if records.len() > 1 {
+            self.publish_metrics();
         }
         Ok(records)
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use ottla_protocol::record_batch::TimestampType;
 
 use crate::TopicPartition;
+use crate::trace::TraceContext;
 
 /// A record of a topic. Keys and values of uncompressed batches share the memory of the fetch response.
 #[derive(Debug, Clone)]
@@ -35,6 +36,13 @@ impl ConsumerRecord {
     #[must_use]
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition { topic: Arc::clone(&self.topic), partition: self.partition }
+    }
+
+    /// The span that sent it, from the last `traceparent` header and all `tracestate` headers. `None` if that
+    /// `traceparent` is missing or invalid.
+    #[must_use]
+    pub fn trace_context(&self) -> Option<TraceContext> {
+        TraceContext::from_headers(&self.headers)
     }
 }
 

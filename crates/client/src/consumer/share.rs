@@ -11,6 +11,7 @@
 mod acknowledgements;
 mod fetch;
 mod membership;
+mod metrics;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -30,6 +31,7 @@ use crate::cluster::{Cluster, Topics};
 use crate::config::ConsumerConfig;
 use crate::coordinator::Coordinator;
 use crate::error::Error;
+use crate::trace::{ConsumerTracer, Propagator};
 use acknowledgements::{Acknowledgements, Acquired};
 use fetch::{Fetched, Session};
 use membership::Membership;
@@ -65,6 +67,7 @@ pub struct ShareConsumer {
     refresh_backoff: Backoff,
     /// Records of the last poll, and those that are acknowledged but not sent.
     acknowledgements: Acknowledgements,
+    meter: metrics::Meter,
 }
 
 impl fmt::Debug for ShareConsumer {
@@ -98,6 +101,7 @@ impl ShareConsumer {
             sessions: BTreeMap::new(),
             requests: FuturesUnordered::new(),
             acknowledgements: Acknowledgements::default(),
+            meter: metrics::Meter::default(),
         })
     }
 
@@ -105,6 +109,12 @@ impl ShareConsumer {
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Returns a value that creates a [`process` span](crate::trace) for each record that the application passes to it.
+    #[must_use]
+    pub fn tracer(&self, propagator: impl Propagator) -> ConsumerTracer {
+        ConsumerTracer::new(&self.config, propagator)
     }
 
     /// Says what became of a record of the last poll. Without a call it is accepted.
@@ -129,6 +139,7 @@ impl ShareConsumer {
                     self.acknowledgements.acquired(partition, acquired);
                 }
                 if !records.is_empty() {
+                    self.meter.returned(records.len());
                     return Ok(records);
                 }
             }
@@ -182,7 +193,9 @@ impl ShareConsumer {
         }
         let mut by_broker: BTreeMap<i32, Vec<fetch::Partition>> = BTreeMap::new();
         let view = self.cluster.view();
-        for (topic_id, partition) in self.membership.partitions() {
+        let assigned = self.membership.partitions();
+        self.meter.assigned(&assigned);
+        for (topic_id, partition) in assigned {
             let Some(topic) = view.topic_by_id(topic_id) else { continue };
             let Some((leader, _)) = view.leader(&topic.name, partition) else { continue };
             let partition = TopicPartition::new(&*topic.name, partition);
@@ -200,6 +213,7 @@ impl ShareConsumer {
                 continue;
             }
             let request = session.request(partitions, &mut self.acknowledgements);
+            self.meter.acknowledged(std::mem::take(&mut self.acknowledgements.taken), false);
             let (cluster, config) = (self.cluster.clone(), Arc::clone(&self.config));
             let member = Arc::clone(self.membership.member_id());
             self.requests.push(task::spawn("share-fetch", async move {
@@ -209,6 +223,7 @@ impl ShareConsumer {
     }
 
     fn fetched(&mut self, fetched: Fetched) -> Result<(), Error> {
+        self.meter.fetched(&fetched);
         self.sessions.insert(fetched.broker, Some(fetched.session));
         if fetched.has_moved {
             self.cluster.mark_stale();
@@ -232,7 +247,7 @@ impl ShareConsumer {
         for (broker, session) in &mut self.sessions {
             if let Some(session) = session {
                 let member = self.membership.member_id();
-                fetch::acknowledge(
+                let sent = fetch::acknowledge(
                     &self.cluster,
                     &self.config,
                     member,
@@ -241,7 +256,9 @@ impl ShareConsumer {
                     &mut self.acknowledgements,
                     false,
                 )
-                .await?;
+                .await;
+                self.meter.acknowledged(std::mem::take(&mut self.acknowledgements.taken), sent.is_err());
+                sent?;
             }
         }
         self.acknowledgements.check_stored()
@@ -276,8 +293,10 @@ impl ShareConsumer {
                     session,
                     &mut self.acknowledgements,
                     true,
-                );
-                outcome = outcome.and(last.await);
+                )
+                .await;
+                self.meter.acknowledged(std::mem::take(&mut self.acknowledgements.taken), last.is_err());
+                outcome = outcome.and(last);
             }
         }
         outcome.and(self.acknowledgements.check_stored()).and(self.membership.leave().await)

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_metrics::Counter;
 use ottla_protocol::Uuid;
 use ottla_protocol::compression::Compression;
 use tokio::sync::OwnedSemaphorePermit;
@@ -88,6 +89,8 @@ pub(super) struct Accumulator {
     /// A partition of a transaction whose sequences have a gap.
     gap: Option<TopicPartition>,
     pub(super) failures: Failures,
+    /// The records of all failed batches.
+    pub(super) failed_records: Arc<Counter>,
 }
 
 #[derive(Default)]
@@ -128,6 +131,7 @@ impl Accumulator {
             closed: false,
             gap: None,
             failures: Failures::default(),
+            failed_records: Arc::default(),
         }
     }
 
@@ -225,7 +229,8 @@ impl Accumulator {
             }
             none => {
                 self.next_batch_id += 1;
-                none.insert(OpenBatch::new(self.next_batch_id, compression, transactional, memory, now_ms()))
+                let failed = Arc::clone(&self.failed_records);
+                none.insert(OpenBatch::new(self.next_batch_id, compression, transactional, memory, now_ms(), failed))
             }
         };
         let index = open.append(record, timestamp_ms, batch_size);

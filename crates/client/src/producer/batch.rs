@@ -1,6 +1,9 @@
 //! A batch of the producer: collects records while it is open, is encoded when it is sent, and completes all its
 //! records with one outcome.
 
+use std::sync::Arc;
+
+use ottla_metrics::Counter;
 use ottla_protocol::compression::Compression;
 use ottla_protocol::record_batch::{self, BatchBuilder, BatchHeader, BatchOptions};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -35,26 +38,40 @@ pub(super) type BatchId = (u64, u32);
 
 /// Completes the records of a batch, once.
 #[derive(Debug, Clone)]
-pub(super) struct Completion(watch::Sender<Option<End>>);
+pub(super) struct Completion {
+    end: watch::Sender<Option<End>>,
+    /// The number that a failure adds to `failed`.
+    records: i32,
+    /// The producer's count of failed records.
+    failed: Arc<Counter>,
+}
 
 impl Completion {
-    fn new() -> Self {
-        Self(watch::Sender::new(None))
+    fn new(records: i32, failed: Arc<Counter>) -> Self {
+        Self { end: watch::Sender::new(None), records, failed }
+    }
+
+    /// The completion of a part of the batch. The records of a batch that has expired are counted already.
+    fn part(&self, records: i32) -> Self {
+        Self::new(if self.is_complete() { 0 } else { records }, Arc::clone(&self.failed))
     }
 
     pub(super) fn subscribe(&self) -> OutcomeReceiver {
-        self.0.subscribe()
+        self.end.subscribe()
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.0.borrow().is_some()
+        self.end.borrow().is_some()
     }
 
     /// Completes the records. The first end counts: a batch may have expired while its request was in flight.
     pub(super) fn complete(&self, end: End) {
-        self.0.send_if_modified(|current| {
+        self.end.send_if_modified(|current| {
             let is_first = current.is_none();
             if is_first {
+                if matches!(end, End::Outcome(Err(_))) {
+                    self.failed.add(self.records as u64);
+                }
                 *current = Some(end);
             }
             is_first
@@ -89,6 +106,7 @@ impl OpenBatch {
         transactional: bool,
         memory: OwnedSemaphorePermit,
         now_ms: i64,
+        failed: Arc<Counter>,
     ) -> Self {
         let options = BatchOptions { compression, transactional, ..BatchOptions::default() };
         Self {
@@ -96,7 +114,7 @@ impl OpenBatch {
             builder: BatchBuilder::new(options),
             records: 0,
             created_ms: now_ms,
-            completion: Completion::new(),
+            completion: Completion::new(0, failed),
             memory,
             delivery: None,
         }
@@ -111,6 +129,7 @@ impl OpenBatch {
         self.builder.append(timestamp_ms, record.key, record.value, record.headers);
         let index = self.records;
         self.records += 1;
+        self.completion.records = self.records;
         index
     }
 
@@ -240,7 +259,7 @@ impl Batch {
             identity,
             in_doubt: false,
             refused: false,
-            completion: Completion::new(),
+            completion: self.completion.part(records),
             memory,
         };
         let parts = [
@@ -279,8 +298,6 @@ fn halves(batch: &[u8], at: i32) -> Option<[BatchBuilder; 2]> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use tokio::sync::Semaphore;
 
     use super::*;
@@ -289,7 +306,7 @@ mod tests {
     fn a_batch_splits_into_halves_that_keep_records_sequences_and_memory() {
         let memory = Arc::new(Semaphore::new(10));
         let permit = Arc::clone(&memory).try_acquire_many_owned(10).expect("memory is left");
-        let mut open = OpenBatch::new(7, Compression::Zstd, false, permit, 0);
+        let mut open = OpenBatch::new(7, Compression::Zstd, false, permit, 0, Arc::default());
         for value in [b"a", b"b", b"c"] {
             open.append(&ProducerRecord::new("t", value).with_headers(&[("h", None)]), 1000, 0);
         }

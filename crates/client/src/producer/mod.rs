@@ -15,6 +15,7 @@ mod ready;
 mod record;
 mod request;
 mod sender;
+mod traced;
 mod transactions;
 
 use std::fmt;
@@ -32,6 +33,8 @@ pub use record::{Delivery, ProducerRecord, RecordMetadata};
 use crate::cluster::{Cluster, PartitionView, TopicView};
 use crate::config::ProducerConfig;
 use crate::error::Error;
+use crate::metrics::ProducerMetrics;
+use crate::trace::Propagator;
 use accumulator::{Accumulator, Limits};
 use batch::End;
 use sender::{Lease, Shared};
@@ -42,6 +45,8 @@ use transactions::Transactions;
 #[derive(Clone)]
 pub struct Producer {
     inner: Arc<Inner>,
+    /// See [`Self::with_tracing`].
+    propagator: Option<Arc<dyn Propagator>>,
 }
 
 struct Inner {
@@ -98,9 +103,10 @@ impl Producer {
             wake: Notify::new(),
             transactions,
             lease: OnceLock::new(),
+            metrics: Mutex::default(),
         });
         let sender = task::spawn("producer-sender", sender::run(Arc::clone(&shared))).abort_on_drop();
-        Self { inner: Arc::new(Inner { shared, memory, sender }) }
+        Self { inner: Arc::new(Inner { shared, memory, sender }), propagator: None }
     }
 
     /// Makes every request, including a retry, depend on a lease. Only the first call has an effect.
@@ -121,12 +127,35 @@ impl Producer {
         &self.inner.shared.cluster
     }
 
+    /// Returns a snapshot of the metrics, which all handles of the producer share.
+    #[must_use]
+    pub fn metrics(&self) -> ProducerMetrics {
+        let shared = &self.inner.shared;
+        let mut metrics = shared.metrics.lock().clone();
+        metrics.record_error_total += shared.accumulator.lock().failed_records.get();
+        metrics.buffer_total_bytes = shared.config.buffer_memory.min(Semaphore::MAX_PERMITS) as u64;
+        metrics.buffer_available_bytes = self.inner.memory.available_permits() as u64;
+        metrics.network = shared.cluster.traffic().snapshot();
+        metrics
+    }
+
     /// Adds a record to a batch. Waits only while the topic or partition is unknown or `buffer.memory` is used up, at
     /// most `max.block.ms`. Consecutive calls keep their order within a partition.
     ///
     /// # Errors
     /// When the record is too large, or topic, partition or memory are not there after `max.block.ms`.
     pub async fn send(&self, record: ProducerRecord<'_>) -> Result<Delivery, Error> {
+        let appended = match &self.propagator {
+            None => self.append(record).await,
+            Some(propagator) => self.append_traced(&**propagator, record).await,
+        };
+        if appended.is_err() {
+            self.inner.shared.metrics.lock().record_error_total += 1;
+        }
+        appended
+    }
+
+    async fn append(&self, record: ProducerRecord<'_>) -> Result<Delivery, Error> {
         let shared = &self.inner.shared;
         let size = self.check_size(&record)?;
         // Most records need no wait, and then no clock.
@@ -152,7 +181,7 @@ impl Producer {
             // `delivery.timeout.ms` begins now: the call may have waited for longer than that.
             let now_ms = time::monotonic_ms;
             let (index, outcome, news) = accumulator.append(&name, partition, &record, timestamp_ms, memory, now_ms)?;
-            (Delivery { topic: name, partition, first: index, index, timestamp_ms, outcome }, news)
+            (Delivery { topic: name, partition, first: index, index, timestamp_ms, outcome, span: None }, news)
         };
         if news {
             shared.wake.notify_one();
@@ -204,7 +233,10 @@ impl Producer {
         let acquired = time::timeout(after, Arc::clone(&self.inner.memory).acquire_many_owned(permits)).await;
         match acquired {
             Ok(permit) => permit.map_err(|_| Error::Closed),
-            Err(_) => Err(self.timed_out("waiting for buffer.memory", self.inner.shared.config.max_block)),
+            Err(_) => {
+                self.inner.shared.metrics.lock().buffer_exhausted_total += 1;
+                Err(self.timed_out("waiting for buffer.memory", self.inner.shared.config.max_block))
+            }
         }
     }
 

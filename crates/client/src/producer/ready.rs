@@ -53,12 +53,14 @@ impl Producer {
     /// Adds records to batches, until one of them would have to wait or cannot be written. Hand that one to
     /// [`Self::send`], which waits or returns the error. Both calls keep the order within a partition.
     ///
-    /// Each record costs less than with [`Self::send`].
+    /// Each record costs less than with [`Self::send`]. A handle [with tracing](Self::with_tracing) adds no record
+    /// here, because each one needs its own span.
     pub fn send_ready<R: Outgoing>(&self, records: &[R]) -> Sent {
         let mut sent = Sent::default();
         let Some(first) = records.first().and_then(Outgoing::record) else { return sent };
         let shared = &self.inner.shared;
-        if shared.transactions.as_ref().is_some_and(|transactions| !transactions.takes_all_partitions()) {
+        let adds_partitions = shared.transactions.as_ref().is_some_and(|t| !t.takes_all_partitions());
+        if adds_partitions || self.propagator.is_some() {
             return sent;
         }
         let view = shared.cluster.view();
@@ -127,7 +129,8 @@ impl Producer {
                     None => {
                         open.delivery = Some((call, sent.deliveries.len()));
                         let (topic, outcome) = (Arc::clone(&topic.name), open.completion().subscribe());
-                        let delivery = Delivery { topic, partition, first: index, index, timestamp_ms, outcome };
+                        let delivery =
+                            Delivery { topic, partition, first: index, index, timestamp_ms, outcome, span: None };
                         sent.deliveries.push((sent.records, delivery));
                     }
                 }

@@ -4,8 +4,9 @@ use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use super::batch::{End, OutcomeReceiver};
+use super::batch::{Acknowledged, End, OutcomeReceiver};
 use crate::error::Error;
+use crate::trace::SendSpan;
 
 /// A record to write. It borrows its data; `send` copies them into a batch.
 #[derive(Debug, Clone, Copy, Default)]
@@ -96,6 +97,8 @@ pub struct Delivery {
     pub(super) index: i32,
     pub(super) timestamp_ms: i64,
     pub(super) outcome: OutcomeReceiver,
+    /// The span of a traced record, which ends with this delivery.
+    pub(super) span: Option<Box<SendSpan>>,
 }
 
 impl Delivery {
@@ -129,30 +132,48 @@ impl Delivery {
     /// # Errors
     /// When the broker has not written the record. After a timeout or a lost connection it may have written it.
     pub async fn wait(mut self) -> Result<RecordMetadata, Error> {
-        let acknowledged = loop {
-            let end = self.outcome.wait_for(Option::is_some).await.map_err(|_| Error::Closed)?.clone();
-            match end.ok_or(Error::Closed)? {
-                End::Outcome(outcome) => break outcome?,
-                End::Split { at, parts: [first, _] } if self.index < at => self.outcome = first,
-                End::Split { at, parts: [first, second] } => {
-                    if self.first < at {
-                        let earlier = Self { topic: Arc::clone(&self.topic), index: at - 1, outcome: first, ..self };
-                        earlier.await?;
-                    }
-                    (self.first, self.index, self.outcome) = ((self.first - at).max(0), self.index - at, second);
+        let acknowledged = match self.acknowledged().await {
+            Ok(acknowledged) => acknowledged,
+            Err(error) => {
+                if let Some(span) = &self.span {
+                    span.failed(&error);
                 }
+                return Err(error);
             }
         };
         let known = acknowledged.base_offset >= 0;
+        let offset = if known { acknowledged.base_offset + i64::from(self.index) } else { -1 };
+        if let Some(span) = &self.span {
+            span.written(offset);
+        }
         Ok(RecordMetadata {
             topic: self.topic,
             partition: self.partition,
-            offset: if known { acknowledged.base_offset + i64::from(self.index) } else { -1 },
+            offset,
             timestamp_ms: match acknowledged.log_append_time_ms {
                 -1 => self.timestamp_ms,
                 broker_time => broker_time,
             },
         })
+    }
+
+    /// Waits for the outcome of the batch, and follows the record into the parts of a batch that is split.
+    async fn acknowledged(&mut self) -> Result<Acknowledged, Error> {
+        loop {
+            let end = self.outcome.wait_for(Option::is_some).await.map_err(|_| Error::Closed)?.clone();
+            match end.ok_or(Error::Closed)? {
+                End::Outcome(outcome) => return outcome,
+                End::Split { at, parts: [first, _] } if self.index < at => self.outcome = first,
+                End::Split { at, parts: [first, second] } => {
+                    if self.first < at {
+                        let topic = Arc::clone(&self.topic);
+                        let earlier = Self { topic, index: at - 1, outcome: first, span: None, ..*self };
+                        earlier.await?;
+                    }
+                    (self.first, self.index, self.outcome) = ((self.first - at).max(0), self.index - at, second);
+                }
+            }
+        }
     }
 }
 
@@ -170,7 +191,6 @@ mod tests {
     use ottla_env::task::Runtime;
     use tokio::sync::watch;
 
-    use super::super::batch::Acknowledged;
     use super::*;
 
     #[test]
@@ -183,6 +203,7 @@ mod tests {
             index,
             timestamp_ms: 0,
             outcome: outcome.clone(),
+            span: None,
         };
         let mut all = delivery(0);
         assert!(all.absorb(delivery(3)).is_ok());

@@ -28,6 +28,7 @@ use crate::cluster::{Broker, Cluster, ClusterView, Lane, Topics};
 use crate::config::{Acks, ProducerConfig};
 use crate::connection::{Address, Connection, Response};
 use crate::error::{ConnectionError, Error};
+use crate::metrics::ProducerMetrics;
 
 /// How often an expired lease is checked while records wait for it.
 const LEASE_CHECK_MS: i64 = 50;
@@ -49,6 +50,8 @@ pub(super) struct Shared {
     /// For a producer with a `transactional.id`.
     pub(super) transactions: Option<Transactions>,
     pub(super) lease: OnceLock<Lease>,
+    /// The totals. [`super::Producer::metrics`] adds the records of failed batches, the memory and the network.
+    pub(super) metrics: Mutex<ProducerMetrics>,
 }
 
 impl Shared {
@@ -205,6 +208,9 @@ impl Sender {
             d.topic_id = view.topic(&d.topic).map(|t| t.id).unwrap_or_default();
         }
         let started = start(connection, &self.shared.config, self.shared.transactions.as_ref(), &drained);
+        if started.is_ok() {
+            self.count_sent(&drained);
+        }
         self.waiting.push(Box::pin(async move {
             let outcome = match started {
                 Ok(started) => started.await,
@@ -212,6 +218,17 @@ impl Sender {
             };
             Event::Produced(broker, drained, outcome)
         }));
+    }
+
+    fn count_sent(&self, drained: &[Drained]) {
+        let now_ms = time::monotonic_ms();
+        let mut metrics = self.shared.metrics.lock();
+        for Drained { batch, .. } in drained {
+            metrics.batch_total += 1;
+            metrics.record_send_total += batch.records as u64;
+            metrics.byte_total += batch.len_bytes() as u64;
+            metrics.record_queue_time.record(Duration::from_millis((now_ms - batch.created_ms).max(0) as u64));
+        }
     }
 
     fn connect(&mut self, broker: i32) {
@@ -344,6 +361,7 @@ impl Sender {
     }
 
     fn answered(&mut self, broker: i32, drained: Vec<Drained>, response: &ProduceResponse<'_>) {
+        self.shared.metrics.lock().produce_throttle_time.record_ms(response.throttle_time_ms);
         if response.throttle_time_ms > 0 {
             let until_ms = time::monotonic_ms() + i64::from(response.throttle_time_ms);
             self.throttled_until_ms.insert(broker, until_ms);
@@ -394,6 +412,7 @@ impl Sender {
                 let split = self.shared.accumulator.lock().split(&topic, partition, batch);
                 match split {
                     Ok(()) => {
+                        self.shared.metrics.lock().batch_split_total += 1;
                         tracing::debug!(topic = &*topic, partition, "split a batch that is too large for the topic")
                     }
                     Err(batch) => self.fail(&topic, partition, *batch, e),
@@ -416,6 +435,7 @@ impl Sender {
         let wait = (0..=d.batch.attempts.min(10)).map(|_| backoff.next(random::next_u64())).last();
         let wait_ms = if at_once { 0 } else { wait.unwrap_or_default().as_millis() as i64 };
         tracing::debug!(topic = &*d.topic, partition = d.partition, %error, ?why, "produce failed; retrying");
+        self.shared.metrics.lock().record_retry_total += d.batch.records as u64;
         self.shared.accumulator.lock().retry(d, why, error, time::monotonic_ms() + wait_ms);
     }
 }

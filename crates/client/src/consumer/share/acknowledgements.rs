@@ -37,6 +37,8 @@ pub(super) struct Acknowledgements {
     decided: BTreeMap<TopicPartition, Offsets>,
     /// A partition whose broker has rejected acknowledgements, or may not have received them.
     pub(super) failed: Option<TopicPartition>,
+    /// The records that [`Self::take`] has returned since the metrics were updated.
+    pub(super) taken: u64,
 }
 
 impl Acknowledgements {
@@ -87,6 +89,7 @@ impl Acknowledgements {
     pub(super) fn take(&mut self, partition: &TopicPartition) -> Vec<(i64, i64, i8)> {
         let mut ranges: Vec<(i64, i64, i8)> = Vec::new();
         for (offset, kind) in self.decided.remove(partition).into_iter().flatten() {
+            self.taken += u64::from(kind != GAP);
             match ranges.last_mut() {
                 Some((_, last, same)) if *last + 1 == offset && *same == kind => *last = offset,
                 _ => ranges.push((offset, offset, kind)),

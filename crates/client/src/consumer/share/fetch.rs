@@ -58,6 +58,10 @@ pub(super) struct Fetched {
     pub(super) unacknowledged: Option<TopicPartition>,
     /// Another broker leads one of the partitions.
     pub(super) has_moved: bool,
+    /// The uncompressed bytes of the fetched records.
+    pub(super) bytes: usize,
+    /// `None` without a response.
+    pub(super) throttle_time_ms: Option<i32>,
 }
 
 impl Session {
@@ -109,6 +113,8 @@ pub(super) async fn send(
         lost: Vec::new(),
         unacknowledged: None,
         has_moved: false,
+        bytes: 0,
+        throttle_time_ms: None,
     };
     let partitions: Vec<TopicPartition> = request.session.partitions.keys().cloned().collect();
     let acknowledged = request.named.iter().find(|(_, ranges)| !ranges.is_empty());
@@ -140,6 +146,7 @@ async fn exchange(
     let timeout = config.client.request_timeout + config.fetch_max_wait;
     let response = connection.send_at(version, &message, timeout).await?;
     let decoded = response.decode()?;
+    fetched.throttle_time_ms = Some(decoded.throttle_time_ms);
     check(decoded.error_code, || format!("the share session with broker {}", fetched.broker), None)?;
     let mut records = Vec::new();
     for topic in &decoded.responses {
@@ -166,7 +173,8 @@ async fn exchange(
                 continue;
             }
             let bytes = response.share(partition.records.bytes());
-            let acquired = decode(config, tp, partition, bytes, &mut records)?;
+            let (acquired, decoded_bytes) = decode(config, tp, partition, bytes, &mut records)?;
+            fetched.bytes += decoded_bytes;
             if !acquired.is_empty() {
                 fetched.acquired.push((tp.clone(), acquired));
             }
@@ -217,14 +225,14 @@ fn fetch_topic((partition, ranges): &(Partition, Ranges)) -> f::FetchTopic<'stat
     f::FetchTopic { topic_id: partition.topic_id, partitions: vec![data], ..Default::default() }
 }
 
-/// Decodes the acquired records of a partition. Returns the acquired ranges.
+/// Decodes the acquired records of a partition. Returns the acquired ranges, and the decoded bytes.
 fn decode(
     config: &ConsumerConfig,
     tp: &TopicPartition,
     partition: &PartitionData<'_>,
     bytes: bytes::Bytes,
     records: &mut Vec<SharedRecord>,
-) -> Result<Vec<Acquired>, Error> {
+) -> Result<(Vec<Acquired>, usize), Error> {
     let range = |range: &ottla_protocol::messages::share_fetch_response::AcquiredRecords<'_>| Acquired {
         first_offset: range.first_offset,
         last_offset: range.last_offset,
@@ -240,7 +248,7 @@ fn decode(
             records.push(SharedRecord { record, delivery_count: of_range.delivery_count });
         }
     }
-    Ok(acquired)
+    Ok((acquired, fetched.take_decoded_bytes()))
 }
 
 /// Sends all acknowledgements for a broker, and ends the session if `is_last`.
