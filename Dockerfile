@@ -1,7 +1,7 @@
 # Builds the image from source: docker build -t ottla .
 # The binary links to the C library of BUILDER, so BASE must not be an older Debian release.
 ARG BUILDER=rust:1.95-slim-bookworm
-ARG BASE=debian:stable-slim
+ARG BASE=debian:trixie-slim
 
 FROM ${BUILDER} AS build
 # `dist` takes longer to build and produces a faster broker.

@@ -371,10 +371,10 @@ pub(crate) fn for_image() -> Vec<String> {
     lacking
 }
 
-/// The files of a small Debian, as the image `debian:stable-slim` has them, in a tar file.
+/// The files of a small Debian, as the image `debian:trixie-slim` has them, in a tar file.
 pub(crate) fn debian() -> Result<PathBuf> {
     // With the CA certificates in the base, the image builds without a network.
-    const OPTIONS: &str = "--variant=minbase --include=ca-certificates stable";
+    const OPTIONS: &str = "--variant=minbase --include=ca-certificates trixie";
     let dir = crate::shell::target().join("image/debian");
     once(&dir, OPTIONS, || {
         let files = dir.join("files");

@@ -1,5 +1,5 @@
 //! Builds the container image with Buildah, and runs nodes from its files. A container engine is not needed, and a
-//! registry neither: the base is Debian from its own packages, as in `debian:stable-slim`.
+//! registry neither: the base is Debian from its own packages, as in `debian:trixie-slim`.
 //!
 //! ```text
 //!   debootstrap ──> base ──packaging/Containerfile──> image ──chroot, in a network namespace──> a node or three of each kind

@@ -7,18 +7,22 @@ use anyhow::{Context, Result, ensure};
 use super::once;
 use crate::shell::{Cmd, has};
 
-/// A virtual environment with `compat/python/{list}.txt`; returns its interpreter.
+/// A virtual environment with `compat/python/{list}.txt` and its constraints; returns its interpreter.
 pub(super) fn python(root: &Path, compat: &Path, list: &str) -> Result<PathBuf> {
     let requirements = root.join("compat/python").join(format!("{list}.txt"));
+    let constraints = root.join("compat/python/constraints").join(format!("{list}.txt"));
+    let versions = [std::fs::read_to_string(&requirements)?, std::fs::read_to_string(&constraints)?].concat();
     let dir = compat.join(format!("python-{list}"));
     let interpreter = dir.join("bin/python");
-    once(&dir, &std::fs::read_to_string(&requirements)?, || {
+    once(&dir, &versions, || {
         ensure!(has("python3"), "python3 is not installed");
         ensure!(super::programs::has_venv(), "python3-venv is not installed");
         Cmd::new("python3").args(["-m", "venv"]).args([&dir]).output()?;
         Cmd::new(&interpreter)
             .args(["-m", "pip", "install", "--quiet", "--no-compile", "--disable-pip-version-check", "-r"])
             .args([&requirements])
+            .args(["-c"])
+            .args([&constraints])
             .output()
             .map(drop)
     })?;
@@ -120,4 +124,24 @@ pub(super) fn go_module(source: &Path, dir: &Path, name: &str) -> Result<PathBuf
     let build = Cmd::new("go").args(["build", "-o"]).args([&program, Path::new(".")]);
     build.dir(source).env("GOTOOLCHAIN", "local").output()?;
     Ok(program)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    #[test]
+    fn the_constraints_include_every_python_requirement() {
+        let dir = crate::shell::root().join("compat/python");
+        let names = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        for name in names.filter(|name| name.starts_with("requirements")) {
+            let constraints = fs::read_to_string(dir.join("constraints").join(&name)).unwrap_or_default();
+            for line in fs::read_to_string(dir.join(&name)).unwrap().lines().filter(|line| !line.starts_with('#')) {
+                let Some((package, version)) = line.split_once("==") else { continue };
+                let pin = format!("{}=={version}", package.split('[').next().unwrap().to_lowercase());
+                let is_pinned = constraints.split_whitespace().any(|word| word == pin);
+                assert!(is_pinned, "{name}: {pin} has no constraint; run compat/python/constraints/update.sh");
+            }
+        }
+    }
 }

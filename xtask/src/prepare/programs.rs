@@ -258,7 +258,13 @@ fn unpack(name: &str, dir: &str) -> Result<PathBuf> {
     let dir = target().join(dir);
     once(&dir, name, || {
         ensure!(has("apt-get") && has("dpkg-deb"), "{name} is not installed");
-        apt_get().args(["download", "-qq", name]).dir(&dir).output()?;
+        let download = || apt_get().args(["download", "-qq", name]).dir(&dir).output();
+        // The package lists can be missing, or name a version that an update has removed from the archive.
+        if let Err(e) = download() {
+            ensure!(is_root(), "{e:#}\n`sudo apt-get update` may help");
+            apt_get().args(["update", "-qq"]).output()?;
+            download()?;
+        }
         let is_package = |path: &PathBuf| path.extension().is_some_and(|end| end == "deb");
         let package = std::fs::read_dir(&dir)?.filter_map(|entry| Some(entry.ok()?.path())).find(is_package);
         Cmd::new("dpkg-deb").args(["-x"]).args([&package.context("nothing was fetched")?, &dir]).output().map(drop)

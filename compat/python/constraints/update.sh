@@ -1,0 +1,13 @@
+#!/bin/sh
+# Rewrites the constraints file of each requirements file, for all platforms and Python 3.11 or later. Requires uv.
+# Existing versions are kept where possible. Arguments are passed to uv, such as --upgrade.
+set -eu
+cd "$(dirname "$0")"
+for requirements in ../requirements*.txt ../../fixtures/requirements.txt; do
+    case $requirements in
+        */fixtures/*) constraints=requirements-fixtures.txt ;;
+        *) constraints=${requirements#../} ;;
+    esac
+    uv pip compile --quiet --universal --python-version 3.11 --no-annotate \
+        --custom-compile-command compat/python/constraints/update.sh --output-file "$constraints" "$@" "$requirements"
+done
