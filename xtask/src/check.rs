@@ -46,6 +46,7 @@ const TYPED_PYTHON: &[&str] = &[
     "compat/python/calm_consumer.py",
     "compat/python/calm_producers.py",
     "compat/python/delay.py",
+    "compat/python/typed_records.py",
     "compat/python/verbs.py",
     "compat/suites",
     "packaging/pytest",
@@ -122,6 +123,12 @@ pub(crate) fn beside_lints(count: &mut Count) {
         Cmd::cargo_on_bench(["clippy", "--quiet", "--all-targets"]).args(["--", "-D", "warnings"]).run()
     });
     step("check: streams without a C compiler", &["cargo-clippy"], &without_c);
+    step("check: connect and serde without default features", &["cargo-clippy"], &|| {
+        ["ottla-connect", "ottla-serde"].into_iter().try_for_each(|package| {
+            Cmd::cargo(["clippy", "--quiet", "--package", package, "--no-default-features", "--", "-D", "warnings"])
+                .run()
+        })
+    });
     step("check: the binary without optional features", &["cargo-clippy"], &|| {
         ["", "connect", "rest-proxy", "sql"].into_iter().try_for_each(|feature| {
             Cmd::cargo(["clippy", "--quiet", "--no-default-features", "--features", feature, "--", "-D", "warnings"])

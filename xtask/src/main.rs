@@ -17,6 +17,7 @@
 //! notices.rs   `notices`: the licenses of dependencies
 //! macos.rs     `macos`: type-checks the code for macOS
 //! packages.rs  the tests of a crate or a change   semver.rs  `semver`: released public items
+//! publishable.rs  `package-crates`: the crates that can be published
 //! ```
 //!
 //! Two kinds of verb, never mixed: those that only look (`check`, `tidy`, `test`, `sim`, `compat`, `crash`) and those
@@ -46,6 +47,7 @@ mod package;
 mod packages;
 mod planted;
 mod prepare;
+mod publishable;
 mod rule;
 mod semver;
 mod shell;
@@ -115,6 +117,9 @@ cargo xtask VERB
   compat released-data
                       opens the data and backups that earlier releases wrote, from the directory in RELEASED_DATA
   compat tutorials    the quick start, the tutorials and the recipes, with the code of their pages
+  compat rust-applications
+                      builds examples/applications with Git dependencies on the current commit, and runs the programs
+                      against Ottla and Apache Kafka
   compat sql | streams-java
                       the same SELECT as a push, a pull and a persistent query; applications of Kafka Streams in Java and in
                       Rust that write the same, and take over each other's state
@@ -150,6 +155,7 @@ cargo xtask VERB
   bench connect [--help]
                       Ottla's Connect worker beside Kafka Connect
   package [--check]   a Debian package and a tarball in target/package; --check installs and runs them
+  package-crates      packages the application crates and their dependencies, and builds each from its archive
   notices DIRECTORY   writes the license notices that must accompany a distributed binary
   run [ARGS...]       the unoptimized `ottla` that the tests also use, such as `run server`
   docs                write: the generated pages of docs/reference/
@@ -191,6 +197,7 @@ fn run(args: &[String]) -> Result<()> {
         "fuzz" => fuzz::verb(rest),
         "bench" => bench::verb(rest),
         "package" => package::verb(rest),
+        "package-crates" => suites::alone(publishable::verify),
         "count" => match rest.first().map(String::as_str) {
             None => suites::alone(instructions::gate),
             Some("--write") => instructions::write(),

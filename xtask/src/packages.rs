@@ -18,12 +18,13 @@ const GLOBAL: [&str; 4] = ["Cargo.toml", "Cargo.lock", "clippy.toml", ".cargo/co
 /// A member of the workspace.
 #[derive(Debug)]
 pub(crate) struct Package {
-    name: String,
+    pub(crate) name: String,
+    pub(crate) is_publishable: bool,
     /// Relative to the root, such as `crates/broker`.
     dir: String,
     /// Cargo's flags that select its unit and integration tests.
     targets: Vec<String>,
-    dependencies: Vec<String>,
+    pub(crate) dependencies: Vec<String>,
     dev_dependencies: Vec<String>,
 }
 
@@ -42,6 +43,7 @@ impl Package {
         };
         Some(Self {
             name: package["name"].as_str()?.to_owned(),
+            is_publishable: package["publish"].is_null(),
             dir: dir.to_str()?.to_owned(),
             targets: package["targets"].as_array()?.iter().filter_map(flag).collect(),
             dependencies: used(false),

@@ -24,8 +24,8 @@ pub(crate) fn is_patch(path: &str) -> bool {
 }
 
 /// What a copy of the tree needs to build the simulated tests.
-const COPIED: [&str; 8] =
-    ["Cargo.toml", "Cargo.lock", "clippy.toml", "rustfmt.toml", "crates", "examples", "monitoring", "xtask/Cargo.toml"];
+const COPIED: [&str; 7] =
+    ["Cargo.toml", "Cargo.lock", "clippy.toml", "rustfmt.toml", "crates", "monitoring", "xtask/Cargo.toml"];
 
 /// Copies the tree to `target/planted/tree` with every patch applied; returns where. Unchanged files keep their time,
 /// so that the next build is incremental.

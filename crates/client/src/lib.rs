@@ -38,7 +38,7 @@
 //!             Connection        one socket: frames, versions, timeouts
 //! ```
 //!
-//! The directory `examples/` of the repository has whole programs: `produce`, `consume_group`, `transaction`,
+//! The directory `examples/` of this package has whole programs: `produce`, `consume_group`, `transaction`,
 //! `share_consumer` and `admin`.
 
 pub mod admin;
