@@ -2,7 +2,7 @@
 
 As a program, this module builds the first applications in a directory, which needs the network: it saves the files of
 each language, and runs all commands except the last, which starts the application. It also downloads the
-libraries of each recipe.
+libraries of each recipe. `rust_builds.py` builds the application in Rust.
 """
 
 import re
@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 # The directory of each application, and its heading.
-LANGUAGES = {"java": "Java with Spring", "python": "Python", "go": "Go", "node": "Node.js"}
+LANGUAGES = {"java": "Java with Spring", "python": "Python", "go": "Go", "node": "Node.js", "rust": "Rust"}
 RECIPES = {"logs": "use/application-logs.md", "flink": "use/flink.md"}
 BLOCK = re.compile(r"^(?:<!-- test file: (\S+) -->\n)?```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
@@ -71,6 +71,7 @@ def download(page: str, directory: Path) -> None:
 
 if __name__ == "__main__":
     for name in LANGUAGES:
-        build(name, Path(sys.argv[1]) / name)
+        if name != "rust":
+            build(name, Path(sys.argv[1]) / name)
     for name, page in RECIPES.items():
         download(page, Path(sys.argv[1]) / name)

@@ -1,6 +1,6 @@
 """Runs the tutorials and recipes as the pages show them, each against a new `ottla server` on its default ports.
 
-The argument is the directory in which `pages.py` has built the applications.
+The argument is the directory in which `pages.py` and `rust_builds.py` have built the applications.
 """
 
 import json

@@ -281,7 +281,7 @@ fn run_dir() -> PathBuf {
 /// What has brokers of its own.
 type Alone = fn(&mut Count, &Options, &Prepared, &Path) -> Result<()>;
 
-const ALONE: [(&str, Alone); 32] = [
+const ALONE: [(&str, Alone); 33] = [
     (rolling::NAME, |count, options, prepared, dir| {
         if options.peer != Peer::Kafka {
             count.outcome(rolling::NAME, rolling::run(prepared, dir));
@@ -342,6 +342,12 @@ const ALONE: [(&str, Alone); 32] = [
     (isolated::AIOKAFKA.name, |count, options, _, dir| isolated::AIOKAFKA.run(count, options.peer, dir)),
     (isolated::RELEASED_DATA.name, |count, options, _, dir| isolated::RELEASED_DATA.run(count, options.peer, dir)),
     (isolated::TUTORIALS.name, |count, options, _, dir| isolated::TUTORIALS.run(count, options.peer, dir)),
+    (isolated::RUST_APPLICATIONS.name, |count, options, _, dir| {
+        if options.peer != Peer::Kafka {
+            isolated::RUST_APPLICATIONS.run(count, options.peer, dir)?;
+        }
+        isolated::RUST_APPLICATIONS.run(count, Peer::Kafka, &dir.join("with-kafka"))
+    }),
     (kubernetes::NAME, |count, options, _, _| kubernetes::run(count, options.peer)),
     (kafka_tests::NAME, |count, options, _, _| kafka_tests::run_all(count, options.peer)),
     (librdkafka::NAME, |count, options, prepared, dir| {

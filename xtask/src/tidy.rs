@@ -2,6 +2,7 @@
 //!
 //! Each file holds one idea and returns sentences; an empty list is a pass.
 
+mod applications;
 mod arrows;
 mod circles;
 mod comments;
@@ -37,6 +38,7 @@ fn complaints(root: &Path) -> Result<Vec<String>> {
     all.extend(prose::check(&tree));
     all.extend(comments::check(&tree));
     all.extend(connectors::check(&tree));
+    all.extend(applications::check(&tree));
     all.extend(sizes::check(&tree));
     all.extend(served::check(&tree));
     all.extend(planted::check(&tree));

@@ -1,4 +1,5 @@
-//! Runs `compat/suites`: the tests of client libraries, the data that earlier releases wrote, and the tutorials.
+//! Runs `compat/suites`: the tests of client libraries, the data that earlier releases wrote, the tutorials, and the
+//! example applications in Rust.
 //!
 //! All use fixed ports, so each runs in its own namespaces.
 
@@ -31,8 +32,14 @@ pub(super) const RELEASED_DATA: Suite =
     Suite { name: "released-data", module: &["suites.released_data"], install: released_data };
 pub(super) const TUTORIALS: Suite =
     Suite { name: "tutorials", module: &["suites.tutorials"], install: client_suites::tutorials };
+pub(super) const RUST_APPLICATIONS: Suite = Suite {
+    name: "rust-applications",
+    module: &["suites.rust_applications"],
+    install: client_suites::rust_applications,
+};
 
-pub(super) const NAMES: [&str; 5] = [FRANZ_GO.name, SARAMA.name, AIOKAFKA.name, RELEASED_DATA.name, TUTORIALS.name];
+pub(super) const NAMES: [&str; 6] =
+    [FRANZ_GO.name, SARAMA.name, AIOKAFKA.name, RELEASED_DATA.name, TUTORIALS.name, RUST_APPLICATIONS.name];
 
 fn released_data() -> Result<Installed> {
     let dir = std::env::var_os("RELEASED_DATA").context("RELEASED_DATA is not set")?;
@@ -55,9 +62,11 @@ impl Suite {
             Ok(installed)
         });
         let Some(installed) = count.or_skip(&format!("compat {}", self.name), installed) else { return Ok(()) };
+        // An example that does not compile is a failure, not a missing prerequisite.
         if self.name == TUTORIALS.name {
-            // An example that does not compile is a failure, not a missing prerequisite.
             client_suites::build_applications(&installed.dir)?;
+        } else if self.name == RUST_APPLICATIONS.name {
+            client_suites::build_rust("applications", &installed.dir)?;
         }
         let mut suite = isolated()
             .args([installed.python])

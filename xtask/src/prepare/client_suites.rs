@@ -60,14 +60,28 @@ pub(crate) fn tutorials() -> Result<Installed> {
     Ok(Installed { python: "python3".into(), dir: target().join("compat/suites/tutorials") })
 }
 
-/// Builds the applications with the commands of their pages, unless the pages are unchanged.
+pub(crate) fn rust_applications() -> Result<Installed> {
+    require(&["ip", "python3"])?;
+    ensure!(root().join(".git").exists(), "the applications require a Git checkout");
+    let python = clients::python(&root(), &target().join("compat"), "requirements")?;
+    Ok(Installed { python, dir: target().join("compat/suites/rust-applications") })
+}
+
+/// Builds the applications with the commands of their pages. Only the one in Rust can change while the pages do not.
 pub(crate) fn build_applications(dir: &Path) -> Result<()> {
     let mut pages = String::new();
     for page in ["docs/start/first-application.md", "docs/use/application-logs.md", "docs/use/flink.md"] {
         pages.push_str(&std::fs::read_to_string(root().join(page))?);
     }
     let build = Cmd::new("python3").args(["-B", "compat/suites/pages.py"]).args([dir]).env("GOTOOLCHAIN", "local");
-    once(dir, &pages, || build.run()).map(drop)
+    once(dir, &pages, || build.run())?;
+    build_rust("tutorial", &dir.join("rust"))
+}
+
+/// Builds the `applications` or the `tutorial` with the crates of the current commit, and puts the programs in `dir`.
+pub(crate) fn build_rust(what: &str, dir: &Path) -> Result<()> {
+    let build = Cmd::new("python3").args(["-B", "-m", "suites.rust_builds", what]).args([dir]);
+    build.args([target().join("compat/suites/rust-target")]).env("PYTHONPATH", root().join("compat")).run()
 }
 
 fn go(dir: &Path) -> Cmd {
