@@ -11,6 +11,7 @@ use crate::event_time::EventTime;
 use crate::global::GlobalStores;
 use crate::processor::{AnyProcessor, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
+use crate::serde::SerdeFailure;
 use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, StoreFailure, Unsent};
 use crate::{BoxError, Header, InputRecord, OutputRecord, RecordMetadata, TaskId};
 
@@ -194,6 +195,10 @@ impl TaskState {
     fn handle(&mut self, node: usize, cause: BoxError) -> Result<(), BoxError> {
         // Without a place for its state the task cannot process the next record either.
         if cause.is::<ProcessingError>() || cause.is::<StateFull>() || cause.is::<StoreFailure>() {
+            return Err(cause);
+        }
+        // The record may be valid, so it must not be skipped.
+        if cause.is::<SerdeFailure>() {
             return Err(cause);
         }
         let config = self.config.clone();

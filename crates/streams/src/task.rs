@@ -13,6 +13,7 @@ use crate::event_time::{EventTime, UNLIMITED};
 use crate::global::GlobalStores;
 use crate::inputs::Inputs;
 use crate::processor::{Punctuation, PunctuationType};
+use crate::serde::SerdeFailure;
 use crate::state::{CurrentRecord, TaskNode, TaskState};
 use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec, Unsent};
 use crate::topology::{AnySource, Node, NodeKind, ReadError, Topics, changelog_name};
@@ -276,7 +277,7 @@ impl Task {
     /// Asks the deserialization exception handler.
     fn unreadable(&mut self, record: &InputRecord, cause: BoxError) -> Result<(), StreamsError> {
         let (topic, partition, offset) = (record.topic.to_string(), record.partition, record.offset);
-        if self.is_transient(&cause) {
+        if self.is_transient(&cause) || cause.is::<SerdeFailure>() {
             return Err(StreamsError::Deserialization { topic, partition, offset, cause });
         }
         let config = self.state.config.clone();

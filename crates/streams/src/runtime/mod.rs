@@ -10,6 +10,7 @@
 
 mod alignment;
 mod application;
+pub(crate) mod caller;
 mod changelogs;
 mod cleaner;
 mod collector;

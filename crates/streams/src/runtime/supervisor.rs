@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::application::{Application, ThreadReport};
+use super::caller::Caller;
 use super::cleaner;
 use super::error::RuntimeError;
 use super::global::GlobalFeeder;
@@ -126,12 +127,12 @@ async fn start_global(
         return Ok(None);
     }
     let mut feeder = GlobalFeeder::new(Arc::clone(application), global)?;
-    feeder.restore().await?;
+    Caller::GlobalTask.scope(Arc::clone(application), feeder.restore()).await?;
     Ok(Some(feeder))
 }
 
 async fn follow_global(supervised: Arc<Supervised>, feeder: GlobalFeeder) {
-    if let Err(error) = feeder.follow().await {
+    if let Err(error) = Caller::GlobalTask.scope(Arc::clone(&supervised.application), feeder.follow()).await {
         supervised.fail(error);
     }
 }
@@ -185,7 +186,8 @@ async fn run_thread(
     member: Arc<Member>,
     queries: mpsc::Receiver<Query>,
 ) -> Result<(), RuntimeError> {
-    StreamThread::connect(application, number, member, queries).await?.run().await
+    let thread = StreamThread::connect(Arc::clone(&application), number, member, queries).await?;
+    Caller::Tasks.scope(application, thread.run()).await
 }
 
 fn join(application: &Application, thread: usize) -> Result<Member, RuntimeError> {

@@ -2,8 +2,9 @@
 //!
 //! Types that Kafka has a serde for need none in the DSL: strings, bytes, numbers, booleans and UUIDs. Others are given
 //! one in [`Consumed`](crate::Consumed), [`Produced`](crate::Produced), [`Grouped`](crate::Grouped) and
-//! [`Materialized`](crate::Materialized).
+//! [`Materialized`](crate::Materialized). The crate `ottla-serde` has serdes for a schema registry.
 
+mod failure;
 mod json;
 mod list;
 mod plain;
@@ -14,6 +15,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+#[doc(hidden)]
+pub use failure::SerdeFailure;
 pub use json::JsonSerde;
 pub use list::ListSerde;
 pub use plain::{
@@ -23,6 +26,8 @@ pub use windowed::{SessionWindowedSerde, TimeWindowedSerde};
 
 pub(crate) use windowed::{session_key, split_session_key, split_window_key, window_key};
 
+#[doc(hidden)]
+pub use crate::runtime::caller::Caller;
 use crate::{BoxError, Header};
 
 /// Serializes and deserializes keys or values. It may block, for instance while it asks a schema registry.
@@ -41,6 +46,12 @@ pub trait Serde<T>: Send + Sync {
     /// When the bytes are not of this format.
     fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError>;
 
+    /// As [`deserialize`](Self::deserialize), for a source record, which has had no effect yet and can be read again.
+    #[doc(hidden)]
+    fn deserialize_source(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
+        self.deserialize(topic, headers, bytes)
+    }
+
     /// The bytes that choose the partition of a key, when they are not those of the key itself.
     ///
     /// # Errors
@@ -57,6 +68,10 @@ impl<T, S: Serde<T> + ?Sized> Serde<T> for Arc<S> {
 
     fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
         (**self).deserialize(topic, headers, bytes)
+    }
+
+    fn deserialize_source(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
+        (**self).deserialize_source(topic, headers, bytes)
     }
 
     fn partition_key(&self, topic: &str, data: &T) -> Result<Option<Bytes>, BoxError> {

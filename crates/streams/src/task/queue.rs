@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::Task;
+use crate::serde::SerdeFailure;
 use crate::{BoxError, InputRecord, StreamsError};
 
 /// What became of the first queued record.
@@ -87,6 +88,6 @@ impl Task {
     }
 
     pub(super) fn is_transient(&self, cause: &BoxError) -> bool {
-        self.is_transient.is_some_and(|is_transient| is_transient(cause))
+        SerdeFailure::is_transient(cause) || self.is_transient.is_some_and(|is_transient| is_transient(cause))
     }
 }

@@ -113,7 +113,7 @@ pub(crate) fn serde_of<T: 'static>(
 }
 
 fn deserialize<T>(serde: &SharedSerde<T>, record: &InputRecord, bytes: Option<&Bytes>) -> Result<Option<T>, ReadError> {
-    let read = |bytes: &Bytes| serde.deserialize(&record.topic, &record.headers, bytes);
+    let read = |bytes: &Bytes| serde.deserialize_source(&record.topic, &record.headers, bytes);
     bytes.map_or(Ok(None), read).map_err(ReadError::Deserialization)
 }
 
