@@ -63,6 +63,8 @@ pub enum StoreErrorKind {
     Incompatible,
     /// The client is not authenticated or not authorized.
     Denied,
+    /// The registry cannot be reached, so the same request may succeed later.
+    Unavailable,
     /// Any other cause.
     Other,
 }

@@ -10,6 +10,7 @@ pub mod lookup;
 mod response;
 mod retry;
 mod rules;
+mod serdes;
 mod subjects;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,8 @@ pub use codec::{Codec, compact};
 pub use known::Known;
 use response::Outcome;
 pub use retry::Retry;
+#[doc(hidden)]
+pub use serdes::Registration;
 
 /// Most bytes of the texts that it remembers with their ids, and as many of the schemas that it has asked for.
 const MAX_KNOWN: usize = if cfg!(test) { 16 * ENTRY } else { 32 << 20 };
@@ -267,7 +270,7 @@ impl Registry {
             };
             match attempts.next() {
                 Some(delay) => independent_io(time::sleep(delay)).await,
-                None => return Err(failure.into()),
+                None => return Err(StoreError { kind: StoreErrorKind::Unavailable, error: failure }),
             }
         }
     }

@@ -53,13 +53,18 @@ impl Registry {
     /// Registers a schema under the path of a subject, unless it would inherit a rule that forbids its use. Such a
     /// version could lack the tags of the fields that other clients encrypt.
     pub(crate) async fn register(&self, subject: &str, schema: &Value) -> Result<i32, StoreError> {
+        self.check_inherited_rules(subject).await?;
+        self.post(&format!("{subject}/versions"), schema).await
+    }
+
+    pub(crate) async fn check_inherited_rules(&self, subject: &str) -> Result<(), StoreError> {
         let latest = match self.ask::<Stored>(&format!("{subject}/versions/latest"), None).await {
-            Err(error) if self.is_down() => return Err(error),
+            Err(error) if error.kind == StoreErrorKind::Unavailable => return Err(error),
             latest => latest.unwrap_or_default(),
         };
         match latest.and_then(|latest| self.remember_rules(SchemaId::Id(latest.id?), &latest.rule_set).refusal) {
             Some(cause) => Err(self.refuse(cause).into()),
-            None => self.post(&format!("{subject}/versions"), schema).await,
+            None => Ok(()),
         }
     }
 
