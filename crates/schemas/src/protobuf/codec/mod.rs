@@ -10,6 +10,7 @@ mod fields;
 mod known;
 mod time;
 mod types;
+mod walk;
 mod warnings;
 
 use std::collections::BTreeSet;
