@@ -9,7 +9,7 @@ use super::peer::{Broker, Peer, Place, Quorum, free_ports};
 use super::{Options, driver};
 use crate::count::Count;
 use crate::prepare::Prepared;
-use crate::shell::{Cmd, root};
+use crate::shell::{Cmd, root, target};
 
 /// How it is called on the command line.
 pub(super) const NAME: &str = "schema-registry";
@@ -34,9 +34,25 @@ pub(super) fn run(count: &mut Count, options: &Options, prepared: &Prepared, dir
             Err(lacking) => count.not_run(&format!("compat {}: {lacking}", driver.name)),
         }
     }
+    typed_records(count, prepared, &broker.bootstrap, &format!("http://{address}"))?;
     broker.stop()?;
     evolution(count, options, prepared)?;
     println!("<-- {NAME}: {:.1} s", start.elapsed().as_secs_f64());
+    Ok(())
+}
+
+/// Exchanges records between `ottla-serde` and Confluent's serializers.
+fn typed_records(count: &mut Count, prepared: &Prepared, bootstrap: &str, registry: &str) -> Result<()> {
+    let Some(python) = &prepared.python else {
+        count.not_run("compat typed records: the Python clients are not installed");
+        return Ok(());
+    };
+    // Selecting the server gives the dependencies the features of the other test builds.
+    let packages = ["--package", "ottla-server", "--package", "ottla-serde"];
+    Cmd::cargo(["build", "--quiet", "--example", "serde_peer"]).args(packages).with_clippy().run()?;
+    let (script, peer) = (root().join("compat/python/typed_records.py"), target().join("debug/examples/serde_peer"));
+    Cmd::new(python).args(["-B"]).args([script, peer]).args([bootstrap, registry]).run()?;
+    count.passed += 1;
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use super::source::Tree;
 
 /// Each crate with those of ours that it may depend on, beside those that have a rule of their own (below).
 /// The order is that of the layers; an entry here without a crate in the tree, and the reverse, is a complaint.
-const ARROWS: [(&str, &[&str]); 41] = [
+const ARROWS: [(&str, &[&str]); 42] = [
     ("protocol", &[]),
     ("protocol-gen", &[]),
     ("env", &[]),
@@ -35,6 +35,7 @@ const ARROWS: [(&str, &[&str]); 41] = [
     ("connectors", &["connect-api", "client", "http", "object-store", "schemas", "security"]),
     ("connect", &["audit", "connect-api", "connectors", "registry-client", "client", "http", "schemas"]),
     ("streams", &["client"]),
+    ("serde", &["streams", "connect-api", "registry-client", "schemas", "client"]),
     ("sql", &["audit", "streams", "connect-api", "registry-client", "schemas", "client", "http", "journal"]),
     ("backup", &["client", "link", "object-store", "schema-registry", "storage"]),
     ("balance", &["client"]),
@@ -86,6 +87,7 @@ const ARROWS: [(&str, &[&str]); 41] = [
             "records",
             "registry-client",
             "remote-log",
+            "serde",
             "streams",
             "http",
             "tools",
@@ -174,6 +176,8 @@ fn may(name: &str, allowed: &[&str], section: &str, dependency: &str) -> bool {
         ("build-dependencies", _) => false,
         // Tests may use the testkit and whatever lies below their own crate's layer.
         ("dev-dependencies", "testkit" | "env" | "protocol") => true,
+        // Its tests enable its own optional features.
+        ("dev-dependencies", "serde") if name == "serde" => true,
         // A worker runs the connectors that are tested.
         ("dev-dependencies", "connect") if name == "connectors" => true,
         // Fixed plans back up and restore whole nodes, and link clusters.
