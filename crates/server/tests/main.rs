@@ -21,6 +21,7 @@ mod moving;
 mod secured;
 mod support;
 
+mod applications;
 mod apply;
 mod audit;
 mod authorizer_kafka;
