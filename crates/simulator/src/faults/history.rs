@@ -122,6 +122,12 @@ impl History {
         })
     }
 
+    /// Whether a node has crashed within two seconds after a time.
+    pub(crate) fn has_crash_soon_after(&self, time: Instant) -> bool {
+        let crashes = |fault| matches!(fault, Fault::Crash | Fault::PowerFailure | Fault::Outage | Fault::SoleSurvivor);
+        self.entries.iter().any(|entry| crashes(entry.fault) && (time..time + seconds(2)).contains(&entry.began))
+    }
+
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }

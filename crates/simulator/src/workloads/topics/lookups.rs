@@ -108,12 +108,9 @@ async fn delete_records(topic: Arc<Topic>) {
         let (began, was_in_sync) = (time::Instant::now(), is_in_sync(&admin, &topic, index).await);
         let deleted = admin.delete_records(&[(topic.partition(index), offset)].into()).await;
         let is_acknowledged = deleted.is_ok_and(|results| results.values().all(Result::is_ok));
-        if is_acknowledged
-            && was_in_sync
-            && is_in_sync(&admin, &topic, index).await
-            && began.elapsed().as_millis() < 1_000
-        {
-            topic.model.lock().partitions[index].deleted = offset;
+        let has_reached_all = is_acknowledged && was_in_sync && is_in_sync(&admin, &topic, index).await;
+        if has_reached_all && began.elapsed().as_millis() < 1_000 {
+            topic.model.lock().partitions[index].deleted.push((began, offset));
         }
     }
 }

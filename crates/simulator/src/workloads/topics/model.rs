@@ -54,9 +54,9 @@ pub(super) struct Partition {
     pub(super) end: i64,
     /// The highest end that a leader has reported, by its epoch.
     pub(super) ends: BTreeMap<i32, i64>,
-    /// The highest offset of a DeleteRecords request, and of an acknowledged one.
+    /// The highest offset of a DeleteRecords request, and the start time and offset of each acknowledged one.
     pub(super) deletable: i64,
-    pub(super) deleted: i64,
+    pub(super) deleted: Vec<(ottla_env::time::Instant, i64)>,
     /// The offset of each DeleteRecords request, and the known end at that time.
     pub(super) deletions: Vec<(i64, i64)>,
 }

@@ -51,13 +51,12 @@ async fn read_all(topic: &Topic, partition: usize) -> anyhow::Result<Vec<Replica
     }
     let (model, name) = (topic.model.lock(), topic.partition(partition));
     let (known, first) = (&model.partitions[partition], &replicas[0]);
+    // Followers checkpoint a deletion within a second. After a kill, Kafka 4.4 returns even the leader's records.
+    let durable = known.deleted.iter().rfind(|(began, _)| !topic.world.faults.lock().has_crash_soon_after(*began));
+    let (deleted, highest) = (durable.map_or(0, |(_, offset)| *offset), first.end.max(known.end));
     for Replica { node, start, end, committed, .. } in &replicas {
-        ensure!(
-            *end == first.end && *end >= known.end,
-            "{name} ends at {end} on node-{node}, not {}",
-            first.end.max(known.end)
-        );
-        ensure!(*start >= known.deleted, "{name} starts at {start} on node-{node}, not {}", known.deleted);
+        ensure!(*end == first.end && *end >= known.end, "{name} ends at {end} on node-{node}, not {highest}");
+        ensure!(*start >= deleted, "{name} starts at {start} on node-{node}, not {deleted}");
         ensure!(topic.kind != Kind::Unclean || *committed == first.committed, "{name} differs on node-{node}");
     }
     if topic.kind == Kind::Delayed {
