@@ -156,7 +156,7 @@ pub const WORKLOADS: &[Workload] = &[
     },
     Workload {
         name: "synced-rate",
-        title: "3 brokers, 100 B records, three replicas that sync before the acknowledgment",
+        title: "3 brokers, 100 B records, three replicas; Ottla syncs before it acknowledges, Kafka does not",
         shape: steady(Steady { condition: Some(Condition::Synced), ..SATURATED }, Figure::Rate),
         bounds: Bounds { kafka_throughput: Some(1.0), ..NONE },
     },
