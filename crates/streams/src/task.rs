@@ -44,14 +44,14 @@ struct TaskSource {
 }
 
 impl TaskSource {
-    /// The timestamp that the extractor chooses for a record; -1 if the record cannot be read.
-    fn timestamp_of(&self, record: &InputRecord, partition_time_ms: i64) -> i64 {
+    /// The timestamp that the extractor chooses for a record.
+    fn timestamp_of(&self, record: &InputRecord, partition_time_ms: i64) -> Result<i64, ReadError> {
         let mut timestamp_ms = -1;
         let read = self.source.read(record, partition_time_ms, &mut |read| {
             timestamp_ms = read.timestamp_ms;
             Ok(())
         });
-        if read.is_ok() { timestamp_ms } else { -1 }
+        read.map(|()| timestamp_ms)
     }
 }
 
