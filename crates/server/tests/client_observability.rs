@@ -130,6 +130,14 @@ async fn an_invalid_header_of_the_application_is_kept_and_ignored(node: &Node, s
     assert_eq!(spans.take("process orders").parent_span_id.to_bytes(), [0; 8]);
 }
 
+async fn a_record_with_a_context_is_sent_in_a_client_span(spans: &Spans, traced: &Producer) {
+    for (name, kind) in [("traceparent", SpanKind::Client), ("tracestate", SpanKind::Producer)] {
+        spans.0.lock().clear();
+        write(traced, &[(name, Some(TRACEPARENT.as_bytes()))]).await;
+        assert_eq!(spans.take("send orders").span_kind, kind, "{name}");
+    }
+}
+
 async fn tracing_is_off_by_default(node: &Node, spans: &Spans) {
     let offset = write(&node.producer(&[]).await, &[]).instrument(tracing::info_span!("checkout")).await;
     assert!(spans.0.lock().iter().all(|span| span.name == "checkout"));
@@ -158,6 +166,7 @@ fn spans_continue_through_the_headers_of_records() {
         a_foreign_trace_continues_with_its_state(&node, &spans, &traced).await;
         spans.0.lock().clear();
         an_invalid_header_of_the_application_is_kept_and_ignored(&node, &spans, &traced).await;
+        a_record_with_a_context_is_sent_in_a_client_span(&spans, &traced).await;
         spans.0.lock().clear();
         tracing_is_off_by_default(&node, &spans).await;
         a_rejected_record_has_an_error(&node, &spans, &traced).await;

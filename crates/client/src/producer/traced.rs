@@ -12,7 +12,8 @@ impl Producer {
     /// `traceparent` and `tracestate`, which count toward the size of the record.
     ///
     /// The span is a child of the current span. It ends when the [`Delivery`] has been awaited or is dropped.
-    /// A record that has a `traceparent` header keeps its headers, and an existing `tracestate` is never replaced.
+    /// A record that has a `traceparent` header keeps its headers, and its span has the kind `client`.
+    /// An existing `tracestate` is never replaced.
     #[must_use]
     pub fn with_tracing(self, propagator: impl Propagator) -> Self {
         Self { propagator: Some(Arc::new(propagator)), ..self }
@@ -25,8 +26,9 @@ impl Producer {
         record: ProducerRecord<'a>,
     ) -> Boxed<'a, Result<Delivery, Error>> {
         Box::pin(async move {
-            let span = SendSpan::new(&self.inner.shared.config.client.client_id, &record);
-            let context = if has_header(&record, TRACEPARENT) { None } else { span.context(propagator) };
+            let has_context = has_header(&record, TRACEPARENT);
+            let span = SendSpan::new(&self.inner.shared.config.client.client_id, &record, has_context);
+            let context = if has_context { None } else { span.context(propagator) };
             let traceparent;
             let mut headers = record.headers.to_vec();
             if let Some(context) = &context {

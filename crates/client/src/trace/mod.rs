@@ -28,7 +28,7 @@
 //! | Field | Span `send` | Span `process` |
 //! |---|---|---|
 //! | `otel.name` | `send TOPIC` | `process TOPIC` |
-//! | `otel.kind` | `producer` | `consumer` |
+//! | `otel.kind` | `producer`, or `client` if the record already has a `traceparent` | `consumer` |
 //! | `messaging.system` | `kafka` | `kafka` |
 //! | `messaging.operation.name`, `messaging.operation.type` | `send` | `process` |
 //! | `messaging.destination.name` | the topic | the topic |
@@ -114,11 +114,13 @@ impl ConsumerTracer {
 pub(crate) struct SendSpan(Span);
 
 impl SendSpan {
-    pub(crate) fn new(client_id: &str, record: &ProducerRecord<'_>) -> Self {
+    /// `has_context` is true if the record already has a trace context, so that this span is not its producer.
+    pub(crate) fn new(client_id: &str, record: &ProducerRecord<'_>, has_context: bool) -> Self {
+        let kind = if has_context { "client" } else { "producer" };
         Self(tracing::info_span!(
             "send",
             "otel.name" = format_args!("send {}", record.topic),
-            "otel.kind" = "producer",
+            "otel.kind" = kind,
             "otel.status_code" = Empty,
             "error.type" = Empty,
             "messaging.system" = "kafka",
