@@ -97,7 +97,8 @@ fn a_member_that_is_removed_during_a_join_does_not_commit_its_old_positions() {
         });
         poll(&mut consumer).await;
         mock.with(|s| s.delayed_joins.clear());
-        mock.until("the second generation", |s| s.count(ApiKey::SyncGroup) == 2).await;
+        // Without a lease, each heartbeat is followed by another SyncGroup request.
+        mock.until("the second generation", |s| s.count(ApiKey::SyncGroup) >= 2).await;
         let sent = mock.with(|s| s.count(ApiKey::Heartbeat));
         mock.until("its heartbeats", |s| s.count(ApiKey::Heartbeat) >= sent + 2).await;
         assert_eq!(consumer.commit().await.expect_err("it has no partition").code(), Some(ErrorCode::UnknownMemberId));
