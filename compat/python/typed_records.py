@@ -11,7 +11,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -146,6 +146,18 @@ def python_reads_rust() -> None:
     expect([reference.subject for reference in references or []], ["money.proto"])
 
 
+def contracts_round_trip() -> None:
+    """The last day of the calendar and the branches of unions, in the record that `python_reads_rust` has written."""
+    ends = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
+    contract = {"last_day": date.max, "ends": ends, "reference": 7, "event": ("Cancelled", {"id": 3})}
+    expect(receive("rust-contracts", AvroDeserializer(registry, return_record_name=True)), [contract])
+    schema = registry.get_latest_version("rust-contracts-value").schema
+    send("python-contracts", AvroSerializer(registry, schema.schema_str), contract)
+    send("python-contracts", None, None)
+    read = {"last_day": "9999-12-31", "ends": "9999-12-31T23:59:59Z", "reference": {"Long": 7}, "event": {"id": 3}}
+    expect(run_peer("contracts"), [[read, None]])
+
+
 class Proxy(BaseHTTPRequestHandler):
     """Forwards requests to the registry, except those whose path contains `blocked`."""
 
@@ -203,10 +215,10 @@ def streams_survives_outages() -> None:
 
 def main() -> None:
     admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
-    topics = [NewTopic(name, 1, 1) for name in [*TOPICS, "totals-in", "totals-out"]]
+    topics = [NewTopic(name, 1, 1) for name in [*TOPICS, "rust-contracts", "python-contracts", "totals-in", "totals-out"]]
     for created in admin.create_topics(topics).values():
         created.result(DEADLINE_S)
-    for check in (rust_reads_python, python_reads_rust, streams_survives_outages):
+    for check in (rust_reads_python, python_reads_rust, contracts_round_trip, streams_survives_outages):
         check()
         print(f"    {check.__name__:<24} ok", flush=True)
 

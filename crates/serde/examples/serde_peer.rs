@@ -1,4 +1,4 @@
-//! The Rust side of `compat/python/typed_records.py`: `serde_peer write|read|totals BOOTSTRAP_SERVERS REGISTRY_URL`.
+//! The Rust side of `compat/python/typed_records.py`: `serde_peer COMMAND BOOTSTRAP_SERVERS REGISTRY_URL`.
 
 use std::time::Duration;
 
@@ -40,6 +40,34 @@ const ORDER: &str = r#"{"type": "record", "name": "Order", "namespace": "shop", 
     {"name": "picture", "type": "bytes"},
     {"name": "channel", "type": ["string", "null"], "default": "web"}]}"#;
 
+/// The last day of the calendar, and unions whose branches are selected by name.
+#[derive(Serialize, Deserialize)]
+struct Contract {
+    last_day: String,
+    ends: String,
+    reference: Option<Reference>,
+    event: Cancelled,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Reference {
+    Long(i64),
+    String(String),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Cancelled {
+    id: i32,
+}
+
+const CONTRACT: &str = r#"{"type": "record", "name": "Contract", "fields": [
+    {"name": "last_day", "type": {"type": "int", "logicalType": "date"}},
+    {"name": "ends", "type": {"type": "long", "logicalType": "timestamp-millis"}},
+    {"name": "reference", "type": ["null", "long"]},
+    {"name": "event", "type": [
+        {"type": "record", "name": "Created", "fields": [{"name": "id", "type": "int"}]},
+        {"type": "record", "name": "Cancelled", "fields": [{"name": "id", "type": "int"}]}]}]}"#;
+
 #[derive(Serialize, Deserialize)]
 struct Visit {
     page: String,
@@ -80,6 +108,7 @@ async fn main() -> Outcome {
     match command.as_str() {
         "write" => write(servers, &registry).await,
         "read" => read(servers, &registry).await,
+        "contracts" => print(servers, "python-contracts", AvroSerde::<Contract>::for_values(&registry)).await,
         "totals" => totals(servers, &registry).await,
         _ => Err(format!("there is no command {command}").into()),
     }
@@ -102,7 +131,15 @@ async fn write(servers: &str, registry: &SchemaRegistry) -> Outcome {
     let visits = JsonSchemaSerde::<Visit>::for_values(registry).with_schema(VISIT)?;
     let invoice = Schema::new(INVOICE).with_reference("money.proto", "money.proto", MONEY);
     let lines = ProtobufSerde::<Line>::for_values(registry).with_schema(invoice)?;
+    let contract = Contract {
+        last_day: "9999-12-31".to_owned(),
+        ends: "9999-12-31T23:59:59Z".to_owned(),
+        reference: Some(Reference::Long(7)),
+        event: Cancelled { id: 3 },
+    };
+    let contracts = AvroSerde::<Contract>::for_values(registry).with_schema(CONTRACT)?;
     let values = [
+        ("rust-contracts", contracts.encode("rust-contracts", &contract).await?),
         ("rust-avro", orders.encode("rust-avro", &order).await?),
         ("rust-json", visits.encode("rust-json", &visit).await?),
         ("rust-protobuf", lines.encode("rust-protobuf", &line).await?),

@@ -33,17 +33,25 @@ const MAX_VALUES: usize = 4_000_000;
 /// | `array`, `map` | `Vec`, or a map with string keys |
 /// | a union with `null` | `Option` |
 /// | other unions | an enum with variants such as `Long(i64)` or `Refund(Refund)`, or an untagged enum |
-/// | `decimal` | `String` such as `"12.50"`, a type that serializes as one, or a number that keeps all digits |
+/// | `decimal`, `big-decimal` | `String` such as `"12.50"`, a type that serializes as one, or an exact number |
+/// | `uuid` | `String` with hyphens, or a type that serializes as one; on `fixed`, also `[u8; 16]` |
+/// | `duration` | `[u8; 12]` |
 /// | `date`, `time-*`, `timestamp-*` | an integer in the schema's unit, or ISO 8601 (`String`, `chrono`, `jiff`) |
 ///
 /// Reading matches fields by name, and ignores those that the struct lacks. A field that the record lacks must be an
 /// `Option`, have `#[serde(default)]`, or have a default in the serde's schema. With such a schema, Avro's rules for
 /// schema resolution apply, and times are converted to its units.
 /// Writing fails on a field that the schema lacks, and uses the default of a field that the struct lacks.
-/// Nothing is rounded: a value that does not fit is an error. `#[serde(flatten)]` and untagged enums bypass the
-/// conversions of times and bytes, and the check of floating-point numbers, when they are read.
+/// A value that does not fit is an error. The only rounding is Avro's promotion of a written `int` or `long` to a
+/// `float` or `double` in the serde's schema. `#[serde(flatten)]` and untagged enums bypass the conversions of times,
+/// UUIDs and bytes, and the check of floating-point numbers, when they are read.
 ///
-/// A record is limited to 128 levels of nesting and 4 million values and names, and a decimal to 2,000 digits.
+/// In a union, a value is written to the branch that is named like its variant, or else like its Rust type, with or
+/// without the namespace. Without such a branch, writing fails if several records, enums or fixed types fit.
+/// A struct reads any record that has its fields, so use an enum to tell the records of a union apart.
+///
+/// A record is limited to 128 levels of nesting and 4 million values and names, a decimal to 2,000 digits, and ISO 8601
+/// to the years -9999 to 9999.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct Avro;
@@ -68,8 +76,13 @@ impl<T: Serialize> Encode<T> for Avro {
 impl<T: DeserializeOwned> Decode<T> for Avro {
     fn decode(writer: &Parsed, reader: Option<&Parsed>, _: bool, data: &[u8]) -> Result<T, Error> {
         let writer = writer.avro().ok_or_else(|| Error::record(writer.mismatch(SchemaType::Avro)))?;
-        let value = read::read(writer, reader.and_then(Parsed::avro), data).map_err(Error::record)?;
-        T::deserialize(value).map_err(Error::record)
+        let read = || read::read(writer, reader.and_then(Parsed::avro), data).map_err(Error::record);
+        // serde does not tell which variants have data. A nullable string that equals the name of a variant is first
+        // read as that variant, and then as the content of the variant `String`.
+        match T::deserialize(read()?) {
+            Ok(value) => Ok(value),
+            Err(error) => T::deserialize(read()?.with_branches()).map_err(|_| Error::record(error)),
+        }
     }
 }
 
@@ -126,10 +139,11 @@ fn has_choice(branches: &[Type]) -> bool {
     branches.iter().filter(|branch| !is_null(branch)).nth(1).is_some()
 }
 
-/// Adds the name of the branch to the value of a union, if there is a choice.
+/// Adds the name of the branch to the value of a union.
 fn in_branch<'a>(schema: &'a Schema, branches: &[Type], branch: &Type, value: Value<'a>) -> Value<'a> {
-    if is_null(branch) || !has_choice(branches) {
+    if is_null(branch) {
         return value;
     }
-    Value::Branch(type_name(schema, branch), Box::new(value))
+    let (name, value) = (type_name(schema, branch), Box::new(value));
+    if has_choice(branches) { Value::Branch(name, value) } else { Value::Named(name, value) }
 }

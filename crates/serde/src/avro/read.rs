@@ -63,7 +63,8 @@ impl<'a> Decoder<'a> {
             return Err(Invalid::new(format!("{written} cannot be read as {wanted}")));
         };
         let value = self.content(written, Some(branch))?;
-        Ok(in_branch(self.reader, branches, branch, self.promoted(value, branch)?))
+        let value = self.promoted(value, branch)?;
+        Ok(if matches!(wanted.kind, Kind::Union(_)) { in_branch(self.reader, branches, branch, value) } else { value })
     }
 
     /// Whether a type can be read as another one. The branch of a union with the lowest number is preferred.
@@ -93,17 +94,20 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Converts a value to the reader's primitive and logical type.
+    /// Converts a value to the reader's primitive and logical type. Promoting an integer can round it.
     fn promoted(&self, value: Value<'a>, wanted: &Type) -> Read<'a> {
         let logical = self.reader.logical_type(wanted);
-        let is_decimal = matches!(logical, Some(LogicalType::Decimal { .. }));
+        let is_decimal = matches!(logical, Some(LogicalType::Decimal { .. } | LogicalType::BigDecimal));
         if is_decimal != matches!(value, Value::Decimal(_)) {
             return Err(Invalid::new("only one of the two schemas has a decimal here"));
         }
         match (value, &wanted.kind, logical) {
             (Value::Time(number, from), _, Some(to)) => Ok(Value::Time(convert_time(number, from, to)?, to)),
-            (value, Kind::Primitive(Primitive::Float), _) => value.to_float().map(Value::Float),
-            (value, Kind::Primitive(Primitive::Double), _) => value.to_double().map(Value::Double),
+            (Value::Integer(number), Kind::Primitive(Primitive::Float), _) => Ok(Value::Float(number as f32)),
+            (Value::Integer(number), Kind::Primitive(Primitive::Double), _) => Ok(Value::Double(number as f64)),
+            (Value::Time(number, _), Kind::Primitive(Primitive::Float), _) => Ok(Value::Float(number as f32)),
+            (Value::Time(number, _), Kind::Primitive(Primitive::Double), _) => Ok(Value::Double(number as f64)),
+            (Value::Float(number), Kind::Primitive(Primitive::Double), _) => Ok(Value::Double(number.into())),
             (Value::String(Cow::Borrowed(text)), Kind::Primitive(Primitive::Bytes), _) => {
                 Ok(Value::Bytes(Cow::Borrowed(text.as_bytes())))
             }

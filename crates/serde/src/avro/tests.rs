@@ -196,6 +196,15 @@ fn times_convert_to_text_and_between_units() {
     let schema = |kind: &str, logical: &str| format!(r#"{{"type": "{kind}", "logicalType": "{logical}"}}"#);
     for (kind, logical, number, text) in [
         ("int", "date", -1_i64, "1969-12-31"),
+        ("int", "date", 2_932_896, "9999-12-31"),
+        ("int", "date", -719_162, "0001-01-01"),
+        ("int", "date", -4_371_587, "-009999-01-01"),
+        ("long", "timestamp-micros", 253_402_300_799_999_999, "9999-12-31T23:59:59.999999Z"),
+        ("long", "timestamp-millis", -377_705_116_800_000, "-009999-01-01T00:00:00Z"),
+        ("long", "local-timestamp-millis", 253_402_300_799_999, "9999-12-31T23:59:59.999"),
+        ("long", "local-timestamp-millis", -377_705_116_800_000, "-009999-01-01T00:00:00"),
+        ("long", "timestamp-nanos", i64::MAX, "2262-04-11T23:47:16.854775807Z"),
+        ("long", "local-timestamp-nanos", i64::MIN, "1677-09-21T00:12:43.145224192"),
         ("int", "time-millis", 3_600_500, "01:00:00.5"),
         ("long", "timestamp-millis", -1, "1969-12-31T23:59:59.999Z"),
         ("long", "local-timestamp-micros", 86_400_000_001, "1970-01-02T00:00:00.000001"),
@@ -208,6 +217,17 @@ fn times_convert_to_text_and_between_units() {
     assert_eq!(decode::<i64>(&millis, Some(&micros), &data).unwrap(), 1_500_000);
     assert!(decode::<i64>(&micros, Some(&millis), &data).is_err());
     assert!(convert::<String>(&millis, i64::MAX).is_err());
+    assert_eq!(convert::<i64>(&millis, "1970-01-01T02:00:01+02:00").unwrap(), 1_000);
+    assert!(encode(&millis, &"1970-01-01T02:00:01").is_err());
+    let date = schema("int", "date");
+    assert!(convert::<String>(&date, 2_932_897).is_err() && convert::<String>(&date, -4_371_588).is_err());
+    for_all((-4_371_587..=2_932_896_i64, 0..86_400_000_i64), |(days, time)| {
+        let (day, number) = (convert::<String>(&date, days).unwrap(), days * 86_400_000 + time);
+        let moment = convert::<String>(&millis, number).unwrap();
+        assert!(moment.starts_with(&day), "{moment} is not on {day}");
+        assert_eq!(convert::<i64>(&date, day).unwrap(), days);
+        assert_eq!(convert::<i64>(&millis, moment).unwrap(), number);
+    });
 }
 
 #[test]
@@ -221,4 +241,123 @@ fn depth_and_the_number_of_values_are_bounded() {
     ottla_protocol::varint::write(&mut data, i64::MAX);
     let nulls = decode::<IgnoredAny>(r#"{"type": "array", "items": "null"}"#, None, &data).unwrap_err();
     assert!(nulls.to_string().contains("too many values"), "{nulls}");
+}
+
+#[test]
+fn the_name_of_a_type_selects_its_branch() {
+    #[derive(Serialize)]
+    struct Cancelled {
+        id: i32,
+    }
+    #[derive(Serialize)]
+    #[serde(rename = "shop.Cancelled")]
+    struct Qualified {
+        id: i32,
+    }
+    #[derive(Serialize)]
+    struct Other {
+        id: i32,
+    }
+    #[derive(Serialize)]
+    struct Created(Other);
+    #[derive(Serialize)]
+    struct Wrapper(Cancelled);
+
+    let record =
+        |name: &str| format!(r#"{{"type": "record", "name": "{name}", "fields": [{{"name": "id", "type": "int"}}]}}"#);
+    let (created, cancelled) = (record("shop.Created"), record("shop.Cancelled"));
+    let events = format!(r#"[{created}, {cancelled}, {{"type": "map", "values": "int"}}]"#);
+    assert_eq!(encode(&events, &Cancelled { id: 3 }).unwrap(), [2, 6]);
+    assert_eq!(encode(&events, &Wrapper(Cancelled { id: 3 })).unwrap(), [2, 6]);
+    assert_eq!(encode(&events, &Created(Other { id: 3 })).unwrap(), [0, 6]);
+    assert_eq!(encode(&events, &BTreeMap::from([("id", 3)])).unwrap(), [4, 2, 4, b'i', b'd', 6, 0]);
+    let ambiguous = encode(&events, &Other { id: 3 }).unwrap_err();
+    assert!(ambiguous.to_string().contains("both Created and Cancelled"), "{ambiguous}");
+    assert_eq!(encode(&format!(r#"["null", {created}, {ORDER}]"#), &Other { id: 3 }).unwrap(), [2, 6]);
+
+    let namespaces = format!("[{}, {cancelled}]", record("bank.Cancelled"));
+    assert_eq!(encode(&namespaces, &Qualified { id: 3 }).unwrap(), [2, 6]);
+    assert!(encode(&namespaces, &Cancelled { id: 3 }).is_err());
+
+    let symbols = |name: &str| format!(r#"{{"type": "enum", "name": "{name}", "symbols": ["Open", "Paid"]}}"#);
+    let (door, state) = (symbols("Door"), symbols("State"));
+    assert_eq!(encode(&format!(r#"["string", {door}, {state}]"#), &State::Paid).unwrap(), [4, 2]);
+    assert!(encode(&format!("[{door}, {state}]"), &"Paid").is_err());
+}
+
+#[test]
+fn an_enum_reads_a_union_with_one_of_its_branches() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Column {
+        Long,
+        String,
+    }
+    let check = |schema: &str, reference: Option<Reference>| {
+        let data = encode(schema, &reference).unwrap();
+        for reader in [None, Some(schema), Some(r#"["null", "long", "string"]"#)] {
+            assert_eq!(decode::<Option<Reference>>(schema, reader, &data).unwrap(), reference);
+        }
+    };
+    let (numbers, texts) = (r#"["null", "long"]"#, r#"["string", "null"]"#);
+    for_all(any::<Option<i64>>(), |number| check(numbers, number.map(Reference::Long)));
+    for_all(any::<Option<String>>(), |text| check(texts, text.map(Reference::String)));
+    for (text, column) in [("Long", Column::Long), ("String", Column::String)] {
+        check(texts, Some(Reference::String(text.to_owned())));
+        assert_eq!(convert::<Option<Column>>(texts, text).unwrap(), Some(column));
+    }
+}
+
+#[test]
+fn a_reader_schema_promotes_integers_to_the_nearest_number() {
+    let (int, long, float, double) = (r#""int""#, r#""long""#, r#""float""#, r#"["null", "double"]"#);
+    let data = encode(int, &16_777_217).unwrap();
+    assert_eq!(decode::<f32>(int, Some(float), &data).unwrap(), 16_777_216.0);
+    assert!(decode::<f32>(int, None, &data).is_err());
+    let data = encode(long, &((1_i64 << 53) + 1)).unwrap();
+    assert_eq!(decode::<f64>(long, Some(double), &data).unwrap(), 9_007_199_254_740_992.0);
+    for_all(any::<i64>(), |number| {
+        let data = encode(long, &number).unwrap();
+        for writer in [long, r#"{"type": "long", "logicalType": "timestamp-millis"}"#] {
+            assert_eq!(decode::<f32>(writer, Some(float), &data).unwrap(), number as f32);
+            assert_eq!(decode::<f64>(writer, Some(double), &data).unwrap(), number as f64);
+        }
+    });
+}
+
+#[test]
+fn a_big_decimal_carries_its_scale() {
+    let schema = r#"["null", {"type": "bytes", "logicalType": "big-decimal"}]"#;
+    // The branch, the two lengths, -1250 and the scale.
+    assert_eq!(encode(schema, &"-12.50").unwrap(), [2, 8, 4, 0xfb, 0x1e, 4]);
+    assert_eq!(decode::<String>(schema, None, &[2, 6, 2, 12, 5]).unwrap(), "12000");
+    for_all((any::<i64>(), "[0-9]{1,40}"), |(whole, fraction)| {
+        let text = format!("{whole}.{fraction}");
+        let data = encode(schema, &text).unwrap();
+        for reader in [None, Some(schema)] {
+            assert_eq!(decode::<String>(schema, reader, &data).unwrap(), text);
+        }
+    });
+    // No scale, a byte after the scale, and the scale -2001.
+    for data in [vec![2_u8, 4, 2, 12], vec![2, 8, 2, 12, 0, 0], vec![2, 8, 2, 12, 0xa1, 0x1f]] {
+        assert!(decode::<String>(schema, None, &data).is_err(), "{data:?}");
+    }
+    assert!(encode(schema, &"1e2001").is_err() && encode(schema, &"many").is_err());
+}
+
+#[test]
+fn uuids_and_durations_are_not_stored_as_text() {
+    let uuid = r#"{"type": "fixed", "name": "Id", "size": 16, "logicalType": "uuid"}"#;
+    let as_string = r#"{"type": "string", "logicalType": "uuid"}"#;
+    let text = "00112233-4455-6677-8899-aabbccddeeff";
+    assert_eq!(encode(uuid, &text).unwrap(), Vec::from_iter((0..16_u8).map(|digit| digit * 0x11)));
+    assert_eq!(convert::<String>(as_string, text).unwrap(), text);
+    for_all(any::<[u8; 16]>(), |bytes| {
+        assert_eq!(convert::<[u8; 16]>(uuid, convert::<String>(uuid, bytes).unwrap()).unwrap(), bytes);
+    });
+    for text in ["sixteen letters.", "0011223g-4455-6677-8899-aabbccddeeff"] {
+        assert!(encode(uuid, &text).is_err() && encode(as_string, &text).is_err(), "{text}");
+    }
+    let duration = r#"{"type": "fixed", "name": "Period", "size": 12, "logicalType": "duration"}"#;
+    assert_eq!(convert::<[u8; 12]>(duration, [1_u8; 12]).unwrap(), [1; 12]);
+    assert!(encode(duration, &"P1Y2M3DT4H5M").is_err() && convert::<String>(duration, [1_u8; 12]).is_err());
 }

@@ -7,8 +7,8 @@ use ottla_schemas::avro::types::{Definition, Field, Kind, Primitive, Type};
 use ottla_schemas::avro::{Fault, LogicalType, Schema};
 
 use super::defaults::default_of;
-use super::{Budget, MAX_VALUES, has_choice, is_null, type_name};
-use crate::value::{Invalid, Value, decimal_bytes, parse_time};
+use super::{Budget, MAX_VALUES, is_null, type_name};
+use crate::value::{Invalid, Value, big_decimal_bytes, decimal_bytes, parse_time, uuid_bytes};
 
 type Written = Result<(), Invalid>;
 
@@ -16,7 +16,7 @@ pub(super) fn write(schema: &Schema, value: &Value<'_>, out: &mut Vec<u8>) -> Wr
     let root = schema.root();
     // Serializers write top-level `bytes` without a length.
     if root.kind == Kind::Primitive(Primitive::Bytes) {
-        out.extend_from_slice(&bytes_of(value, schema.logical_type(root))?);
+        out.extend_from_slice(&bytes_of(value.unnamed(), schema.logical_type(root))?);
         return Ok(());
     }
     Encoder { schema, out, budget: Budget::new(MAX_VALUES) }.value(root, value)
@@ -36,9 +36,9 @@ impl<'a> Encoder<'a> {
     }
 
     fn content(&mut self, of: &'a Type, value: &Value<'_>) -> Written {
-        let schema = self.schema;
+        let (schema, named, value) = (self.schema, value, value.unnamed());
         match (&of.kind, value) {
-            (Kind::Union(branches), _) => self.union(branches, value),
+            (Kind::Union(branches), _) => self.union(branches, named),
             (Kind::Primitive(primitive), _) => self.primitive(*primitive, schema.logical_type(of), value),
             (Kind::Array(item_type), Value::Array(items)) => self.array(item_type, items),
             (Kind::Map(value_type), Value::Map(entries)) => self.map(value_type, entries),
@@ -69,7 +69,12 @@ impl<'a> Encoder<'a> {
             (Primitive::Float, _) => self.out.extend_from_slice(&value.to_float()?.to_le_bytes()),
             (Primitive::Double, _) => self.out.extend_from_slice(&value.to_double()?.to_le_bytes()),
             (Primitive::Bytes, _) => self.bytes(&bytes_of(value, logical)?),
-            (Primitive::String, Value::String(text)) => self.bytes(text.as_bytes()),
+            (Primitive::String, Value::String(text)) => {
+                if matches!(logical, Some(LogicalType::Uuid)) {
+                    uuid_bytes(text)?;
+                }
+                self.bytes(text.as_bytes());
+            }
             _ => return Err(value.unexpected(primitive.name())),
         }
         Ok(())
@@ -141,29 +146,41 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    /// Writes the branch that a variant names. Any other value goes into the first branch of its own kind that accepts
-    /// it, or else into the first one to which it converts.
+    /// Writes the branch that a variant or a Rust type names. Any other value goes into the first branch of its own
+    /// kind that accepts it, or else into the first one to which it converts. Order never decides between named types.
     fn union(&mut self, branches: &'a [Type], value: &Value<'_>) -> Written {
-        let (schema, start) = (self.schema, self.out.len());
+        let schema = self.schema;
         let (name, value) =
             if let Value::Branch(name, value) = value { (Some(*name), &**value) } else { (None, value) };
+        let rust_name = shared_name(schema, branches, value);
         let mut first_error = None;
         for wants_own_kind in [true, false] {
+            let mut chosen: Option<&Type> = None;
             for (index, branch) in branches.iter().enumerate() {
-                let is_candidate = match name {
-                    Some(name) => type_name(schema, branch).eq_ignore_ascii_case(name),
-                    None => is_null(branch) == matches!(value, Value::Null),
+                let is_named = matches!(branch.kind, Kind::Named(_));
+                let is_candidate = match (name, rust_name) {
+                    _ if chosen.is_some() && !is_named => false,
+                    (Some(name), _) => type_name(schema, branch).eq_ignore_ascii_case(name),
+                    (None, Some(name)) => has_name(schema, branch, name),
+                    (None, None) => is_null(branch) == matches!(value.unnamed(), Value::Null),
                 };
                 if !is_candidate || is_own_kind(schema, branch, value) != wants_own_kind {
                     continue;
                 }
+                let start = self.out.len();
                 self.count(index);
-                let Err(error) = self.value(branch, value) else { return Ok(()) };
-                self.out.truncate(start);
-                if !has_choice(branches) {
-                    return Err(error);
+                match (self.value(branch, value), chosen) {
+                    (Ok(()), Some(first)) => return Err(ambiguous(schema, first, branch)),
+                    (Ok(()), None) if is_named => chosen = Some(branch),
+                    (Ok(()), None) => return Ok(()),
+                    (Err(error), _) => {
+                        self.out.truncate(start);
+                        first_error.get_or_insert(error);
+                    }
                 }
-                first_error.get_or_insert(error);
+            }
+            if chosen.is_some() {
+                return Ok(());
             }
         }
         Err(match (first_error, name) {
@@ -183,45 +200,79 @@ impl<'a> Encoder<'a> {
     }
 }
 
+/// Whether a branch is a record, an enum or a fixed type with this name or full name.
+fn has_name(schema: &Schema, branch: &Type, name: &str) -> bool {
+    let Kind::Named(id) = &branch.kind else { return false };
+    let own = &schema.named_type(*id).name;
+    match name.rsplit_once('.') {
+        Some((namespace, name)) => own.namespace == namespace && own.name == name,
+        None => own.name == name,
+    }
+}
+
+/// The outermost name of a value's type that one of the branches has.
+fn shared_name<'v>(schema: &Schema, branches: &[Type], value: &Value<'v>) -> Option<&'v str> {
+    let Value::Named(name, inner) = value else { return None };
+    let is_shared = branches.iter().any(|branch| has_name(schema, branch, name));
+    if is_shared { Some(*name) } else { shared_name(schema, branches, inner) }
+}
+
+fn ambiguous(schema: &Schema, first: &Type, second: &Type) -> Invalid {
+    let (first, second) = (type_name(schema, first), type_name(schema, second));
+    Invalid::new(format!("the value fits both {first} and {second}; name its type or variant like one branch"))
+}
+
 /// Whether a branch takes a value without a conversion.
 fn is_own_kind(schema: &Schema, branch: &Type, value: &Value<'_>) -> bool {
-    match (&branch.kind, value) {
+    let is_struct = matches!(value, Value::Named(..));
+    match (&branch.kind, value.unnamed()) {
         (Kind::Primitive(Primitive::Int | Primitive::Long), Value::Integer(_))
         | (Kind::Primitive(Primitive::Float), Value::Float(_))
         | (Kind::Primitive(Primitive::Double), Value::Double(_))
         | (Kind::Primitive(Primitive::String), Value::String(_))
         | (Kind::Primitive(Primitive::Bytes), Value::Bytes(_))
         | (Kind::Array(_), Value::Array(_)) => true,
-        (Kind::Named(id), Value::Map(_)) => matches!(schema.named_type(*id).definition, Definition::Record { .. }),
+        (Kind::Map(_), Value::Map(_)) => !is_struct,
+        (Kind::Named(id), Value::Map(_)) => {
+            is_struct && matches!(schema.named_type(*id).definition, Definition::Record { .. })
+        }
         _ => false,
     }
 }
 
 fn key_of<'v>(key: &'v Value<'_>) -> Result<&'v str, Invalid> {
-    if let Value::String(key) = key { Ok(&**key) } else { Err(key.unexpected("a string as the key")) }
+    if let Value::String(key) = key.unnamed() { Ok(&**key) } else { Err(key.unexpected("a string as the key")) }
 }
 
 /// The content of `bytes` or `fixed`.
 fn bytes_of<'v>(value: &'v Value<'_>, logical: Option<LogicalType>) -> Result<Cow<'v, [u8]>, Invalid> {
-    if let Some(LogicalType::Decimal { precision, scale }) = logical {
-        let text = match value {
-            Value::String(text) => text.to_string(),
-            Value::Decimal(text) => text.clone(),
-            Value::Integer(number) => number.to_string(),
-            Value::Float(number) => number.to_string(),
-            Value::Double(number) => number.to_string(),
-            _ => return Err(value.unexpected("a decimal")),
-        };
-        return decimal_bytes(&text, precision, scale).map(Cow::Owned);
-    }
-    match value {
-        Value::Bytes(bytes) => Ok(Cow::Borrowed(&**bytes)),
-        Value::String(text) => Ok(Cow::Borrowed(text.as_bytes())),
-        Value::Array(items) => {
-            let byte = |item: &Value<'_>| if let Value::Integer(byte) = item { u8::try_from(*byte).ok() } else { None };
+    match (value, logical) {
+        (_, Some(LogicalType::Decimal { precision, scale })) => {
+            decimal_bytes(&digits_of(value)?, precision, scale).map(Cow::Owned)
+        }
+        (_, Some(LogicalType::BigDecimal)) => big_decimal_bytes(&digits_of(value)?).map(Cow::Owned),
+        (Value::Bytes(bytes) | Value::Fixed(bytes, _), _) => Ok(Cow::Borrowed(&**bytes)),
+        (Value::String(text), Some(LogicalType::Uuid)) => Ok(Cow::Owned(uuid_bytes(text)?.to_vec())),
+        (Value::String(text), None) => Ok(Cow::Borrowed(text.as_bytes())),
+        (Value::Array(items), _) => {
+            let byte = |item: &Value<'_>| match item.unnamed() {
+                Value::Integer(byte) => u8::try_from(*byte).ok(),
+                _ => None,
+            };
             let bytes: Option<Vec<u8>> = items.iter().map(byte).collect();
             bytes.map(Cow::Owned).ok_or_else(|| value.unexpected("bytes"))
         }
         _ => Err(value.unexpected("bytes")),
     }
+}
+
+fn digits_of(value: &Value<'_>) -> Result<String, Invalid> {
+    Ok(match value {
+        Value::String(text) => text.to_string(),
+        Value::Decimal(text) => text.clone(),
+        Value::Integer(number) => number.to_string(),
+        Value::Float(number) => number.to_string(),
+        Value::Double(number) => number.to_string(),
+        _ => return Err(value.unexpected("a decimal")),
+    })
 }

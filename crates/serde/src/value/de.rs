@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::de::value::{MapAccessDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, Visitor};
 
-use super::logical::{time_text, without_zeros};
+use super::logical::{fixed_text, time_text, without_zeros};
 use super::{Invalid, Value};
 
 impl<'de> IntoDeserializer<'de, Invalid> for Value<'_> {
@@ -20,7 +20,7 @@ impl Value<'_> {
     /// The value of a union, for a type that does not need the name of the branch.
     fn without_branch(self) -> Self {
         match self {
-            Self::Branch(_, value) => *value,
+            Self::Branch(_, value) | Self::Named(_, value) => *value,
             value => value,
         }
     }
@@ -60,12 +60,12 @@ impl<'de> Deserializer<'de> for Value<'_> {
             Self::Time(number, _) => visitor.visit_i64(number),
             Self::Float(number) => visitor.visit_f32(number),
             Self::Double(number) => visitor.visit_f64(number),
-            Self::Bytes(bytes) => visitor.visit_bytes(&bytes),
+            Self::Bytes(bytes) | Self::Fixed(bytes, _) => visitor.visit_bytes(&bytes),
             Self::String(Cow::Borrowed(text)) => visitor.visit_str(text),
             Self::String(Cow::Owned(text)) | Self::Decimal(text) => visitor.visit_string(text),
             Self::Array(items) => SeqDeserializer::<_, Invalid>::new(items.into_iter()).deserialize_any(visitor),
             Self::Map(entries) => visitor.visit_map(Entries { rest: entries.into_iter(), current: None }),
-            Self::Branch(_, value) => (*value).deserialize_any(visitor),
+            Self::Branch(_, value) | Self::Named(_, value) => (*value).deserialize_any(visitor),
         }
     }
 
@@ -86,6 +86,7 @@ impl<'de> Deserializer<'de> for Value<'_> {
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Invalid> {
         match self.without_branch() {
             Self::Time(number, logical) => visitor.visit_string(time_text(number, logical)?),
+            Self::Fixed(bytes, logical) => visitor.visit_string(fixed_text(&bytes, logical)?),
             value => value.deserialize_any(visitor),
         }
     }
@@ -96,7 +97,9 @@ impl<'de> Deserializer<'de> for Value<'_> {
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Invalid> {
         match self.without_branch() {
-            Self::Bytes(bytes) => SeqDeserializer::<_, Invalid>::new(bytes.iter().copied()).deserialize_any(visitor),
+            Self::Bytes(bytes) | Self::Fixed(bytes, _) => {
+                SeqDeserializer::<_, Invalid>::new(bytes.iter().copied()).deserialize_any(visitor)
+            }
             value => value.deserialize_any(visitor),
         }
     }
@@ -143,6 +146,11 @@ impl<'de> Deserializer<'de> for Value<'_> {
     ) -> Result<V::Value, Invalid> {
         match self {
             Self::String(symbol) => visitor.visit_enum(serde::de::value::StrDeserializer::<Invalid>::new(&symbol)),
+            Self::Named(branch, value) => {
+                let is_symbol = matches!(&*value, Self::String(text) if variants.contains(&&**text));
+                let value = if is_symbol { *value } else { Self::Branch(branch, value) };
+                value.deserialize_enum(name, variants, visitor)
+            }
             Self::Branch(branch, value) => match variants.iter().find(|variant| variant.eq_ignore_ascii_case(branch)) {
                 Some(variant) => {
                     let entry = MapDeserializer::<_, Invalid>::new(std::iter::once((*variant, *value)));

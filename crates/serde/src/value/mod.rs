@@ -7,7 +7,7 @@ mod ser;
 use std::borrow::Cow;
 use std::fmt;
 
-pub(crate) use logical::{convert_time, decimal_bytes, parse_time};
+pub(crate) use logical::{big_decimal_bytes, convert_time, decimal_bytes, parse_time, uuid_bytes};
 use ottla_schemas::avro::LogicalType;
 pub(crate) use ser::to_value;
 
@@ -26,16 +26,37 @@ pub(crate) enum Value<'a> {
     Decimal(String),
     /// A date, a time or a timestamp.
     Time(i64, LogicalType),
+    /// The bytes of a UUID or a duration, which are not text.
+    Fixed(Cow<'a, [u8]>, LogicalType),
     Array(Vec<Value<'a>>),
     /// A map or a record.
     Map(Vec<(Value<'a>, Value<'a>)>),
     /// A named branch of a union, or a variant of a Rust enum.
     Branch(&'a str, Box<Value<'a>>),
+    /// A value with the name of its type, which need not be used: a Rust type, or a union's only branch beside `null`.
+    Named(&'a str, Box<Value<'a>>),
 }
 
 impl<'a> Value<'a> {
     pub(crate) fn text(text: &'a str) -> Self {
         Self::String(Cow::Borrowed(text))
+    }
+
+    /// The value without the names of its type.
+    pub(crate) fn unnamed(&self) -> &Self {
+        if let Self::Named(_, value) = self { value.unnamed() } else { self }
+    }
+
+    /// Turns the names of all types into names of branches.
+    pub(crate) fn with_branches(self) -> Self {
+        match self {
+            Self::Array(items) => Self::Array(items.into_iter().map(Self::with_branches).collect()),
+            Self::Map(entries) => {
+                Self::Map(entries.into_iter().map(|(key, value)| (key, value.with_branches())).collect())
+            }
+            Self::Branch(name, value) | Self::Named(name, value) => Self::Branch(name, Box::new(value.with_branches())),
+            value => value,
+        }
     }
 
     /// Whether it contains neither NaN nor infinity.
@@ -45,7 +66,7 @@ impl<'a> Value<'a> {
             Self::Double(number) => number.is_finite(),
             Self::Array(items) => items.iter().all(Self::is_finite),
             Self::Map(entries) => entries.iter().all(|(_, value)| value.is_finite()),
-            Self::Branch(_, value) => value.is_finite(),
+            Self::Branch(_, value) | Self::Named(_, value) => value.is_finite(),
             _ => true,
         }
     }
@@ -81,13 +102,14 @@ impl<'a> Value<'a> {
             Self::Bool(_) => "a boolean",
             Self::Integer(_) => "an integer",
             Self::Float(_) | Self::Double(_) => "a floating-point number",
-            Self::Bytes(_) => "bytes",
+            Self::Bytes(_) | Self::Fixed(..) => "bytes",
             Self::String(_) => "a string",
             Self::Decimal(_) => "a decimal",
             Self::Time(..) => "a date or time",
             Self::Array(_) => "a sequence",
             Self::Map(_) => "a struct or map",
             Self::Branch(..) => "an enum variant with data",
+            Self::Named(_, value) => return value.unexpected(expected),
         };
         Invalid::new(format!("expected {expected}, found {found}"))
     }

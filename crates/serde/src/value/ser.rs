@@ -80,16 +80,20 @@ impl Serializer for Builder {
         Ok(Value::Null)
     }
 
-    fn serialize_unit_struct(self, _: &'static str) -> Built {
-        Ok(Value::Null)
+    fn serialize_unit_struct(self, name: &'static str) -> Built {
+        Ok(Value::Named(name, Box::new(Value::Null)))
     }
 
-    fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Built {
-        Ok(Value::text(variant))
+    fn serialize_unit_variant(self, name: &'static str, _: u32, variant: &'static str) -> Built {
+        Ok(Value::Named(name, Box::new(Value::text(variant))))
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Built {
-        to_value(value)
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Built {
+        Ok(match to_value(value)? {
+            // These select their own branch of a union.
+            value @ (Value::Null | Value::Branch(..)) => value,
+            value => Value::Named(name, Box::new(value)),
+        })
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -125,11 +129,11 @@ impl Serializer for Builder {
     }
 
     fn serialize_map(self, length: Option<usize>) -> Result<Entries, Invalid> {
-        Ok(Entries { variant: None, entries: Vec::with_capacity(length.unwrap_or(0)) })
+        Ok(Entries { name: None, variant: None, entries: Vec::with_capacity(length.unwrap_or(0)) })
     }
 
-    fn serialize_struct(self, _: &'static str, length: usize) -> Result<Entries, Invalid> {
-        self.serialize_map(Some(length))
+    fn serialize_struct(self, name: &'static str, length: usize) -> Result<Entries, Invalid> {
+        Ok(Entries { name: Some(name), variant: None, entries: Vec::with_capacity(length) })
     }
 
     fn serialize_struct_variant(
@@ -139,7 +143,7 @@ impl Serializer for Builder {
         variant: &'static str,
         _: usize,
     ) -> Result<Entries, Invalid> {
-        Ok(Entries { variant: Some(variant), entries: Vec::new() })
+        Ok(Entries { name: None, variant: Some(variant), entries: Vec::new() })
     }
 }
 
@@ -177,6 +181,8 @@ items!(SerializeSeq: serialize_element, SerializeTuple: serialize_element);
 items!(SerializeTupleStruct: serialize_field, SerializeTupleVariant: serialize_field);
 
 struct Entries {
+    /// The name of a struct.
+    name: Option<&'static str>,
     variant: Option<&'static str>,
     entries: Vec<(Value<'static>, Value<'static>)>,
 }
@@ -213,7 +219,11 @@ macro_rules! fields {
             }
 
             fn end(self) -> Built {
-                Ok(in_variant(self.variant, Value::Map(self.entries)))
+                let fields = Value::Map(self.entries);
+                Ok(match self.name {
+                    Some(name) => Value::Named(name, Box::new(fields)),
+                    None => in_variant(self.variant, fields),
+                })
             }
         }
     )*};
