@@ -215,7 +215,8 @@ def streams_survives_outages() -> None:
 
 def main() -> None:
     admin = AdminClient({"bootstrap.servers": BOOTSTRAP})
-    topics = [NewTopic(name, 1, 1) for name in [*TOPICS, "rust-contracts", "python-contracts", "totals-in", "totals-out"]]
+    names = [*TOPICS, "rust-contracts", "python-contracts", "totals-in", "totals-out"]
+    topics = [NewTopic(name, 1, 1) for name in names]
     for created in admin.create_topics(topics).values():
         created.result(DEADLINE_S)
     for check in (rust_reads_python, python_reads_rust, contracts_round_trip, streams_survives_outages):
