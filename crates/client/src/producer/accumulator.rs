@@ -179,7 +179,7 @@ impl Accumulator {
     }
 
     /// Adds a record. Returns its number within its batch, the receiver of its outcome, and whether to wake the sender.
-    /// A new batch begins at the time that `now_ms` reads from the clock.
+    /// The sender is also woken when a record finds that `linger.ms` has passed, because timers fire up to 2 ms late.
     ///
     /// # Errors
     /// When the producer is closed.
@@ -190,15 +190,18 @@ impl Accumulator {
         record: &ProducerRecord<'_>,
         timestamp_ms: i64,
         memory: OwnedSemaphorePermit,
-        now_ms: impl FnOnce() -> i64,
+        now_ms: i64,
     ) -> Result<(i32, OutcomeReceiver, bool), Error> {
-        let subscribe = |open: &mut OpenBatch, index: i32| (index, open.completion().subscribe());
-        let ((index, outcome), news) =
-            self.append_and(topic, partition, (record, timestamp_ms, memory), now_ms, subscribe)?;
-        Ok((index, outcome, news))
+        let due_ms = now_ms.saturating_sub(self.limits.linger_ms);
+        let subscribe =
+            |open: &mut OpenBatch, index: i32| (index, open.completion().subscribe(), open.becomes_due(due_ms));
+        let ((index, outcome, is_due), news) =
+            self.append_and(topic, partition, (record, timestamp_ms, memory), || now_ms, subscribe)?;
+        Ok((index, outcome, news || is_due))
     }
 
-    /// As [`Self::append`], with what `then` makes of the batch and the number of the record in it.
+    /// As [`Self::append`], with what `then` makes of the batch and the number of the record in it. Only a new batch
+    /// reads the clock.
     pub(super) fn append_and<T>(
         &mut self,
         topic: &Arc<str>,

@@ -93,6 +93,7 @@ pub(super) struct OpenBatch {
     builder: BatchBuilder,
     records: i32,
     created_ms: i64,
+    is_due: bool,
     completion: Completion,
     memory: OwnedSemaphorePermit,
     /// The last call that has added many records, and the place of their delivery among those of the call.
@@ -114,6 +115,7 @@ impl OpenBatch {
             builder: BatchBuilder::new(options),
             records: 0,
             created_ms: now_ms,
+            is_due: false,
             completion: Completion::new(0, failed),
             memory,
             delivery: None,
@@ -131,6 +133,11 @@ impl OpenBatch {
         self.records += 1;
         self.completion.records = self.records;
         index
+    }
+
+    /// Returns true once, for the first `created_by_ms` that is not before the creation of this batch.
+    pub(super) fn becomes_due(&mut self, created_by_ms: i64) -> bool {
+        self.created_ms <= created_by_ms && !std::mem::replace(&mut self.is_due, true)
     }
 
     pub(super) fn hold(&mut self, memory: OwnedSemaphorePermit) {

@@ -179,7 +179,7 @@ impl Producer {
             let name = accumulator.topic_name(record.topic);
             let partition = choose(&mut accumulator, &record, &topic, size);
             // `delivery.timeout.ms` begins now: the call may have waited for longer than that.
-            let now_ms = time::monotonic_ms;
+            let now_ms = time::monotonic_ms();
             let (index, outcome, news) = accumulator.append(&name, partition, &record, timestamp_ms, memory, now_ms)?;
             (Delivery { topic: name, partition, first: index, index, timestamp_ms, outcome, span: None }, news)
         };

@@ -39,7 +39,7 @@ impl Bench {
         let permit = Arc::clone(&self.memory).try_acquire_many_owned(100).expect("memory is left");
         let topic = Arc::clone(&self.topic);
         let record = ProducerRecord::new("t", &[b'x'; 100]);
-        self.accumulator.append(&topic, 0, &record, 0, permit, || now_ms).expect("it is open")
+        self.accumulator.append(&topic, 0, &record, 0, permit, now_ms).expect("it is open")
     }
 
     /// Makes a batch of one record and takes it.
@@ -103,6 +103,14 @@ fn identity(drained: &Drained) -> (i16, i32) {
 }
 
 #[test]
+fn the_first_record_after_the_linger_time_wakes_the_sender() {
+    let mut bench = Bench::established();
+    bench.accumulator.limits.batch_size = 10_000;
+    let wakes = [0, LINGER_MS - 1, LINGER_MS, LINGER_MS + 1].map(|now_ms| bench.append(now_ms).2);
+    assert_eq!(wakes, [true, false, true, false]);
+}
+
+#[test]
 fn a_batch_waits_for_linger_unless_it_is_full_or_somebody_flushes() {
     let mut bench = Bench::established();
     assert!(bench.append(0).2, "the first record of a batch wakes the sender");
@@ -133,7 +141,7 @@ fn a_request_takes_one_batch_of_each_partition_and_no_more_bytes_than_allowed() 
     for partition in [0, 0, 1, 2] {
         let permit = Arc::clone(&bench.memory).try_acquire_many_owned(1).expect("memory is left");
         let record = ProducerRecord::new("t", &[b'x'; 150]);
-        bench.accumulator.append(&topic, partition, &record, 0, permit, || 0).expect("it is open");
+        bench.accumulator.append(&topic, partition, &record, 0, permit, 0).expect("it is open");
     }
     let partitions = |drained: Vec<Drained>| drained.iter().map(|d| d.partition).collect::<Vec<_>>();
     let wanted = |_: &str, p| p != 1;
@@ -440,5 +448,5 @@ fn a_closed_accumulator_fails_all_records() {
     assert!(matches!(&*waiting.borrow(), Some(End::Outcome(Err(Error::Closed)))));
     let permit = Arc::clone(&bench.memory).try_acquire_many_owned(1).expect("memory is left");
     let topic = Arc::clone(&bench.topic);
-    assert!(bench.accumulator.append(&topic, 0, &ProducerRecord::new("t", b"x"), 0, permit, || 0).is_err());
+    assert!(bench.accumulator.append(&topic, 0, &ProducerRecord::new("t", b"x"), 0, permit, 0).is_err());
 }
