@@ -4,6 +4,7 @@ mod defaults;
 mod read;
 #[cfg(test)]
 mod tests;
+mod union;
 mod write;
 
 use ottla_schemas::SchemaType;
@@ -13,7 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::schema::Parsed;
-use crate::value::{Invalid, Value, to_value};
+use crate::value::{Invalid, Name, Value, to_value};
 use crate::{Decode, Encode, Error, Format};
 
 /// How deeply values may contain each other. A union counts as a level.
@@ -46,9 +47,20 @@ const MAX_VALUES: usize = 4_000_000;
 /// `float` or `double` in the serde's schema. `#[serde(flatten)]` and untagged enums bypass the conversions of times,
 /// UUIDs and bytes, and the check of floating-point numbers, when they are read.
 ///
-/// In a union, a value is written to the branch that is named like its variant, or else like its Rust type, with or
-/// without the namespace. Without such a branch, writing fails if several records, enums or fixed types fit.
-/// A struct reads any record that has its fields, so use an enum to tell the records of a union apart.
+/// In a union, a value selects its branch by name, or else by kind. Ambiguity is an error: the order of the branches
+/// never decides. To resolve it, use an enum with a variant for each branch.
+///
+/// 1. A variant with data selects the branch of its name, in any case. Another value selects the record, enum or fixed
+///    type that is named like its Rust type. The namespace is optional, but a full name such as
+///    `#[serde(rename = "shop.Cancelled")]` is matched first.
+/// 2. Otherwise, the branches of the value's kind are considered. For a struct, these are the records. For a map, they
+///    are the `map` and the records, because serde presents a struct with `#[serde(flatten)]` as a map without a name.
+///    For a unit variant, they are the enums, and the `null` or empty record of its name. An integer prefers `int` if
+///    its Rust type fits one, and otherwise `long`.
+/// 3. Only if the union has no branch of that kind are the others considered, such as `string` for a unit variant.
+///
+/// Exactly one of the considered branches must accept the value. Reading selects a variant by the same names, but an
+/// `Option` takes `null` first. A struct reads any record that has its fields, so use an enum to tell records apart.
 ///
 /// A record is limited to 128 levels of nesting and 4 million values and names, a decimal to 2,000 digits, and ISO 8601
 /// to the years -9999 to 9999.
@@ -134,6 +146,13 @@ fn type_name<'a>(schema: &'a Schema, schema_type: &Type) -> &'a str {
     }
 }
 
+/// The name of a type with its namespace.
+fn full_name<'a>(schema: &'a Schema, schema_type: &Type) -> Name<'a> {
+    let namespace =
+        if let Kind::Named(id) = &schema_type.kind { schema.named_type(*id).name.namespace.as_str() } else { "" };
+    Name { namespace, name: type_name(schema, schema_type) }
+}
+
 /// Whether a union offers more than one type beside `null`.
 fn has_choice(branches: &[Type]) -> bool {
     branches.iter().filter(|branch| !is_null(branch)).nth(1).is_some()
@@ -144,6 +163,6 @@ fn in_branch<'a>(schema: &'a Schema, branches: &[Type], branch: &Type, value: Va
     if is_null(branch) {
         return value;
     }
-    let (name, value) = (type_name(schema, branch), Box::new(value));
+    let (name, value) = (full_name(schema, branch), Box::new(value));
     if has_choice(branches) { Value::Branch(name, value) } else { Value::Named(name, value) }
 }

@@ -1,3 +1,5 @@
+mod unions;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
@@ -270,9 +272,9 @@ fn the_name_of_a_type_selects_its_branch() {
     assert_eq!(encode(&events, &Cancelled { id: 3 }).unwrap(), [2, 6]);
     assert_eq!(encode(&events, &Wrapper(Cancelled { id: 3 })).unwrap(), [2, 6]);
     assert_eq!(encode(&events, &Created(Other { id: 3 })).unwrap(), [0, 6]);
-    assert_eq!(encode(&events, &BTreeMap::from([("id", 3)])).unwrap(), [4, 2, 4, b'i', b'd', 6, 0]);
+    assert_eq!(encode(&events, &BTreeMap::from([("n", 3)])).unwrap(), [4, 2, 2, b'n', 6, 0]);
     let ambiguous = encode(&events, &Other { id: 3 }).unwrap_err();
-    assert!(ambiguous.to_string().contains("both Created and Cancelled"), "{ambiguous}");
+    assert!(ambiguous.to_string().contains("both shop.Created and shop.Cancelled"), "{ambiguous}");
     assert_eq!(encode(&format!(r#"["null", {created}, {ORDER}]"#), &Other { id: 3 }).unwrap(), [2, 6]);
 
     let namespaces = format!("[{}, {cancelled}]", record("bank.Cancelled"));

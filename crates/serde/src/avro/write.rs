@@ -7,8 +7,9 @@ use ottla_schemas::avro::types::{Definition, Field, Kind, Primitive, Type};
 use ottla_schemas::avro::{Fault, LogicalType, Schema};
 
 use super::defaults::default_of;
-use super::{Budget, MAX_VALUES, is_null, type_name};
-use crate::value::{Invalid, Value, big_decimal_bytes, decimal_bytes, parse_time, uuid_bytes};
+use super::union::Union;
+use super::{Budget, MAX_VALUES, type_name};
+use crate::value::{Invalid, Value, big_decimal_bytes, closest, decimal_bytes, parse_time, uuid_bytes};
 
 type Written = Result<(), Invalid>;
 
@@ -16,7 +17,7 @@ pub(super) fn write(schema: &Schema, value: &Value<'_>, out: &mut Vec<u8>) -> Wr
     let root = schema.root();
     // Serializers write top-level `bytes` without a length.
     if root.kind == Kind::Primitive(Primitive::Bytes) {
-        out.extend_from_slice(&bytes_of(value.unnamed(), schema.logical_type(root))?);
+        out.extend_from_slice(&bytes_of(&value.plain(), schema.logical_type(root))?);
         return Ok(());
     }
     Encoder { schema, out, budget: Budget::new(MAX_VALUES) }.value(root, value)
@@ -36,14 +37,17 @@ impl<'a> Encoder<'a> {
     }
 
     fn content(&mut self, of: &'a Type, value: &Value<'_>) -> Written {
-        let (schema, named, value) = (self.schema, value, value.unnamed());
+        let plain = value.plain();
+        let (schema, named, value) = (self.schema, value, &*plain);
         match (&of.kind, value) {
             (Kind::Union(branches), _) => self.union(branches, named),
             (Kind::Primitive(primitive), _) => self.primitive(*primitive, schema.logical_type(of), value),
             (Kind::Array(item_type), Value::Array(items)) => self.array(item_type, items),
-            (Kind::Map(value_type), Value::Map(entries)) => self.map(value_type, entries),
+            (Kind::Map(value_type), Value::Map(entries) | Value::Struct(entries)) => self.map(value_type, entries),
             (Kind::Named(id), _) => match (&schema.named_type(*id).definition, value) {
-                (Definition::Record { fields, .. }, Value::Map(entries)) => self.record(fields, entries),
+                (Definition::Record { fields, .. }, Value::Map(entries) | Value::Struct(entries)) => {
+                    self.record(fields, entries)
+                }
                 (Definition::Enum { symbols, .. }, Value::String(symbol)) => self.symbol(symbols, symbol),
                 (Definition::Fixed { size }, _) => self.fixed(*size, schema.logical_type(of), value),
                 _ => Err(value.unexpected(type_name(schema, of))),
@@ -146,48 +150,42 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    /// Writes the branch that a variant or a Rust type names. Any other value goes into the first branch of its own
-    /// kind that accepts it, or else into the first one to which it converts. Order never decides between named types.
+    /// Writes the branch that a value names, or else the only one of the closest kind that accepts it.
     fn union(&mut self, branches: &'a [Type], value: &Value<'_>) -> Written {
-        let schema = self.schema;
-        let (name, value) =
-            if let Value::Branch(name, value) = value { (Some(*name), &**value) } else { (None, value) };
-        let rust_name = shared_name(schema, branches, value);
-        let mut first_error = None;
-        for wants_own_kind in [true, false] {
-            let mut chosen: Option<&Type> = None;
-            for (index, branch) in branches.iter().enumerate() {
-                let is_named = matches!(branch.kind, Kind::Named(_));
-                let is_candidate = match (name, rust_name) {
-                    _ if chosen.is_some() && !is_named => false,
-                    (Some(name), _) => type_name(schema, branch).eq_ignore_ascii_case(name),
-                    (None, Some(name)) => has_name(schema, branch, name),
-                    (None, None) => is_null(branch) == matches!(value.unnamed(), Value::Null),
-                };
-                if !is_candidate || is_own_kind(schema, branch, value) != wants_own_kind {
-                    continue;
-                }
-                let start = self.out.len();
+        let union = Union { schema: self.schema, branches };
+        if let Value::Branch(variant, content) = value {
+            return self.branch(branches, union.of_variant(*variant)?, content);
+        }
+        if let Some(index) = union.of_type(value)? {
+            return self.branch(branches, index, value);
+        }
+        let unit = union.of_unit(value)?;
+        let candidates = closest(branches.iter().enumerate().filter_map(|(index, branch)| {
+            Some((if unit == Some(index) { 0 } else { union.distance(branch, value)? }, index))
+        }));
+        let (mut chosen, mut first_error) = (None, None);
+        for index in candidates {
+            let start = self.out.len();
+            if unit == Some(index) {
                 self.count(index);
-                match (self.value(branch, value), chosen) {
-                    (Ok(()), Some(first)) => return Err(ambiguous(schema, first, branch)),
-                    (Ok(()), None) if is_named => chosen = Some(branch),
-                    (Ok(()), None) => return Ok(()),
-                    (Err(error), _) => {
-                        self.out.truncate(start);
-                        first_error.get_or_insert(error);
-                    }
-                }
+            } else if let Err(error) = self.branch(branches, index, value) {
+                self.out.truncate(start);
+                first_error.get_or_insert(error);
+                continue;
             }
-            if chosen.is_some() {
-                return Ok(());
+            if let Some(first) = chosen.replace(index) {
+                return Err(union.ambiguous(first, index));
             }
         }
-        Err(match (first_error, name) {
-            (Some(error), _) => error,
-            (None, Some(name)) => Invalid::new(Fault::UnknownName(name.to_owned())),
-            (None, None) => value.unexpected("a branch of the union"),
-        })
+        match chosen {
+            Some(_) => Ok(()),
+            None => Err(first_error.unwrap_or_else(|| value.unexpected("a branch of the union"))),
+        }
+    }
+
+    fn branch(&mut self, branches: &'a [Type], index: usize, value: &Value<'_>) -> Written {
+        self.count(index);
+        self.value(&branches[index], value)
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
@@ -200,48 +198,12 @@ impl<'a> Encoder<'a> {
     }
 }
 
-/// Whether a branch is a record, an enum or a fixed type with this name or full name.
-fn has_name(schema: &Schema, branch: &Type, name: &str) -> bool {
-    let Kind::Named(id) = &branch.kind else { return false };
-    let own = &schema.named_type(*id).name;
-    match name.rsplit_once('.') {
-        Some((namespace, name)) => own.namespace == namespace && own.name == name,
-        None => own.name == name,
-    }
-}
-
-/// The outermost name of a value's type that one of the branches has.
-fn shared_name<'v>(schema: &Schema, branches: &[Type], value: &Value<'v>) -> Option<&'v str> {
-    let Value::Named(name, inner) = value else { return None };
-    let is_shared = branches.iter().any(|branch| has_name(schema, branch, name));
-    if is_shared { Some(*name) } else { shared_name(schema, branches, inner) }
-}
-
-fn ambiguous(schema: &Schema, first: &Type, second: &Type) -> Invalid {
-    let (first, second) = (type_name(schema, first), type_name(schema, second));
-    Invalid::new(format!("the value fits both {first} and {second}; name its type or variant like one branch"))
-}
-
-/// Whether a branch takes a value without a conversion.
-fn is_own_kind(schema: &Schema, branch: &Type, value: &Value<'_>) -> bool {
-    let is_struct = matches!(value, Value::Named(..));
-    match (&branch.kind, value.unnamed()) {
-        (Kind::Primitive(Primitive::Int | Primitive::Long), Value::Integer(_))
-        | (Kind::Primitive(Primitive::Float), Value::Float(_))
-        | (Kind::Primitive(Primitive::Double), Value::Double(_))
-        | (Kind::Primitive(Primitive::String), Value::String(_))
-        | (Kind::Primitive(Primitive::Bytes), Value::Bytes(_))
-        | (Kind::Array(_), Value::Array(_)) => true,
-        (Kind::Map(_), Value::Map(_)) => !is_struct,
-        (Kind::Named(id), Value::Map(_)) => {
-            is_struct && matches!(schema.named_type(*id).definition, Definition::Record { .. })
-        }
-        _ => false,
-    }
-}
-
 fn key_of<'v>(key: &'v Value<'_>) -> Result<&'v str, Invalid> {
-    if let Value::String(key) = key.unnamed() { Ok(&**key) } else { Err(key.unexpected("a string as the key")) }
+    match key.unnamed() {
+        Value::String(key) => Ok(&**key),
+        Value::UnitVariant(key) => Ok(*key),
+        _ => Err(key.unexpected("a string as the key")),
+    }
 }
 
 /// The content of `bytes` or `fixed`.
@@ -255,7 +217,7 @@ fn bytes_of<'v>(value: &'v Value<'_>, logical: Option<LogicalType>) -> Result<Co
         (Value::String(text), Some(LogicalType::Uuid)) => Ok(Cow::Owned(uuid_bytes(text)?.to_vec())),
         (Value::String(text), None) => Ok(Cow::Borrowed(text.as_bytes())),
         (Value::Array(items), _) => {
-            let byte = |item: &Value<'_>| match item.unnamed() {
+            let byte = |item: &Value<'_>| match &*item.plain() {
                 Value::Integer(byte) => u8::try_from(*byte).ok(),
                 _ => None,
             };

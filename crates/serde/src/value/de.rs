@@ -6,7 +6,7 @@ use serde::de::value::{MapAccessDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, Visitor};
 
 use super::logical::{fixed_text, time_text, without_zeros};
-use super::{Invalid, Value};
+use super::{Invalid, Name, Value, closest};
 
 impl<'de> IntoDeserializer<'de, Invalid> for Value<'_> {
     type Deserializer = Self;
@@ -52,6 +52,7 @@ impl<'de> Deserializer<'de> for Value<'_> {
         match self {
             Self::Null => visitor.visit_unit(),
             Self::Bool(value) => visitor.visit_bool(value),
+            Self::Int(number) => visitor.visit_i32(number),
             // serde's visitors check the range.
             Self::Integer(number) => match i64::try_from(number) {
                 Ok(number) => visitor.visit_i64(number),
@@ -61,10 +62,12 @@ impl<'de> Deserializer<'de> for Value<'_> {
             Self::Float(number) => visitor.visit_f32(number),
             Self::Double(number) => visitor.visit_f64(number),
             Self::Bytes(bytes) | Self::Fixed(bytes, _) => visitor.visit_bytes(&bytes),
-            Self::String(Cow::Borrowed(text)) => visitor.visit_str(text),
+            Self::String(Cow::Borrowed(text)) | Self::UnitVariant(text) => visitor.visit_str(text),
             Self::String(Cow::Owned(text)) | Self::Decimal(text) => visitor.visit_string(text),
             Self::Array(items) => SeqDeserializer::<_, Invalid>::new(items.into_iter()).deserialize_any(visitor),
-            Self::Map(entries) => visitor.visit_map(Entries { rest: entries.into_iter(), current: None }),
+            Self::Map(entries) | Self::Struct(entries) => {
+                visitor.visit_map(Entries { rest: entries.into_iter(), current: None })
+            }
             Self::Branch(_, value) | Self::Named(_, value) => (*value).deserialize_any(visitor),
         }
     }
@@ -72,7 +75,7 @@ impl<'de> Deserializer<'de> for Value<'_> {
     forward!(integer: deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128);
     forward!(integer: deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128);
     forward!(deserialize_any: deserialize_bool deserialize_char deserialize_bytes deserialize_byte_buf);
-    forward!(deserialize_any: deserialize_unit deserialize_map deserialize_identifier);
+    forward!(deserialize_any: deserialize_map deserialize_identifier);
     forward!(deserialize_str: deserialize_string);
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Invalid> {
@@ -93,6 +96,14 @@ impl<'de> Deserializer<'de> for Value<'_> {
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Invalid> {
         if matches!(self, Self::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
+    }
+
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Invalid> {
+        match self.without_branch() {
+            // A unit variant reads a record without fields.
+            Self::Map(entries) if entries.is_empty() => visitor.visit_unit(),
+            value => value.deserialize_any(visitor),
+        }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Invalid> {
@@ -146,19 +157,30 @@ impl<'de> Deserializer<'de> for Value<'_> {
     ) -> Result<V::Value, Invalid> {
         match self {
             Self::String(symbol) => visitor.visit_enum(serde::de::value::StrDeserializer::<Invalid>::new(&symbol)),
+            Self::Null => Self::Branch(Name::NULL, Box::new(Self::Null)).deserialize_enum(name, variants, visitor),
             Self::Named(branch, value) => {
-                let is_symbol = matches!(&*value, Self::String(text) if variants.contains(&&**text));
+                // The variant `Null` stands for the other branch, and not for a string.
+                let is_null = |text: &str| branch.name == "string" && Name::new(text).distance(Name::NULL).is_some();
+                let is_symbol = matches!(&*value, Self::String(text) if variants.contains(&&**text) && !is_null(text));
                 let value = if is_symbol { *value } else { Self::Branch(branch, value) };
                 value.deserialize_enum(name, variants, visitor)
             }
-            Self::Branch(branch, value) => match variants.iter().find(|variant| variant.eq_ignore_ascii_case(branch)) {
-                Some(variant) => {
-                    let entry = MapDeserializer::<_, Invalid>::new(std::iter::once((*variant, *value)));
-                    visitor.visit_enum(MapAccessDeserializer::new(entry))
+            Self::Branch(branch, value) => {
+                let mut matching = closest(
+                    variants.iter().filter_map(|variant| Some((Name::new(variant).distance(branch)?, *variant))),
+                );
+                match (matching.next(), matching.next()) {
+                    (Some(first), Some(second)) => {
+                        Err(Invalid::new(format!("the branch {branch} matches both {first} and {second} of {name}")))
+                    }
+                    (Some(variant), None) => {
+                        let entry = MapDeserializer::<_, Invalid>::new(std::iter::once((variant, *value)));
+                        visitor.visit_enum(MapAccessDeserializer::new(entry))
+                    }
+                    _ if matches!(*value, Self::String(_)) => (*value).deserialize_enum(name, variants, visitor),
+                    _ => Err(Invalid::new(format!("{name} has no variant for the branch {branch}"))),
                 }
-                None if matches!(*value, Self::String(_)) => (*value).deserialize_enum(name, variants, visitor),
-                None => Err(Invalid::new(format!("{name} has no variant for the branch {branch:.100}"))),
-            },
+            }
             value => Err(value.unexpected("an enum, a string or a union")),
         }
     }

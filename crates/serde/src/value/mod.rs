@@ -2,12 +2,14 @@
 
 mod de;
 mod logical;
+mod name;
 mod ser;
 
 use std::borrow::Cow;
 use std::fmt;
 
 pub(crate) use logical::{big_decimal_bytes, convert_time, decimal_bytes, parse_time, uuid_bytes};
+pub(crate) use name::{Name, closest};
 use ottla_schemas::avro::LogicalType;
 pub(crate) use ser::to_value;
 
@@ -16,12 +18,16 @@ pub(crate) use ser::to_value;
 pub(crate) enum Value<'a> {
     Null,
     Bool(bool),
+    /// A Rust integer whose type fits Avro's `int`.
+    Int(i32),
     Integer(i128),
     Float(f32),
     Double(f64),
     Bytes(Cow<'a, [u8]>),
     /// A string, or the symbol of an enum.
     String(Cow<'a, str>),
+    /// A variant of a Rust enum without data.
+    UnitVariant(&'a str),
     /// The digits of a decimal number, such as `-12.50`.
     Decimal(String),
     /// A date, a time or a timestamp.
@@ -31,10 +37,12 @@ pub(crate) enum Value<'a> {
     Array(Vec<Value<'a>>),
     /// A map or a record.
     Map(Vec<(Value<'a>, Value<'a>)>),
+    /// The fields of a Rust struct. serde presents a struct with a flattened field as a map instead.
+    Struct(Vec<(Value<'a>, Value<'a>)>),
     /// A named branch of a union, or a variant of a Rust enum.
-    Branch(&'a str, Box<Value<'a>>),
+    Branch(Name<'a>, Box<Value<'a>>),
     /// A value with the name of its type, which need not be used: a Rust type, or a union's only branch beside `null`.
-    Named(&'a str, Box<Value<'a>>),
+    Named(Name<'a>, Box<Value<'a>>),
 }
 
 impl<'a> Value<'a> {
@@ -45,6 +53,15 @@ impl<'a> Value<'a> {
     /// The value without the names of its type.
     pub(crate) fn unnamed(&self) -> &Self {
         if let Self::Named(_, value) = self { value.unnamed() } else { self }
+    }
+
+    /// The value outside a union, where the Rust type of an integer or a string does not matter.
+    pub(crate) fn plain(&self) -> Cow<'_, Self> {
+        match self.unnamed() {
+            Self::Int(number) => Cow::Owned(Self::Integer(i128::from(*number))),
+            Self::UnitVariant(variant) => Cow::Owned(Self::text(variant)),
+            value => Cow::Borrowed(value),
+        }
     }
 
     /// Turns the names of all types into names of branches.
@@ -65,7 +82,7 @@ impl<'a> Value<'a> {
             Self::Float(number) => number.is_finite(),
             Self::Double(number) => number.is_finite(),
             Self::Array(items) => items.iter().all(Self::is_finite),
-            Self::Map(entries) => entries.iter().all(|(_, value)| value.is_finite()),
+            Self::Map(entries) | Self::Struct(entries) => entries.iter().all(|(_, value)| value.is_finite()),
             Self::Branch(_, value) | Self::Named(_, value) => value.is_finite(),
             _ => true,
         }
@@ -100,14 +117,15 @@ impl<'a> Value<'a> {
         let found = match self {
             Self::Null => "null",
             Self::Bool(_) => "a boolean",
-            Self::Integer(_) => "an integer",
+            Self::Int(_) | Self::Integer(_) => "an integer",
             Self::Float(_) | Self::Double(_) => "a floating-point number",
             Self::Bytes(_) | Self::Fixed(..) => "bytes",
             Self::String(_) => "a string",
+            Self::UnitVariant(_) => "an enum variant without data",
             Self::Decimal(_) => "a decimal",
             Self::Time(..) => "a date or time",
             Self::Array(_) => "a sequence",
-            Self::Map(_) => "a struct or map",
+            Self::Map(_) | Self::Struct(_) => "a struct or map",
             Self::Branch(..) => "an enum variant with data",
             Self::Named(_, value) => return value.unexpected(expected),
         };

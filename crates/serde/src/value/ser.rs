@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde::ser::{self, Serialize, Serializer};
 
-use super::{Invalid, Value};
+use super::{Invalid, Name, Value};
 
 type Built = Result<Value<'static>, Invalid>;
 
@@ -15,9 +15,9 @@ pub(crate) fn to_value<T: Serialize + ?Sized>(value: &T) -> Built {
 struct Builder;
 
 macro_rules! integers {
-    ($($method:ident: $integer:ty),*) => {$(
+    ($kind:ident; $($method:ident: $integer:ty),*) => {$(
         fn $method(self, number: $integer) -> Built {
-            self.serialize_i128(i128::from(number))
+            Ok(Value::$kind(number.into()))
         }
     )*};
 }
@@ -33,8 +33,12 @@ impl Serializer for Builder {
     type SerializeStruct = Entries;
     type SerializeStructVariant = Entries;
 
-    integers!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64);
-    integers!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64);
+    integers!(Int; serialize_i8: i8, serialize_i16: i16, serialize_u8: u8, serialize_u16: u16);
+    integers!(Integer; serialize_i64: i64, serialize_u32: u32, serialize_u64: u64);
+
+    fn serialize_i32(self, number: i32) -> Built {
+        Ok(Value::Int(number))
+    }
 
     fn serialize_i128(self, number: i128) -> Built {
         Ok(Value::Integer(number))
@@ -81,18 +85,18 @@ impl Serializer for Builder {
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Built {
-        Ok(Value::Named(name, Box::new(Value::Null)))
+        Ok(Value::Named(Name::new(name), Box::new(Value::Null)))
     }
 
     fn serialize_unit_variant(self, name: &'static str, _: u32, variant: &'static str) -> Built {
-        Ok(Value::Named(name, Box::new(Value::text(variant))))
+        Ok(Value::Named(Name::new(name), Box::new(Value::UnitVariant(variant))))
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Built {
         Ok(match to_value(value)? {
             // These select their own branch of a union.
             value @ (Value::Null | Value::Branch(..)) => value,
-            value => Value::Named(name, Box::new(value)),
+            value => Value::Named(Name::new(name), Box::new(value)),
         })
     }
 
@@ -149,7 +153,7 @@ impl Serializer for Builder {
 
 fn in_variant(variant: Option<&'static str>, value: Value<'static>) -> Value<'static> {
     match variant {
-        Some(variant) => Value::Branch(variant, Box::new(value)),
+        Some(variant) => Value::Branch(Name::new(variant), Box::new(value)),
         None => value,
     }
 }
@@ -219,9 +223,9 @@ macro_rules! fields {
             }
 
             fn end(self) -> Built {
-                let fields = Value::Map(self.entries);
+                let fields = Value::Struct(self.entries);
                 Ok(match self.name {
-                    Some(name) => Value::Named(name, Box::new(fields)),
+                    Some(name) => Value::Named(Name::new(name), Box::new(fields)),
                     None => in_variant(self.variant, fields),
                 })
             }
