@@ -304,6 +304,35 @@ fn a_truncation_does_not_skip_an_unfinished_record_before_it() {
 }
 
 #[test]
+fn an_offset_reset_does_not_skip_an_unfinished_record() {
+    simulate(1, |mock| async move {
+        let (mut consumer, handle) = assigned(&mock, 3, &[("auto.offset.reset", "latest")]).await;
+        consumer.seek(&partition(), 0).expect("it is assigned");
+        let _old = finish_all_but_the_second(&mut consumer).await;
+        mock.with(|s| s.fetch_errors.insert(1, ErrorCode::OffsetOutOfRange));
+        let _new = receive(&mut consumer, 1).await;
+        handle.commit().await.expect("it commits");
+        assert_eq!(commits(&mock), [1]);
+    });
+}
+
+#[test]
+fn a_commit_fails_if_its_partition_is_given_up_before_a_retry() {
+    simulate(1, |mock| async move {
+        let (mut consumer, handle) = assigned(&mock, 1, &[]).await;
+        receive(&mut consumer, 0).await.finish();
+        mock.with(|s| s.commit_errors = vec![ErrorCode::RebalanceInProgress]);
+        let give_up = async {
+            mock.until("the commit is refused", |s| s.commit_errors.is_empty()).await;
+            consumer.assign([]);
+        };
+        let (outcome, ()) = tokio::join!(handle.commit(), give_up);
+        assert_eq!(outcome.expect_err("nothing was stored").code(), Some(ErrorCode::RebalanceInProgress));
+        assert!(commits(&mock).is_empty());
+    });
+}
+
+#[test]
 fn calls_that_would_bypass_the_tracking_are_refused() {
     simulate(1, |mock| async move {
         let (mut consumer, _) = assigned(&mock, 1, &[]).await;

@@ -59,7 +59,8 @@ impl Worker {
         completion.finish();
         self.has_worked.store(true, Ordering::Relaxed);
         if record.offset % 7 == 0 {
-            self.commits.commit().await.unwrap();
+            let outcome = self.commits.commit().await.map_err(|error| error.code());
+            assert!(matches!(outcome, Ok(()) | Err(Some(ottla_client::ErrorCode::RebalanceInProgress))), "{outcome:?}");
         }
     }
 

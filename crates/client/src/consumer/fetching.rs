@@ -184,7 +184,7 @@ impl Consumer {
             PartitionOutcome::OutOfRange => {
                 state.not_before_ms = retry_ms;
                 // Poll returns the buffered records first. The reset follows when the next fetch fails as well.
-                if position == fetch {
+                if position == fetch && !self.seek_to_unfinished(tp, position) {
                     self.out_of_range(tp, fetch);
                 }
             }

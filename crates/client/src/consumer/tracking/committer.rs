@@ -22,8 +22,13 @@ use crate::offsets::{self, Committer};
 /// Keeps the task from spinning with `auto.commit.interval.ms=0`.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Delivers the result of one commit to all callers that wait for it.
-type Waiters = watch::Sender<Result<(), Error>>;
+/// Delivers the result of one commit to all callers that wait for it: the offsets that it and the previous one have
+/// stored. The previous one may have been the last commit of a revoked partition.
+type Waiters = watch::Sender<Result<Arc<Offsets>, Error>>;
+
+fn no_waiters() -> Waiters {
+    Waiters::new(Ok(Arc::default()))
+}
 
 /// What the consumer, its handles, its completions and the task share.
 #[derive(Debug)]
@@ -46,7 +51,7 @@ pub(super) struct State {
 
 impl Shared {
     pub(super) fn new() -> Self {
-        let state = State { tracker: Tracker::default(), membership: None, waiters: Some(Waiters::new(Ok(()))) };
+        let state = State { tracker: Tracker::default(), membership: None, waiters: Some(no_waiters()) };
         Self { state: Mutex::new(state), drained: Notify::new(), requested: Notify::new() }
     }
 
@@ -55,13 +60,20 @@ impl Shared {
         *self.state.lock() = State { tracker: Tracker::default(), membership: None, waiters: None };
     }
 
-    /// Waits for a commit that begins after this call.
+    /// Waits for a commit that begins after this call. Fails unless it stores the offsets that are finished now.
     pub(super) async fn commit(&self) -> Result<(), Error> {
-        let outcome = self.state.lock().waiters.as_ref().map(Waiters::subscribe);
+        let (outcome, finished) = {
+            let state = self.state.lock();
+            (state.waiters.as_ref().map(Waiters::subscribe), state.tracker.offsets())
+        };
         let mut outcome = outcome.ok_or(Error::Closed)?;
         self.requested.notify_one();
         outcome.changed().await.map_err(|_| Error::Closed)?;
-        Result::clone(&outcome.borrow())
+        let stored = Result::clone(&outcome.borrow())?;
+        let missing = finished.iter().find(|(tp, due)| stored.get(tp).is_none_or(|stored| stored.offset < due.offset));
+        let Some((tp, _)) = missing else { return Ok(()) };
+        let why = "the consumer gave up the partition, or moved back in it, before its offset was committed";
+        Err(Error::broker(tp.to_string(), ErrorCode::RebalanceInProgress.code(), Some(why)))
     }
 
     /// Waits until no revoked partition has a record in progress.
@@ -78,7 +90,7 @@ impl Shared {
 
     /// Commits on request, and after each `interval` if there is one, until the consumer is closed.
     pub(super) async fn run(self: Arc<Self>, coordinator: Arc<Coordinator>, interval: Option<Duration>) {
-        let mut committed_at = Instant::now();
+        let (mut committed_at, mut previous) = (Instant::now(), Offsets::new());
         loop {
             let wait = interval.map(|interval| interval.saturating_sub(committed_at.elapsed()).max(MIN_INTERVAL));
             let is_automatic = tokio::select! {
@@ -92,7 +104,11 @@ impl Shared {
                 continue;
             }
             committed_at = Instant::now();
-            let outcome = self.commit_retrying(&coordinator).await;
+            let outcome = self.commit_retrying(&coordinator).await.map(|stored| {
+                let mut both = std::mem::replace(&mut previous, stored.clone());
+                both.extend(stored);
+                Arc::new(both)
+            });
             if let Err(watch::error::SendError(Err(e))) = waiters.send(outcome) {
                 tracing::warn!(error = %e, "the commit of finished records failed");
             }
@@ -100,15 +116,16 @@ impl Shared {
     }
 
     fn take_waiters(&self) -> Option<Waiters> {
-        self.state.lock().waiters.as_mut().map(|waiters| std::mem::replace(waiters, Waiters::new(Ok(()))))
+        self.state.lock().waiters.as_mut().map(|waiters| std::mem::replace(waiters, no_waiters()))
     }
 
-    async fn commit_retrying(&self, coordinator: &Coordinator) -> Result<(), Error> {
+    /// Returns the offsets that were stored.
+    async fn commit_retrying(&self, coordinator: &Coordinator) -> Result<Offsets, Error> {
         use ErrorCode::{IllegalGeneration, RebalanceInProgress, StaleMemberEpoch};
         let mut attempts = Attempts::new(coordinator.cluster(), "committing offsets");
         loop {
             match attempts.run(self.commit_once(coordinator)).await {
-                Ok(()) => return Ok(()),
+                Ok(stored) => return Ok(stored),
                 // Joins and heartbeats continue without a poll. They bring the new generation, or end the membership.
                 Err(e) if matches!(e.code(), Some(IllegalGeneration | RebalanceInProgress | StaleMemberEpoch)) => {
                     attempts.wait_anyway(e).await?;
@@ -118,14 +135,15 @@ impl Shared {
         }
     }
 
-    async fn commit_once(&self, coordinator: &Coordinator) -> Result<(), Error> {
+    async fn commit_once(&self, coordinator: &Coordinator) -> Result<Offsets, Error> {
         if self.snapshot()?.is_none() {
-            return Ok(());
+            return Ok(Offsets::new());
         }
         // Connecting can take so long that offsets from before belong to an earlier assignment or topic.
         coordinator.connection().await?;
-        let Some((committer, offsets)) = self.snapshot()? else { return Ok(()) };
-        offsets::commit(coordinator, &committer, &offsets).await
+        let Some((committer, offsets)) = self.snapshot()? else { return Ok(Offsets::new()) };
+        offsets::commit(coordinator, &committer, &offsets).await?;
+        Ok(offsets)
     }
 
     /// The offsets to commit, if any, and the identity for them. One lock covers both, so a new generation never

@@ -28,12 +28,14 @@ impl CommitHandle {
     /// Commits each partition up to its first unfinished record, or up to its position if all records are finished.
     ///
     /// The consumer does not need to be polled meanwhile. Concurrent calls share one request, and a call during a
-    /// rebalance is retried. Partitions that the consumer no longer owns are omitted. The future may be dropped.
+    /// rebalance is retried. Partitions that the consumer has given up before the call are omitted. The future may be
+    /// dropped.
     ///
     /// # Errors
     /// [`Error::Closed`] after the consumer was closed or dropped. `UNKNOWN_MEMBER_ID` when the group has removed the
-    /// consumer, which joins again when it is polled. Otherwise when the coordinator refuses, or retries fail for
-    /// `default.api.timeout.ms`.
+    /// consumer, which joins again when it is polled. `REBALANCE_IN_PROGRESS` when it gives up a partition during the
+    /// call without a commit; the new owner reads these records again. Otherwise when the coordinator refuses, or
+    /// retries fail for `default.api.timeout.ms`.
     pub async fn commit(&self) -> Result<(), Error> {
         self.shared.commit().await
     }

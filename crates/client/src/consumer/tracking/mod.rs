@@ -134,7 +134,10 @@ impl Consumer {
     /// let work = consumer.tracked_stream().try_for_each_concurrent(16, |(record, completion)| async move {
     ///     process(&record).await;
     ///     completion.finish();
-    ///     commits.commit().await
+    ///     if let Err(error) = commits.commit().await {
+    ///         eprintln!("records may be processed again: {error}");
+    ///     }
+    ///     Ok(())
     /// });
     /// work.await?;
     /// # Ok(())
@@ -213,6 +216,14 @@ impl Consumer {
                 tracker.set_seems_recreated(&tp, self.seems_recreated(&tp));
             }
         }
+    }
+
+    /// For a position that is out of range: continues at the first unfinished record, which the log may still have and
+    /// which a reset could skip. Returns whether there is one.
+    pub(super) fn seek_to_unfinished(&mut self, tp: &TopicPartition, position: i64) -> bool {
+        let tracking = self.tracking.as_ref().filter(|_| ResetTo::of(self.config.auto_offset_reset).is_some());
+        let first = tracking.and_then(|tracking| tracking.shared.state.lock().tracker.skipped_by(tp, position));
+        first.is_some_and(|first| self.seek(tp, first).is_ok())
     }
 
     /// The error for a completion that was dropped, unless it has been reported.
