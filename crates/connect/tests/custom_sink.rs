@@ -20,7 +20,7 @@ static WRITTEN: Mutex<BTreeSet<(String, i64)>> = Mutex::new(BTreeSet::new());
 /// The values that a task has received.
 static RECEIVED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// Buffers records until a flush, which rejects the value `bad`. Three other values each disturb it once.
+/// Buffers records until a flush, which rejects the value `bad`. The other values in `add` disturb it.
 #[derive(Debug, Default)]
 struct Buffering {
     buffer: Vec<(SinkRecord, String)>,
@@ -38,6 +38,11 @@ impl Buffering {
             match value.as_str() {
                 "retriable" if is_first => return Err(SinkError::Retriable(DataError::new("the target is down"))),
                 "permanent" if is_first => return Err(SinkError::Permanent(DataError::new("the target is full"))),
+                "panic" if is_first => panic!("a bug in the sink"),
+                "misplaced" => {
+                    let rejected = Errant { place: 999, cause: DataError::new("it is bad") };
+                    return Ok(Progress::default().with_rejected(vec![rejected]));
+                }
                 "rewind" if is_first => {
                     let (first, _) = std::mem::take(&mut self.buffer).remove(0);
                     let rewind = [((first.record.topic, first.partition), first.offset)];
@@ -83,6 +88,8 @@ fn connector(topic: &str) -> Value {
         "errors.tolerance": "all",
         "errors.deadletterqueue.topic.name": "letters",
         "ottla.task.restart.delay.ms": "100",
+        // A consumer that does not leave the group blocks the next task for longer than a test waits.
+        "consumer.override.session.timeout.ms": "1800000",
     })
 }
 
@@ -141,6 +148,29 @@ fn a_retriable_error_restarts_the_task_and_skips_nothing() {
         eventually("all records are written", async || written("retried") == [0, 1, 2]).await;
         assert_eq!(status(worker.address()).await["failures"]["reason"], "the target is down");
         worker.stop().await;
+    });
+}
+
+#[test]
+fn a_task_that_panics_leaves_its_group() {
+    with_node(|node| async move {
+        let worker = run(&node, "panicked", &["a", "panic", "c"], "200").await;
+        eventually("all records are written", async || written("panicked") == [0, 1, 2]).await;
+        assert_eq!(status(worker.address()).await["failures"]["reason"], "the connector panicked: a bug in the sink");
+        worker.stop().await;
+    });
+}
+
+#[test]
+fn the_rejection_of_an_unknown_record_fails_the_task() {
+    with_node(|node| async move {
+        let worker = run(&node, "misplaced", &["misplaced"], "200").await;
+        let rest = worker.address();
+        eventually("the task has failed", async || status(rest).await["state"] == "FAILED").await;
+        let reason = "Buffering rejected the record at index 999, but the number of pending records is 1: it is bad";
+        assert_eq!(status(rest).await["failures"]["reason"], reason);
+        worker.stop().await;
+        assert!(node.admin().await.group_offsets("connect-sink").await.unwrap().is_empty());
     });
 }
 

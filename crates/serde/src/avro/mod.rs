@@ -61,6 +61,7 @@ const MAX_VALUES: usize = 4_000_000;
 ///
 /// Exactly one of the considered branches must accept the value. Reading selects a variant by the same names, but an
 /// `Option` takes `null` first. A struct reads any record that has its fields, so use an enum to tell records apart.
+/// It must not be untagged: serde then ignores names, and takes the first variant whose fields match.
 ///
 /// A record is limited to 128 levels of nesting and 4 million values and names, a decimal to 2,000 digits, and ISO 8601
 /// to the years -9999 to 9999.

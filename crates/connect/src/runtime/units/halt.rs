@@ -1,5 +1,8 @@
 //! [`Halt`]: why a connector or task has failed, and whether it can go on later.
 
+use std::panic::AssertUnwindSafe;
+
+use futures_util::FutureExt as _;
 use ottla_client::{Error, ErrorCode};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::InvalidConfig;
@@ -25,6 +28,15 @@ pub(super) enum HaltKind {
     /// Another run may succeed with the same configuration.
     Retriable,
     LeaseExpired,
+}
+
+/// Turns a panic of a connector into a retriable failure.
+pub(super) fn catch_panic(work: impl Future<Output = Result<(), Halt>>) -> impl Future<Output = Result<(), Halt>> {
+    AssertUnwindSafe(work).catch_unwind().map(|outcome| {
+        outcome.unwrap_or_else(|panic| {
+            Err(DataError::new(format!("the connector panicked: {}", ottla_env::task::panic_message(&*panic))).into())
+        })
+    })
 }
 
 impl From<Expired> for Halt {

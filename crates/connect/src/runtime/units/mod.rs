@@ -16,13 +16,10 @@ mod source;
 mod stall;
 mod topics;
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use ottla_config::secrets::Secrets;
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Direction;
 use ottla_env::time::{self, Instant};
 use tokio::sync::watch;
@@ -35,7 +32,7 @@ use super::plan::Spec;
 use super::secrets;
 use super::state::{Target, Unit, UnitState};
 pub(crate) use fencing::fence;
-use halt::{Halt, HaltKind};
+use halt::{Halt, HaltKind, catch_panic};
 use stall::Stalls;
 
 /// What the herder wants of a unit.
@@ -60,13 +57,8 @@ pub(crate) async fn run(context: Arc<Context>, unit: Unit, spec: Spec, mut wishe
     loop {
         let began = Instant::now();
         // A panic of a connector must not take the others along.
-        let run = AssertUnwindSafe(run_once(&context, &unit, &spec, wishes.clone(), &mut secrets)).catch_unwind().await;
-        let halt = match run {
-            Ok(Ok(())) => return,
-            Ok(Err(halt)) => halt,
-            Err(panic) => {
-                DataError::new(format!("the connector panicked: {}", ottla_env::task::panic_message(&*panic))).into()
-            }
+        let Err(halt) = catch_panic(run_once(&context, &unit, &spec, wishes.clone(), &mut secrets)).await else {
+            return;
         };
         let trace = secrets.redact(&halt.to_string());
         if *wishes.borrow_and_update() == Wish::End {

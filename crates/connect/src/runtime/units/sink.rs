@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Wish;
 use super::errors::{Errors, Failure, Stage};
-use super::halt::Halt;
+use super::halt::{Halt, catch_panic};
 use super::pipeline::Pipeline;
 use super::stall::Stalls;
 use crate::runtime::context::Context;
@@ -156,12 +156,13 @@ pub(super) async fn run(
     sink.task.open(&mut task_context);
     stalls.retries.get_or_init(|| task_context.health.clone());
     let probe = stalls.probe(sink.metadata.clone());
+    // After a panic, the consumer must still leave the group, or the next task would wait for its session timeout.
     let outcome = tokio::select! {
         biased;
-        outcome = sink.follow(&mut wishes, &mut revocations) => outcome,
+        outcome = catch_panic(sink.follow(&mut wishes, &mut revocations)) => outcome,
         never = probe => match never {},
     };
-    let outcome = if outcome.is_ok() { sink.commit().await } else { outcome };
+    let outcome = if outcome.is_ok() { catch_panic(sink.commit()).await } else { outcome };
     if outcome.as_ref().is_err_and(Halt::is_lease_expiry) {
         if sink.task.offsets().is_some() {
             sink.recovery.expired(configured_interval);
@@ -417,9 +418,14 @@ impl Sink<'_> {
                 may_pass: false,
                 is_tolerable: true,
             };
-            if let Some(record) = self.unjudged.get(place) {
-                self.errors.divert(&failure, record).await?;
-            }
+            let Some(record) = self.unjudged.get(place) else {
+                let (class, known, cause) = (self.class, self.unjudged.len(), failure.cause);
+                let why = format!(
+                    "{class} rejected the record at index {place}, but the number of pending records is {known}: {cause}"
+                );
+                return Err(Halt::lasting(why));
+            };
+            self.errors.divert(&failure, record).await?;
         }
         let judged = self.unjudged.len().saturating_sub(progress.pending);
         self.unjudged.drain(..judged);
