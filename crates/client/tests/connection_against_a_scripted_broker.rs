@@ -137,8 +137,9 @@ fn requests_go_out_without_waiting_and_answers_find_theirs() {
     run(options(), script, |connection| async move {
         let timeout = TEST_TIMEOUT;
         let first = connection.start(4, &request()).expect("there is room");
+        // The broker answers as soon as it has both requests.
+        assert_eq!(connection.in_flight(), 1);
         let second = connection.start(4, &request()).expect("there is room");
-        assert_eq!(connection.in_flight(), 2);
         let code = |r: ottla_client::connection::Response<HeartbeatRequest<'static>>| r.decode().map(|d| d.error_code);
         assert_eq!(code(second.wait(timeout).await.expect("answered")).expect("decodes"), 2);
         assert_eq!(code(first.wait(timeout).await.expect("answered")).expect("decodes"), 1);

@@ -216,8 +216,8 @@ mod tests {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let mut loggers = BTreeSet::new();
         for package in fs::read_dir(crates).unwrap() {
-            // The testkit and the simulator are not part of the program. The macro of `env` logs as its caller.
-            if !["testkit", "simulator", "env"].iter().any(|name| package.name == *name) {
+            // The first three are not part of the program. The macro of `env` logs as its caller.
+            if !["testkit", "simulator", "serde", "env"].iter().any(|name| package.name == *name) {
                 let source = crates.join(&package.name).join("src");
                 walk(&mut loggers, &package.name, &source, &source);
             }
