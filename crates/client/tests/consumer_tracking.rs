@@ -333,6 +333,27 @@ fn a_commit_fails_if_its_partition_is_given_up_before_a_retry() {
 }
 
 #[test]
+fn a_commit_from_before_a_seek_does_not_count_for_a_later_call() {
+    simulate(1, |mock| async move {
+        let (mut consumer, handle) = assigned(&mock, 2, &[]).await;
+        for offset in 0..2 {
+            receive(&mut consumer, offset).await.finish();
+        }
+        handle.commit().await.expect("it commits");
+        consumer.seek(&partition(), 0).expect("it is assigned");
+        receive(&mut consumer, 0).await.finish();
+        mock.with(|s| s.commit_errors = vec![ErrorCode::RebalanceInProgress]);
+        let give_up = async {
+            mock.until("the commit is refused", |s| s.commit_errors.is_empty()).await;
+            consumer.assign([]);
+        };
+        let (outcome, ()) = tokio::join!(handle.commit(), give_up);
+        assert_eq!(outcome.expect_err("offset 1 was not stored").code(), Some(ErrorCode::RebalanceInProgress));
+        assert_eq!(commits(&mock), [2]);
+    });
+}
+
+#[test]
 fn calls_that_would_bypass_the_tracking_are_refused() {
     simulate(1, |mock| async move {
         let (mut consumer, _) = assigned(&mock, 1, &[]).await;

@@ -3,6 +3,7 @@
 //! It sends one request at a time and reads the offsets again for each attempt, so commits cannot be reordered. Callers
 //! only wait for its result: one that is not polled, or is dropped, cannot block the others.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::tracker::Tracker;
+use crate::TopicPartition;
 use crate::cluster::Attempts;
 use crate::consumer::flush::Offsets;
 use crate::consumer::group::Membership;
@@ -22,9 +24,16 @@ use crate::offsets::{self, Committer};
 /// Keeps the task from spinning with `auto.commit.interval.ms=0`.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The version and the offset of each partition. The version shows whether an offset is from before a seek.
+type Progress = BTreeMap<TopicPartition, (u64, i64)>;
+
+fn progress(tracker: &Tracker, offsets: &Offsets) -> Progress {
+    offsets.iter().filter_map(|(tp, at)| Some((tp.clone(), (tracker.version(tp)?, at.offset)))).collect()
+}
+
 /// Delivers the result of one commit to all callers that wait for it: the offsets that it and the previous one have
 /// stored. The previous one may have been the last commit of a revoked partition.
-type Waiters = watch::Sender<Result<Arc<Offsets>, Error>>;
+type Waiters = watch::Sender<Result<Arc<Progress>, Error>>;
 
 fn no_waiters() -> Waiters {
     Waiters::new(Ok(Arc::default()))
@@ -64,13 +73,15 @@ impl Shared {
     pub(super) async fn commit(&self) -> Result<(), Error> {
         let (outcome, finished) = {
             let state = self.state.lock();
-            (state.waiters.as_ref().map(Waiters::subscribe), state.tracker.offsets())
+            (state.waiters.as_ref().map(Waiters::subscribe), progress(&state.tracker, &state.tracker.offsets()))
         };
         let mut outcome = outcome.ok_or(Error::Closed)?;
         self.requested.notify_one();
         outcome.changed().await.map_err(|_| Error::Closed)?;
         let stored = Result::clone(&outcome.borrow())?;
-        let missing = finished.iter().find(|(tp, due)| stored.get(tp).is_none_or(|stored| stored.offset < due.offset));
+        let missing = finished.iter().find(|(tp, (version, offset))| {
+            stored.get(tp).is_none_or(|(stored_version, stored)| stored_version < version || stored < offset)
+        });
         let Some((tp, _)) = missing else { return Ok(()) };
         let why = "the consumer gave up the partition, or moved back in it, before its offset was committed";
         Err(Error::broker(tp.to_string(), ErrorCode::RebalanceInProgress.code(), Some(why)))
@@ -90,7 +101,7 @@ impl Shared {
 
     /// Commits on request, and after each `interval` if there is one, until the consumer is closed.
     pub(super) async fn run(self: Arc<Self>, coordinator: Arc<Coordinator>, interval: Option<Duration>) {
-        let (mut committed_at, mut previous) = (Instant::now(), Offsets::new());
+        let (mut committed_at, mut previous) = (Instant::now(), Progress::new());
         loop {
             let wait = interval.map(|interval| interval.saturating_sub(committed_at.elapsed()).max(MIN_INTERVAL));
             let is_automatic = tokio::select! {
@@ -120,7 +131,7 @@ impl Shared {
     }
 
     /// Returns the offsets that were stored.
-    async fn commit_retrying(&self, coordinator: &Coordinator) -> Result<Offsets, Error> {
+    async fn commit_retrying(&self, coordinator: &Coordinator) -> Result<Progress, Error> {
         use ErrorCode::{IllegalGeneration, RebalanceInProgress, StaleMemberEpoch};
         let mut attempts = Attempts::new(coordinator.cluster(), "committing offsets");
         loop {
@@ -135,26 +146,27 @@ impl Shared {
         }
     }
 
-    async fn commit_once(&self, coordinator: &Coordinator) -> Result<Offsets, Error> {
+    async fn commit_once(&self, coordinator: &Coordinator) -> Result<Progress, Error> {
         if self.snapshot()?.is_none() {
-            return Ok(Offsets::new());
+            return Ok(Progress::new());
         }
         // Connecting can take so long that offsets from before belong to an earlier assignment or topic.
         coordinator.connection().await?;
-        let Some((committer, offsets)) = self.snapshot()? else { return Ok(Offsets::new()) };
+        let Some((committer, offsets, progress)) = self.snapshot()? else { return Ok(Progress::new()) };
         offsets::commit(coordinator, &committer, &offsets).await?;
-        Ok(offsets)
+        Ok(progress)
     }
 
     /// The offsets to commit, if any, and the identity for them. One lock covers both, so a new generation never
     /// commits the partitions that an earlier one has lost.
-    fn snapshot(&self) -> Result<Option<(Committer, Offsets)>, Error> {
+    fn snapshot(&self) -> Result<Option<(Committer, Offsets, Progress)>, Error> {
         let state = self.state.lock();
         let offsets = state.tracker.offsets();
         if offsets.is_empty() {
             return Ok(None);
         }
         let committer = state.membership.as_ref().map_or_else(|| Ok(Committer::outsider()), Membership::committer)?;
-        Ok(Some((committer, offsets)))
+        let progress = progress(&state.tracker, &offsets);
+        Ok(Some((committer, offsets, progress)))
     }
 }
