@@ -4,6 +4,7 @@ use ottla_schemas::json::Json;
 use ottla_schemas::{Schema, SchemaType};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::schema::Parsed;
 use crate::value::to_value;
@@ -43,7 +44,23 @@ impl<T: Serialize> Encode<T> for JsonSchema {
 impl<T: DeserializeOwned> Decode<T> for JsonSchema {
     fn decode(writer: &Parsed, _: Option<&Parsed>, validates: bool, data: &[u8]) -> Result<T, Error> {
         check(writer, validates, data).map_err(Error::record)?;
-        serde_json::from_slice(data).map_err(Error::record)
+        serde_json::from_slice(data).or_else(|error| {
+            let retried = serde_json::from_slice(data).map(with_integers).and_then(serde_json::from_value);
+            retried.map_err(|_| Error::record(error))
+        })
+    }
+}
+
+/// JSON Schema counts `1.0` as an integer, but `serde_json` does not. Converts such numbers if they are exact.
+fn with_integers(value: Value) -> Value {
+    const EXACT_BELOW: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+    match value {
+        Value::Array(items) => items.into_iter().map(with_integers).collect(),
+        Value::Object(members) => members.into_iter().map(|(name, value)| (name, with_integers(value))).collect(),
+        value => match value.as_f64() {
+            Some(number) if number.fract() == 0.0 && number.abs() < EXACT_BELOW => Value::from(number as i64),
+            _ => value,
+        },
     }
 }
 

@@ -70,6 +70,12 @@ impl From<&str> for Schema {
     }
 }
 
+impl From<&String> for Schema {
+    fn from(text: &String) -> Self {
+        Self::new(text)
+    }
+}
+
 impl From<String> for Schema {
     fn from(text: String) -> Self {
         Self::new(text)

@@ -154,14 +154,17 @@ impl Schemas {
                 (id, registry.schema(SchemaId::Id(id)).await.map_err(unknown)?)
             }
             (Selection::Register | Selection::LookUp, Some((schema, parsed))) => {
-                (registry.id_of(&subject?, self.schema_type, schema).await?, Arc::clone(parsed))
+                let id = registry.id_of(&subject?, self.schema_type, schema).await?;
+                // Normalization removes the messages of map entries, which changes the indexes of later messages.
+                let differs = config.normalizes && self.schema_type == SchemaType::Protobuf;
+                (id, if differs { registry.schema(SchemaId::Id(id)).await? } else { Arc::clone(parsed) })
             }
             (Selection::Register | Selection::LookUp, None) => {
                 return Err(Error::config("the serde has no schema: call with_schema, or set use.latest.version"));
             }
         };
         let is_own = self.own.as_ref().is_some_and(|(_, own)| Arc::ptr_eq(own, &schema));
-        if !is_own {
+        if matches!(config.selection, Selection::Latest | Selection::Id(_)) {
             self.check_selected(id, &schema)?;
         }
         registry.check_rules(id).await?;

@@ -15,8 +15,16 @@ use serde_json::json;
 
 const PROTO: &str = r#"syntax = "proto3"; package shop;
     message Other {} message Count { repeated int64 numbers = 1; int32 small = 2; }"#;
+const NORMALIZED: &str =
+    r#"syntax = "proto3"; package shop; message Outer { map<string, string> tags = 1; message Inner {} }"#;
 
-/// A registry with three schemas. Unless `status` is 200, it fails all requests with that status.
+/// An Avro record without fields, whose documentation takes 1 MiB.
+fn large_schema() -> String {
+    json!({"type": "record", "name": "Large", "doc": "x".repeat(1 << 20), "fields": []}).to_string()
+}
+
+/// A registry with four schemas, and large ones with the IDs 100000 to 100999. Unless `status` is 200, it fails all
+/// requests with that status.
 async fn registry(status: &Arc<AtomicU16>, properties: &[(&str, &str)]) -> SchemaRegistry {
     let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let (url, status) = (format!("http://{}", socket.local_addr().unwrap()), Arc::clone(status));
@@ -31,6 +39,9 @@ async fn registry(status: &Arc<AtomicU16>, properties: &[(&str, &str)]) -> Schem
                 (200, Some("/schemas/ids/3")) => {
                     (200, json!({"schema": r#"{"type": ["number", "null"], "minimum": 0}"#, "schemaType": "JSON"}))
                 }
+                (200, Some("/schemas/ids/4")) => (200, json!({"schema": NORMALIZED, "schemaType": "PROTOBUF"})),
+                (200, Some("/subjects/t-value/versions?normalize=true")) => (200, json!({"id": 4})),
+                (200, Some(path)) if path.starts_with("/schemas/ids/100") => (200, json!({"schema": large_schema()})),
                 (200, _) => (404, json!({"error_code": 40403})),
                 (status, _) => (status, json!({})),
             };
@@ -88,6 +99,22 @@ async fn an_outage_is_retriable_and_does_not_affect_cached_schemas() {
 }
 
 #[tokio::test]
+async fn the_cache_of_schemas_is_bounded() {
+    let status = Arc::new(AtomicU16::new(200));
+    let serde = AvroSerde::<serde_json::Value>::for_values(&registry(&status, &[]).await);
+    let records = (100_000..100_070_i32).map(|id| record(&[&[0], &id.to_be_bytes()[..]].concat()));
+    for record in records.clone() {
+        assert_eq!(serde.decode(&record).await, Ok(Some(json!({}))));
+    }
+    status.store(503, Ordering::Relaxed);
+    let mut cached = 0;
+    for record in records {
+        cached += usize::from(serde.decode(&record).await.is_ok());
+    }
+    assert!((1..64).contains(&cached), "{cached} schemas of 1 MiB are cached");
+}
+
+#[tokio::test]
 async fn the_schema_id_can_be_in_a_header() {
     let serde = AvroSerde::<i64>::for_values(&writing_with("1").await);
     let headers = vec![("__value_schema_id".into(), Some(VALID[..5].to_vec().into()))];
@@ -104,6 +131,15 @@ async fn json_is_validated_in_both_directions() {
         assert_eq!(serde.encode("t", &invalid).await.unwrap_err().kind(), ErrorKind::InvalidValue);
     }
     assert_eq!(serde.decode(&record(b"\0\0\0\0\x03-1")).await.unwrap_err().kind(), ErrorKind::InvalidRecord);
+}
+
+#[tokio::test]
+async fn a_json_number_without_a_fraction_is_an_integer_if_it_is_exact() {
+    let serde = JsonSchemaSerde::<i64>::for_values(&writing_with("3").await);
+    for (text, expected) in [("1.0", Some(1)), ("2e3", Some(2000)), ("1.5", None), ("9007199254740993.0", None)] {
+        let read = serde.decode(&record(&[b"\0\0\0\0\x03", text.as_bytes()].concat())).await;
+        assert_eq!(read.ok().flatten(), expected, "{text}");
+    }
 }
 
 #[derive(PartialEq, prost::Message)]
@@ -145,6 +181,23 @@ async fn protobuf_integers_are_exact_or_errors() {
         let small = Wide { small: number, ..Wide::default() };
         assert_eq!(wide.encode("t", &small).await.is_ok(), expected.is_some(), "{number}");
     }
+}
+
+#[tokio::test]
+async fn protobuf_indexes_are_those_of_the_normalized_schema() {
+    #[derive(prost::Message)]
+    struct Inner {}
+
+    impl prost::Name for Inner {
+        const NAME: &'static str = "Outer.Inner";
+        const PACKAGE: &'static str = "shop";
+    }
+
+    let text = r#"syntax = "proto3"; package shop; message Outer { repeated TagsEntry tags = 1;
+        message TagsEntry { option map_entry = true; string key = 1; string value = 2; } message Inner {} }"#;
+    let registry = registry(&Arc::new(AtomicU16::new(200)), &[("normalize.schemas", "true")]).await;
+    let serde = ProtobufSerde::<Inner>::for_values(&registry).with_schema(text).unwrap();
+    assert_eq!(serde.encode("t", &Inner {}).await.unwrap(), [0, 0, 0, 0, 4, 4, 0, 0]);
 }
 
 #[tokio::test]
