@@ -45,8 +45,8 @@ def java(main_class: str) -> list[str]:
 class Node:
     """A directory with `s.properties`. All state is in files, so that any process can stop and start the node."""
 
-    def __init__(self, name: str) -> None:
-        self.directory, self.log = Path(name), LOGS / f"{name}.log"
+    def __init__(self, name: str, binary: str = OTTLA) -> None:
+        self.directory, self.log, self.binary = Path(name), LOGS / f"{name}.log", binary
 
     def configure(self, properties: Mapping[str, object]) -> None:
         self.directory.mkdir(exist_ok=True)
@@ -54,7 +54,7 @@ class Node:
             file.writelines(f"\n{name}={value}" for name, value in properties.items())
 
     def launch(self) -> None:
-        command = java("kafka.Kafka") if KAFKA_JARS else [OTTLA, "server", "--config"]
+        command = java("kafka.Kafka") if KAFKA_JARS else [self.binary, "server", "--config"]
         with self.log.open("a") as log:
             self.log_start = log.tell()
             child = subprocess.Popen(
@@ -90,7 +90,7 @@ class Node:
         wait_until(f"{self.directory} exits", lambda: not self.is_running())
 
 
-def start_cluster(size: int, properties: Mapping[str, object], first_id: int = 1) -> list[Node]:
+def start_cluster(size: int, properties: Mapping[str, object], first_id: int = 1, binary: str = OTTLA) -> list[Node]:
     """Starts nodes with both roles. `{id}` in a value is the node ID, and the controller listener is added."""
     ids = range(first_id, first_id + size)
     settings = {
@@ -110,8 +110,8 @@ def start_cluster(size: int, properties: Mapping[str, object], first_id: int = 1
         **properties,
         "listeners": f"{properties['listeners']},CONTROLLER://127.0.0.1:2590{{id}}",
     }
-    nodes = [Node(f"kafka-{n}") for n in ids]
-    storage = java("kafka.tools.StorageTool") if KAFKA_JARS else [OTTLA, "kafka-storage"]
+    nodes = [Node(f"kafka-{n}", binary) for n in ids]
+    storage = java("kafka.tools.StorageTool") if KAFKA_JARS else [binary, "kafka-storage"]
     for n, node in zip(ids, nodes, strict=True):
         node.configure({name: str(value).format(id=n) for name, value in settings.items()})
         run(*storage, "format", "-t", "b3R0bGEtdGVzdC1zdWl0ZQ", "-c", "s.properties", cwd=node.directory)

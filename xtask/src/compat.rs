@@ -281,7 +281,7 @@ fn run_dir() -> PathBuf {
 /// What has brokers of its own.
 type Alone = fn(&mut Count, &Options, &Prepared, &Path) -> Result<()>;
 
-const ALONE: [(&str, Alone); 33] = [
+const ALONE: [(&str, Alone); 34] = [
     (rolling::NAME, |count, options, prepared, dir| {
         if options.peer != Peer::Kafka {
             count.outcome(rolling::NAME, rolling::run(prepared, dir));
@@ -341,6 +341,7 @@ const ALONE: [(&str, Alone); 33] = [
     (isolated::SARAMA.name, |count, options, _, dir| isolated::SARAMA.run(count, options.peer, dir)),
     (isolated::AIOKAFKA.name, |count, options, _, dir| isolated::AIOKAFKA.run(count, options.peer, dir)),
     (isolated::RELEASED_DATA.name, |count, options, _, dir| isolated::RELEASED_DATA.run(count, options.peer, dir)),
+    (isolated::UPGRADE.name, |count, options, _, dir| isolated::UPGRADE.run(count, options.peer, dir)),
     (isolated::TUTORIALS.name, |count, options, _, dir| isolated::TUTORIALS.run(count, options.peer, dir)),
     (isolated::RUST_APPLICATIONS.name, |count, options, _, dir| {
         if options.peer != Peer::Kafka {

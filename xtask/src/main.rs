@@ -116,6 +116,7 @@ cargo xtask VERB
                       these clients' own tests; SUITE_TESTS selects some with a regular expression
   compat released-data
                       opens the data and backups that earlier releases wrote, from the directory in RELEASED_DATA
+  compat upgrade      upgrades three nodes and two Connect workers from the binary in RELEASED_BINARY, under traffic
   compat tutorials    the quick start, the tutorials and the recipes, with the code of their pages
   compat rust-applications
                       builds examples/applications with Git dependencies on the current commit, and runs the programs

@@ -1,5 +1,5 @@
-//! Runs `compat/suites`: the tests of client libraries, the data that earlier releases wrote, the tutorials, and the
-//! example applications in Rust.
+//! Runs `compat/suites`: the tests of client libraries, the data that earlier releases wrote, a rolling upgrade, the
+//! tutorials, and the example applications in Rust.
 //!
 //! All use fixed ports, so each runs in its own namespaces.
 
@@ -30,6 +30,7 @@ pub(super) const AIOKAFKA: Suite =
     Suite { name: "aiokafka-suite", module: &["suites.clients", "aiokafka"], install: client_suites::aiokafka };
 pub(super) const RELEASED_DATA: Suite =
     Suite { name: "released-data", module: &["suites.released_data"], install: released_data };
+pub(super) const UPGRADE: Suite = Suite { name: "upgrade", module: &["suites.upgrade"], install: previous_release };
 pub(super) const TUTORIALS: Suite =
     Suite { name: "tutorials", module: &["suites.tutorials"], install: client_suites::tutorials };
 pub(super) const RUST_APPLICATIONS: Suite = Suite {
@@ -38,8 +39,15 @@ pub(super) const RUST_APPLICATIONS: Suite = Suite {
     install: client_suites::rust_applications,
 };
 
-pub(super) const NAMES: [&str; 6] =
-    [FRANZ_GO.name, SARAMA.name, AIOKAFKA.name, RELEASED_DATA.name, TUTORIALS.name, RUST_APPLICATIONS.name];
+pub(super) const NAMES: [&str; 7] = [
+    FRANZ_GO.name,
+    SARAMA.name,
+    AIOKAFKA.name,
+    RELEASED_DATA.name,
+    UPGRADE.name,
+    TUTORIALS.name,
+    RUST_APPLICATIONS.name,
+];
 
 fn released_data() -> Result<Installed> {
     let dir = std::env::var_os("RELEASED_DATA").context("RELEASED_DATA is not set")?;
@@ -47,9 +55,14 @@ fn released_data() -> Result<Installed> {
     Ok(Installed { python: "python3".into(), dir: std::path::absolute(dir)? })
 }
 
+fn previous_release() -> Result<Installed> {
+    let binary = std::env::var_os("RELEASED_BINARY").context("RELEASED_BINARY is not set")?;
+    Ok(Installed { python: client_suites::python_with_clients()?, dir: std::path::absolute(binary)? })
+}
+
 impl Suite {
     pub(super) fn run(&self, count: &mut Count, peer: Peer, dir: &Path) -> Result<()> {
-        if peer == Peer::Kafka && [RELEASED_DATA.name, TUTORIALS.name].contains(&self.name) {
+        if peer == Peer::Kafka && [RELEASED_DATA.name, UPGRADE.name, TUTORIALS.name].contains(&self.name) {
             return Ok(());
         }
         println!("--> {}", self.name);

@@ -20,7 +20,7 @@ const AIOKAFKA_COMMIT: &str = "672947afe85c91b7d953f0259e69837a711d3246";
 /// What a module of `compat/suites` needs.
 pub(crate) struct Installed {
     pub(crate) python: PathBuf,
-    /// The directory with the tests or their data.
+    /// The argument of the module, such as the directory with the tests or their data.
     pub(crate) dir: PathBuf,
 }
 
@@ -60,11 +60,14 @@ pub(crate) fn tutorials() -> Result<Installed> {
     Ok(Installed { python: "python3".into(), dir: target().join("compat/suites/tutorials") })
 }
 
-pub(crate) fn rust_applications() -> Result<Installed> {
+pub(crate) fn python_with_clients() -> Result<PathBuf> {
     require(&["ip", "python3"])?;
+    clients::python(&root(), &target().join("compat"), "requirements")
+}
+
+pub(crate) fn rust_applications() -> Result<Installed> {
     ensure!(root().join(".git").exists(), "the applications require a Git checkout");
-    let python = clients::python(&root(), &target().join("compat"), "requirements")?;
-    Ok(Installed { python, dir: target().join("compat/suites/rust-applications") })
+    Ok(Installed { python: python_with_clients()?, dir: target().join("compat/suites/rust-applications") })
 }
 
 /// Builds the applications with the commands of their pages. Only the one in Rust can change while the pages do not.
