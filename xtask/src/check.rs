@@ -124,7 +124,7 @@ pub(crate) fn beside_lints(count: &mut Count) {
     });
     step("check: streams without a C compiler", &["cargo-clippy"], &without_c);
     step("check: connect and serde without default features", &["cargo-clippy"], &|| {
-        ["ottla-connect", "ottla-serde"].into_iter().try_for_each(|package| {
+        ["ottla-connect-worker", "ottla-serde"].into_iter().try_for_each(|package| {
             Cmd::cargo(["clippy", "--quiet", "--package", package, "--no-default-features", "--", "-D", "warnings"])
                 .run()
         })

@@ -37,8 +37,8 @@ mod tests {
     use crate::shell::root;
 
     /// The crates that applications depend on.
-    const APPLICATION_CRATES: [&str; 5] =
-        ["ottla-client", "ottla-connect", "ottla-connect-api", "ottla-serde", "ottla-streams"];
+    const APPLICATION_CRATES: [&str; 6] =
+        ["ottla-client", "ottla-connect", "ottla-connect-api", "ottla-connect-worker", "ottla-serde", "ottla-streams"];
 
     #[test]
     fn exactly_the_application_crates_and_their_dependencies_are_publishable() {

@@ -61,6 +61,9 @@ pub(crate) fn check(count: &mut Count) -> Result<()> {
         std::fs::remove_dir_all(tree)?;
     }
     document(&root(), &dir, &current)?;
+    // The tool does not follow re-exports, and `ottla_connect` consists of those of `ottla_connect_worker`.
+    let worker = std::fs::read_to_string(current.join("ottla_connect_worker.json"))?;
+    std::fs::write(current.join("ottla_connect.json"), worker.replace("ottla_connect_worker", "ottla_connect"))?;
     for file in std::fs::read_dir(&released)? {
         let name = file?.file_name().to_string_lossy().into_owned();
         if !name.ends_with(".json") {

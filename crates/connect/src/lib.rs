@@ -1,29 +1,7 @@
-//! Kafka Connect: [`runtime`] runs connectors and serves the REST interface.
+//! Kafka Connect with the built-in connectors: [`runtime`] runs connectors and serves the REST interface.
 //!
-//! The default feature `connectors` adds the built-in connectors and their database drivers. An application that runs
-//! only [its own connectors](ottla_connect_api::sink) can omit it.
-//!
-//! ```no_run
-//! use ottla_connect::runtime::{Mode, Options, Plugins, start};
-//! use ottla_connect_api::config::Config;
-//!
-//! async fn run(plugins: Plugins, shutdown: impl Future<Output = ()>) -> Result<(), Box<dyn std::error::Error>> {
-//!     let connector = Config::from([("name", "counter"), ("connector.class", "Counter"), ("topics", "orders")]);
-//!     let properties = [("bootstrap.servers", "localhost:9092"), ("offset.storage.file.filename", "connect.offsets")];
-//!     let worker = start(Options::new(Mode::Standalone(vec![connector]), plugins, &properties)?).await?;
-//!     shutdown.await;
-//!     // Flushes the tasks and commits their offsets.
-//!     worker.stop().await;
-//!     Ok(())
-//! }
-//! ```
+//! An application that runs only its own connectors can depend on [`ottla_connect_worker`] instead, which has the same
+//! API and can omit the built-in connectors and their database drivers.
+//! This crate has no such feature, because manifests that disable its default features rely on the built-in connectors.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
-#[cfg(test)]
-#[path = "../../../fuzz/src/edited.rs"]
-mod edited;
-pub mod runtime;
-
-#[cfg(feature = "connectors")]
-pub use ottla_connectors as connectors;
+pub use ottla_connect_worker::{connectors, runtime};

@@ -25,6 +25,7 @@ static RECEIVED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 struct Buffering {
     buffer: Vec<(SinkRecord, String)>,
     has_guard: bool,
+    has_panicked: bool,
 }
 
 impl Buffering {
@@ -38,7 +39,10 @@ impl Buffering {
             match value.as_str() {
                 "retriable" if is_first => return Err(SinkError::Retriable(DataError::new("the target is down"))),
                 "permanent" if is_first => return Err(SinkError::Permanent(DataError::new("the target is full"))),
-                "panic" if is_first => panic!("a bug in the sink"),
+                "panic" if is_first => {
+                    self.has_panicked = true;
+                    panic!("a bug in the sink");
+                }
                 "misplaced" => {
                     let rejected = Errant { place: 999, cause: DataError::new("it is bad") };
                     return Ok(Progress::default().with_rejected(vec![rejected]));
@@ -65,6 +69,11 @@ impl Sink for Buffering {
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {
+        if self.buffer.iter().any(|(_, value)| value == "discarded") && RECEIVED.lock().insert("a flush".to_owned()) {
+            let (first, _) = std::mem::take(&mut self.buffer).remove(0);
+            let rewind = [((first.record.topic, first.partition), first.offset)];
+            return Box::pin(async move { Ok(Progress::default().with_rewind(rewind.into())) });
+        }
         let mut rejected = Vec::new();
         for (place, (record, value)) in self.buffer.drain(..).enumerate() {
             if value == "bad" {
@@ -74,6 +83,11 @@ impl Sink for Buffering {
             }
         }
         Box::pin(async move { Ok(Progress::default().with_rejected(rejected)) })
+    }
+
+    fn close<'a>(&'a mut self, _: &'a [(String, i32)]) -> Work<'a, ()> {
+        assert!(!self.has_panicked, "a second bug in the sink");
+        Box::pin(async {})
     }
 }
 
@@ -88,6 +102,7 @@ fn connector(topic: &str) -> Value {
         "errors.tolerance": "all",
         "errors.deadletterqueue.topic.name": "letters",
         "ottla.task.restart.delay.ms": "100",
+        "consumer.override.partition.assignment.strategy": "org.apache.kafka.clients.consumer.RangeAssignor",
         // A consumer that does not leave the group blocks the next task for longer than a test waits.
         "consumer.override.session.timeout.ms": "1800000",
     })
@@ -142,6 +157,24 @@ fn discarded_records_are_read_again() {
 }
 
 #[test]
+fn records_that_are_discarded_during_a_rebalance_are_read_again() {
+    with_node(|node| async move {
+        let worker = run(&node, "revoked", &["a", "discarded"], "3600000").await;
+        eventually("the task has the records", async || RECEIVED.lock().contains("discarded")).await;
+        // The task of another connector joins the group, which revokes the partition.
+        let mut other = connector("other");
+        other["consumer.override.group.id"] = json!("connect-sink");
+        node.produce("other", &["x"]).await;
+        assert_eq!(send(worker.address(), "PUT /connectors/other/config", &other).await.status, 201);
+        eventually("the task has flushed", async || RECEIVED.lock().contains("a flush")).await;
+        node.produce("revoked", &["after the rebalance"]).await;
+        eventually("the task continues", async || RECEIVED.lock().contains("after the rebalance")).await;
+        worker.stop().await;
+        assert_eq!(written("revoked"), [0, 1, 2]);
+    });
+}
+
+#[test]
 fn a_retriable_error_restarts_the_task_and_skips_nothing() {
     with_node(|node| async move {
         let worker = run(&node, "retried", &["a", "retriable", "c"], "200").await;
@@ -162,15 +195,21 @@ fn a_task_that_panics_leaves_its_group() {
 }
 
 #[test]
-fn the_rejection_of_an_unknown_record_fails_the_task() {
+fn the_rejection_of_an_unknown_record_fails_the_task_unless_no_dead_letter_is_required() {
     with_node(|node| async move {
         let worker = run(&node, "misplaced", &["misplaced"], "200").await;
         let rest = worker.address();
         eventually("the task has failed", async || status(rest).await["state"] == "FAILED").await;
         let reason = "Buffering rejected the record at index 999, but the number of pending records is 1: it is bad";
         assert_eq!(status(rest).await["failures"]["reason"], reason);
+        let admin = node.admin().await;
+        let committed = async || admin.group_offsets("connect-sink").await.unwrap();
+        assert!(committed().await.is_empty());
+        let mut discarding = connector("misplaced");
+        discarding["errors.deadletterqueue.topic.name"] = json!("");
+        assert_eq!(send(rest, "PUT /connectors/sink/config", &discarding).await.status, 200);
+        eventually("the record is skipped", async || committed().await.values().any(|at| at.offset == 1)).await;
         worker.stop().await;
-        assert!(node.admin().await.group_offsets("connect-sink").await.unwrap().is_empty());
     });
 }
 

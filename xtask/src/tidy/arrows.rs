@@ -4,7 +4,7 @@ use super::source::Tree;
 
 /// Each crate with those of ours that it may depend on, beside those that have a rule of their own (below).
 /// The order is that of the layers; an entry here without a crate in the tree, and the reverse, is a complaint.
-const ARROWS: [(&str, &[&str]); 42] = [
+const ARROWS: [(&str, &[&str]); 43] = [
     ("protocol", &[]),
     ("protocol-gen", &[]),
     ("env", &[]),
@@ -33,7 +33,8 @@ const ARROWS: [(&str, &[&str]); 42] = [
     ("registry-client", &["connect-api", "client", "http", "schemas"]),
     ("rest-proxy", &["admin", "audit", "connect-api", "registry-client", "client", "http", "schemas"]),
     ("connectors", &["connect-api", "client", "http", "object-store", "schemas", "security"]),
-    ("connect", &["audit", "connect-api", "connectors", "registry-client", "client", "http", "schemas"]),
+    ("connect-worker", &["audit", "connect-api", "connectors", "registry-client", "client", "http", "schemas"]),
+    ("connect", &["connect-worker", "connect-api", "client", "schemas"]),
     ("streams", &["client"]),
     ("serde", &["streams", "connect-api", "registry-client", "schemas", "client"]),
     ("sql", &["audit", "streams", "connect-api", "registry-client", "schemas", "client", "http", "journal"]),
@@ -84,6 +85,7 @@ const ARROWS: [(&str, &[&str]); 42] = [
             "sql",
             "connect",
             "connect-api",
+            "connect-worker",
             "records",
             "registry-client",
             "remote-log",

@@ -3,11 +3,11 @@
 use std::env;
 use std::io::{Write, stdout};
 
-use ottla_connect::runtime::{Mode, Options, Plugins, start};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkPlugin, SinkResult};
 use ottla_connect_api::{Work, data::java_text};
+use ottla_connect_worker::runtime::{Mode, Options, Plugins, start};
 
 const PRINTER: SinkPlugin = SinkPlugin::new("Printer", &[], |_config| Ok(Box::new(Printer)));
 

@@ -99,6 +99,16 @@ impl Errors {
         self.is_tolerant
     }
 
+    /// Whether records that cannot be handled are skipped without a dead letter.
+    pub(super) fn discards(&self) -> bool {
+        self.is_tolerant && self.dead_letters.is_none()
+    }
+
+    /// Skips a record that a sink has rejected after the worker released it.
+    pub(super) fn skip_unknown(&self, failure: &Failure) -> Result<(), Halt> {
+        self.judge(failure, || "a record of unknown origin".to_owned())
+    }
+
     /// Skips a record of a source connector, or returns the error that fails the task.
     pub(super) fn skip(&self, failure: &Failure, topic: &str) -> Result<(), Halt> {
         self.judge(failure, || format!("a record for topic {topic}"))

@@ -79,6 +79,8 @@ struct Gone {
     lost: BTreeSet<TopicPartition>,
     /// Others read these after the commit of their offsets.
     revoked: BTreeSet<TopicPartition>,
+    /// The offsets from which the task has discarded the records of revoked partitions.
+    rewound: Offsets,
 }
 
 fn failed(error: impl std::fmt::Display) -> DataError {
@@ -170,13 +172,22 @@ pub(super) async fn run(
             context.failures.set_write_canceled(unit, true);
         }
     }
-    if !outcome.as_ref().is_err_and(Halt::is_lease_expiry) {
-        sink.close_all().await;
-    } else if time::timeout(CLOSE_TIMEOUT, sink.close_all()).await.is_err() {
-        tracing::warn!(%unit, "timed out while discarding the task's incomplete writes");
-    }
+    let has_expired = outcome.as_ref().is_err_and(Halt::is_lease_expiry);
+    let closed = catch_panic(async {
+        if !has_expired {
+            sink.close_all().await;
+        } else if time::timeout(CLOSE_TIMEOUT, sink.close_all()).await.is_err() {
+            tracing::warn!(%unit, "timed out while discarding the task's incomplete writes");
+        }
+        Ok(())
+    });
+    let outcome = outcome.and(closed.await);
     // Cancels the writes that the task runs in the background.
-    drop(sink.task);
+    let dropped = catch_panic(async {
+        drop(sink.task);
+        Ok(())
+    });
+    let outcome = outcome.and(dropped.await);
     // The consumer asks for the offsets of its partitions once more: they are committed.
     drop(revocations);
     if let Err(error) = sink.consumer.close().await {
@@ -243,6 +254,7 @@ impl Sink<'_> {
                         self.flush().await?;
                         let deleted = self.finish_deleted(positions.keys()).await?;
                         let revoked = std::mem::take(&mut self.gone.lock().revoked);
+                        positions.append(&mut self.gone.lock().rewound);
                         if let Some(mut offsets) = self.offsets() {
                             offsets.retain(|partition, _| revoked.contains(partition));
                             positions = offsets;
@@ -419,6 +431,10 @@ impl Sink<'_> {
                 is_tolerable: true,
             };
             let Some(record) = self.unjudged.get(place) else {
+                if self.errors.discards() {
+                    self.errors.skip_unknown(&failure)?;
+                    continue;
+                }
                 let (class, known, cause) = (self.class, self.unjudged.len(), failure.cause);
                 let why = format!(
                     "{class} rejected the record at index {place}, but the number of pending records is {known}: {cause}"
@@ -434,6 +450,12 @@ impl Sink<'_> {
             let partition = TopicPartition::new(topic.as_str(), partition);
             if assigned.contains(&partition) {
                 self.consumer.seek(&partition, offset).map_err(failed)?;
+                continue;
+            }
+            let mut gone = self.gone.lock();
+            if gone.revoked.contains(&partition) {
+                let earliest = gone.rewound.get(&partition).map_or(offset, |earlier| earlier.offset.min(offset));
+                gone.rewound.insert(partition, OffsetAndMetadata::new(earliest));
             }
         }
         Ok(())
@@ -470,7 +492,7 @@ impl Sink<'_> {
 
     /// Closes the assigned partitions, and those that were lost or revoked and are still open.
     async fn close_all(&mut self) {
-        let Gone { lost: mut open, revoked } = std::mem::take(&mut *self.gone.lock());
+        let Gone { lost: mut open, revoked, .. } = std::mem::take(&mut *self.gone.lock());
         open.extend(revoked.into_iter().chain(self.consumer.assignment()));
         self.close(open).await;
     }
