@@ -4,7 +4,6 @@ use ottla_schemas::json::Json;
 use ottla_schemas::{Schema, SchemaType};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use crate::schema::Parsed;
 use crate::value::to_value;
@@ -44,24 +43,45 @@ impl<T: Serialize> Encode<T> for JsonSchema {
 impl<T: DeserializeOwned> Decode<T> for JsonSchema {
     fn decode(writer: &Parsed, _: Option<&Parsed>, validates: bool, data: &[u8]) -> Result<T, Error> {
         check(writer, validates, data).map_err(Error::record)?;
-        serde_json::from_slice(data).or_else(|error| {
-            let retried = serde_json::from_slice(data).map(with_integers).and_then(serde_json::from_value);
-            retried.map_err(|_| Error::record(error))
-        })
+        serde_json::from_slice(data)
+            .or_else(|error| serde_json::from_slice(&with_integers(data)).map_err(|_| Error::record(error)))
     }
 }
 
-/// JSON Schema counts `1.0` as an integer, but `serde_json` does not. Converts such numbers if they are exact.
-fn with_integers(value: Value) -> Value {
-    const EXACT_BELOW: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
-    match value {
-        Value::Array(items) => items.into_iter().map(with_integers).collect(),
-        Value::Object(members) => members.into_iter().map(|(name, value)| (name, with_integers(value))).collect(),
-        value => match value.as_f64() {
-            Some(number) if number.fract() == 0.0 && number.abs() < EXACT_BELOW => Value::from(number as i64),
-            _ => value,
-        },
+/// JSON Schema counts `1.0` as an integer, but `serde_json` does not. Rewrites such numbers in a document.
+fn with_integers(mut json: &[u8]) -> Vec<u8> {
+    let (mut out, mut is_in_string) = (Vec::with_capacity(json.len()), false);
+    while let Some(first) = json.first() {
+        let is_number = !is_in_string && first.is_ascii_digit();
+        let length = match first {
+            b'\\' => json.len().min(2),
+            _ if is_number => json.iter().take_while(|byte| b"0123456789.eE+-".contains(byte)).count(),
+            _ => 1,
+        };
+        let (token, rest) = json.split_at(length);
+        match is_number.then(|| exact_integer(token)).flatten() {
+            Some(integer) => out.extend(integer.to_string().bytes()),
+            None => out.extend(token),
+        }
+        is_in_string ^= *first == b'"';
+        json = rest;
     }
+    out
+}
+
+/// The value of an unsigned JSON number without a fraction. It is read from the digits, because a double would round.
+fn exact_integer(number: &[u8]) -> Option<u64> {
+    serde_json::from_slice::<f64>(number).ok()?;
+    let number = str::from_utf8(number).ok()?;
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits = [whole, fraction].concat();
+    let significant = digits.trim_end_matches('0');
+    if significant.is_empty() {
+        return Some(0);
+    }
+    let zeros = i64::from(exponent.parse::<i32>().ok()?) + whole.len() as i64 - significant.len() as i64;
+    significant.parse::<u64>().ok()?.checked_mul(10_u64.checked_pow(zeros.try_into().ok()?)?)
 }
 
 fn check(schema: &Parsed, validates: bool, data: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
@@ -70,4 +90,19 @@ fn check(schema: &Parsed, validates: bool, data: &[u8]) -> Result<(), Box<dyn st
         validator.check(&serde_json::from_slice::<Json>(data)?)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_numbers_that_are_exact_integers_are_rewritten() {
+        let rewritten = |json: &str| String::from_utf8(with_integers(json.as_bytes())).unwrap();
+        assert_eq!(rewritten("[1.0,-2e3,0.0,0.50E+1,9007199254740993.0]"), "[1,-2000,0,5,9007199254740993]");
+        assert_eq!(rewritten(r#"{"\\":1.0,"\"1.0":"2.0"}"#), r#"{"\\":1,"\"1.0":"2.0"}"#);
+        for same in ["1.5", "4503599627370497.5", "1.00000000000000001", "1e-999999999", "1e30", "01.0", "1.", "\\"] {
+            assert_eq!(rewritten(same), same);
+        }
+    }
 }

@@ -155,9 +155,8 @@ impl Schemas {
             }
             (Selection::Register | Selection::LookUp, Some((schema, parsed))) => {
                 let id = registry.id_of(&subject?, self.schema_type, schema).await?;
-                // Normalization removes the messages of map entries, which changes the indexes of later messages.
-                let differs = config.normalizes && self.schema_type == SchemaType::Protobuf;
-                (id, if differs { registry.schema(SchemaId::Id(id)).await? } else { Arc::clone(parsed) })
+                let may_differ = self.is_nested_message(parsed) && schema.text.contains("map");
+                (id, if may_differ { registry.schema(SchemaId::Id(id)).await? } else { Arc::clone(parsed) })
             }
             (Selection::Register | Selection::LookUp, None) => {
                 return Err(Error::config("the serde has no schema: call with_schema, or set use.latest.version"));
@@ -171,6 +170,15 @@ impl Schemas {
         let bytes = 256 + topic.len() + if is_own { 0 } else { schema.memory_bytes };
         self.writers.put(topic.to_owned(), (id, Arc::clone(&schema)), bytes);
         Ok((id, schema))
+    }
+
+    /// The indexes of a nested Protobuf message depend on whether the entries of maps are declared as messages. The
+    /// registry can store an equivalent text that differs in this respect, for example after normalization.
+    fn is_nested_message(&self, own: &Parsed) -> bool {
+        let (ottla_schemas::Schema::Protobuf(file), Some(name)) = (&own.schema, &self.record_name) else {
+            return false;
+        };
+        file.message_indexes(name).is_some_and(|indexes| indexes.len() > 1)
     }
 
     fn check_selected(&self, id: i32, selected: &Parsed) -> Result<(), Error> {

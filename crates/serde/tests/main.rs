@@ -40,7 +40,7 @@ async fn registry(status: &Arc<AtomicU16>, properties: &[(&str, &str)]) -> Schem
                     (200, json!({"schema": r#"{"type": ["number", "null"], "minimum": 0}"#, "schemaType": "JSON"}))
                 }
                 (200, Some("/schemas/ids/4")) => (200, json!({"schema": NORMALIZED, "schemaType": "PROTOBUF"})),
-                (200, Some("/subjects/t-value/versions?normalize=true")) => (200, json!({"id": 4})),
+                (200, Some("/subjects/t-value/versions")) => (200, json!({"id": 4})),
                 (200, Some(path)) if path.starts_with("/schemas/ids/100") => (200, json!({"schema": large_schema()})),
                 (200, _) => (404, json!({"error_code": 40403})),
                 (status, _) => (status, json!({})),
@@ -136,7 +136,7 @@ async fn json_is_validated_in_both_directions() {
 #[tokio::test]
 async fn a_json_number_without_a_fraction_is_an_integer_if_it_is_exact() {
     let serde = JsonSchemaSerde::<i64>::for_values(&writing_with("3").await);
-    for (text, expected) in [("1.0", Some(1)), ("2e3", Some(2000)), ("1.5", None), ("9007199254740993.0", None)] {
+    for (text, expected) in [("1.0", Some(1)), ("2e3", Some(2000)), ("1.5", None), ("1.00000000000000001", None)] {
         let read = serde.decode(&record(&[b"\0\0\0\0\x03", text.as_bytes()].concat())).await;
         assert_eq!(read.ok().flatten(), expected, "{text}");
     }
@@ -195,7 +195,8 @@ async fn protobuf_indexes_are_those_of_the_normalized_schema() {
 
     let text = r#"syntax = "proto3"; package shop; message Outer { repeated TagsEntry tags = 1;
         message TagsEntry { option map_entry = true; string key = 1; string value = 2; } message Inner {} }"#;
-    let registry = registry(&Arc::new(AtomicU16::new(200)), &[("normalize.schemas", "true")]).await;
+    // A registry also normalizes if its own configuration says so.
+    let registry = registry(&Arc::new(AtomicU16::new(200)), &[]).await;
     let serde = ProtobufSerde::<Inner>::for_values(&registry).with_schema(text).unwrap();
     assert_eq!(serde.encode("t", &Inner {}).await.unwrap(), [0, 0, 0, 0, 4, 4, 0, 0]);
 }
