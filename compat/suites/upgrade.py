@@ -209,7 +209,7 @@ def main(previous: str) -> None:
         (lines := Path("lines.txt").absolute()).touch()
         traffic = Traffic(cleanup, lines)
         traffic.wait_until("the SQL server is ready", lambda: select("SELECT COUNT(*) FROM orders;"))
-        run(previous, "sql", "--server", SQL_SERVERS[0], "-e", STATEMENTS)
+        run(previous, "sql", SQL_SERVERS[0], "-e", STATEMENTS)
         workers = {number: start_worker(cleanup, previous, number) for number in (1, 2)}
         sink = SINK | {"connection.url": f"jdbc:sqlite:{Path('totals.db').absolute()}"}
         for name, config in (("sink", sink), ("source", SOURCE | {"file": str(lines)})):

@@ -63,6 +63,8 @@ struct Sink<'c> {
     class: &'static str,
     /// Whether records were put since the last commit.
     is_dirty: bool,
+    /// Whether the task had its own offsets at the last batch. After a canceled call, it cannot be asked.
+    keeps_offsets: bool,
     topics: BTreeSet<Arc<str>>,
     topic_ids: TopicIds,
     /// The records that the task may still refuse.
@@ -147,6 +149,7 @@ pub(super) async fn run(
         task: plugin.sink(config.clone()).map_err(Halt::lasting)?,
         class: plugin.class(),
         is_dirty: false,
+        keeps_offsets: false,
         topics: BTreeSet::new(),
         topic_ids: TopicIds::default(),
         unjudged: VecDeque::new(),
@@ -166,7 +169,7 @@ pub(super) async fn run(
     };
     let outcome = if outcome.is_ok() { catch_panic(sink.commit()).await } else { outcome };
     if outcome.as_ref().is_err_and(Halt::is_lease_expiry) {
-        if sink.task.offsets().is_some() {
+        if sink.keeps_offsets {
             sink.recovery.expired(configured_interval);
         } else if !sink.batches.is_empty() {
             context.failures.set_write_canceled(unit, true);
@@ -368,6 +371,7 @@ impl Sink<'_> {
         self.writes.has_records |= !records.is_empty();
         self.errors.counters.read.add(records.len() as u64);
         let keeps_offsets = self.task.offsets().is_some();
+        self.keeps_offsets = keeps_offsets;
         let group_offsets = if keeps_offsets { self.fetch_group_offsets(&records).await? } else { TaskOffsets::new() };
         let awaits_commit = keeps_offsets && self.context.failures.is_write_canceled(self.unit);
         let mut converted = Vec::with_capacity(records.len());

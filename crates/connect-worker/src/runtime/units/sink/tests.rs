@@ -99,6 +99,7 @@ fn records_that_the_task_cannot_put_are_never_skipped() {
             task: Box::new(Down { closed: Arc::clone(&closed) }),
             class: "Down",
             is_dirty: false,
+            keeps_offsets: false,
             topics: BTreeSet::new(),
             unjudged: VecDeque::new(),
             committed: Offsets::new(),
