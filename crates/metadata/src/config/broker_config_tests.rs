@@ -157,13 +157,13 @@ fn each_role_has_its_listeners() {
 #[test]
 fn settings_that_must_not_be_ignored_are_refused() {
     for (key, value, part) in [
-        ("ssl.engine.factory.class", "x.Factory", "cannot load a Java class"),
+        ("ssl.engine.factory.class", "x.Factory", "Java class; remove the property to run without it"),
         ("authorizer.class.name", "com.example.Authorizer", "set authorizer.class.name=org.apache.kafka.metadata"),
         ("super.users", "User:a;admin", "`admin` is not a principal: use User:admin"),
         ("early.start.listeners", "OTHER", "OTHER is not in `listeners`"),
         ("remote.log.storage.system.enable", "true", "requires `remote.log.storage.manager.class.name`"),
         ("listener.name.plaintext.plain.sasl.login.class", "x.Login", "cannot load a Java class"),
-        ("create.topic.policy.class.name", "x.Policy", "would not be enforced"),
+        ("create.topic.policy.class.name", "x.Policy", "enforced; remove the property and use ottla.policy."),
     ] {
         let problems = refused(&[(key, value)]);
         assert!(problems.starts_with("--set: ") && problems.contains(part), "{key}: {problems}");

@@ -6,10 +6,10 @@ pub(crate) const OAUTH: &str = "signed assertions are not supported; remove the 
 /// Properties without effect, on a running broker.
 pub(crate) const UNSERVED: &str = "it is not supported yet, so the change would have no effect; omit it";
 /// Java classes.
-pub(crate) const PLUGIN: &str = "Ottla cannot load a Java class; remove the property and use ottla.policy.NAME.rules";
+pub(crate) const PLUGIN: &str = "Ottla cannot load a Java class; remove the property to run without it";
 /// Policies.
 pub(crate) const POLICY: &str = "Ottla cannot load a Java class, so the policy would not be enforced; remove the property \
-                                 to run without it";
+                                 and use ottla.policy.NAME.rules";
 /// References to config providers in dynamic values.
 pub(crate) const REFERENCE: &str = "references to config providers are not resolved in dynamic values; specify the \
                                     value itself, or set the property in the properties file";
