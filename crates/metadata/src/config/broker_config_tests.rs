@@ -163,7 +163,7 @@ fn settings_that_must_not_be_ignored_are_refused() {
         ("early.start.listeners", "OTHER", "OTHER is not in `listeners`"),
         ("remote.log.storage.system.enable", "true", "requires `remote.log.storage.manager.class.name`"),
         ("listener.name.plaintext.plain.sasl.login.class", "x.Login", "cannot load a Java class"),
-        ("create.topic.policy.class.name", "x.Policy", "enforced; remove the property and use ottla.policy."),
+        ("create.topic.policy.class.name", "x.Policy", "remove the property and set a topic policy"),
     ] {
         let problems = refused(&[(key, value)]);
         assert!(problems.starts_with("--set: ") && problems.contains(part), "{key}: {problems}");
@@ -311,10 +311,12 @@ fn a_replication_factor_above_one_is_warned_about_with_the_remedy() {
 fn unknown_properties_are_warned_about_with_the_nearest_name() {
     let mut settings = with(SHIPPED, &[]);
     settings.add_file("more.properties", b"num.partition=3\nzookeeper.connect=z:2181\n").unwrap();
+    settings.add_file("policy.properties", b"ottla.policy.shop.prefix=shop.\n").unwrap();
     let (_, warnings) = BrokerConfig::from_settings(&settings).unwrap();
     let told = |part: &str| warnings.iter().any(|w| w.contains(part));
     assert!(told("more.properties:1: ignoring unknown property `num.partition`; did you mean `num.partitions`?"));
     assert!(told("more.properties:2: ignoring unknown property `zookeeper.connect`"), "{warnings:?}");
+    assert!(told("policy.properties:1: ignoring `ottla.policy.shop.prefix`: a topic policy is enforced only if"));
 }
 
 #[test]

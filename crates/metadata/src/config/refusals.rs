@@ -9,7 +9,7 @@ pub(crate) const UNSERVED: &str = "it is not supported yet, so the change would 
 pub(crate) const PLUGIN: &str = "Ottla cannot load a Java class; remove the property to run without it";
 /// Policies.
 pub(crate) const POLICY: &str = "Ottla cannot load a Java class, so the policy would not be enforced; remove the property \
-                                 and use ottla.policy.NAME.rules";
+                                 and set a topic policy (`ottla.policy.NAME.*`) with kafka-configs";
 /// References to config providers in dynamic values.
 pub(crate) const REFERENCE: &str = "references to config providers are not resolved in dynamic values; specify the \
                                     value itself, or set the property in the properties file";
