@@ -59,6 +59,8 @@ pub trait Sink: Debug + Send {
         None
     }
     /// The offsets to commit, if the task buffers records beyond [`Self::flush`]. `None` commits those of all records.
+    ///
+    /// A task returns either always `Some` or always `None`, also before its first [`Self::put`].
     fn offsets(&self) -> Option<Offsets> {
         None
     }

@@ -43,8 +43,12 @@ impl<T: Serialize> Encode<T> for JsonSchema {
 impl<T: DeserializeOwned> Decode<T> for JsonSchema {
     fn decode(writer: &Parsed, _: Option<&Parsed>, validates: bool, data: &[u8]) -> Result<T, Error> {
         check(writer, validates, data).map_err(Error::record)?;
-        serde_json::from_slice(data)
-            .or_else(|error| serde_json::from_slice(&with_integers(data)).map_err(|_| Error::record(error)))
+        serde_json::from_slice(data).or_else(|_| {
+            let exact = with_integers(data);
+            // The first validation compared these numbers as doubles.
+            check(writer, validates, &exact).map_err(Error::record)?;
+            serde_json::from_slice(&exact).map_err(Error::record)
+        })
     }
 }
 
@@ -52,7 +56,7 @@ impl<T: DeserializeOwned> Decode<T> for JsonSchema {
 fn with_integers(mut json: &[u8]) -> Vec<u8> {
     let (mut out, mut is_in_string) = (Vec::with_capacity(json.len()), false);
     while let Some(first) = json.first() {
-        let is_number = !is_in_string && first.is_ascii_digit();
+        let is_number = !is_in_string && matches!(first, b'-' | b'0'..=b'9');
         let length = match first {
             b'\\' => json.len().min(2),
             _ if is_number => json.iter().take_while(|byte| b"0123456789.eE+-".contains(byte)).count(),
@@ -69,10 +73,11 @@ fn with_integers(mut json: &[u8]) -> Vec<u8> {
     out
 }
 
-/// The value of an unsigned JSON number without a fraction. It is read from the digits, because a double would round.
-fn exact_integer(number: &[u8]) -> Option<u64> {
+/// The value of a JSON number without a fraction. It is read from the digits, because a double would round.
+fn exact_integer(number: &[u8]) -> Option<i128> {
     serde_json::from_slice::<f64>(number).ok()?;
     let number = str::from_utf8(number).ok()?;
+    let (sign, number) = number.strip_prefix('-').map_or((1, number), |magnitude| (-1, magnitude));
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let digits = [whole, fraction].concat();
@@ -81,7 +86,8 @@ fn exact_integer(number: &[u8]) -> Option<u64> {
         return Some(0);
     }
     let zeros = i64::from(exponent.parse::<i32>().ok()?) + whole.len() as i64 - significant.len() as i64;
-    significant.parse::<u64>().ok()?.checked_mul(10_u64.checked_pow(zeros.try_into().ok()?)?)
+    let magnitude = significant.parse::<u64>().ok()?.checked_mul(10_u64.checked_pow(zeros.try_into().ok()?)?)?;
+    Some(sign * i128::from(magnitude))
 }
 
 fn check(schema: &Parsed, validates: bool, data: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
@@ -100,9 +106,12 @@ mod tests {
     fn only_numbers_that_are_exact_integers_are_rewritten() {
         let rewritten = |json: &str| String::from_utf8(with_integers(json.as_bytes())).unwrap();
         assert_eq!(rewritten("[1.0,-2e3,0.0,0.50E+1,9007199254740993.0]"), "[1,-2000,0,5,9007199254740993]");
+        assert_eq!(rewritten("[-0,-0.0,-0e0]"), "[0,0,0]");
         assert_eq!(rewritten(r#"{"\\":1.0,"\"1.0":"2.0"}"#), r#"{"\\":1,"\"1.0":"2.0"}"#);
         for same in ["1.5", "4503599627370497.5", "1.00000000000000001", "1e-999999999", "1e30", "01.0", "1.", "\\"] {
             assert_eq!(rewritten(same), same);
+            assert_eq!(rewritten(&format!("-{same}")), format!("-{same}"));
         }
+        assert_eq!(rewritten("--0"), "--0");
     }
 }

@@ -155,7 +155,7 @@ impl Schemas {
             }
             (Selection::Register | Selection::LookUp, Some((schema, parsed))) => {
                 let id = registry.id_of(&subject?, self.schema_type, schema).await?;
-                let may_differ = self.is_nested_message(parsed) && schema.text.contains("map");
+                let may_differ = self.is_later_message(parsed);
                 (id, if may_differ { registry.schema(SchemaId::Id(id)).await? } else { Arc::clone(parsed) })
             }
             (Selection::Register | Selection::LookUp, None) => {
@@ -172,13 +172,13 @@ impl Schemas {
         Ok((id, schema))
     }
 
-    /// The indexes of a nested Protobuf message depend on whether the entries of maps are declared as messages. The
-    /// registry can store an equivalent text that differs in this respect, for example after normalization.
-    fn is_nested_message(&self, own: &Parsed) -> bool {
+    /// The indexes of any Protobuf message but the first depend on whether the entries of maps are declared as
+    /// messages. The registry can store an equivalent text that differs in this respect, such as the normalized one.
+    fn is_later_message(&self, own: &Parsed) -> bool {
         let (ottla_schemas::Schema::Protobuf(file), Some(name)) = (&own.schema, &self.record_name) else {
             return false;
         };
-        file.message_indexes(name).is_some_and(|indexes| indexes.len() > 1)
+        file.message_indexes(name).is_some_and(|indexes| indexes != [0])
     }
 
     fn check_selected(&self, id: i32, selected: &Parsed) -> Result<(), Error> {

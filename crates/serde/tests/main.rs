@@ -23,7 +23,7 @@ fn large_schema() -> String {
     json!({"type": "record", "name": "Large", "doc": "x".repeat(1 << 20), "fields": []}).to_string()
 }
 
-/// A registry with four schemas, and large ones with the IDs 100000 to 100999. Unless `status` is 200, it fails all
+/// A registry with five schemas, and large ones with the IDs 100000 to 100999. Unless `status` is 200, it fails all
 /// requests with that status.
 async fn registry(status: &Arc<AtomicU16>, properties: &[(&str, &str)]) -> SchemaRegistry {
     let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
@@ -40,6 +40,9 @@ async fn registry(status: &Arc<AtomicU16>, properties: &[(&str, &str)]) -> Schem
                     (200, json!({"schema": r#"{"type": ["number", "null"], "minimum": 0}"#, "schemaType": "JSON"}))
                 }
                 (200, Some("/schemas/ids/4")) => (200, json!({"schema": NORMALIZED, "schemaType": "PROTOBUF"})),
+                (200, Some("/schemas/ids/5")) => {
+                    (200, json!({"schema": r#"{"items": {"maximum": 9007199254740992}}"#, "schemaType": "JSON"}))
+                }
                 (200, Some("/subjects/t-value/versions")) => (200, json!({"id": 4})),
                 (200, Some(path)) if path.starts_with("/schemas/ids/100") => (200, json!({"schema": large_schema()})),
                 (200, _) => (404, json!({"error_code": 40403})),
@@ -140,6 +143,13 @@ async fn a_json_number_without_a_fraction_is_an_integer_if_it_is_exact() {
         let read = serde.decode(&record(&[b"\0\0\0\0\x03", text.as_bytes()].concat())).await;
         assert_eq!(read.ok().flatten(), expected, "{text}");
     }
+    let serde = JsonSchemaSerde::<Vec<i64>>::for_values(&writing_with("5").await);
+    let read = async |text: &str| serde.decode(&record(&[b"\0\0\0\0\x05", text.as_bytes()].concat())).await;
+    assert_eq!(read("[-0.0, 9007199254740992.0]").await.unwrap(), Some(vec![0, 1 << 53]));
+    for (text, cause) in [("[9007199254740993.0]", "out of range"), (r#"[1.0, "x"]"#, r#"string "x""#)] {
+        let error = read(text).await.unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
 }
 
 #[derive(PartialEq, prost::Message)]
@@ -199,6 +209,20 @@ async fn protobuf_indexes_are_those_of_the_normalized_schema() {
     let registry = registry(&Arc::new(AtomicU16::new(200)), &[]).await;
     let serde = ProtobufSerde::<Inner>::for_values(&registry).with_schema(text).unwrap();
     assert_eq!(serde.encode("t", &Inner {}).await.unwrap(), [0, 0, 0, 0, 4, 4, 0, 0]);
+
+    #[derive(prost::Message)]
+    struct Outer {}
+
+    impl prost::Name for Outer {
+        const NAME: &'static str = "Outer";
+        const PACKAGE: &'static str = "shop";
+    }
+
+    let text = r#"syntax = "proto3"; package shop;
+        message TagsEntry { option map_entry = true; string key = 1; string value = 2; }
+        message Outer { repeated TagsEntry tags = 1; message Inner {} }"#;
+    let serde = ProtobufSerde::<Outer>::for_values(&registry).with_schema(text).unwrap();
+    assert_eq!(serde.encode("t", &Outer {}).await.unwrap(), [0, 0, 0, 0, 4, 0]);
 }
 
 #[tokio::test]
