@@ -51,7 +51,7 @@ impl<'s> Reader<'s> {
                 None if is_prefixed(key) || reader.is_of_remote_storage(key) => {
                     reader.check_prefixed(key, setting, &mut ignored)
                 }
-                None if key.starts_with(super::policy::PREFIX) => {
+                None if key.starts_with("ottla.policy.") => {
                     let remedy = "a topic policy is enforced only if it is set for the cluster with kafka-configs";
                     reader.warn(UNKNOWN_PROPERTY, key, format!("{}: ignoring `{key}`: {remedy}", setting.origin));
                 }
