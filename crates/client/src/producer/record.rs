@@ -193,6 +193,12 @@ mod tests {
 
     use super::*;
 
+    // Applications can pass a delivery, or a reference to it, to `catch_unwind`.
+    const _: () = {
+        const fn is_unwind_safe<T: std::panic::UnwindSafe>() {}
+        is_unwind_safe::<(Delivery, &Delivery)>();
+    };
+
     #[test]
     fn a_delivery_of_several_records_fails_with_the_earliest_of_them() {
         let (batch, outcome) = watch::channel(None);

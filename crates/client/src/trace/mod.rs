@@ -43,6 +43,7 @@
 mod context;
 
 use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use tracing::Span;
@@ -112,6 +113,10 @@ impl ConsumerTracer {
 /// The `send` span of a record.
 #[derive(Debug)]
 pub(crate) struct SendSpan(Span);
+
+// `Delivery` must keep these traits, which `Span` lacks. A panic can at worst leave a field of the span unrecorded.
+impl UnwindSafe for SendSpan {}
+impl RefUnwindSafe for SendSpan {}
 
 impl SendSpan {
     /// `has_context` is true if the record already has a trace context, so that this span is not its producer.
