@@ -163,6 +163,7 @@ fn settings_that_must_not_be_ignored_are_refused() {
         ("early.start.listeners", "OTHER", "OTHER is not in `listeners`"),
         ("remote.log.storage.system.enable", "true", "requires `remote.log.storage.manager.class.name`"),
         ("listener.name.plaintext.plain.sasl.login.class", "x.Login", "cannot load a Java class"),
+        ("listener.name.plaintext.principal.builder.class", "x.Builder", "cannot load a Java class"),
         ("create.topic.policy.class.name", "x.Policy", "remove the property and set a topic policy"),
     ] {
         let problems = refused(&[(key, value)]);
@@ -179,6 +180,8 @@ fn settings_that_must_not_be_ignored_are_refused() {
     assert!(wrong.contains("Invalid value maybe for configuration ssl.client.auth"), "{wrong}");
     // Default values are accepted.
     accepted(&[("ssl.client.auth", "none"), ("authorizer.class.name", ""), ("compression.type", "producer")]);
+    let builder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+    accepted(&[("listener.name.plaintext.principal.builder.class", builder)]);
 }
 
 #[test]

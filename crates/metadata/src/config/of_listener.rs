@@ -73,7 +73,7 @@ pub fn row(key: &str) -> Option<&'static Row> {
     let is_prefixed = after_listener.is_some() || after_mechanism.is_some();
     let property = after_mechanism.unwrap_or(inner);
     let is_secure = ["ssl.", "sasl.", "ottla.oauthbearer."].iter().any(|prefix| property.starts_with(prefix))
-        || property == "connections.max.reauth.ms";
+        || matches!(property, "connections.max.reauth.ms" | "principal.builder.class");
     (is_prefixed && is_secure).then(|| broker::row(property)).flatten()
 }
 
