@@ -46,7 +46,8 @@ mod usage;
 mod world;
 
 use std::collections::BTreeSet;
-use std::future::Future;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
 use std::sync::Arc;
 
 pub use faults::{DiskFaults, DiskOperation};
@@ -139,7 +140,15 @@ impl Sim {
         let _tell_seed = TellSeed(self.world.seed());
         let entered = Context::of_host(&self.world, world::MAIN).enter();
         // Drop the scenario before the tasks: both may own files and streams.
-        let output = executor::block_on(scenario).expect("the scenario's own thread is not killed");
+        let output = {
+            let mut scenario = pin!(scenario);
+            let checked = poll_fn(|cx| {
+                // The scenario could otherwise wait forever for the work of a task that has panicked.
+                self.world.fail_on_lost_panics();
+                scenario.as_mut().poll(cx)
+            });
+            executor::block_on(checked).expect("the scenario's own thread is not killed")
+        };
         executor::end_everything(&self.world);
         drop(entered);
         self.world.fail_on_lost_panics();

@@ -104,6 +104,7 @@ fn a_panic_that_nobody_waits_for_fails_the_run() {
     Sim::new(5).run(async {
         drop(task::spawn("lost", async { panic!("alone") }));
         time::sleep(Duration::from_secs(1)).await;
+        unreachable!("the run ends before the scenario continues");
     });
 }
 
