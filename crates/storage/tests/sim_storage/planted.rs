@@ -15,7 +15,7 @@ use crate::operations::Operation::{
     Fetch, FillDisk, Flush, LookUp, MoveOverPowerCut, Refuse, Repeat, Replicate, Restart, Retention, Rot, Truncate,
     VisitCheckpoints,
 };
-use crate::{copy_stories, key_stories, run, syncs};
+use crate::{copy_stories, cut_short, key_stories, run, syncs};
 
 /// Number of seeds. Most bugs are noticed within the first ten.
 const SEEDS_MAX: u64 = 300;
@@ -73,7 +73,7 @@ const BUGS: &[(&str, &[Operation])] = &[
     ("compaction forgets producers", &[AppendIdempotent, Clean, Restart]),
     ("compaction before the flush", &[Clean]),
     ("compacted segments are not synced", &[Append, Clean]),
-    ("old segments stay beside the compacted ones", &[Append, Clean, Configure]),
+    ("old segments stay beside the compacted ones", &[]),
     ("the cleaner checkpoint is written before the swap", &[Append, Clean]),
     ("a future log keeps records that a power failure took", &[Append, MoveOverPowerCut]),
     // Producers and transactions.
@@ -111,6 +111,8 @@ const STORIES: &[(&str, fn())] = &[
     ("a future log keeps records that a power failure took", copy_stories::move_on_with_a_lost_segment),
     ("a merge of the key index keeps one record of a key", key_stories::files_are_merged),
     ("a look-up by key reads records of an earlier process unverified", key_stories::a_damaged_record_is_not_returned),
+    // The loader moves overlapping segments to a stray directory, so only a count of those directories shows this bug.
+    ("old segments stay beside the compacted ones", cut_short::compactions_are_cut_short),
 ];
 
 /// Returns the operations that make the bug in `OTTLA_OFTEN` or `OTTLA_PLANTED` likely to be noticed.
