@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::config::alter::row_of;
-use crate::config::link;
 use crate::config::refusals::REFERENCE;
+use crate::config::row::Served;
 use crate::config::settings::has_reference;
 use crate::config::value::InvalidValue;
-use crate::image::{ConfigResource, ConfigsImage};
+use crate::config::{broker, link, of_listener};
+use crate::image::{ConfigResource, ConfigResourceType, ConfigsImage};
 
 /// Logs the invalid configs of the changed resources: one warning for each, whenever its resource changes.
 pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResource>) {
@@ -16,6 +17,9 @@ pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<Conf
         let kind = resource.kind.name();
         for invalid in invalid(configs, resource) {
             tracing::warn!(kind, name = resource.name, "ignoring an invalid stored config: {invalid}");
+        }
+        for (property, reason) in unsupported(configs, resource) {
+            tracing::warn!(kind, name = resource.name, property, reason, "ignoring an unsupported stored config");
         }
         let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
         for (property, _) in values.filter(|(name, text)| has_reference(text) && link::row(name).is_none()) {
@@ -35,11 +39,23 @@ fn invalid(configs: &ConfigsImage, resource: &ConfigResource) -> Vec<InvalidValu
     values.filter_map(|(name, text)| row_of(resource.kind, name)?.parse(text).err()).collect()
 }
 
+/// The broker properties that only Apache Kafka can have stored, such as Java classes, each with the reason.
+fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<(&'a str, &'static str)> {
+    let values = configs.of(resource).filter(|_| resource.kind == ConfigResourceType::Broker);
+    let refused = |(name, text): (&'a String, &String)| {
+        let row = broker::dynamic_row(name).or_else(|| of_listener::row(name))?;
+        let Served::Refuse(reason) = row.served else { return None };
+        (text.trim() != row.default.unwrap_or_default()).then_some((name.as_str(), reason))
+    };
+    values.into_iter().flat_map(|values| values.iter()).filter_map(refused).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::config::refusals::PLUGIN;
     use crate::delta::MetadataDelta;
     use crate::image::MetadataImage;
     use crate::records::ConfigRecord;
@@ -60,5 +76,19 @@ mod tests {
         let sentences: Vec<String> = invalid.iter().map(ToString::to_string).collect();
         let sentence = "Invalid value 104857 for configuration segment.bytes: Value must be at least 1048576";
         assert_eq!(sentences, [sentence]);
+    }
+
+    #[test]
+    fn a_stored_java_class_is_reported() {
+        let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+        let custom = ["listener.name.a.principal.builder.class", "principal.builder.class", "ssl.engine.factory.class"];
+        let supported = [("listener.name.b.principal.builder.class", default), ("max.connections", "5")];
+        let mut delta = MetadataDelta::new(Arc::new(MetadataImage::default()));
+        for (name, value) in custom.map(|name| (name, "com.example.Plugin")).into_iter().chain(supported) {
+            let (name, value) = (name.into(), Some(value.into()));
+            delta.replay(&ConfigRecord { resource_type: 4, resource_name: "1".into(), name, value }.into()).unwrap();
+        }
+        let broker = ConfigResource { kind: ConfigResourceType::Broker, name: "1".into() };
+        assert_eq!(unsupported(&delta.apply(0, 0).configs, &broker), custom.map(|name| (name, PLUGIN)));
     }
 }
