@@ -3,6 +3,7 @@
 mod damage;
 mod history;
 mod links;
+mod remedies;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use futures_util::future::{join, join_all};
 pub(crate) use history::History;
 pub use links::CUT;
 use ottla_env::sim::{DiskFaults, Host, host};
-use ottla_env::{net, time};
+use ottla_env::{net, task, time};
 
 use crate::dice::Dice;
 use crate::focus::Focus;
@@ -72,7 +73,7 @@ pub(crate) async fn inject(world: &'static World, fault: Fault, step: Step) {
 }
 
 async fn run(
-    world: &World,
+    world: &'static World,
     (number, fault, lasts): (usize, Fault, Duration),
     servers: Vec<Arc<Server>>,
     is_replicated: bool,
@@ -87,6 +88,9 @@ async fn run(
     apply(world, fault, &servers, lasts, &mut dice).await;
     world.faults.lock().end(index);
     event!("step {number} ends {}", name(&fault));
+    if matches!(fault, Fault::Replace | Fault::OldDisk) {
+        task::spawn("operator", remedies::elect_leaders_of_empty_partitions(world, servers[0].id));
+    }
 }
 
 /// The hosts of all servers and clients.
@@ -257,11 +261,12 @@ async fn apply(world: &World, fault: Fault, servers: &[Arc<Server>], lasts: Dura
                 stopped
             };
             let stopped = stop().await;
-            let copy = own.enter(|| copy_of(dir));
+            let mut copy = own.enter(|| copy_of(dir));
             drop(stopped);
             time::sleep(lasts.max(seconds(3))).await;
             let _stopped = stop().await;
             event!("{dir} of {} is restored; graceful: {is_graceful}", server.name);
+            own.enter(|| remedies::omit_moved_replicas(&mut copy, dir, deployment.log_dirs));
             own.enter(|| restore(dir, &copy));
         }
         Fault::FailingDisk => {

@@ -81,6 +81,38 @@ fn an_older_copy_does_not_lead_after_a_kill_before_its_registration() {
     });
 }
 
+/// The metadata of both partitions is the same, although only one has committed records. Apache Kafka 4.4 elects broker
+/// 2 for both, and broker 3 truncates all five records.
+#[test]
+fn an_older_copy_does_not_lead_an_old_or_a_new_partition() {
+    simulate(1, || async {
+        let (cluster, restored, other) = (Voters::Apart.start("log.dirs=/more\n"), index(2), index(3));
+        let admin = &admin().await;
+        all_active(admin).await;
+        create_filled("old", &[2, 3], &[], 0).await;
+        cluster.stop(restored).await;
+        let copy = host_of(2).enter(|| copy_of(MORE));
+        heal(&cluster).await;
+        fill("old", 5).await;
+        host_of(3).enter(|| fs::sync_file_system(MORE)).expect("synced");
+        cluster.cut_power(other);
+        until("broker 3 is fenced", async || leadership(admin, "old").await == Some((2, 1))).await;
+        create_filled("new", &[2, 3], &[], 0).await;
+        stop_and_restore(&cluster, restored, MORE, &copy).await;
+        cluster.recover();
+        all_active(admin).await;
+        assert_eq!([leadership(admin, "old").await, leadership(admin, "new").await], [Some((-1, 0)); 2]);
+
+        // An unclean election chooses the first running replica.
+        cluster.stop(restored).await;
+        for topic in ["old", "new"] {
+            until("broker 3 leads", async || elect(admin, topic, ElectionType::Unclean).await == Some((3, 1))).await;
+        }
+        heal(&cluster).await;
+        assert_eq!(read_all("old").await.len(), 5);
+    });
+}
+
 pub(crate) async fn run() {
     under_laws(Voters::Apart.with(PROPERTIES), &[], async |cluster| {
         let admin = &admin().await;

@@ -91,7 +91,8 @@ async fn join_is_early(cluster: &Cluster, roles: Roles) {
     leaves_isr(cluster, roles).await;
     pause(0, 400).await;
     cluster.kill(roles.leader);
-    let joins = |known: &Leadership| known.leader == ALL[roles.other] && known.isr.contains(&ALL[roles.next]);
+    // If the slow link has removed `other` from the ISR of a partition too, `next` is elected from its ELR.
+    let joins = |known: &Leadership| known.leader != ALL[roles.leader] && known.isr.contains(&ALL[roles.next]);
     seen_by("the follower joins the ISR", roles.next, joins).await;
     // What is on its way to the follower does not arrive either.
     cluster.separate(roles.other, roles.next);
