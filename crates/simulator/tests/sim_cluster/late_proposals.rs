@@ -69,7 +69,9 @@ async fn removal_is_late(cluster: &Cluster, roles: Roles) {
     cluster.separate(roles.leader, roles.next);
     pause(1000, 400).await;
     cluster.set_controller_links(roles.leader, CUT, Link::default());
-    pause(2000, 2000).await;
+    pause(1500, 500).await;
+    check_isr(cluster, roles).await;
+    pause(500, 1500).await;
 }
 
 /// The controller adds a follower to the ISR and elects it, before the leader knows.
@@ -79,7 +81,9 @@ async fn answer_is_late(cluster: &Cluster, roles: Roles) {
     cluster.hosts[roles.leader].heal(&cluster.hosts[roles.next]);
     seen_by("the follower joins the ISR", roles.next, |known| known.isr.contains(&ALL[roles.next])).await;
     cluster.separate(roles.leader, roles.next);
-    pause(200, 400).await;
+    pause(200, 100).await;
+    check_isr(cluster, roles).await;
+    pause(0, 300).await;
     cluster.kill(roles.leader);
     pause(1000, 1000).await;
 }
@@ -133,6 +137,7 @@ async fn follower_restarts(cluster: &Cluster, roles: Roles) {
     POLLING.until("the controller fences the follower", is_fenced).await;
     cluster.run(roles.next);
     pause(3300, 1000).await;
+    check_isr(cluster, roles).await;
     cluster.kill(roles.leader);
     pause(1000, 1000).await;
 }
@@ -165,6 +170,27 @@ async fn one_of_two_leaderships_ends(cluster: &Cluster, admin: &Admin, roles: Ro
 async fn leaves_isr(cluster: &Cluster, roles: Roles) {
     cluster.separate(roles.leader, roles.next);
     seen_by("the follower leaves the ISR", roles.next, |known| !known.isr.contains(&ALL[roles.next])).await;
+}
+
+/// Checks that `next` is in the controller's ISR only if it has all records that the leader has committed.
+///
+/// Clients rarely notice a violation, because a new leader resigns if a follower has records that it lacks.
+async fn check_isr(cluster: &Cluster, roles: Roles) {
+    let leader = nodes::connect(roles.leader + 1).await.expect("the leader runs");
+    let committed = nodes::list_offsets(&leader, (NUMBERS, PARTITIONS), -1, nodes::TIMEOUT).await;
+    // A leader reports no offset before its high watermark is established, or after it was fenced.
+    let Some(committed) = committed.filter(|ends| ends.len() == PARTITIONS as usize) else { return };
+    let log_end = |partition: i32| {
+        let log = files::batches(&cluster.hosts[roles.next], NUMBERS, partition);
+        record_batch::batches(&log).map_while(Result::ok).last().map_or(0, |(header, _)| header.next_offset())
+    };
+    let is_safe = async || {
+        let (_, partitions) = nodes::metadata(roles.other + 1, Some(NUMBERS)).await.expect("the broker runs");
+        let mut all = (0..).zip(&partitions).zip(&committed);
+        all.all(|((partition, known), end)| !known.isr.contains(&ALL[roles.next]) || log_end(partition) >= *end)
+    };
+    // The leader can learn of a smaller ISR shortly before the other brokers do.
+    Polling::millis(10, 50).until("each replica in the ISR has the committed records", is_safe).await;
 }
 
 /// Waits until a node knows this of every partition.

@@ -25,7 +25,7 @@ pub(crate) struct Leadership {
 }
 
 /// The active brokers, and the partitions of a topic.
-async fn metadata(node: usize, topic: Option<&str>) -> Option<(BTreeSet<i32>, Vec<Leadership>)> {
+pub(crate) async fn metadata(node: usize, topic: Option<&str>) -> Option<(BTreeSet<i32>, Vec<Leadership>)> {
     let topics = Some(Vec::from_iter(topic.map(|_| MetadataRequestTopic { name: topic, ..Default::default() })));
     let response = connect(node).await?.send(&MetadataRequest { topics, ..Default::default() }).await.ok()?;
     let answer = response.decode().expect("a response");
