@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use crate::config::alter::row_of;
 use crate::config::refusals::REFERENCE;
-use crate::config::row::Served;
+use crate::config::row::{Row, Served};
 use crate::config::settings::has_reference;
 use crate::config::value::InvalidValue;
-use crate::config::{broker, link, of_listener};
+use crate::config::{link, of_listener};
 use crate::image::{ConfigResource, ConfigResourceType, ConfigsImage};
 
 /// Logs the invalid configs of the changed resources: one warning for each, whenever its resource changes.
@@ -36,18 +36,24 @@ pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<Conf
 
 fn invalid(configs: &ConfigsImage, resource: &ConfigResource) -> Vec<InvalidValue> {
     let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
-    values.filter_map(|(name, text)| row_of(resource.kind, name)?.parse(text).err()).collect()
+    values.filter_map(|(name, text)| stored_row(resource, name)?.parse(text).err()).collect()
 }
 
 /// The broker properties that only Apache Kafka can have stored, such as Java classes, each with the reason.
 fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<(&'a str, &'static str)> {
     let values = configs.of(resource).filter(|_| resource.kind == ConfigResourceType::Broker);
     let refused = |(name, text): (&'a String, &String)| {
-        let row = broker::dynamic_row(name).or_else(|| of_listener::row(name))?;
+        let row = stored_row(resource, name)?;
         let Served::Refuse(reason) = row.served else { return None };
         (text.trim() != row.default.unwrap_or_default()).then_some((name.as_str(), reason))
     };
     values.into_iter().flat_map(|values| values.iter()).filter_map(refused).collect()
+}
+
+/// The row of a property, which for a broker may have the prefix of a listener.
+fn stored_row(resource: &ConfigResource, name: &str) -> Option<&'static Row> {
+    let of_listener = || of_listener::row(name).filter(|_| resource.kind == ConfigResourceType::Broker);
+    row_of(resource.kind, name).or_else(of_listener)
 }
 
 #[cfg(test)]
@@ -83,12 +89,17 @@ mod tests {
         let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
         let custom = ["listener.name.a.principal.builder.class", "principal.builder.class", "ssl.engine.factory.class"];
         let supported = [("listener.name.b.principal.builder.class", default), ("max.connections", "5")];
+        let handler = "listener.name.a.oauthbearer.sasl.server.callback.handler.class";
         let mut delta = MetadataDelta::new(Arc::new(MetadataImage::default()));
-        for (name, value) in custom.map(|name| (name, "com.example.Plugin")).into_iter().chain(supported) {
+        let classes = custom.into_iter().chain([handler]).map(|name| (name, "com.example.Plugin"));
+        for (name, value) in classes.chain(supported) {
             let (name, value) = (name.into(), Some(value.into()));
             delta.replay(&ConfigRecord { resource_type: 4, resource_name: "1".into(), name, value }.into()).unwrap();
         }
         let broker = ConfigResource { kind: ConfigResourceType::Broker, name: "1".into() };
-        assert_eq!(unsupported(&delta.apply(0, 0).configs, &broker), custom.map(|name| (name, PLUGIN)));
+        let image = delta.apply(0, 0);
+        assert_eq!(unsupported(&image.configs, &broker), custom.map(|name| (name, PLUGIN)));
+        let sentences: Vec<String> = invalid(&image.configs, &broker).iter().map(ToString::to_string).collect();
+        assert!(matches!(&sentences[..], [one] if one.contains("sasl.server.callback.handler.class")), "{sentences:?}");
     }
 }
