@@ -1,4 +1,4 @@
-//! The steps that the manual requires of an operator after a disk was replaced or restored.
+//! What an operator must do after a disk was replaced or restored.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,8 @@ use ottla_env::{fs, time};
 use crate::cluster;
 use crate::servers::Role;
 use crate::world::{World, event, seconds};
+
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
 /// Omits the replicas that have moved to another log directory of the current host from a copy of `dir`. A node refuses
 /// to start with a replica in two directories, as Apache Kafka does.
@@ -40,7 +42,8 @@ pub(super) async fn elect_leaders_of_empty_partitions(world: &'static World, bro
         }
         let admin = world.admin().await;
         for topic in admin.list_topics().await.unwrap_or_default() {
-            for view in topic.partitions.iter().filter(|view| view.leader < 0 && view.replicas.contains(&broker)) {
+            let offline = topic.partitions.iter().filter(|view| view.leader < 0 && view.replicas.contains(&broker));
+            for view in offline.filter(|view| view.isr.iter().all(|id| *id == broker)) {
                 let partition = TopicPartition::new(&*topic.name, view.partition);
                 if !has_records(world, &partition) {
                     event!("the operator elects a leader of {partition}, which is empty");
@@ -51,11 +54,11 @@ pub(super) async fn elect_leaders_of_empty_partitions(world: &'static World, bro
     }
 }
 
-/// Whether a segment of the partition has data on any node.
+/// Whether a replica of the partition has records, or has had some that were deleted.
 fn has_records(world: &World, partition: &TopicPartition) -> bool {
     let is_in = |dir: &&str| {
         let files = fs::read_dir(format!("{dir}/{partition}")).unwrap_or_default();
-        files.iter().any(|file| file.name.ends_with(".log") && file.len > 0)
+        files.iter().any(|file| file.name.ends_with(".log") && (file.len > 0 || file.name != FIRST_SEGMENT))
     };
     world.servers(Role::Node).iter().any(|node| node.host.enter(|| world.plan.deployment.log_dirs.iter().any(is_in)))
 }

@@ -186,6 +186,7 @@ async fn check_isr(cluster: &Cluster, roles: Roles) {
     };
     let is_safe = async || {
         let (_, partitions) = nodes::metadata(roles.other + 1, Some(NUMBERS)).await.expect("the broker runs");
+        assert_eq!(partitions.len(), committed.len());
         let mut all = (0..).zip(&partitions).zip(&committed);
         all.all(|((partition, known), end)| !known.isr.contains(&ALL[roles.next]) || log_end(partition) >= *end)
     };
