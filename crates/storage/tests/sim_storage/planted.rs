@@ -11,8 +11,8 @@ use ottla_env::sim::Sim;
 use ottla_env::sim::hunt::{self, Flaw};
 
 use crate::operations::Operation::{
-    self, Append, AppendIdempotent, AppendTransactional, BreakDisk, Clean, Configure, DeleteRecords, EndTransaction,
-    Fetch, FillDisk, Flush, LookUp, MoveOverPowerCut, Refuse, Repeat, Replicate, Restart, Retention, Rot, Truncate,
+    self, Append, AppendIdempotent, AppendTransactional, BreakDisk, Clean, DeleteRecords, EndTransaction, Fetch,
+    FillDisk, Flush, LookUp, MoveOverPowerCut, Refuse, Repeat, Replicate, Restart, Retention, Rot, Truncate,
     VisitCheckpoints,
 };
 use crate::{copy_stories, cut_short, key_stories, run, syncs};
