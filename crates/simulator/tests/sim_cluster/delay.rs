@@ -1,6 +1,7 @@
 //! Delayed records that are replaced, canceled or invalid, a standalone server, and changes of the topics. The laws of
 //! generated runs check that each other record arrives once and never early.
 
+use ottla_client::ClientConfig;
 use ottla_delay::manage::{self, Options};
 use ottla_delay::status::{self, Status};
 use ottla_delay::{Names, Service};
@@ -29,7 +30,11 @@ async fn create(admin: &Admin) {
 }
 
 fn restart_standalone(admin: &Admin) {
-    let (host, client) = (host("standalone"), admin.cluster().config().clone());
+    start_standalone(admin.cluster().config().clone());
+}
+
+fn start_standalone(client: ClientConfig) {
+    let host = host("standalone");
     host.kill();
     host.spawn("standalone", async move {
         let service = Service::new(format!("server {}", time::monotonic_ms()), 1 << 20);
@@ -133,4 +138,52 @@ fn delayed_records_outlast_changes_of_their_topics() {
         create_numbers(&admin, &[]).await;
         delivers("the record that both failed to deliver", 2).await;
     });
+}
+
+#[test]
+fn a_replaced_coordinator_does_not_repeat_a_delivery() {
+    simulate(3, run_replaced_coordinator);
+}
+
+/// A standalone server starts at a broker that is cut off from the other nodes, and has an outdated checkpoint.
+pub(crate) async fn run_replaced_coordinator() {
+    let ((cluster, admin), producer) = (start().await, producer(&[]).await);
+    write(&producer, 0, "ottla-deliver-after", "20s").await;
+    until(&admin, "the record waits", |status| status.total.waiting == 1).await;
+    pause_brokers(&admin).await;
+    let former = coordinator().await;
+    cluster.disconnect(index(former));
+    super::until("the broker is fenced", async || active_brokers(&admin).await == NODES - 1).await;
+    super::until("the brokers deliver", async || manage::resume(&admin, &names()).await.is_ok()).await;
+    until(&admin, "the record is delivered", |status| status.total.counts.delivered == 1).await;
+    pause_brokers(&admin).await;
+
+    let mut client = admin.cluster().config().clone();
+    client.set("bootstrap.servers", &format!("node-{former}:9092")).expect("an address");
+    start_standalone(client);
+    let is_owner = |status: &Status| status.partitions[0].owner.as_ref().is_some_and(|name| name.starts_with("server"));
+    until(&admin, "the standalone server owns the partition", is_owner).await;
+    heal(&cluster).await;
+    write(&producer, 1, "ottla-deliver-after", "1s").await;
+    super::until("it is delivered", async || read_numbers(NUMBERS).await.into_values().any(|number| number == 1)).await;
+    assert_eq!(Vec::from_iter(read_numbers(NUMBERS).await.into_values()), [0, 1]);
+    let counts = status::describe(&admin, NUMBERS).await.expect("a healthy cluster").total.counts;
+    assert_eq!((counts.delivered, counts.lost), (2, 0));
+}
+
+async fn pause_brokers(admin: &Admin) {
+    super::until("the brokers pause", async || manage::pause(admin, &names()).await.is_ok()).await;
+    // All brokers learn of the change, and finish their last commits, in this time.
+    sleep_ms(2_000).await;
+}
+
+/// The ID of the broker that has the checkpoints.
+async fn coordinator() -> i32 {
+    for id in ALL {
+        let connection = nodes::connect(*id as usize).await.expect("the broker runs");
+        if let Some([Ok(_)]) = nodes::group_offsets(&connection, &[&names().group], false, POLL).await.as_deref() {
+            return *id;
+        }
+    }
+    panic!("the group has no coordinator");
 }

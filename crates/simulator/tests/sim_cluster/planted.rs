@@ -8,7 +8,7 @@
 use ottla_env::sim::hunt::{self, Flaw};
 use ottla_env::sim::{Sim, seeds};
 
-use super::{disks, former_leaders, late_proposals, power, tiered_elections, tiered_losses};
+use super::{delay, disks, former_leaders, late_proposals, power, tiered_elections, tiered_losses};
 
 /// Most bugs are noticed within the first five seeds.
 const SEEDS_MAX: u64 = 100;
@@ -36,7 +36,7 @@ const SINGLE_WRITE_BUGS: &[&str] = &["internal topics are not synced", "a leader
 const LOST_OFFSETS: &str = "a damaged segment is copied without a record of its lost offsets";
 
 /// The scenarios, each with the bugs that it notices.
-const SCENARIOS: [(Scenario, &[&str]); 8] = [
+const SCENARIOS: [(Scenario, &[&str]); 9] = [
     (|sim| sim.run(late_proposals::run()), PROPOSAL_BUGS),
     (|sim| sim.run(disks::run()), DISK_BUGS),
     (|sim| sim.run(disks::run_voters()), &["an empty voter votes for any log"]),
@@ -45,6 +45,7 @@ const SCENARIOS: [(Scenario, &[&str]); 8] = [
     (|sim| sim.run(tiered_losses::run_lost_offsets()), &[LOST_OFFSETS]),
     (|sim| sim.run(tiered_elections::run_outdated_replica()), &["a short replica leads without the segment metadata"]),
     (|sim| sim.run(tiered_losses::run_older_metadata()), &["older cluster metadata raises the start of a tiered log"]),
+    (|sim| sim.run(delay::run_replaced_coordinator()), &["delayed delivery trusts a replaced coordinator"]),
 ];
 
 type Scenario = fn(&Sim);
