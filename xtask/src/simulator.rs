@@ -1,8 +1,10 @@
 //! `simulate`: builds and runs the simulator of whole deployments, `crates/simulator`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::count::Count;
 use crate::planted;
@@ -10,8 +12,11 @@ use crate::shell::{Cmd, root, target};
 use crate::simulation::with_planted;
 use crate::suites::alone;
 
-/// The time for new seeds in the deep tests, and the limit of the search for the planted bugs.
+/// The time for new seeds in the deep tests, and the limit of each search for planted bugs.
 const DEEP_SECONDS: &str = "--seconds=1800";
+
+/// For each planted bug, a seed that has detected it.
+const DETECTIONS: &str = "crates/simulator/tests/planted_seeds.txt";
 
 /// The list of the planted bugs that fixed plans detect.
 const SCRIPTED: &str = "crates/simulator/tests/sim_cluster/planted.rs";
@@ -28,21 +33,67 @@ const UNDETECTED: [&str; 6] = [
 
 /// The verb. Without `planted`, the simulator interprets the arguments.
 pub(crate) fn verb(args: &[String]) -> Result<()> {
-    if args == ["planted"] { alone(find_planted) } else { program()?.args(args).run() }
+    if args == ["planted"] { alone(find_planted) } else { Cmd::new(program()?).args(args).run() }
 }
 
 /// The optimized build is that of the tree with planted bugs, which are inactive unless a run selects one.
-fn program() -> Result<Cmd> {
+fn program() -> Result<PathBuf> {
     // As a test of the workspace, it shares its compiled crates with the other searches for planted bugs.
     with_planted(Cmd::cargo(["test", "--workspace", "--test", "seeds", "--no-run"]))?.run()?;
-    Ok(Cmd::new(target().join("planted/build/debug/simulator")))
+    Ok(target().join("planted/build/debug/simulator"))
 }
 
 pub(crate) fn new_seeds(count: &mut Count) -> Result<()> {
     run(count, &[])
 }
 
+/// Repeats the seeds that have detected the bugs. A change of the product changes their timing, so the bugs that they
+/// miss are searched for again, with the same flags.
 pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
+    println!("not searched, because no seed has detected them so far: {UNDETECTED:?}");
+    let (program, bugs, text) = (program()?, searched_bugs()?, std::fs::read_to_string(root().join(DETECTIONS))?);
+    let (known, next) = (detections(&text)?, AtomicUsize::new(0));
+    let is_detected = |bug: &str, (seed, flags): (u64, &str)| {
+        let one_seed = Cmd::new(&program).args(["run", "--seeds=1", &format!("--first={seed}"), "--planted", bug]);
+        let output = one_seed.args(flags.split_whitespace()).output();
+        output.inspect(|text| println!("{}", text.lines().next().unwrap_or_default())).is_ok()
+    };
+    let take = || bugs.iter().nth(next.fetch_add(1, Ordering::Relaxed));
+    let repeat = || -> Vec<&String> {
+        let is_missed = |bug: &&String| !known.get(bug.as_str()).is_some_and(|run| is_detected(bug, *run));
+        std::iter::from_fn(take).filter(is_missed).collect()
+    };
+    let missed: Vec<&String> = std::thread::scope(|scope| {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads: Vec<_> = (0..cpus).map(|_| scope.spawn(repeat)).collect();
+        threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect()
+    });
+    println!("the seeds of {DETECTIONS} detect {} of {} bugs", bugs.len() - missed.len(), bugs.len());
+    count.passed += u64::from(missed.is_empty());
+    let mut searches = BTreeMap::<&str, Vec<&str>>::new();
+    for bug in missed {
+        searches.entry(known.get(bug.as_str()).map_or("", |(_, flags)| flags)).or_default().push(bug);
+    }
+    searches.into_iter().try_for_each(|(flags, bugs)| {
+        let planted = format!("--planted={}", bugs.join("|"));
+        run(count, &Vec::from_iter(flags.split_whitespace().chain(["--first=1", &planted])))
+    })
+}
+
+/// The seed and the flags of each bug, from lines of the form `BUG: SEED [FLAGS]`.
+fn detections(text: &str) -> Result<BTreeMap<&str, (u64, &str)>> {
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    lines
+        .map(|line| {
+            let (bug, run) = line.rsplit_once(": ").with_context(|| format!("{DETECTIONS}: no seed in {line:?}"))?;
+            let (seed, flags) = run.split_once(' ').unwrap_or((run, ""));
+            Ok((bug, (seed.parse().with_context(|| format!("{DETECTIONS}: invalid seed in {line:?}"))?, flags)))
+        })
+        .collect()
+}
+
+/// The planted bugs that generated runs must detect.
+fn searched_bugs() -> Result<BTreeSet<String>> {
     let mut bugs = BTreeSet::new();
     for patch in std::fs::read_dir(root().join("crates/simulator/tests/planted"))? {
         let text = std::fs::read_to_string(patch?.path())?;
@@ -51,15 +102,27 @@ pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
     let scripted = std::fs::read_to_string(root().join(SCRIPTED))?;
     bugs.retain(|bug| !scripted.contains(&format!("\"{bug}\"")));
     bugs.retain(|bug| !UNDETECTED.contains(&bug.as_str()));
-    println!("not searched, because no seed has detected them so far: {UNDETECTED:?}");
-    run(count, &["--first=1", "--planted", &Vec::from_iter(bugs).join("|")])
+    Ok(bugs)
 }
 
 /// Counts a search as one test.
 fn run(count: &mut Count, flags: &[&str]) -> Result<()> {
-    match program()?.args(["run", DEEP_SECONDS]).args(flags).lines(|line| println!("{line}"))? {
+    match Cmd::new(program()?).args(["run", DEEP_SECONDS]).args(flags).lines(|line| println!("{line}"))? {
         true => count.passed += 1,
         false => count.failed += 1,
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_searched_bug_has_a_seed() {
+        let text = std::fs::read_to_string(root().join(DETECTIONS)).expect("the file exists");
+        let listed = detections(&text).expect("valid lines").into_keys().map(str::to_owned).collect();
+        let searched = searched_bugs().expect("the patches are readable");
+        assert_eq!(Vec::from_iter(searched.symmetric_difference(&listed)), [""; 0]);
+    }
 }
