@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
 
@@ -52,11 +52,17 @@ pub(crate) fn new_seeds(count: &mut Count) -> Result<()> {
 pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
     println!("not searched, because no seed has detected them so far: {UNDETECTED:?}");
     let (program, bugs, text) = (program()?, searched_bugs()?, std::fs::read_to_string(root().join(DETECTIONS))?);
-    let (known, next) = (detections(&text)?, AtomicUsize::new(0));
+    let (known, next, failed) = (detections(&text)?, AtomicUsize::new(0), AtomicU64::new(0));
     let is_detected = |bug: &str, (seed, flags): (u64, &str)| {
         let one_seed = Cmd::new(&program).args(["run", "--seeds=1", &format!("--first={seed}"), "--planted", bug]);
-        let output = one_seed.args(flags.split_whitespace()).output();
-        output.inspect(|text| println!("{}", text.lines().next().unwrap_or_default())).is_ok()
+        let report = |line: &str| {
+            failed.fetch_add(u64::from(line.contains("fails without a planted bug")), Ordering::Relaxed);
+            if line.starts_with("seed ") {
+                println!("{line}");
+            }
+        };
+        // A program that cannot be started also fails the search that follows.
+        one_seed.args(flags.split_whitespace()).lines(report).unwrap_or(false)
     };
     let take = || bugs.iter().nth(next.fetch_add(1, Ordering::Relaxed));
     let repeat = || -> Vec<&String> {
@@ -70,6 +76,7 @@ pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
     });
     println!("the seeds of {DETECTIONS} detect {} of {} bugs", bugs.len() - missed.len(), bugs.len());
     count.passed += u64::from(missed.is_empty());
+    count.failed += failed.into_inner();
     let mut searches = BTreeMap::<&str, Vec<&str>>::new();
     for bug in missed {
         searches.entry(known.get(bug.as_str()).map_or("", |(_, flags)| flags)).or_default().push(bug);

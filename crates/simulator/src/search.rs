@@ -79,6 +79,7 @@ pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, select
                 |bugs: &[String]| Report::of(seed, &Selection { planted: bugs.to_vec(), ..selection.clone() }).failure;
             if let Some(failure) = run(&[]) {
                 println!("seed {seed} fails without a planted bug: {failure:.400}");
+                failures.lock().entry("without a planted bug".to_owned()).or_default().push(seed);
             } else if let Some((bug, failure)) = planted::cause(&selection.planted, Some(failure.clone()), &run) {
                 println!("seed {seed} after {:.0?} detects \"{bug}\": {failure:.200}", began.elapsed());
                 undetected.lock().retain(|other| other != bug);
@@ -97,6 +98,7 @@ pub(crate) fn run(seeds: Range<u64>, time: Duration, jobs: Option<usize>, select
     print!("{}", coverage.into_inner());
     if is_planted {
         let undetected = undetected.into_inner();
+        ensure!(failures.is_empty(), "seeds failed: {failures:?}; undetected bugs: {undetected:?}");
         ensure!(undetected.is_empty(), "no seed detected {undetected:?}");
         return Ok(());
     }
