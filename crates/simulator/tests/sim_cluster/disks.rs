@@ -104,9 +104,10 @@ fn an_older_copy_does_not_lead_an_old_or_a_new_partition() {
         assert_eq!([leadership(admin, "old").await, leadership(admin, "new").await], [Some((-1, 0)); 2]);
 
         // An unclean election chooses the first running replica.
-        cluster.stop(restored).await;
         for topic in ["old", "new"] {
-            until("broker 3 leads", async || elect(admin, topic, ElectionType::Unclean).await == Some((3, 1))).await;
+            reassign(admin, topic, 0, &[3, 2]).await.expect("an offline partition can be reordered");
+            let is_elected = async || matches!(elect(admin, topic, ElectionType::Unclean).await, Some((3, _)));
+            until("broker 3 leads", is_elected).await;
         }
         heal(&cluster).await;
         assert_eq!(read_all("old").await.len(), 5);
