@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
 
+use crate::binaries::cores;
 use crate::count::Count;
 use crate::planted;
 use crate::shell::{Cmd, root, target};
@@ -70,8 +71,7 @@ pub(crate) fn find_planted(count: &mut Count) -> Result<()> {
         std::iter::from_fn(take).filter(is_missed).collect()
     };
     let missed: Vec<&String> = std::thread::scope(|scope| {
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        let threads: Vec<_> = (0..cpus).map(|_| scope.spawn(repeat)).collect();
+        let threads: Vec<_> = (0..cores()).map(|_| scope.spawn(repeat)).collect();
         threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect()
     });
     println!("the seeds of {DETECTIONS} detect {} of {} bugs", bugs.len() - missed.len(), bugs.len());
