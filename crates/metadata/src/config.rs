@@ -64,7 +64,8 @@ pub mod row;
 pub mod schema_validation;
 pub mod settings;
 pub mod share_offset_reset;
-pub(crate) mod stored;
+#[doc(hidden)]
+pub mod stored;
 pub mod suggest;
 pub mod topic;
 pub mod topic_config;

@@ -86,22 +86,17 @@ impl<'s> Reader<'s> {
 
     fn check(&mut self, key: &str, row: &'static Row, setting: &Setting, ignored: &mut Ignored) {
         let origin = &setting.origin;
-        let value = match row.parse(&setting.value) {
-            Ok(value) => value,
-            Err(invalid) => return self.problem(format!("{origin}: {invalid}")),
-        };
-        let is_default = match row.default {
-            Some(default) => row.parse(default).is_ok_and(|default| default == value),
-            None => setting.value.trim().is_empty(),
-        };
+        if let Err(invalid) = row.parse(&setting.value) {
+            return self.problem(format!("{origin}: {invalid}"));
+        }
         match row.served {
             Served::Yes { .. } | Served::Moot => {}
-            _ if is_default => {}
+            _ if row.is_default(&setting.value) => {}
             // Nobody has chosen a default, so it needs no warning.
             Served::Warn | Served::Unneeded(_) if self.settings.is_default(key) => {}
             Served::Warn => ignored.unserved.push(row.name),
             Served::Unneeded(reason) => ignored.unneeded.push(format!("{} ({reason})", row.name)),
-            Served::Refuse(sentence) => self.problem(format!("{origin}: `{}`: {sentence}", row.name)),
+            Served::Refuse(sentence) => self.problem(format!("{origin}: `{key}`: {sentence}")),
         }
     }
 

@@ -92,6 +92,14 @@ impl Row {
         self.default.filter(|_| !WITHOUT_DEFAULT.contains(&self.name))
     }
 
+    /// Whether a text spells the default. An empty text does so for a property without one.
+    pub(crate) fn is_default(&self, text: &str) -> bool {
+        match self.default {
+            Some(default) => self.parse(text).is_ok_and(|value| self.parse(default).ok() == Some(value)),
+            None => text.trim().is_empty(),
+        }
+    }
+
     /// Whether the value must not be shown.
     #[must_use]
     pub fn is_sensitive(&self) -> bool {
