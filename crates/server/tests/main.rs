@@ -103,6 +103,7 @@ mod schema_rules;
 mod searches;
 mod sql_command;
 mod start_and_stop;
+mod stored_plugins_kafka;
 mod successful_responses;
 mod transaction_versions;
 mod transactions;
