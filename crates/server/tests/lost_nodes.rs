@@ -27,7 +27,7 @@ fn first_line(ran: &Ran) -> &str {
 
 /// Starts a node that has to end by itself, and returns its log. Its port accepts connections before it has found its
 /// cluster.
-async fn refused(node: &mut Server) -> String {
+pub(crate) async fn refused(node: &mut Server) -> String {
     let status = match node.start().await {
         Err(ProcessError::Ended { status, .. }) => status,
         Ok(()) => node.ended().await.unwrap(),

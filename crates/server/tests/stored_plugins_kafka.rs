@@ -7,9 +7,10 @@ use std::process::Command;
 use ottla_env::fs;
 use ottla_env::polling::eventually;
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{ProcessError, Program, Server};
+use ottla_testkit::process::{Program, Server};
 
 use crate::kafka::{self, Tools};
+use crate::lost_nodes::refused;
 use crate::support::binary;
 
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../compat/java/plugins/LoggingPrincipalBuilder.java");
@@ -51,10 +52,9 @@ fn a_stored_principal_builder_must_be_deleted_before_ottla_replaces_kafka() {
 
         let mut ours = Server::new(Program::Ottla(binary()), &[("log.dirs", data.to_str().unwrap())]).await.unwrap();
         // The first refusal must not count as a startup of Ottla.
-        for _ in 0..2 {
-            let started = ours.start().await;
-            let Err(ProcessError::Ended { log, .. }) = started else { panic!("{started:?}") };
-            assert!(log.contains(&format!("--entity-name 1 --delete-config {PROPERTY}")), "{log}");
+        for refusals in 1..=2 {
+            let log = refused(&mut ours).await;
+            assert_eq!(log.matches(&format!("--entity-name 1 --delete-config {PROPERTY}")).count(), refusals, "{log}");
         }
 
         original.start().await.unwrap();
@@ -62,5 +62,6 @@ fn a_stored_principal_builder_must_be_deleted_before_ottla_replaces_kafka() {
         assert!(original.log().contains("custom principal on PLAINTEXT"), "{}", original.log_tail());
         original.stop().await.unwrap();
         ours.start().await.unwrap();
+        ours.ready().await;
     });
 }

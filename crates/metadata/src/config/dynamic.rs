@@ -17,7 +17,7 @@ use crate::config::settings::{Origin, Settings, has_reference};
 use crate::image::ConfigsImage;
 
 /// Properties that are dynamic in Kafka, but that Ottla reads at startup only.
-pub(crate) const AT_THE_START: [(&str, &str); 5] = [
+pub(crate) const AT_THE_START: [(&str, &str); 6] = [
     (
         "config.providers",
         "providers read files and environment variables, so it can be set only in the properties file",
@@ -30,6 +30,10 @@ pub(crate) const AT_THE_START: [(&str, &str); 5] = [
     (
         "num.network.threads",
         "threads are created only at startup; set it in the properties file and restart the broker",
+    ),
+    (
+        "sasl.enabled.mechanisms",
+        "mechanisms are enabled only at startup; set it in the properties file and restart the broker",
     ),
     (
         "sasl.kerberos.kinit.cmd",

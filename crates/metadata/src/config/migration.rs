@@ -1,0 +1,146 @@
+//! Checks a broker's dynamic properties before it starts in place of Apache Kafka.
+//!
+//! At startup, Kafka applies the stored properties to the listeners of the properties file; those with the prefix of a
+//! listener apply to listeners that were added dynamically. Ignoring one could admit clients that Kafka rejected.
+
+use std::collections::BTreeSet;
+
+use crate::config::broker_config::BrokerConfig;
+use crate::config::row::{ConfigType, Row};
+use crate::config::stored::{refusal, stored_row};
+use crate::image::{ConfigResourceType, MetadataImage};
+
+/// The properties that control access, and that Ottla reads only from the properties file.
+const FROM_THE_FILE: [&str; 3] = ["listeners", "listener.security.protocol.map", "sasl.enabled.mechanisms"];
+
+/// A dynamic property that controls access would have no effect.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MigrationError {
+    /// The properties name Java classes.
+    #[error(
+        "broker {id} has dynamic properties with Java classes that Ottla cannot load, so clients could get other \
+         permissions. Start this broker with Apache Kafka, replace the classes, and run `kafka-configs.sh \
+         --bootstrap-server HOST:PORT --alter --entity-type brokers --entity-name {id} --delete-config {names}`"
+    )]
+    Plugins {
+        /// `node.id`.
+        id: i32,
+        /// Separated by commas.
+        names: String,
+    },
+    /// The properties file has other values.
+    #[error(
+        "broker {id} has dynamic properties that control access, and that Ottla reads only from the properties file. \
+         Set them there: `{}`",
+        lines.join("`, `")
+    )]
+    NotInTheFile {
+        /// `node.id`.
+        id: i32,
+        /// Each as `name=value`.
+        lines: Vec<String>,
+    },
+}
+
+/// Checks a broker before it registers. One whose last registration is from Ottla already runs without these
+/// properties, and may start again.
+///
+/// # Errors
+/// [`MigrationError`].
+pub fn check(config: &BrokerConfig, image: &MetadataImage) -> Result<(), MigrationError> {
+    let id = config.node_id;
+    if image.cluster.broker(id).is_some_and(|last| last.incarnation_id.is_custom()) {
+        return Ok(());
+    }
+    let (mut plugins, mut lines) = (Vec::new(), Vec::new());
+    for (name, text) in image.configs.broker(Some(id)).into_iter().flat_map(|values| values.iter()) {
+        let Some(row) = stored_row(ConfigResourceType::Broker, name) else { continue };
+        if row.kind == ConfigType::Class && (row.parse(text).is_err() || refusal(row, text).is_some()) {
+            plugins.push(name.as_str());
+        } else if FROM_THE_FILE.contains(&row.name) && !is_in_the_file(config, row, name, text) {
+            lines.push(format!("{name}={text}"));
+        }
+    }
+    if !plugins.is_empty() {
+        return Err(MigrationError::Plugins { id, names: plugins.join(",") });
+    }
+    if lines.is_empty() { Ok(()) } else { Err(MigrationError::NotInTheFile { id, lines }) }
+}
+
+/// Whether the properties file yields the same list, in any order.
+fn is_in_the_file(config: &BrokerConfig, row: &Row, name: &str, stored: &str) -> bool {
+    let setting = config.settings.get(name).or_else(|| config.settings.get(row.name));
+    let own = setting.map(|setting| setting.value.as_str()).or(row.default).unwrap_or_default();
+    let [own, stored] = [own, stored].map(|list| list.split(',').map(str::trim).collect::<BTreeSet<_>>());
+    own == stored
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ottla_protocol::Uuid;
+
+    use super::*;
+    use crate::config::Settings;
+    use crate::delta::MetadataDelta;
+    use crate::records::{ConfigRecord, RegisterBrokerRecord};
+
+    const FILE: &str = "process.roles=broker\nnode.id=1\nlisteners=A://:1,B://:2\ninter.broker.listener.name=A\n\
+        controller.listener.names=C\ncontroller.quorum.bootstrap.servers=h:3\n\
+        listener.security.protocol.map=A:PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT\n\
+        sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
+
+    /// Checks broker 1 with a stored property of `broker`, and with the given last registration.
+    fn checked(broker: &str, name: &str, value: &str, incarnation_id: Option<Uuid>) -> Result<(), MigrationError> {
+        let mut settings = Settings::empty();
+        settings.add_file("server.properties", FILE.as_bytes()).unwrap();
+        let (config, _) = BrokerConfig::from_settings(&settings).unwrap();
+        let mut delta = MetadataDelta::new(Arc::new(MetadataImage::default()));
+        let (resource_name, name, value) = (broker.into(), name.into(), Some(value.into()));
+        delta.replay(&ConfigRecord { resource_type: 4, resource_name, name, value }.into()).unwrap();
+        if let Some(incarnation_id) = incarnation_id {
+            delta.replay(&RegisterBrokerRecord { broker_id: 1, incarnation_id, ..Default::default() }.into()).unwrap();
+        }
+        check(&config, &delta.apply(0, 0))
+    }
+
+    fn assert_refused_only_in_place_of_kafka(name: &str, value: &str, error: &MigrationError) {
+        for last in [None, Some(Uuid::from_random_bytes([7; 16]))] {
+            assert_eq!(checked("1", name, value, last).as_ref(), Err(error));
+            assert_eq!(checked("2", name, value, last), Ok(()));
+        }
+        assert_eq!(checked("1", name, value, Some(Uuid::custom_from_random_bytes([7; 16]))), Ok(()));
+    }
+
+    #[test]
+    fn a_stored_java_class_must_be_deleted() {
+        for name in [
+            "principal.builder.class",
+            "listener.name.b.principal.builder.class",
+            "listener.name.b.ssl.engine.factory.class",
+            "listener.name.b.plain.sasl.server.callback.handler.class",
+        ] {
+            let error = MigrationError::Plugins { id: 1, names: name.into() };
+            assert_refused_only_in_place_of_kafka(name, "com.example.Plugin", &error);
+        }
+        let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+        assert_eq!(checked("1", "principal.builder.class", default, None), Ok(()));
+    }
+
+    /// With this file and the first of these values, Apache Kafka 4.4 offers only SCRAM after a restart.
+    #[test]
+    fn stored_listeners_and_mechanisms_must_be_in_the_file() {
+        for (name, other, same) in [
+            ("sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-256, PLAIN"),
+            ("listener.name.b.sasl.enabled.mechanisms", "SCRAM-SHA-256", "PLAIN,SCRAM-SHA-256"),
+            ("listeners", "B://:2", "B://:2,A://:1"),
+            ("listener.security.protocol.map", "A:SSL,B:SSL,C:PLAINTEXT", "A:PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT"),
+        ] {
+            let error = MigrationError::NotInTheFile { id: 1, lines: vec![format!("{name}={other}")] };
+            assert_refused_only_in_place_of_kafka(name, other, &error);
+            assert_eq!(checked("1", name, same, None), Ok(()));
+        }
+        assert_eq!(checked("1", "num.network.threads", "7", None), Ok(()));
+    }
+}
