@@ -1,16 +1,17 @@
 //! Checks a broker's dynamic properties before it starts in place of Apache Kafka.
 //!
-//! At startup, Kafka applies the stored properties to the listeners of the properties file; those with the prefix of a
-//! listener apply to listeners that were added dynamically. Ignoring one could admit clients that Kafka rejected.
+//! Kafka applies those without a prefix at startup, and those of a listener when it adds that listener dynamically.
+//! Ignoring one could admit clients that Kafka rejected. The metadata does not show whether Kafka has applied a value,
+//! so the operator decides.
 
 use std::collections::BTreeSet;
 
 use crate::config::broker_config::BrokerConfig;
 use crate::config::row::{ConfigType, Row};
-use crate::config::stored::{refusal, stored_row};
+use crate::config::stored::{is_read_only_of_listener, refusal, stored_row};
 use crate::image::{ConfigResourceType, MetadataImage};
 
-/// The properties that control access, and that Ottla reads only from the properties file.
+/// Unordered lists that are dynamic in Kafka and control access, but that Ottla reads only from the properties file.
 const FROM_THE_FILE: [&str; 3] = ["listeners", "listener.security.protocol.map", "sasl.enabled.mechanisms"];
 
 /// A dynamic property that controls access would have no effect.
@@ -30,14 +31,15 @@ pub enum MigrationError {
     },
     /// The properties file has other values.
     #[error(
-        "broker {id} has dynamic properties that control access, and that Ottla reads only from the properties file. \
-         Set them there: `{}`",
+        "broker {id} has dynamic properties that control access, and that Ottla reads only from the properties file: \
+         `{}`. Apache Kafka may not have applied them. Copy those that should apply into the file, and delete the \
+         others under Kafka with `kafka-configs.sh --delete-config`",
         lines.join("`, `")
     )]
     NotInTheFile {
         /// `node.id`.
         id: i32,
-        /// Each as `name=value`.
+        /// Each as `name=value`, or only the name of a secret.
         lines: Vec<String>,
     },
 }
@@ -57,8 +59,8 @@ pub fn check(config: &BrokerConfig, image: &MetadataImage) -> Result<(), Migrati
         let Some(row) = stored_row(ConfigResourceType::Broker, name) else { continue };
         if row.kind == ConfigType::Class && (row.parse(text).is_err() || refusal(row, text).is_some()) {
             plugins.push(name.as_str());
-        } else if FROM_THE_FILE.contains(&row.name) && !is_in_the_file(config, row, name, text) {
-            lines.push(format!("{name}={text}"));
+        } else if differs_from_the_file(config, row, name, text) {
+            lines.push(if row.is_sensitive() { name.clone() } else { format!("{name}={text}") });
         }
     }
     if !plugins.is_empty() {
@@ -67,12 +69,15 @@ pub fn check(config: &BrokerConfig, image: &MetadataImage) -> Result<(), Migrati
     if lines.is_empty() { Ok(()) } else { Err(MigrationError::NotInTheFile { id, lines }) }
 }
 
-/// Whether the properties file yields the same list, in any order.
-fn is_in_the_file(config: &BrokerConfig, row: &Row, name: &str, stored: &str) -> bool {
+/// Whether a property controls access and is read only from the properties file, which yields another value.
+fn differs_from_the_file(config: &BrokerConfig, row: &Row, name: &str, stored: &str) -> bool {
     let setting = config.settings.get(name).or_else(|| config.settings.get(row.name));
     let own = setting.map(|setting| setting.value.as_str()).or(row.default).unwrap_or_default();
-    let [own, stored] = [own, stored].map(|list| list.split(',').map(str::trim).collect::<BTreeSet<_>>());
-    own == stored
+    if FROM_THE_FILE.contains(&row.name) {
+        let [own, stored] = [own, stored].map(|list| list.split(',').map(str::trim).collect::<BTreeSet<_>>());
+        return own != stored;
+    }
+    is_read_only_of_listener(name) && own.trim() != stored.trim()
 }
 
 #[cfg(test)]
@@ -134,6 +139,8 @@ mod tests {
         for (name, other, same) in [
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-256, PLAIN"),
             ("listener.name.b.sasl.enabled.mechanisms", "SCRAM-SHA-256", "PLAIN,SCRAM-SHA-256"),
+            ("listener.name.b.plain.connections.max.reauth.ms", "60000", "0"),
+            ("listener.name.b.ssl.principal.mapping.rules", "RULE:^CN=(.*)$/$1/,DEFAULT", "DEFAULT"),
             ("listeners", "B://:2", "B://:2,A://:1"),
             ("listener.security.protocol.map", "A:SSL,B:SSL,C:PLAINTEXT", "A:PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT"),
         ] {
@@ -142,5 +149,13 @@ mod tests {
             assert_eq!(checked("1", name, same, None), Ok(()));
         }
         assert_eq!(checked("1", "num.network.threads", "7", None), Ok(()));
+        assert_eq!(checked("1", "listener.name.b.ssl.client.auth", "required", None), Ok(()));
+    }
+
+    #[test]
+    fn a_secret_is_not_printed() {
+        let name = "listener.name.b.sasl.oauthbearer.client.credentials.client.secret";
+        let error = MigrationError::NotInTheFile { id: 1, lines: vec![name.into()] };
+        assert_eq!(checked("1", name, "hunter2", None), Err(error));
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::config::alter::row_of;
 use crate::config::dynamic::only_at_the_start;
 use crate::config::refusals::REFERENCE;
-use crate::config::row::{Row, Served};
+use crate::config::row::{Row, Scope, Served};
 use crate::config::settings::has_reference;
 use crate::config::value::InvalidValue;
 use crate::config::{link, of_listener};
@@ -20,7 +20,7 @@ pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<Conf
             tracing::warn!(kind, name = resource.name, "ignoring an invalid stored config: {invalid}");
         }
         for (property, reason) in unsupported(configs, resource) {
-            tracing::warn!(kind, name = resource.name, property, reason, "ignoring an unsupported stored config");
+            tracing::warn!(kind, name = resource.name, property, reason, "ignoring a stored config; delete it");
         }
         let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
         for (property, _) in values.filter(|(name, text)| has_reference(text) && link::row(name).is_none()) {
@@ -44,8 +44,9 @@ fn invalid(configs: &ConfigsImage, resource: &ConfigResource) -> Vec<InvalidValu
 fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<(&'a str, &'static str)> {
     let values = configs.of(resource).filter(|_| resource.kind == ConfigResourceType::Broker);
     let refused = |(name, text): (&'a String, &String)| {
-        let row = stored_row(resource.kind, name)?;
-        Some((name.as_str(), only_at_the_start(row.name).or_else(|| refusal(row, text))?))
+        let row = stored_row(resource.kind, name).filter(|row| row.parse(text).is_ok())?;
+        let read_only = || is_read_only_of_listener(name).then_some("it can be set only in the properties file");
+        Some((name.as_str(), only_at_the_start(row.name).or_else(|| refusal(row, text)).or_else(read_only)?))
     };
     values.into_iter().flat_map(|values| values.iter()).filter_map(refused).collect()
 }
@@ -54,6 +55,11 @@ fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<
 pub(super) fn refusal(row: &Row, text: &str) -> Option<&'static str> {
     let Served::Refuse(reason) = row.served else { return None };
     (!row.is_default(text)).then_some(reason)
+}
+
+/// Whether a property is read only at startup, but has a prefix, with which Apache Kafka stores it nevertheless.
+pub(super) fn is_read_only_of_listener(name: &str) -> bool {
+    of_listener::row(name).is_some_and(|row| row.scope == Scope::ReadOnly)
 }
 
 /// The row of a property, which for a broker may have the prefix of a listener.
@@ -95,10 +101,11 @@ mod tests {
         let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
         let custom = ["listener.name.a.principal.builder.class", "principal.builder.class", "ssl.engine.factory.class"];
         let supported = [("listener.name.b.principal.builder.class", default), ("max.connections", "5")];
+        let lifetime = "listener.name.a.connections.max.reauth.ms";
         let handler = "listener.name.a.oauthbearer.sasl.server.callback.handler.class";
         let mut delta = MetadataDelta::new(Arc::new(MetadataImage::default()));
         let classes = custom.into_iter().chain([handler]).map(|name| (name, "com.example.Plugin"));
-        for (name, value) in classes.chain(supported).chain([("listeners", "A://:1")]) {
+        for (name, value) in classes.chain(supported).chain([("listeners", "A://:1"), (lifetime, "5")]) {
             let (name, value) = (name.into(), Some(value.into()));
             delta.replay(&ConfigRecord { resource_type: 4, resource_name: "1".into(), name, value }.into()).unwrap();
         }
@@ -106,6 +113,7 @@ mod tests {
         let image = delta.apply(0, 0);
         let mut expected = custom.map(|name| (name, PLUGIN)).to_vec();
         expected.insert(1, ("listeners", only_at_the_start("listeners").unwrap()));
+        expected.insert(0, (lifetime, "it can be set only in the properties file"));
         assert_eq!(unsupported(&image.configs, &broker), expected);
         let sentences: Vec<String> = invalid(&image.configs, &broker).iter().map(ToString::to_string).collect();
         assert!(matches!(&sentences[..], [one] if one.contains("sasl.server.callback.handler.class")), "{sentences:?}");
