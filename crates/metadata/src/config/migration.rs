@@ -7,12 +7,14 @@
 use std::collections::BTreeSet;
 
 use crate::config::broker_config::BrokerConfig;
+use crate::config::dynamic::in_effect;
 use crate::config::row::{ConfigType, Row};
-use crate::config::stored::{is_read_only_of_listener, refusal, stored_row};
+use crate::config::stored::{refusal, stored_row};
+use crate::config::{Layers, Settings, of_listener};
 use crate::image::{ConfigResourceType, MetadataImage};
 
-/// Unordered lists that are dynamic in Kafka and control access, but that Ottla reads only from the properties file.
-const FROM_THE_FILE: [&str; 3] = ["listeners", "listener.security.protocol.map", "sasl.enabled.mechanisms"];
+/// The lists that define the listeners. Their order does not affect access.
+const LISTS: [&str; 3] = ["listeners", "listener.security.protocol.map", "sasl.enabled.mechanisms"];
 
 /// A dynamic property that controls access would have no effect.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,14 +31,14 @@ pub enum MigrationError {
         /// Separated by commas.
         names: String,
     },
-    /// The properties file has other values.
+    /// The properties are read only from the file, or refer to a config provider.
     #[error(
-        "broker {id} has dynamic properties that control access, and that Ottla reads only from the properties file: \
-         `{}`. Apache Kafka may not have applied them. Copy those that should apply into the file, and delete the \
-         others under Kafka with `kafka-configs.sh --delete-config`",
+        "broker {id} has dynamic properties that control access, and that Ottla would ignore: `{}`. Apache Kafka may \
+         not have applied them all. Set those that should apply in the properties file, and delete the dynamic values \
+         under Kafka with `kafka-configs.sh --delete-config`",
         lines.join("`, `")
     )]
-    NotInTheFile {
+    Ignored {
         /// `node.id`.
         id: i32,
         /// Each as `name=value`, or only the name of a secret.
@@ -54,30 +56,35 @@ pub fn check(config: &BrokerConfig, image: &MetadataImage) -> Result<(), Migrati
     if image.cluster.broker(id).is_some_and(|last| last.incarnation_id.is_custom()) {
         return Ok(());
     }
+    let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     let (mut plugins, mut lines) = (Vec::new(), Vec::new());
     for (name, text) in image.configs.broker(Some(id)).into_iter().flat_map(|values| values.iter()) {
         let Some(row) = stored_row(ConfigResourceType::Broker, name) else { continue };
         if row.kind == ConfigType::Class && (row.parse(text).is_err() || refusal(row, text).is_some()) {
             plugins.push(name.as_str());
-        } else if differs_from_the_file(config, row, name, text) {
+        } else if controls_access(row, name) && !applies(&settings, row, name, text) {
             lines.push(if row.is_sensitive() { name.clone() } else { format!("{name}={text}") });
         }
     }
     if !plugins.is_empty() {
         return Err(MigrationError::Plugins { id, names: plugins.join(",") });
     }
-    if lines.is_empty() { Ok(()) } else { Err(MigrationError::NotInTheFile { id, lines }) }
+    if lines.is_empty() { Ok(()) } else { Err(MigrationError::Ignored { id, lines }) }
 }
 
-/// Whether a property controls access and is read only from the properties file, which yields another value.
-fn differs_from_the_file(config: &BrokerConfig, row: &Row, name: &str, stored: &str) -> bool {
-    let setting = config.settings.get(name).or_else(|| config.settings.get(row.name));
+fn controls_access(row: &Row, name: &str) -> bool {
+    LISTS.contains(&row.name)
+        || name.starts_with("ssl.")
+        || name.starts_with("sasl.")
+        || of_listener::row(name).is_some()
+}
+
+/// Whether a stored value is in effect, because Ottla applies it or because the properties file has the same.
+fn applies(settings: &Settings, row: &Row, name: &str, stored: &str) -> bool {
+    let setting = settings.get(name).or_else(|| settings.get(row.name));
     let own = setting.map(|setting| setting.value.as_str()).or(row.default).unwrap_or_default();
-    if FROM_THE_FILE.contains(&row.name) {
-        let [own, stored] = [own, stored].map(|list| list.split(',').map(str::trim).collect::<BTreeSet<_>>());
-        return own != stored;
-    }
-    is_read_only_of_listener(name) && own.trim() != stored.trim()
+    let items = |list| str::split(list, ',').map(str::trim).collect::<BTreeSet<_>>();
+    if LISTS.contains(&row.name) { items(own) == items(stored) } else { own.trim() == stored.trim() }
 }
 
 #[cfg(test)]
@@ -87,13 +94,13 @@ mod tests {
     use ottla_protocol::Uuid;
 
     use super::*;
-    use crate::config::Settings;
     use crate::delta::MetadataDelta;
     use crate::records::{ConfigRecord, RegisterBrokerRecord};
 
     const FILE: &str = "process.roles=broker\nnode.id=1\nlisteners=A://:1,B://:2\ninter.broker.listener.name=A\n\
         controller.listener.names=C\ncontroller.quorum.bootstrap.servers=h:3\n\
         listener.security.protocol.map=A:PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT\n\
+        config.providers=env\nconfig.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
         sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
 
     /// Checks broker 1 with a stored property of `broker`, and with the given last registration.
@@ -135,16 +142,18 @@ mod tests {
 
     /// With this file and the first of these values, Apache Kafka 4.4 offers only SCRAM after a restart.
     #[test]
-    fn stored_listeners_and_mechanisms_must_be_in_the_file() {
+    fn a_stored_value_that_controls_access_must_be_in_effect() {
         for (name, other, same) in [
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-256, PLAIN"),
             ("listener.name.b.sasl.enabled.mechanisms", "SCRAM-SHA-256", "PLAIN,SCRAM-SHA-256"),
             ("listener.name.b.plain.connections.max.reauth.ms", "60000", "0"),
             ("listener.name.b.ssl.principal.mapping.rules", "RULE:^CN=(.*)$/$1/,DEFAULT", "DEFAULT"),
+            ("listener.name.b.ssl.truststore.location", "${env:TRUSTED}", "/etc/trusted.pem"),
+            ("ssl.truststore.location", "${env:TRUSTED}", "/etc/trusted.pem"),
             ("listeners", "B://:2", "B://:2,A://:1"),
             ("listener.security.protocol.map", "A:SSL,B:SSL,C:PLAINTEXT", "A:PLAINTEXT,B:SASL_PLAINTEXT,C:PLAINTEXT"),
         ] {
-            let error = MigrationError::NotInTheFile { id: 1, lines: vec![format!("{name}={other}")] };
+            let error = MigrationError::Ignored { id: 1, lines: vec![format!("{name}={other}")] };
             assert_refused_only_in_place_of_kafka(name, other, &error);
             assert_eq!(checked("1", name, same, None), Ok(()));
         }
@@ -155,7 +164,7 @@ mod tests {
     #[test]
     fn a_secret_is_not_printed() {
         let name = "listener.name.b.sasl.oauthbearer.client.credentials.client.secret";
-        let error = MigrationError::NotInTheFile { id: 1, lines: vec![name.into()] };
+        let error = MigrationError::Ignored { id: 1, lines: vec![name.into()] };
         assert_eq!(checked("1", name, "hunter2", None), Err(error));
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn refusal(row: &Row, text: &str) -> Option<&'static str> {
 }
 
 /// Whether a property is read only at startup, but has a prefix, with which Apache Kafka stores it nevertheless.
-pub(super) fn is_read_only_of_listener(name: &str) -> bool {
+fn is_read_only_of_listener(name: &str) -> bool {
     of_listener::row(name).is_some_and(|row| row.scope == Scope::ReadOnly)
 }
 
