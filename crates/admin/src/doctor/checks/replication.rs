@@ -43,7 +43,7 @@ fn health(facts: &Facts) -> Vec<Finding> {
         let seen = format!("{} without a leader", count(offline.len(), "partition"));
         findings.push(
             Finding::serious("offline", offline, seen)
-                .because("They cannot be read or written until an in-sync replica is available again. If the disks of all in-sync replicas are lost, only an unclean election helps.")
+                .because("They cannot be read or written until an in-sync replica is available again. If the disks of all in-sync replicas are lost or were restored from an older copy, only an unclean election helps. It chooses the first running replica, so first move the most complete one to the front of the replica list.")
                 .remedy("start the brokers listed by this command", describe),
         );
     }
