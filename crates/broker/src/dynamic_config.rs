@@ -4,7 +4,6 @@
 //! ```text
 //!   image ──> DynamicBrokerConfig ──┬──> connection limits
 //!                                   ├──> cleaner, scrubbing, expiry of producers, replica fetchers
-//!                                   ├──> certificates and users of listeners
 //!                                   └──> cordoned log directories ──> heartbeat now
 //!        ├──> throttled replicas of topics
 //!        └──> replica manager: the settings of every log
@@ -24,7 +23,6 @@ use ottla_storage::CleanerConfig;
 use crate::broker::Broker;
 use crate::broker_context::changes_broker;
 use crate::log_dirs;
-use crate::network::connection_counts::{self, Limits};
 
 /// Applies changes of dynamic configuration to the running broker.
 #[derive(Debug)]
@@ -52,15 +50,9 @@ impl DynamicConfigPublisher {
             tracing::error!(%error, "could not restart the log cleaner; nothing is compacted until its settings change or the broker restarts");
         }
         broker.replicas.resize_fetchers(now.num_replica_fetchers);
-        let limits = Limits::of(&now);
-        if is_first || limits != Limits::of(&before) {
-            broker.server.connection_counts.set_limits(limits);
-            connection_counts::find_hosts(Arc::clone(&broker.server.connection_counts));
-        }
+        broker.server.limit_connections(&now, (!is_first).then_some(&before));
         let settings = in_effect(&broker.config, &Layers::of_broker(&broker.config, &image.configs));
         logs.set_scrub_interval_ms(scrub_interval_ms(&settings));
-        broker.server.security.reload(&settings);
-        broker.server.connection_rate.set_limit(now.max_connection_creation_rate);
         if *before != *now {
             tracing::info!("applied dynamic configuration");
         }

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use crate::counters::Counters;
 use crate::forward::{self, ForwardError};
 use crate::hung_disks::HungDisks;
-use crate::network::connection_counts::{ConnectionCounts, Limits};
+use crate::network::connection_counts::{ConnectionCounts, Limits, find_hosts};
 use crate::network::connection_rate::ConnectionRate;
 use crate::network::large_requests::LargeRequests;
 use crate::network::reaper::Connections;
@@ -150,6 +150,17 @@ impl ServerContext {
             balance_report: Mutex::default(),
             link_report: OnceLock::new(),
         })
+    }
+
+    /// Applies the connection limits. Host names are resolved again, unless the limits are the same as `before`.
+    #[doc(hidden)]
+    pub fn limit_connections(&self, now: &DynamicBrokerConfig, before: Option<&DynamicBrokerConfig>) {
+        let limits = Limits::of(now);
+        if before.is_none_or(|before| limits != Limits::of(before)) {
+            self.connection_counts.set_limits(limits);
+            find_hosts(Arc::clone(&self.connection_counts));
+        }
+        self.connection_rate.set_limit(now.max_connection_creation_rate);
     }
 
     pub(crate) fn has_authorizer(&self) -> bool {

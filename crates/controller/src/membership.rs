@@ -13,8 +13,8 @@
 use std::time::Duration;
 
 use ottla_env::time;
-use ottla_metadata::MetadataImage;
 use ottla_metadata::controller_channel::{ChannelError, RequestOrigin};
+use ottla_metadata::{MetadataImage, MetadataView};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::error_code::ErrorCode;
 use ottla_protocol::ids::Uuid;
@@ -109,6 +109,9 @@ pub(crate) struct Membership {
     /// The event loop of this node, for a controller that is active itself.
     pub(crate) commands: mpsc::WeakSender<Command>,
     pub(crate) forwarder: Forwarder,
+    pub(crate) metadata: MetadataView,
+    /// Whether the node has passed the checks of its first startup, which it skips once it has registered.
+    pub(crate) may_replace_kafka: watch::Receiver<bool>,
 }
 
 impl Membership {
@@ -116,6 +119,9 @@ impl Membership {
         let mut last_failure = None;
         while let Ok(step) = self.next.wait_for(Option::is_some).await.map(|step| step.clone()) {
             let Some(step) = step else { continue };
+            if self.replaces_kafka() && self.may_replace_kafka.wait_for(|may| *may).await.is_err() {
+                return;
+            }
             let failure = self.send(&step).await.err();
             match &failure {
                 None if matches!(step, Step::Update { .. }) => {
@@ -140,6 +146,11 @@ impl Membership {
                 return;
             }
         }
+    }
+
+    fn replaces_kafka(&self) -> bool {
+        let image = self.metadata.current();
+        image.cluster.controllers.get(&self.options.node_id).is_some_and(|last| !last.incarnation_id.is_custom())
     }
 
     /// Sends a request. Returns why it has no effect.

@@ -75,6 +75,7 @@ pub struct QuorumController {
     large_requests: Arc<Semaphore>,
     publishing: Arc<Mutex<()>>,
     history: Arc<History>,
+    may_replace_kafka: watch::Sender<bool>,
 }
 
 impl QuorumController {
@@ -88,11 +89,11 @@ impl QuorumController {
         quorum: QuorumOptions,
         loader: Arc<MetadataLoader>,
     ) -> Result<Self, ControllerError> {
-        Self::start_on(&Workers::current(), options, quorum, loader)
+        Self::start_on(&Workers::current(), options, quorum, loader).inspect(Self::allow_replacing_kafka)
     }
 
     /// As [`Self::start`], with the event loop and its connections on `control`. The publishers of metadata, which wait
-    /// for partitions, run on the current runtime.
+    /// for partitions, run on the current runtime. The caller must call [`Self::allow_replacing_kafka`].
     #[doc(hidden)]
     pub fn start_on(
         control: &Workers,
@@ -144,7 +145,10 @@ impl QuorumController {
             known,
             keepalives: Arc::clone(&keepalives),
         };
+        let may_replace_kafka = watch::Sender::new(false);
         let membership = Membership {
+            metadata: loader.view(),
+            may_replace_kafka: may_replace_kafka.subscribe(),
             options: options.clone(),
             next,
             active: active.clone(),
@@ -192,7 +196,14 @@ impl QuorumController {
             large_requests,
             publishing,
             history,
+            may_replace_kafka,
         }
+    }
+
+    /// Lets this controller register if its last registration is from Apache Kafka.
+    #[doc(hidden)]
+    pub fn allow_replacing_kafka(&self) {
+        self.may_replace_kafka.send_replace(true);
     }
 
     /// Waits until the loader has reached the first high watermark that this node learned after its start. Returns

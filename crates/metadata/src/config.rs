@@ -20,7 +20,7 @@
 //! | [`of_listener`] | properties with the prefix of a listener |
 //! | [`document`] | `docs/reference/configuration.md` |
 //! | [`dynamic`], [`broker_change`] | the typed dynamic configuration of a broker; the check of its changes |
-//! | `migration` | the check of stored properties before a broker replaces Apache Kafka |
+//! | `migration` | the check of stored properties before a node replaces Apache Kafka |
 //! | [`group_change`] | the check of changed group properties |
 //! | [`remote_storage`] | rules between the remote storage properties of a topic |
 //! | [`schema_validation`] | which records of a topic need a registered schema |
@@ -67,7 +67,8 @@ pub mod row;
 pub mod schema_validation;
 pub mod settings;
 pub mod share_offset_reset;
-pub(crate) mod stored;
+#[doc(hidden)]
+pub mod stored;
 pub mod suggest;
 pub mod topic;
 pub mod topic_config;

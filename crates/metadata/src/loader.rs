@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicBool, AtomicI16, Ordering};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 
-use crate::config::stored;
 use crate::delta::MetadataDelta;
 use crate::image::{MetadataImage, ReplayError};
 use crate::publisher::MetadataPublisher;
@@ -252,7 +251,6 @@ impl MetadataLoader {
         self.view.image.store(Arc::clone(&image));
         let fresh = Pending { delta: MetadataDelta::new(Arc::clone(&image)), in_transaction: false };
         let published = std::mem::replace(&mut state.pending, fresh);
-        stored::warn_about_invalid(&image.configs, published.delta.configs());
         for publisher in &state.publishers {
             tracing::trace!(publisher = publisher.name(), offset, epoch, "publishing metadata");
             publisher.publish(&published.delta, &image);

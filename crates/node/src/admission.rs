@@ -5,6 +5,8 @@
 //! listener without a login, and only while no authorizer protects the cluster. Otherwise it answers 401, and names the
 //! way out.
 
+use ottla_broker::ServerContext;
+use ottla_broker::security::node_security::NodeSecurity;
 use ottla_console::{Access, Options};
 use ottla_http::Sockets;
 use ottla_metadata::config::BrokerConfig;
@@ -18,11 +20,12 @@ const TOKEN_KEY: &str = "delegation.token.secret.key";
 /// does not know the passwords of its users, and connects to the cluster as them.
 pub(crate) fn guarded(
     sockets: Sockets,
-    config: &BrokerConfig,
+    server: &ServerContext,
     key: &str,
     listener: &HttpListener,
     needs_tokens: bool,
 ) -> Sockets {
+    let config = &*server.config;
     let way_out = match sockets.has_users() || wants_certificates(config, key, listener) {
         true if needs_tokens && lacks_tokens(config) => format!(
             "this server requires delegation tokens to act on behalf of users whose passwords it does not have: set \
@@ -34,7 +37,7 @@ pub(crate) fn guarded(
              required client certificates, or set {key}.authentication.method=BASIC without a user file"
         ),
         true => return sockets,
-        false => match refusal(config, &listener.bind) {
+        false => match refusal(config, &server.security, &listener.bind) {
             Some(cause) => format!("{cause}: {}", users(config, key)),
             None => return sockets,
         },
@@ -44,10 +47,16 @@ pub(crate) fn guarded(
 }
 
 /// Warns if remote browsers can use the permissions that `User:ANONYMOUS` has on a private listener.
-pub(crate) fn warn_of_anonymous_console(options: &Options, config: &BrokerConfig, key: &str, listener: &HttpListener) {
+pub(crate) fn warn_of_anonymous_console(
+    options: &Options,
+    config: &BrokerConfig,
+    security: &NodeSecurity,
+    key: &str,
+    listener: &HttpListener,
+) {
     let has_users = options.listen.has_users() || wants_certificates(config, key, listener);
     let is_remote = options.access != Access::None && !options.console_hosts.is_empty();
-    if is_remote && !has_users && !config.authorizer_class_name.is_empty() && admits_strangers(config) {
+    if is_remote && !has_users && !config.authorizer_class_name.is_empty() && admits_strangers(config, security) {
         tracing::warn!(
             event = "console_anonymous",
             remedy = users(config, key),
@@ -89,22 +98,24 @@ fn users(config: &BrokerConfig, key: &str) -> String {
 }
 
 /// Why strangers may not use a server at this address.
-fn refusal(config: &BrokerConfig, address: &Address) -> Option<&'static str> {
+fn refusal(config: &BrokerConfig, security: &NodeSecurity, address: &Address) -> Option<&'static str> {
     if !config.authorizer_class_name.is_empty() {
         return Some("authorizer.class.name is set, but this server does not authenticate users");
     }
-    let mut open = config.broker_listeners().filter(|listener| admits_strangers_to(config, listener));
+    let mut open = config.broker_listeners().filter(|listener| admits_strangers_to(config, security, listener));
     let reaches_as_far = open.any(|listener| address.is_loopback() || !listener.bind.is_loopback());
     (!reaches_as_far).then_some("no Kafka listener accepts unauthenticated clients from that network")
 }
 
 /// Whether a client without a login and without a certificate reaches the node by Kafka's protocol.
-pub(crate) fn admits_strangers(config: &BrokerConfig) -> bool {
-    config.broker_listeners().any(|listener| admits_strangers_to(config, listener))
+pub(crate) fn admits_strangers(config: &BrokerConfig, security: &NodeSecurity) -> bool {
+    config.broker_listeners().any(|listener| admits_strangers_to(config, security, listener))
 }
 
-fn admits_strangers_to(config: &BrokerConfig, listener: &Listener) -> bool {
+/// A dynamic `ssl.client.auth` can restrict access to the HTTP servers, but does not open them.
+fn admits_strangers_to(config: &BrokerConfig, security: &NodeSecurity, listener: &Listener) -> bool {
     authentication(config, listener) != ClientAuth::Required
+        && security.requires_certificates(&listener.name) != Some(true)
 }
 
 /// Whether the clients of a Kafka listener prove who they are, by a login or by a certificate.

@@ -12,7 +12,7 @@ use ottla_broker::{Broker, ServerContext};
 use ottla_controller::QuorumController;
 use ottla_env::task::{self, JoinHandle, Workers};
 use ottla_metadata::MetadataLoader;
-use ottla_metadata::config::{BrokerConfig, DynamicBrokerConfig, migration};
+use ottla_metadata::config::{BrokerConfig, DynamicBrokerConfig};
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::Uuid;
 use ottla_storage::{Adaptable, LogDir, LogManager, LogManagerOptions, ReplicaAssignment};
@@ -161,7 +161,6 @@ fn open(
     let (topic_config, view, image_view) = (Arc::clone(config), loader.view(), loader.view());
     let node_id = config.node_id;
     remote_log::check_topics(config, &view.current())?;
-    migration::check(config, &view.current())?;
     let dynamic_config = DynamicBrokerConfig::resolve(config, &view.current().configs);
     // A directory of the metadata log alone has no partitions.
     let is_shared = config.log_dirs.contains(&config.metadata_log_dir);

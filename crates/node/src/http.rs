@@ -61,7 +61,7 @@ impl Http {
             },
             console_hosts: config.ottla_console_hosts.clone(),
         };
-        warn_of_anonymous_console(&options, config, KEY, listener);
+        warn_of_anonymous_console(&options, config, security, KEY, listener);
         let outcome = ottla_console::start(options, Arc::clone(&status) as _).await;
         let server = served(outcome, config, KEY, listener, "console and metrics")?;
         let beating = server.is_some().then(|| {

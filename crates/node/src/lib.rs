@@ -32,6 +32,7 @@ mod schema_subjects;
 #[cfg(feature = "sql")]
 mod sql;
 mod status;
+mod stored_security;
 mod token_users;
 mod users;
 

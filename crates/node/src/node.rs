@@ -35,7 +35,9 @@ use crate::http::Http;
 use crate::rest_proxy;
 #[cfg(feature = "sql")]
 use crate::sql::{self, Statements};
-use crate::{audit, cargo_features, controller, listeners, remote_log, schema_registry, schema_subjects};
+use crate::{
+    audit, cargo_features, controller, listeners, remote_log, schema_registry, schema_subjects, stored_security,
+};
 
 /// Time for the controller to end its log.
 const CONTROLLER_PATIENCE: Duration = Duration::from_secs(30);
@@ -164,6 +166,12 @@ impl Node {
             controller.ended().await?;
             anyhow::bail!("the controller stopped before loading the metadata");
         }
+        if let Err(refusal) = stored_security::follow(&server, &loader) {
+            // The refusal is the error that the operator needs, even if the controller fails to stop.
+            let _ = time::timeout(CONTROLLER_PATIENCE, controller.stop()).await;
+            return Err(refusal);
+        }
+        controller.allow_replacing_kafka();
         if let Some(authorizer) = &authorizer {
             authorizer.complete_load();
             control.workers.enter(|| server.listen(late, None, &stopped));

@@ -30,7 +30,7 @@ pub(crate) async fn start(
 ) -> anyhow::Result<Option<HttpServer>> {
     let Some(listener) = &broker.config.ottla_schema_registry_listener else { return Ok(None) };
     let listen = sockets(&http_config(&broker.config, KEY, listener)?, KEY, listener, users).await?;
-    let listen = guarded(listen, &broker.config, KEY, listener, false).with_budget(budgets.of(KEY));
+    let listen = guarded(listen, &broker.server, KEY, listener, false).with_budget(budgets.of(KEY));
     let client = {
         let broker = Arc::clone(broker);
         Box::new(move || client(&broker, "schema-registry"))

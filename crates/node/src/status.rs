@@ -392,7 +392,7 @@ impl Node for Status {
 
     fn admits_anybody(&self) -> bool {
         // A controller without a broker has no users to ask for.
-        !self.config.roles.broker || admits_strangers(&self.config)
+        !self.config.roles.broker || admits_strangers(&self.config, &self.security)
     }
 
     fn lag_trend(&self, group: &str) -> Vec<(i64, i64)> {

@@ -52,6 +52,11 @@ fn jaas(settings: &Settings, listener: &str, mechanism: Mechanism) -> Result<Jaa
     })
 }
 
+/// The text of the property with the users of PLAIN.
+pub(super) fn plain_module<'s>(settings: &'s Settings, listener: &str) -> Option<&'s str> {
+    settings.of_listener(listener).of_mechanism(Mechanism::Plain.name(), "sasl.jaas.config")
+}
+
 pub(super) fn plain_users(
     settings: &Settings,
     listener: &str,

@@ -29,7 +29,7 @@ use ottla_security::{ClientSecurity, Secret, TlsClientConfig, Transport};
 use parking_lot::{Mutex, RwLock};
 
 use super::bearer::BearerTokens;
-use super::logins::{kerberos, login, mechanism, plain_users};
+use super::logins::{kerberos, login, mechanism, plain_module, plain_users};
 use super::reloading::ReloadingSsl;
 use super::token_credentials::TokenCredentials;
 use super::{Authentication, Principal};
@@ -166,6 +166,13 @@ impl NodeSecurity {
         self.listeners.get(listener)?.ssl.as_ref()?.0.client_within()
     }
 
+    /// Whether a listener currently requires client certificates; `None` if it has no TLS.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requires_certificates(&self, listener: &str) -> Option<bool> {
+        Some(self.listeners.get(listener)?.ssl.as_ref()?.0.requires_certificates())
+    }
+
     /// Reads the stores and login modules of all listeners.
     ///
     /// # Errors
@@ -264,13 +271,13 @@ impl NodeSecurity {
     /// Reads the properties and stores of all listeners again, and uses what changed for later connections.
     pub fn reload(&self, settings: &Settings) {
         self.reloading.iter().for_each(|ssl| ssl.reload(settings));
-        for (name, security) in &self.listeners {
+        for (listener, security) in &self.listeners {
             let Some(sasl) = &security.sasl else { continue };
-            if let Ok(users) = plain_users(settings, name, &sasl.mechanisms) {
-                *sasl.users.write() = users;
-            }
-            if let Ok(service) = kerberos(settings, name, &sasl.mechanisms) {
-                *sasl.kerberos.write() = service;
+            let users = plain_users(settings, listener, &sasl.mechanisms).map(|users| *sasl.users.write() = users);
+            let service =
+                kerberos(settings, listener, &sasl.mechanisms).map(|service| *sasl.kerberos.write() = service);
+            for cause in [users, service].into_iter().filter_map(Result::err) {
+                tracing::error!(listener, %cause, "the updated login module cannot be used; the previous one stays in effect");
             }
         }
         for OwnLogin { client, listener, mechanism } in &self.logins {
@@ -309,9 +316,18 @@ impl NodeSecurity {
     /// A sentence for the operator.
     pub fn check(&self, settings: &Settings) -> Result<(), String> {
         self.reloading.iter().try_for_each(|ssl| ssl.check(settings))?;
+        let current = self.settings.lock().clone();
         for (listener, security) in &self.listeners {
             let mechanisms = security.sasl.as_ref().map_or(&[][..], |sasl| &sasl.mechanisms);
-            kerberos(settings, listener, mechanisms).map_err(|cause| format!("listener {listener}: {cause}"))?;
+            let named = |cause| format!("listener {listener}: {cause}");
+            kerberos(settings, listener, mechanisms).map_err(named)?;
+            // A malformed module that is already stored must not block the changes of other properties.
+            if current
+                .as_ref()
+                .is_none_or(|current| plain_module(current, listener) != plain_module(settings, listener))
+            {
+                plain_users(settings, listener, mechanisms).map_err(named)?;
+            }
         }
         self.logins.iter().try_for_each(|OwnLogin { listener, mechanism, .. }| {
             login(settings, listener, mechanism).map(drop).map_err(|cause| format!("listener {listener}: {cause}"))

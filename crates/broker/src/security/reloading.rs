@@ -103,6 +103,11 @@ impl ReloadingSsl {
         self.state.lock().within.clone()
     }
 
+    /// Whether new connections need a client certificate.
+    pub(super) fn requires_certificates(&self) -> bool {
+        self.state.lock().config.client_auth == ClientAuth::Required
+    }
+
     /// Reads properties and files again, and replaces the configuration if they changed. A failure keeps the old one.
     pub(super) fn reload(&self, settings: &Settings) {
         let config = read(settings, &self.listener);

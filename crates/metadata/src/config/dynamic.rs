@@ -10,11 +10,14 @@
 use crate::config::broker;
 use crate::config::broker_config::BrokerConfig;
 use crate::config::layers::Layers;
-use crate::config::of_listener;
+use crate::config::of_listener::{self, LISTENER};
 use crate::config::reader::Reader;
 use crate::config::row::{Row, Scope};
 use crate::config::settings::{Origin, Settings, has_reference};
 use crate::image::ConfigsImage;
+
+/// The connection limits of single hosts.
+pub(super) const OVERRIDES: &str = "max.connections.per.ip.overrides";
 
 /// Properties that are dynamic in Kafka, but that Ottla reads at startup only.
 pub(crate) const AT_THE_START: [(&str, &str); 6] = [
@@ -124,7 +127,7 @@ impl DynamicBrokerConfig {
     }
 
     pub(crate) fn read(reader: &Reader<'_>, broker: &BrokerConfig) -> Self {
-        let overrides = reader.text("max.connections.per.ip.overrides").unwrap_or_default();
+        let overrides = reader.text(OVERRIDES).unwrap_or_default();
         Self {
             cordoned_log_dirs: cordoned(&broker.log_dirs, &reader.list("cordoned.log.dirs")),
             dead_letter_auto_create_topics: reader.boolean("errors.deadletterqueue.auto.create.topics.enable"),
@@ -162,14 +165,17 @@ impl DynamicBrokerConfig {
     }
 }
 
-/// Overlays the settings with the stored dynamic values.
+/// Overlays the settings with the stored dynamic values; on a controller-only node, with those of listeners and the
+/// connection limits.
 #[must_use]
 pub fn in_effect(broker: &BrokerConfig, layers: &Layers<'_>) -> Settings {
     let mut settings = Settings::clone(&broker.settings);
     let has_providers = settings.get("config.providers").is_some()
         || layers.dynamic().any(|(_, values)| values.contains_key("config.providers"));
+    let is_for_role =
+        |name: &str| broker.roles.broker || name.starts_with(LISTENER) || name.starts_with("max.connection");
     for (id, values) in layers.dynamic() {
-        for (name, text) in values {
+        for (name, text) in values.iter().filter(|(name, _)| is_for_role(name)) {
             let row = broker::dynamic_row(name).or_else(|| of_listener::row(name)).filter(|row| is_dynamic(row));
             // Kafka may have stored a reference, whose text must not become a password.
             if row.is_some_and(|row| row.parse(text).is_ok()) && !(has_providers && has_reference(text)) {

@@ -1,39 +1,44 @@
-//! Checks a broker's dynamic properties before it starts in place of Apache Kafka.
+//! Checks a node's dynamic properties before it starts in place of Apache Kafka.
 //!
 //! Kafka applies those without a prefix at startup, and those of a listener when it adds that listener dynamically.
 //! Ignoring one could admit clients that Kafka rejected. The metadata does not show whether Kafka has applied a value,
 //! so the operator decides.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::broker_config::BrokerConfig;
 use crate::config::dynamic::in_effect;
 use crate::config::row::{ConfigType, Row};
-use crate::config::stored::{refusal, stored_row};
+use crate::config::stored::{is_malformed, refusal, stored_row};
 use crate::config::{Layers, Settings, of_listener};
 use crate::image::{ConfigResourceType, MetadataImage};
 
 /// The lists that define the listeners. Their order does not affect access.
 const LISTS: [&str; 3] = ["listeners", "listener.security.protocol.map", "sasl.enabled.mechanisms"];
 
+/// The prefix of the connection limits that can block an address.
+const PER_ADDRESS: &str = "max.connections.per.ip";
+
 /// A dynamic property that controls access would have no effect.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MigrationError {
     /// The properties name Java classes.
     #[error(
-        "broker {id} has dynamic properties with Java classes that Ottla cannot load, so clients could get other \
-         permissions. Start this broker with Apache Kafka, replace the classes, and run `kafka-configs.sh \
-         --bootstrap-server HOST:PORT --alter --entity-type brokers --entity-name {id} --delete-config {names}`"
+        "node {id} has dynamic properties with Java classes that Ottla cannot load, so clients could get other \
+         permissions. Start this node with Apache Kafka, replace the classes, and run `kafka-configs.sh \
+         {bootstrap} HOST:PORT --alter --entity-type brokers --entity-name {id} --delete-config {names}`"
     )]
     Plugins {
         /// `node.id`.
         id: i32,
+        /// The option of `kafka-configs.sh` that reaches a node with this role.
+        bootstrap: &'static str,
         /// Separated by commas.
         names: String,
     },
     /// The properties are read only from the file, or refer to a config provider.
     #[error(
-        "broker {id} has dynamic properties that control access, and that Ottla would ignore: `{}`. Apache Kafka may \
+        "node {id} has dynamic properties that control access, and that Ottla would ignore: `{}`. Apache Kafka may \
          not have applied them all. Set those that should apply in the properties file, and delete the dynamic values \
          under Kafka with `kafka-configs.sh --delete-config`",
         lines.join("`, `")
@@ -46,19 +51,32 @@ pub enum MigrationError {
     },
 }
 
-/// Checks a broker before it registers. One whose last registration is from Ottla already runs without these
+/// Whether this node may be starting in place of Apache Kafka. A controller without a registration is not: with a
+/// `metadata.version` below 3.7 it never gets one, and then cannot have dynamic properties of its own either.
+#[must_use]
+pub fn is_first_startup(config: &BrokerConfig, image: &MetadataImage) -> bool {
+    match config.roles.broker {
+        true => image.cluster.broker(config.node_id).is_none_or(|last| !last.incarnation_id.is_custom()),
+        false => image.cluster.controllers.get(&config.node_id).is_some_and(|last| !last.incarnation_id.is_custom()),
+    }
+}
+
+/// Checks a node before it registers. One whose last registration is from Ottla already runs without these
 /// properties, and may start again.
 ///
 /// # Errors
 /// [`MigrationError`].
 pub fn check(config: &BrokerConfig, image: &MetadataImage) -> Result<(), MigrationError> {
     let id = config.node_id;
-    if image.cluster.broker(id).is_some_and(|last| last.incarnation_id.is_custom()) {
+    if !is_first_startup(config, image) {
         return Ok(());
     }
     let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     let (mut plugins, mut lines) = (Vec::new(), Vec::new());
-    for (name, text) in image.configs.broker(Some(id)).into_iter().flat_map(|values| values.iter()) {
+    let stored = |id| image.configs.broker(id).into_iter().flat_map(|values| values.iter());
+    // Apache Kafka ignores cluster-wide TLS and SASL properties.
+    let cluster_wide = stored(None).filter(|(name, _)| name.starts_with(PER_ADDRESS));
+    for (name, text) in cluster_wide.chain(stored(Some(id))).collect::<BTreeMap<_, _>>() {
         let Some(row) = stored_row(ConfigResourceType::Broker, name) else { continue };
         if row.kind == ConfigType::Class && (row.parse(text).is_err() || refusal(row, text).is_some()) {
             plugins.push(name.as_str());
@@ -67,13 +85,15 @@ pub fn check(config: &BrokerConfig, image: &MetadataImage) -> Result<(), Migrati
         }
     }
     if !plugins.is_empty() {
-        return Err(MigrationError::Plugins { id, names: plugins.join(",") });
+        let bootstrap = if config.roles.broker { "--bootstrap-server" } else { "--bootstrap-controller" };
+        return Err(MigrationError::Plugins { id, bootstrap, names: plugins.join(",") });
     }
     if lines.is_empty() { Ok(()) } else { Err(MigrationError::Ignored { id, lines }) }
 }
 
 fn controls_access(row: &Row, name: &str) -> bool {
     LISTS.contains(&row.name)
+        || name.starts_with(PER_ADDRESS)
         || name.starts_with("ssl.")
         || name.starts_with("sasl.")
         || of_listener::row(name).is_some()
@@ -81,7 +101,10 @@ fn controls_access(row: &Row, name: &str) -> bool {
 
 /// Whether a stored value is in effect, because Ottla applies it or because the properties file has the same.
 fn applies(settings: &Settings, row: &Row, name: &str, stored: &str) -> bool {
-    let setting = settings.get(name).or_else(|| settings.get(row.name));
+    if is_malformed(row, stored) {
+        return false;
+    }
+    let setting = of_listener::with_fallbacks(name, row.name).iter().find_map(|key| settings.get(key));
     let own = setting.map(|setting| setting.value.as_str()).or(row.default).unwrap_or_default();
     let items = |list| str::split(list, ',').map(str::trim).collect::<BTreeSet<_>>();
     if LISTS.contains(&row.name) { items(own) == items(stored) } else { own.trim() == stored.trim() }
@@ -94,8 +117,9 @@ mod tests {
     use ottla_protocol::Uuid;
 
     use super::*;
+    use crate::config::dynamic::OVERRIDES;
     use crate::delta::MetadataDelta;
-    use crate::records::{ConfigRecord, RegisterBrokerRecord};
+    use crate::records::{ConfigRecord, RegisterBrokerRecord, RegisterControllerRecord};
 
     const FILE: &str = "process.roles=broker\nnode.id=1\nlisteners=A://:1,B://:2\ninter.broker.listener.name=A\n\
         controller.listener.names=C\ncontroller.quorum.bootstrap.servers=h:3\n\
@@ -105,14 +129,28 @@ mod tests {
 
     /// Checks broker 1 with a stored property of `broker`, and with the given last registration.
     fn checked(broker: &str, name: &str, value: &str, incarnation_id: Option<Uuid>) -> Result<(), MigrationError> {
+        checked_with(FILE, broker, name, value, incarnation_id)
+    }
+
+    fn checked_with(
+        file: &str,
+        broker: &str,
+        name: &str,
+        value: &str,
+        incarnation_id: Option<Uuid>,
+    ) -> Result<(), MigrationError> {
         let mut settings = Settings::empty();
-        settings.add_file("server.properties", FILE.as_bytes()).unwrap();
+        settings.add_file("server.properties", file.as_bytes()).unwrap();
         let (config, _) = BrokerConfig::from_settings(&settings).unwrap();
         let mut delta = MetadataDelta::new(Arc::new(MetadataImage::default()));
         let (resource_name, name, value) = (broker.into(), name.into(), Some(value.into()));
         delta.replay(&ConfigRecord { resource_type: 4, resource_name, name, value }.into()).unwrap();
         if let Some(incarnation_id) = incarnation_id {
-            delta.replay(&RegisterBrokerRecord { broker_id: 1, incarnation_id, ..Default::default() }.into()).unwrap();
+            let registration = match config.roles.broker {
+                true => RegisterBrokerRecord { broker_id: 1, incarnation_id, ..Default::default() }.into(),
+                false => RegisterControllerRecord { controller_id: 1, incarnation_id, ..Default::default() }.into(),
+            };
+            delta.replay(&registration).unwrap();
         }
         check(&config, &delta.apply(0, 0))
     }
@@ -133,7 +171,7 @@ mod tests {
             "listener.name.b.ssl.engine.factory.class",
             "listener.name.b.plain.sasl.server.callback.handler.class",
         ] {
-            let error = MigrationError::Plugins { id: 1, names: name.into() };
+            let error = MigrationError::Plugins { id: 1, bootstrap: "--bootstrap-server", names: name.into() };
             assert_refused_only_in_place_of_kafka(name, "com.example.Plugin", &error);
         }
         let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
@@ -159,6 +197,58 @@ mod tests {
         }
         assert_eq!(checked("1", "num.network.threads", "7", None), Ok(()));
         assert_eq!(checked("1", "listener.name.b.ssl.client.auth", "required", None), Ok(()));
+    }
+
+    #[test]
+    fn a_stored_value_is_compared_with_the_most_specific_one_of_the_file() {
+        let keys = ["listener.name.b.plain.", "plain.", "listener.name.b.", ""]
+            .map(|prefix| format!("{prefix}connections.max.reauth.ms"));
+        for first in 0..keys.len() {
+            let lines: Vec<String> = (first..keys.len()).map(|level| format!("{}=10{level}", keys[level])).collect();
+            let file = format!("{FILE}\n{}", lines.join("\n"));
+            for level in 0..keys.len() {
+                assert_eq!(
+                    checked_with(&file, "1", &keys[0], &format!("10{level}"), None).is_ok(),
+                    level == first,
+                    "{file}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn blocked_addresses_must_stay_blocked() {
+        for broker in ["", "1"] {
+            for (name, value, is_ok) in [
+                (OVERRIDES, "10.0.0.5:0,::1:7", true),
+                (OVERRIDES, "10.0.0.5:0,10.0.0.6:-1", false),
+                (OVERRIDES, "${env:BLOCKED}", false),
+                (PER_ADDRESS, "0", true),
+                (PER_ADDRESS, "${env:LIMIT}", false),
+            ] {
+                assert_eq!(checked(broker, name, value, None).is_ok(), is_ok, "{name}={value}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_controller_is_checked_only_in_place_of_kafka() {
+        let file = "process.roles=controller\nnode.id=1\nlisteners=C://:3\ncontroller.listener.names=C\n\
+            controller.quorum.bootstrap.servers=h:3\nlistener.security.protocol.map=C:PLAINTEXT\n\
+            config.providers=env\n\
+            config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+        for (broker, name, value, is_ok) in [
+            ("1", "listener.name.c.ssl.truststore.location", "/etc/trusted.pem", true),
+            ("1", "listener.name.c.ssl.truststore.location", "${env:TRUSTED}", false),
+            ("1", "ssl.client.auth", "required", false),
+            ("", OVERRIDES, "10.0.0.5:0", true),
+            ("", OVERRIDES, "10.0.0.5:-1", false),
+        ] {
+            let after = |last| checked_with(file, broker, name, value, Some(last)).is_ok();
+            assert_eq!(after(Uuid::from_random_bytes([7; 16])), is_ok, "{name}={value}");
+            assert!(after(Uuid::custom_from_random_bytes([7; 16])));
+            assert_eq!(checked_with(file, broker, name, value, None), Ok(()));
+        }
     }
 
     #[test]

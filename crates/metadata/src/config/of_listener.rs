@@ -12,7 +12,7 @@ use crate::config::http_checks;
 use crate::config::row::Row;
 use crate::config::settings::Settings;
 
-const LISTENER: &str = "listener.name.";
+pub(super) const LISTENER: &str = "listener.name.";
 /// The mechanisms that can be a prefix.
 const MECHANISMS: [&str; 5] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer.", "gssapi."];
 
@@ -56,6 +56,15 @@ impl<'s> OfListener<'s> {
 /// What follows `listener.name.<listener>.` in a key.
 pub(super) fn without_listener(key: &str) -> Option<&str> {
     Some(key.strip_prefix(LISTENER)?.split_once('.')?.1)
+}
+
+/// A key of `property`, followed by the less specific keys that a listener reads if it is not set.
+pub(super) fn with_fallbacks(key: &str, property: &str) -> [String; 4] {
+    let inner = without_listener(key).unwrap_or(key);
+    let listener = key.strip_suffix(inner).unwrap_or_default();
+    let without_mechanism = format!("{listener}{property}");
+    let for_all_listeners = if inner == property { key } else { inner };
+    [key.to_owned(), for_all_listeners.to_owned(), without_mechanism, property.to_owned()]
 }
 
 /// The row of a property with a prefix that a listener reads: those of TLS and SASL, and those of the HTTP servers.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::config::alter::row_of;
-use crate::config::dynamic::only_at_the_start;
+use crate::config::dynamic::{OVERRIDES, only_at_the_start, parse_overrides};
 use crate::config::refusals::REFERENCE;
 use crate::config::row::{Row, Scope, Served};
 use crate::config::settings::has_reference;
@@ -13,7 +13,7 @@ use crate::config::{link, of_listener};
 use crate::image::{ConfigResource, ConfigResourceType, ConfigsImage};
 
 /// Logs the invalid configs of the changed resources: one warning for each, whenever its resource changes.
-pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResource>) {
+pub fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResource>) {
     for resource in changed {
         let kind = resource.kind.name();
         for invalid in invalid(configs, resource) {
@@ -29,7 +29,7 @@ pub(crate) fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<Conf
                 name = resource.name,
                 property,
                 reason = REFERENCE,
-                "a stored config is ignored on nodes with config.providers"
+                "a stored config is ignored on nodes with config.providers; delete it"
             );
         }
     }
@@ -46,7 +46,9 @@ fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<
     let refused = |(name, text): (&'a String, &String)| {
         let row = stored_row(resource.kind, name).filter(|row| row.parse(text).is_ok())?;
         let read_only = || is_read_only_of_listener(name).then_some("it can be set only in the properties file");
-        Some((name.as_str(), only_at_the_start(row.name).or_else(|| refusal(row, text)).or_else(read_only)?))
+        let malformed = || is_malformed(row, text).then_some("each item must be a host and a limit of at least 0");
+        let reason = only_at_the_start(row.name).or_else(|| refusal(row, text)).or_else(read_only).or_else(malformed);
+        Some((name.as_str(), reason?))
     };
     values.into_iter().flat_map(|values| values.iter()).filter_map(refused).collect()
 }
@@ -55,6 +57,11 @@ fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<
 pub(super) fn refusal(row: &Row, text: &str) -> Option<&'static str> {
     let Served::Refuse(reason) = row.served else { return None };
     (!row.is_default(text)).then_some(reason)
+}
+
+/// Whether a value is a list of connection limits that Ottla cannot parse.
+pub(super) fn is_malformed(row: &Row, text: &str) -> bool {
+    row.name == OVERRIDES && !has_reference(text) && parse_overrides(text).is_err()
 }
 
 /// Whether a property is read only at startup, but has a prefix, with which Apache Kafka stores it nevertheless.
