@@ -10,7 +10,7 @@ use ottla_metadata::records::{
 use ottla_protocol::ids::Uuid;
 
 use crate::configs;
-use crate::controllers::own_registration;
+use crate::controllers::{own_registration, replaces_kafka};
 use crate::features::{
     self, CONTROLLER_REGISTRATION_SINCE, ELIGIBLE_LEADER_REPLICAS_VERSION, KRAFT_VERSION, METADATA_VERSION,
     METADATA_VERSION_MAX, TRANSACTIONS_SINCE,
@@ -59,7 +59,8 @@ pub(crate) fn abort() -> MetadataRecord {
     AbortTransactionRecord { reason }.into()
 }
 
-/// Registration of this controller; `None` if this incarnation is already registered.
+/// Registration of this controller; `None` if this incarnation is already registered. Only the membership task replaces
+/// a registration of Apache Kafka, because it waits for the checks of the node's first startup.
 pub(crate) fn registration(
     image: &MetadataImage,
     options: &ControllerOptions,
@@ -67,5 +68,23 @@ pub(crate) fn registration(
 ) -> Option<MetadataRecord> {
     let known = image.cluster.controllers.get(&options.node_id).is_some_and(|c| c.incarnation_id == incarnation_id);
     let supported = image.features.metadata_version() >= CONTROLLER_REGISTRATION_SINCE;
-    (supported && !known).then(|| own_registration(options, incarnation_id).into())
+    let is_due = supported && !known && !replaces_kafka(image, options.node_id);
+    is_due.then(|| own_registration(options, incarnation_id).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Cluster;
+
+    #[test]
+    fn activation_replaces_only_a_registration_of_ottla() {
+        let (kafka, earlier) = (Uuid::from_random_bytes([1; 16]), Uuid::custom_from_random_bytes([2; 16]));
+        let own = Uuid::custom_from_random_bytes([3; 16]);
+        for (last, is_replaced) in [(kafka, false), (earlier, true), (own, false)] {
+            let mut cluster = Cluster::new(1);
+            cluster.apply(&[own_registration(&cluster.options, last).into()]);
+            assert_eq!(registration(&cluster.image, &cluster.options, own).is_some(), is_replaced, "{last}");
+        }
+    }
 }

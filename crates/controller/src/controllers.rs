@@ -1,6 +1,7 @@
 //! ControllerRegistration (70): controllers register their endpoints and supported features (KIP-919).
 //! UnregisterController (94) removes a registration.
 
+use ottla_metadata::MetadataImage;
 use ottla_metadata::records::{
     ControllerEndpoint, ControllerFeature, RegisterControllerRecord, UnregisterControllerRecord,
 };
@@ -80,6 +81,11 @@ pub(crate) fn unregister(
     let records =
         if refusal.is_none() { vec![UnregisterControllerRecord { controller_id: id }.into()] } else { vec![] };
     Decision::new(records, &response, version)
+}
+
+/// Whether the last registration of a controller is from Apache Kafka.
+pub(crate) fn replaces_kafka(image: &MetadataImage, node_id: i32) -> bool {
+    image.cluster.controllers.get(&node_id).is_some_and(|last| !last.incarnation_id.is_custom())
 }
 
 /// The registration record of the active controller itself. It appends one after each start of its process.

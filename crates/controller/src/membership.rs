@@ -30,6 +30,7 @@ use ottla_protocol::writer::EncodeError;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::commands::{Command, Request};
+use crate::controllers::replaces_kafka;
 use crate::decision::encode;
 use crate::event_loop::ActiveController;
 use crate::features::{self, CONTROLLER_REGISTRATION_SINCE};
@@ -119,7 +120,8 @@ impl Membership {
         let mut last_failure = None;
         while let Ok(step) = self.next.wait_for(Option::is_some).await.map(|step| step.clone()) {
             let Some(step) = step else { continue };
-            if self.replaces_kafka() && self.may_replace_kafka.wait_for(|may| *may).await.is_err() {
+            let must_wait = replaces_kafka(&self.metadata.current(), self.options.node_id);
+            if must_wait && self.may_replace_kafka.wait_for(|may| *may).await.is_err() {
                 return;
             }
             let failure = self.send(&step).await.err();
@@ -146,11 +148,6 @@ impl Membership {
                 return;
             }
         }
-    }
-
-    fn replaces_kafka(&self) -> bool {
-        let image = self.metadata.current();
-        image.cluster.controllers.get(&self.options.node_id).is_some_and(|last| !last.incarnation_id.is_custom())
     }
 
     /// Sends a request. Returns why it has no effect.
