@@ -45,12 +45,8 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
     let (config, image) = (&server.config, loader.current());
     migration::check(config, &image)?;
     let settings = settings(config, &image);
-    let adds_client_auth = |listener: &Listener| {
-        let wanted = ClientAuth::of(settings.of_listener(&listener.name).get("ssl.client.auth").unwrap_or_default());
-        wanted == ClientAuth::Required && server.security.requires_certificates(&listener.name) == Some(false)
-    };
     // A listener keeps the values of the file if it cannot use the stored ones.
-    if (migration::is_first_startup(config, &image) || config.listeners.iter().any(adds_client_auth))
+    if migration::is_first_startup(config, &image)
         && let Err(cause) = server.security.check(&settings)
     {
         bail!(
@@ -58,6 +54,18 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
              {cause}. Correct this, or set the values that should apply in the properties file and delete the dynamic \
              ones with `kafka-configs.sh --delete-config`",
             config.node_id
+        );
+    }
+    server.security.reload(&settings);
+    let lacks_client_auth = |listener: &&Listener| {
+        let wanted = ClientAuth::of(settings.of_listener(&listener.name).get("ssl.client.auth").unwrap_or_default());
+        wanted == ClientAuth::Required && server.security.requires_certificates(&listener.name) == Some(false)
+    };
+    if let Some(Listener { name, .. }) = config.listeners.iter().find(lacks_client_auth) {
+        bail!(
+            "listener {name} cannot use its dynamic TLS properties, and would lose ssl.client.auth=required. Correct \
+             the cause that was logged as certificates_refused, or set ssl.client.auth=required for this listener in \
+             the properties file"
         );
     }
     if !config.roles.broker {

@@ -21,7 +21,7 @@ These defaults apply only if FILE contains no properties, and an environment var
 Properties marked *for all brokers* or *per broker* can be updated on a running broker (KIP-226): use `kafka-configs --entity-type brokers` with `--entity-default` or `--entity-name ID`.
 A dynamic update takes effect immediately and persists across restarts.
 It overrides the file, the environment and `--set`; a per-broker value overrides the cluster-wide value.
-On a controller-only node, only listener updates (`listener.name.…`) and connection limits take effect, and `--describe` does not list them.
+On a controller-only node, only listener updates (`listener.name.…`) and connection limits take effect; `--bootstrap-controller` with its ID describes them.
 
 Setting a property to its default changes nothing, unless that overrides an inherited value or another name of the property.
 As in Kafka, setting `listener.security.protocol.map` also removes the implicit PLAINTEXT entries of controller listeners.

@@ -138,6 +138,8 @@ fn a_controller_does_not_replace_kafka_if_it_would_ignore_a_stored_truststore() 
     let (before, after) = (bundle(&old), bundle(&new));
     let properties = [
         ("ssl.truststore.location", &*before),
+        // Apache Kafka reconfigures its network threads one after another.
+        ("num.network.threads", "1"),
         ("config.providers", "env"),
         ("config.providers.env.class", "org.apache.kafka.common.config.provider.EnvVarConfigProvider"),
     ];
@@ -202,7 +204,8 @@ fn an_unusable_truststore_does_not_disable_client_authentication() {
             fs::write_atomically(copy, "empty").unwrap();
             if client_auth == "required" {
                 let log = refused(&mut node.server).await;
-                assert!(log.contains("cannot use its dynamic TLS or SASL properties"), "{log}");
+                assert!(log.contains("listener CLIENTS cannot use its dynamic TLS properties"), "{log}");
+                assert!(log.contains("event=\"certificates_refused\" listener=\"CLIENTS\""), "{log}");
                 assert!(!log.contains("controller failed"), "{log}");
                 fs::write_atomically(copy, trusted).unwrap();
             }
@@ -211,6 +214,27 @@ fn an_unusable_truststore_does_not_disable_client_authentication() {
             assert_eq!(Admin::connect(&client(&node, &trusting)).await.is_ok(), client_auth == "none");
         });
     }
+}
+
+#[test]
+fn an_unusable_keystore_of_another_listener_does_not_prevent_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new(dir.path());
+    let trusting = [("security.protocol", "SSL"), ("ssl.truststore.location", &*authority.truststore)];
+    let copy = &*format!("{}.copy", authority.keystore);
+    fs::write_atomically(copy, fs::read(&authority.keystore).unwrap()).unwrap();
+    let listeners = [
+        ("listeners", "CLIENTS://127.0.0.1:{port},OTHER://127.0.0.1:0,CONTROLLER://127.0.0.1:{controller_port}"),
+        ("listener.security.protocol.map", "CLIENTS:SSL,OTHER:SSL,CONTROLLER:PLAINTEXT"),
+    ];
+    with_node(&secured(SSL, &[&authority.stores()[..], &listeners].concat()), |mut node| async move {
+        let changes = [("listener.name.other.ssl.keystore.location", copy), (CLIENT_AUTH, "required")];
+        set(&node, &trusting, &changes).await.unwrap();
+        fs::write_atomically(copy, "empty").unwrap();
+        restart(&mut node.server).await;
+        assert!(node.server.log().contains("certificates_refused"));
+        assert!(Admin::connect(&client(&node, &trusting)).await.is_err());
+    });
 }
 
 #[test]
