@@ -504,6 +504,7 @@ mod tests {
                 large_requests: Arc::new(Semaphore::new(LARGE_REQUESTS_KIB as usize)),
                 publishing: Arc::default(),
                 history: Arc::new(History::new(Default::default(), Arc::default(), Arc::default())),
+                may_replace_kafka: watch::Sender::new(true),
             };
             let free_kib = || controller.large_requests.available_permits();
             let request = controller.ask_local(RequestOrigin::of_this_node("PLAINTEXT"), 19, 7, vec![0; 1 << 20]);

@@ -51,8 +51,8 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
     {
         bail!(
             "node {} cannot use its dynamic TLS or SASL properties, and could admit other clients without them: \
-             {cause}. Correct this, or set the values that should apply in the properties file and delete the dynamic \
-             ones with `kafka-configs.sh --delete-config`",
+             {cause}. Correct this, or set the values that should apply in the properties file and delete all dynamic \
+             ones of that listener with one `kafka-configs.sh --delete-config`",
             config.node_id
         );
     }
@@ -64,8 +64,10 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
     if let Some(Listener { name, .. }) = config.listeners.iter().find(lacks_client_auth) {
         bail!(
             "listener {name} cannot use its dynamic TLS properties, and would lose ssl.client.auth=required. Correct \
-             the cause that was logged as certificates_refused, or set ssl.client.auth=required for this listener in \
-             the properties file"
+             the cause that was logged as certificates_refused, or set listener.name.{}.ssl.client.auth=required in \
+             the properties file. The keystore and truststore of that file then apply, so make sure that they are \
+             current",
+            name.to_ascii_lowercase()
         );
     }
     if !config.roles.broker {
