@@ -52,7 +52,7 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
         bail!(
             "node {} cannot use its dynamic TLS or SASL properties, and could admit other clients without them: \
              {cause}. Correct this, or set the values that should apply in the properties file and delete all dynamic \
-             ones of that listener with one `kafka-configs.sh --delete-config`",
+             ones of that listener under Kafka with one `kafka-configs.sh --delete-config`",
             config.node_id
         );
     }
@@ -64,9 +64,9 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
     if let Some(Listener { name, .. }) = config.listeners.iter().find(lacks_client_auth) {
         bail!(
             "listener {name} cannot use its dynamic TLS properties, and would lose ssl.client.auth=required. Correct \
-             the cause that was logged as certificates_refused, or set listener.name.{}.ssl.client.auth=required in \
-             the properties file. The keystore and truststore of that file then apply, so make sure that they are \
-             current",
+             the cause that was logged as certificates_refused, or set ssl.client.auth=required and the current \
+             keystore and truststore in the properties file, with the prefix `listener.name.{}.`. Do not omit the \
+             truststore: the listener would trust the system's public certificate authorities",
             name.to_ascii_lowercase()
         );
     }

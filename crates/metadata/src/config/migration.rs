@@ -40,7 +40,7 @@ pub enum MigrationError {
     #[error(
         "node {id} has dynamic properties that control access, and that Ottla would ignore: `{}`. Apache Kafka may \
          not have applied them all. Set those that should apply in the properties file, and delete the dynamic values \
-         under Kafka with `kafka-configs.sh --delete-config`, and `--bootstrap-controller` for a controller-only node",
+         under Kafka with `kafka-configs.sh --delete-config` (add `--bootstrap-controller` for a controller-only node)",
         lines.join("`, `")
     )]
     Ignored {
