@@ -81,7 +81,8 @@ cargo xtask VERB
                       only parts whose names contain a word, such as `test --deep client`; --shard divides the parts among N machines
   test CRATE [FILTER] one crate's tests, such as `test storage truncation`
   test --changed [REVISION]
-                      the tests of the crates that differ from REVISION (default: HEAD), and of those that depend on them
+                      the tests of the crates that differ from REVISION, and of those that depend on them;
+                      the default is origin/main, or without it the commit at which the checkout began
   soak [ROUNDS [CRATE...]]
                       the quick Rust tests without the simulations, three times, beside one busy loop per core
   simulate run|replay|reduce|planted

@@ -85,6 +85,16 @@ pub(crate) fn tests_of(packages: &[&Package]) -> Cmd {
     test_command(packages.iter().flat_map(|package| ["--package", &package.name]).chain(targets))
 }
 
+/// The revision at which the local work began: the main branch of `origin`, or without one the first entry of the
+/// reflog. Unlike `HEAD`, neither moves with a commit.
+pub(crate) fn base_revision(checkout: &Path) -> Result<String> {
+    let git = |args: &[&str]| Cmd::new("git").args(args).dir(checkout).output();
+    let remote = git(&["for-each-ref", "--format=%(refname)", "refs/remotes/origin/HEAD", "refs/remotes/origin/main"])?;
+    let reflog = git(&["reflog", "--format=%h"])?;
+    let base = remote.lines().next().or(reflog.lines().last());
+    base.map(str::to_owned).context("the checkout has neither origin/main nor a reflog; use `test --changed REVISION`")
+}
+
 /// The files that differ from the common ancestor with a revision, untracked ones included.
 pub(crate) fn changed_files(revision: &str) -> Result<Vec<String>> {
     let git = |args: &[&str]| Cmd::new("git").args(args).output();
@@ -129,6 +139,27 @@ mod tests {
         assert_eq!(of("crates/connect-api/tests/main.rs"), ["connect-api", "xtask"]);
         assert_eq!(of("README.md"), ["server", "xtask"]);
         assert_eq!(of("Cargo.lock").len(), all.len());
+    }
+
+    #[test]
+    fn a_commit_does_not_move_the_base_revision() {
+        if !crate::shell::has("git") {
+            return println!("NOT RUN: git is not installed");
+        }
+        let checkout = std::env::temp_dir().join(format!("base-revision-{}", std::process::id()));
+        std::fs::create_dir_all(&checkout).unwrap();
+        let git = |args: &str| {
+            let identity = ["-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"];
+            Cmd::new("git").args(identity).args(args.split(' ')).dir(&checkout).output()
+        };
+        git("init --quiet").unwrap();
+        git("commit --allow-empty -m first").unwrap();
+        let first = git("rev-parse --short HEAD").unwrap();
+        git("commit --allow-empty -m second").unwrap();
+        assert_eq!(base_revision(&checkout).unwrap(), first.trim());
+        git("update-ref refs/remotes/origin/main HEAD").unwrap();
+        assert_eq!(base_revision(&checkout).unwrap(), "refs/remotes/origin/main");
+        std::fs::remove_dir_all(&checkout).unwrap();
     }
 
     #[test]

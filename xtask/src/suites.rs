@@ -75,7 +75,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         [] => quick(rust_steps, Some(WHAT_ALL_ADDS)),
         [flag] if flag == "--all" => quick(all_steps, None),
         [flag, rest @ ..] if flag == "--deep" => deep::run(rest),
-        [flag] if flag == "--changed" => changed("HEAD"),
+        [flag] if flag == "--changed" => changed(&packages::base_revision(&root())?),
         [flag, revision] if flag == "--changed" => changed(revision),
         [name, filter @ ..] => match packages::all()?.iter().find(|package| package.folder() == name) {
             Some(package) => alone(|count| of_packages(count, &[package], filter)),
