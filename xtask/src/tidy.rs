@@ -14,6 +14,7 @@ mod imports;
 mod map;
 mod planted;
 mod prose;
+mod replay;
 mod served;
 mod sizes;
 mod source;
@@ -33,6 +34,7 @@ fn complaints(root: &Path) -> Result<Vec<String>> {
     all.extend(circles::check(&tree));
     all.extend(map::check(&tree));
     all.extend(walls::check(&tree));
+    all.extend(replay::check(&tree));
     all.extend(words::check(&tree));
     all.extend(docs::check(&tree));
     all.extend(prose::check(&tree));

@@ -7,10 +7,10 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use ottla_env::time::{self, Instant};
-use ottla_env::{backoff, task};
+use ottla_env::{backoff, task, watch};
 use ottla_metrics::{Exposition, Kind as MetricKind};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore};
 
 use crate::event::{Action, Event, Kind, Outcome, Series};
 use crate::files::{Files, mark_incomplete};

@@ -14,10 +14,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_client::connection::NodeInfo;
 use ottla_env::backoff::Backoff;
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_security::ClientSecurity;
 use ottla_storage::LogManager;
-use tokio::sync::watch;
 
 use crate::broker_context::BrokerContext;
 use crate::peers::Peers;

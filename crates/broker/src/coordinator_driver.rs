@@ -25,12 +25,11 @@ use std::time::Duration;
 use ottla_coordinator::runtime::Effects;
 use ottla_coordinator::{Coordinator, CoordinatorShard, Now};
 use ottla_env::sync::{Mutex, RwLock};
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_metadata::image::{MetadataImage, NO_LEADER, TopicImage};
 use ottla_metadata::{MetadataDelta, MetadataPublisher, MetadataView};
 use ottla_protocol::compression::Compression;
 use ottla_protocol::{ErrorCode, Uuid};
-use tokio::sync::watch;
 
 use crate::purgatory::Waiter;
 use crate::replica::manager::ReplicaManager;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use ottla_client::backoff::Backoff;
 use ottla_env::time::{self, Instant};
-use ottla_env::{random, supervisor, task};
+use ottla_env::{random, supervisor, task, watch};
 use ottla_metadata::config::listeners::Listener;
 use ottla_metadata::controller_channel::ChannelError;
 use ottla_metadata::features::{DIRECTORY_ASSIGNMENT_SINCE, OTTLA_SUPPORTED};
@@ -29,7 +29,6 @@ use ottla_protocol::messages::broker_registration_response::BrokerRegistrationRe
 use ottla_protocol::reader::DecodeError;
 use ottla_protocol::{ErrorCode, Uuid};
 use ottla_storage::LogManager;
-use tokio::sync::watch;
 
 use crate::broker::Broker;
 use crate::clocks;

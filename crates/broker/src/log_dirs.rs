@@ -17,13 +17,12 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_metadata::config::dynamic::CORDONED_SINCE;
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::Uuid;
 use ottla_storage::{LogDir, LogManager};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use crate::broker_context::BrokerContext;
 use crate::purgatory::Waiter;

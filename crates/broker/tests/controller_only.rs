@@ -13,6 +13,7 @@ use ottla_broker::security::authorizer::AllowAll;
 use ottla_broker::server_context::Parts;
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
+use ottla_env::watch;
 use ottla_metadata::MetadataLoader;
 use ottla_metadata::config::{BrokerConfig, Settings};
 use ottla_protocol::api::ApiKey;
@@ -20,7 +21,6 @@ use ottla_protocol::messages::api_versions_request::ApiVersionsRequest;
 use ottla_protocol::messages::api_versions_response::ApiVersionsResponse;
 use ottla_protocol::messages::describe_configs_request::DescribeConfigsRequest;
 use ottla_protocol::messages::describe_configs_response::DescribeConfigsResponse;
-use tokio::sync::watch;
 
 #[test]
 fn a_controller_listener_needs_no_broker() {

@@ -402,7 +402,7 @@ fn abandoned_groups_do_not_displace_the_lag_of_a_group_with_members() {
             client.receive().await;
         }
         stable(&client).await;
-        let (_stopping, stopped) = tokio::sync::watch::channel(false);
+        let (_stopping, stopped) = ottla_env::watch::channel(false);
         ottla_env::task::spawn("lag", ottla_broker::metrics::lag::run(rig.broker.clone(), |_| None, stopped));
         eventually("the lag is measured", async || !rig.broker.group_lags.current().groups.is_empty()).await;
         let lags = rig.broker.group_lags.current();

@@ -30,7 +30,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{random, time};
+use ottla_env::{random, time, watch};
 use ottla_metadata::controller_channel::ChannelError;
 use ottla_metadata::{MetadataLoader, MetadataRecord};
 use ottla_protocol::api::ApiKey;
@@ -39,7 +39,7 @@ use ottla_protocol::message::Message;
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use ottla_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use ottla_protocol::reader::Reader;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use crate::batches::BatchPlace;
 use crate::brokers::SessionUpdate;

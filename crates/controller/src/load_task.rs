@@ -9,10 +9,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ottla_env::task;
+use ottla_env::{task, watch};
 use ottla_metadata::loader::LoadError;
 use ottla_metadata::{CommittedBatch, MetadataLoader};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 
 use crate::batches::decode_batches;
 use crate::error::ControllerError;

@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_metadata::controller_channel::{ChannelError, RequestOrigin};
 use ottla_metadata::{MetadataImage, MetadataView};
 use ottla_protocol::api::ApiKey;
@@ -27,7 +27,7 @@ use ottla_protocol::messages::{
 };
 use ottla_protocol::reader::{DecodeError, Reader};
 use ottla_protocol::writer::EncodeError;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::commands::{Command, Request};
 use crate::controllers::replaces_kafka;

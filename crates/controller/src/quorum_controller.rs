@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use ottla_env::backoff::Backoff;
 use ottla_env::task::{self, Workers};
-use ottla_env::{supervisor, time};
+use ottla_env::{supervisor, time, watch};
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin, Timeline};
 use ottla_metadata::{MetadataLoader, MetadataView};
 use ottla_metrics::Histogram;
 use ottla_protocol::api::ApiKey;
-use tokio::sync::{Mutex, MutexGuard, Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Mutex, MutexGuard, Semaphore, mpsc, oneshot};
 
 use crate::commands::{Command, Request};
 use crate::error::ControllerError;

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::{Admin, ClientConfig, Cluster, TopicPartition};
-use ottla_env::process;
 use ottla_env::share::{Limits, Room, Share};
 use ottla_env::task::{self, JoinHandle, Runtime};
+use ottla_env::{process, watch};
 use ottla_metrics::Exposition;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use crate::error::Error;
 use crate::memory::Memory;

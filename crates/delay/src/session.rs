@@ -13,8 +13,8 @@ use ottla_client::cluster::Topics;
 use ottla_client::{Admin, Consumer, ConsumerConfig, ErrorCode, TopicPartition};
 use ottla_env::log_limit::LogLimit;
 use ottla_env::time::{self, Instant};
+use ottla_env::watch;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use crate::checkpoint::{Checkpoint, Counts, Differences, HEARTBEAT, LATE_DELIVERY_MS, Latest, Rules};
 use crate::error::Error;

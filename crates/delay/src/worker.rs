@@ -173,7 +173,7 @@ mod tests {
             partition: TopicPartition::new("orders.later", 0),
             owner: String::new(),
             memory: Memory::new(1024).part(),
-            stopping: tokio::sync::watch::Sender::new(false),
+            stopping: ottla_env::watch::Sender::new(false),
             report: parking_lot::Mutex::default(),
         };
         let mut starts = 0;

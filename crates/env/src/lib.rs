@@ -41,6 +41,8 @@ pub mod task;
 #[doc(hidden)]
 pub mod throttle;
 pub mod time;
+#[doc(hidden)]
+pub mod watch;
 
 #[cfg(debug_assertions)]
 mod both;

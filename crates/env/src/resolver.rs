@@ -9,7 +9,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+
+use crate::watch;
 
 /// Maximum number of names whose addresses are remembered.
 const NAMES_MAX: usize = 4_096;

@@ -12,8 +12,9 @@
 //! ```
 //!
 //! A run depends only on its seed and the code; `tests/sim_replay.rs` compares the [`Trace`]s of two runs. Avoid
-//! anything that the seed does not control: std's hash maps, addresses, an unbiased `select!`, and threads that block
-//! outside of this crate, since they keep the baton. Do not hold a lock while a thread waits here.
+//! anything that the seed does not control: std's hash maps, addresses, an unbiased `select!`, tokio's own `watch`
+//! channel, and threads that block outside of this crate, since they keep the baton. Do not hold a lock while a thread
+//! waits here.
 //!
 //! A power cut keeps all synced data. The seed decides for each other write and name whether it is kept, dropped or
 //! torn ([`Host::power_cut`], `sim/disk.rs`).
@@ -43,6 +44,7 @@ mod thread;
 pub(crate) mod time;
 mod trace;
 mod usage;
+pub(crate) mod watch;
 mod world;
 
 use std::collections::BTreeSet;

@@ -3,11 +3,13 @@
 
 use std::io::IoSlice;
 use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::sim::{DiskFaults, Sim, Trace, host, seeds};
-use ottla_env::{collections::HashMap, fs, random, task, time};
+use ottla_env::{collections::HashMap, fs, net, random, task, time, watch};
+use parking_lot::Mutex;
 
 /// Uses everything: tasks, threads, blocking work, timers, maps, files, faults, connections, a power cut.
 fn busy_run(seed: u64) -> Trace {
@@ -93,4 +95,47 @@ fn other_seeds_leave_other_traces() {
     fingerprints.sort_unstable();
     fingerprints.dedup();
     assert_eq!(fingerprints.len(), 10);
+}
+
+/// Appends its number to a list when it is woken.
+struct Numbered(usize, Arc<Mutex<Vec<usize>>>);
+
+impl Wake for Numbered {
+    fn wake(self: Arc<Self>) {
+        self.1.lock().push(self.0);
+    }
+}
+
+/// The order in which `event` wakes 16 futures of one task. A `FuturesUnordered` would poll them in that order.
+async fn order_of_wake_ups<F: Future>(wait: impl Fn() -> F, event: impl Future) -> Vec<usize> {
+    let order = Arc::new(Mutex::new(Vec::new()));
+    let mut futures: Vec<_> = (0..16).map(|_| Box::pin(wait())).collect();
+    for (number, future) in futures.iter_mut().enumerate() {
+        let waker = Waker::from(Arc::new(Numbered(number, Arc::clone(&order))));
+        assert!(future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+    }
+    event.await;
+    assert_eq!(order.lock().len(), futures.len());
+    order.lock().clone()
+}
+
+#[test]
+fn the_waiters_of_a_name_lookup_wake_in_the_same_order() {
+    let lookup = || net::resolve("main", 9092);
+    let run = || Sim::new(1).run(async { order_of_wake_ups(lookup, lookup()).await });
+    assert_eq!(run(), run());
+}
+
+#[test]
+fn the_receivers_of_a_channel_wake_in_the_same_order() {
+    let run = || {
+        Sim::new(1).run(async {
+            let (sender, receiver) = watch::channel(false);
+            let changed = || async { receiver.clone().changed().await };
+            let sent = order_of_wake_ups(changed, async { sender.send_replace(false) }).await;
+            let is_set = || async { receiver.clone().wait_for(|is_set| *is_set).await.is_ok() };
+            (sent, order_of_wake_ups(is_set, async { drop(sender) }).await)
+        })
+    };
+    assert_eq!(run(), run());
 }

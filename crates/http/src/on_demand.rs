@@ -103,6 +103,7 @@ async fn run<S: Service>(
         }
     };
     tokio::select! {
+        biased;
         _ = &mut stopped => return,
         () = connected => {}
         () = wanted => {}
@@ -110,6 +111,7 @@ async fn run<S: Service>(
     let mut pause = TRY_AGAIN;
     let server = loop {
         let config = tokio::select! {
+            biased;
             _ = &mut stopped => return,
             config = known(&config) => config,
         };
@@ -119,6 +121,7 @@ async fn run<S: Service>(
             Err(error) => tracing::error!(%error, pause = ?pause.delay(), "cannot start the {}; retrying", S::NAME),
         }
         listening = tokio::select! {
+            biased;
             _ = &mut stopped => return,
             listening = bind_again(&sockets, &mut pause) => listening,
         };

@@ -20,10 +20,11 @@ use ottla_env::net::TcpStream;
 use ottla_env::share::Share;
 use ottla_env::task::{self, JoinHandle, Runtime, Thread};
 use ottla_env::time::{self, Instant};
+use ottla_env::watch;
 use ottla_metrics::Exposition;
 use ottla_security::Transport;
 use ottla_security::http::HyperStream;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use crate::admission::{Admitted, Failure, Refused, Users, refusal};
 use crate::auditor::Auditor;

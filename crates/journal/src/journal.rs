@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_client::{Cluster, TopicPartition};
-use tokio::sync::{mpsc, oneshot, watch};
+use ottla_env::watch;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::{Connect, Entry, JournalError, Keeper, Replayed, TopicOptions};
 

@@ -14,8 +14,8 @@ use ottla_client::{
     ProducerRecord, TopicPartition, Uuid,
 };
 use ottla_env::time::{self, Instant};
-use ottla_env::{random, task};
-use tokio::sync::{mpsc, watch};
+use ottla_env::{random, task, watch};
+use tokio::sync::mpsc;
 
 use crate::journal::{Change, Command, Position, Published};
 use crate::{Connect, Entry, JournalError, Replayed, TopicOptions};

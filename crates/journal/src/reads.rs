@@ -9,8 +9,7 @@ use ottla_client::Admin;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::Lane;
 use ottla_client::config::IsolationLevel;
-use ottla_env::time;
-use tokio::sync::watch;
+use ottla_env::{time, watch};
 
 use crate::journal::Position;
 use crate::{Journal, JournalError, Replayed};

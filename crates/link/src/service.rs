@@ -28,13 +28,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use ottla_client::{ClientConfig, Cluster};
 use ottla_env::task::{self, AbortOnDrop};
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::link::{self, CLIENT, DEFINITION};
 use ottla_metadata::image::TopicImage;
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataPublisher};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use crate::client_properties::{ALLOW_LOCAL_CREDENTIALS, ClientProperties};
 use crate::definition::{Definition, Link};

@@ -5,9 +5,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use ottla_audit::AuditLog;
+use ottla_env::watch;
 use ottla_http::{Budget, OnDemand};
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataLoader, MetadataPublisher};
-use tokio::sync::watch;
 
 /// The topic that stores the connectors of the worker.
 pub const CONNECT_CONFIG_TOPIC: &str = "_ottla-connect-configs";

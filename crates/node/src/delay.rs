@@ -8,10 +8,9 @@ use std::sync::Arc;
 
 use ottla_broker::Broker;
 use ottla_delay::{BROKER_OWNER, Names, Service, TOPICS_PROPERTY};
-use ottla_env::supervisor;
+use ottla_env::{supervisor, watch};
 use ottla_metadata::config::{BrokerConfig, broker};
 use ottla_metadata::{MetadataDelta, MetadataImage, MetadataLoader, MetadataPublisher};
-use tokio::sync::watch;
 
 use crate::schema_registry;
 

@@ -10,10 +10,9 @@ use ottla_broker::metrics::lag;
 use ottla_broker::security::node_security::NodeSecurity;
 use ottla_console::{Access, Options};
 use ottla_env::task::JoinHandle;
-use ottla_env::{supervisor, time};
+use ottla_env::{supervisor, time, watch};
 use ottla_http::HttpServer;
 use ottla_metadata::config::BrokerConfig;
-use tokio::sync::watch;
 
 use crate::admission::warn_of_anonymous_console;
 use crate::budgets::Budgets;

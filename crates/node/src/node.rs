@@ -17,13 +17,12 @@ use ottla_broker::security::standard_authorizer::StandardAuthorizer;
 use ottla_broker::server_context::{Parts, SupportedFeature};
 use ottla_console::{Neighbour, Node as _, Servers};
 use ottla_controller::{QuorumController, features};
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_http::{Bound, HttpServer, OnDemand};
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::{ControllerChannel, MetadataLoader};
 use ottla_remote_log::RemoteStorageManager;
 use ottla_storage::LogDir;
-use tokio::sync::watch;
 
 use crate::broker::RunningBroker;
 use crate::budgets::{self, Budgets};

@@ -29,10 +29,10 @@ use std::time::Duration;
 use ottla_client::backoff::Backoff;
 use ottla_client::error::ConnectionError;
 use ottla_client::{Admin, ClientConfig, Cluster, Error, Producer, ProducerRecord};
-use ottla_env::{random, time};
+use ottla_env::{random, time, watch};
 use ottla_protocol::writer::EncodeError;
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 pub use config::RemoteLogMetadataConfig;
 pub use error::RemoteLogMetadataError;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use ottla_env::sim::{Host, host};
 use ottla_env::task::{self, JoinError};
-use ottla_env::time;
-use tokio::sync::watch;
+use ottla_env::{time, watch};
 
 use crate::laws::Law;
 use crate::world::{World, event, seconds};

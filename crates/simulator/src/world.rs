@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{random, time};
+use ottla_env::{random, time, watch};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use crate::dice::Dice;
 use crate::faults::History;

@@ -36,6 +36,7 @@ mod plans {
     mod policies;
     mod power;
     mod repair;
+    mod replay;
     mod scripted_voter;
     mod scrubbing;
     mod share_retries;

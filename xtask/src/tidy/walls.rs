@@ -122,7 +122,7 @@ fn oracle(tree: &Tree) -> Vec<String> {
 }
 
 /// Lines that are not comments, numbered from 1.
-fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub(super) fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines().enumerate().map(|(i, line)| (i + 1, line)).filter(|(_, line)| !line.trim_start().starts_with("//"))
 }
 

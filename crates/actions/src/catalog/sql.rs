@@ -266,6 +266,7 @@ pub async fn rows(scope: &Scope, arguments: &Arguments) -> Result<mpsc::Receiver
     task::spawn("rows", async move {
         loop {
             let piece = tokio::select! {
+                biased;
                 piece = next(&mut rows) => piece,
                 // The browser has disconnected. The query ends when its connection closes.
                 () = sender.closed() => return,

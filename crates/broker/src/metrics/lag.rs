@@ -19,10 +19,9 @@ use std::time::Duration;
 use ottla_client::config::IsolationLevel;
 use ottla_client::lag::{Lag, LagReader, Position};
 use ottla_client::{ClientConfig, Cluster, TopicPartition};
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_metadata::image::{MetadataImage, NO_LEADER};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use tokio::sync::watch;
 
 use crate::broker::Broker;
 use coverage::Coverage;

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use ottla_env::backoff::Backoff;
 use ottla_env::net::{TcpListener, TcpStream};
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_metadata::config::listeners::Listener;
 use ottla_protocol::frame;
-use tokio::sync::watch;
 
 use super::connection;
 use super::connection_counts::Peers;

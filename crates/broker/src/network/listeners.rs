@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ottla_env::net::TcpListener;
-use ottla_env::supervisor;
+use ottla_env::{supervisor, watch};
 use ottla_metadata::config::listeners::Listener;
-use tokio::sync::watch;
 
 use super::{acceptor, reaper};
 use crate::broker::Broker;

@@ -13,12 +13,11 @@ use std::time::Duration;
 
 use ottla_env::log_limit::LogLimit;
 use ottla_env::memory::Pool;
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_protocol::ErrorCode;
 use ottla_protocol::record_batch::BatchHeader;
 use ottla_remote_log::{IndexType, RemoteLogSegmentMetadata, TopicIdPartition};
 use ottla_storage::{AbortedTransaction, Log, remote_indexes};
-use tokio::sync::watch;
 
 use super::lineage::Lineage;
 use super::metadata::id_of;

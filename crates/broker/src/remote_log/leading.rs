@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_remote_log::{IndexType, TopicIdPartition};
 use ottla_storage::Log;
 use ottla_storage::removal::remote::LogStartReason;
-use tokio::sync::watch;
 
 use super::lineage::{Lineage, finished, last_record};
 use super::problems::{Problem, SLOW};

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_env::collections::HashMap;
 use ottla_env::memory::Permit;
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_protocol::{ErrorCode, Uuid};
 use ottla_storage::AbortedTransaction;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 /// How long the result of a read waits for the next fetch.
 const UNCLAIMED_MS: i64 = 30_000;

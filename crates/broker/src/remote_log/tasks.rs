@@ -16,12 +16,11 @@ use std::sync::{Arc, Weak};
 use futures_util::future::join3;
 use ottla_env::log_limit::LogLimit;
 use ottla_env::task::{self, JoinHandle};
-use ottla_env::{supervisor, time};
+use ottla_env::{supervisor, time, watch};
 use ottla_metadata::MetadataImage;
 use ottla_protocol::Uuid;
 use ottla_remote_log::{RemoteLogSegmentMetadata, TopicIdPartition};
 use ottla_storage::removal::remote::DeleteReason;
-use tokio::sync::watch;
 
 use super::copy::millis;
 use super::disabled::{self, Obsolete};

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_metadata::MetadataView;
 use ottla_metadata::features::DIRECTORY_ASSIGNMENT_SINCE;
 use ottla_protocol::api::ApiKey;
@@ -21,7 +21,6 @@ use ottla_protocol::messages::assign_replicas_to_dirs_request::{
 use ottla_protocol::messages::assign_replicas_to_dirs_response::AssignReplicasToDirsResponse;
 use ottla_protocol::{ErrorCode, Uuid};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use crate::broker_context::BrokerContext;
 use crate::forward;

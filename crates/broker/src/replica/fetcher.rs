@@ -17,10 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ottla_env::supervisor;
+use ottla_env::{supervisor, watch};
 use ottla_storage::LogManager;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::fetcher_link::{ChangedPartitions, FetcherId};
 use super::partition::Partition;

@@ -18,11 +18,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_env::throttle::Throttle;
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_protocol::Uuid;
 use ottla_storage::{AppendError, Copied, CopyError, Log, LogManager, ReadError, StorageError};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::assignments::DirectoryAssignments;
 use super::manager::ReplicaManager;

@@ -17,9 +17,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_storage::{Log, RepairError, SegmentRepair};
-use tokio::sync::watch;
 
 use super::manager::ReplicaManager;
 use super::partition::Partition;

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use ottla_coordinator::group::api::{GroupAction, ShareStateRequest, ShareStateResponse, ShareStateStep, ShareTopics};
 use ottla_coordinator::share::api::{ShareOperation, SharePartition, ShareRequest};
-use ottla_env::task;
+use ottla_env::{task, watch};
 use ottla_protocol::{ErrorCode, Uuid};
-use tokio::sync::watch;
 
 use super::persister::Persister;
 use super::session::TopicIdPartition;

@@ -13,13 +13,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_coordinator::share::api::{ShareOperation, SharePartition as Key, ShareRequest, ShareUpdate};
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_metadata::config::TopicConfig;
 use ottla_metadata::image::MetadataImage;
 use ottla_metadata::{MetadataDelta, MetadataPublisher};
 use ottla_protocol::ErrorCode;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::dead_letters::DeadLetterTopics;
 use super::partition::{AcknowledgementBatch, Acquire, Acquired, Cause, Limits, Refused, SharePartition, StateUpdate};

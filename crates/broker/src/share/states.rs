@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use ottla_coordinator::share::{ShareConfig, ShareShard};
+use ottla_env::watch;
 use ottla_metadata::MetadataView;
 use ottla_metadata::config::BrokerConfig;
 use ottla_protocol::compression::Compression;
-use tokio::sync::watch;
 
 use crate::coordinator_driver::CoordinatorDriver;
 use crate::replica::manager::ReplicaManager;

@@ -9,15 +9,14 @@ use ottla_coordinator::transaction::api::{TopicPartition, TransactionMarkers};
 use ottla_coordinator::transaction::{TransactionCoordinator, TransactionShard, TransactionState};
 use ottla_coordinator::{GroupCoordinator, GroupShard};
 use ottla_env::log_limit::LogLimit;
-use ottla_env::supervisor;
 use ottla_env::time::{self, Instant};
+use ottla_env::{supervisor, watch};
 use ottla_metadata::image::NO_LEADER;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use ottla_storage::AppendOrigin;
-use tokio::sync::watch;
 
 use super::Transactions;
 use super::marker::Marker;

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
+use ottla_env::watch;
 use ottla_metrics::Counter;
 use ottla_protocol::compression::Compression;
 use ottla_protocol::record_batch::{self, BatchBuilder, BatchHeader, BatchOptions};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::record::ProducerRecord;
 use crate::error::Error;

@@ -189,7 +189,7 @@ impl IntoFuture for Delivery {
 #[cfg(test)]
 mod tests {
     use ottla_env::task::Runtime;
-    use tokio::sync::watch;
+    use ottla_env::watch;
 
     use super::*;
 

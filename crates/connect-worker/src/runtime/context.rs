@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
-use ottla_env::time;
-use tokio::sync::watch;
+use ottla_env::{time, watch};
 
 use super::config::WorkerConfig;
 use super::counters::Counters;

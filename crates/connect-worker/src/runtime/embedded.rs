@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::backoff::Backoff;
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_http::{HttpServer, Listening, Service};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use super::config::WorkerConfig;
 use super::plugins::Plugins;
@@ -59,6 +59,7 @@ impl Service for EmbeddedWorker {
 
 async fn run(config: WorkerConfig, worker_id: String, rest: Arc<Rest>, lazy: Arc<Lazy>) {
     let running = tokio::select! {
+        biased;
         _ = lazy.stopping.wait() => return,
         running = start_when_wanted(config, &worker_id, &rest, &lazy) => running,
     };

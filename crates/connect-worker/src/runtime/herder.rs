@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ottla_env::diagnostic::Diagnostics;
-use ottla_env::{task, time};
-use tokio::sync::watch;
+use ottla_env::{task, time, watch};
 
 use super::context::Context;
 use super::plan::{self, Assignment, Spec};

@@ -10,9 +10,9 @@ use std::time::Duration;
 use ottla_client::{Admin, Cluster};
 use ottla_config::ConfigError;
 use ottla_connect_api::config::Config;
-use ottla_env::{net, task, time};
+use ottla_env::{net, task, time, watch};
 use ottla_http::{Bound, HttpServer, Listener};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::change;
 use super::config::WorkerConfig;

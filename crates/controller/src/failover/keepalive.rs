@@ -8,16 +8,15 @@ use std::sync::Arc;
 
 use ottla_client::ConnectionError;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
-use ottla_env::supervisor;
 use ottla_env::task::AbortOnDrop;
 use ottla_env::time::{self, Instant};
+use ottla_env::{supervisor, watch};
 use ottla_metadata::config::failover::FailoverTiming;
 use ottla_metadata::image::MetadataImage;
 use ottla_protocol::message::Message;
 use ottla_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use ottla_protocol::reader::Reader;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::detector::ProcessId;
 use crate::options::ControllerOptions;

@@ -11,12 +11,11 @@ use ottla_client::admin::{Candidate, ConfigChange, ConfigResource, Coordinators,
 use ottla_client::state_topic::offset;
 use ottla_client::{Admin, ClientConfig, Cluster, ConsumerRecord, Error, RangeReader, TopicPartition, Uuid};
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::link::STATE_TOPIC;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 use super::{TICK, is_coordinator, names, read, topic_property};
 use crate::catalog::Note;

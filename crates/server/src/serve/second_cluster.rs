@@ -7,10 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::ensure;
-use ottla_env::fs;
 use ottla_env::time::Instant;
+use ottla_env::{fs, watch};
 use ottla_metadata::config::BrokerConfig;
-use tokio::sync::watch;
 
 /// Later, the new cluster is probably in use, and a stray request must not stop it.
 const STOP_WITHIN: Duration = Duration::from_secs(300);

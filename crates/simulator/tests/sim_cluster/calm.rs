@@ -3,7 +3,7 @@
 //! Each disturbance hits every node in turn, so also the active controller. Producers with acks=all and acks=1 and a
 //! group of two consumers run meanwhile. `cargo xtask chaos calm` does the same with real processes.
 
-use tokio::sync::watch;
+use ottla_env::watch;
 
 use super::*;
 

@@ -14,10 +14,10 @@ use ottla_client::rights::{Actor, Operation, Rights};
 use ottla_client::{Admin, Cluster, ErrorCode, KeyReader, Producer, ProducerConfig, ProducerRecord};
 use ottla_connect_api::SchemaStore;
 use ottla_env::diagnostic::Diagnostic;
-use ottla_env::{random, task, time};
+use ottla_env::{random, task, time, watch};
 use ottla_http::Budget;
 use ottla_journal::{Entry, Journal, JournalError};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 
 use super::access;
 use super::begin::{self, BEGIN};

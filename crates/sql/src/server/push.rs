@@ -10,15 +10,15 @@ use futures_util::future::join_all;
 use ottla_client::ClientConfig;
 use ottla_client::rights::{Actor, Operation};
 use ottla_env::diagnostic::Diagnostic;
-use ottla_env::task;
 use ottla_env::time::Instant;
+use ottla_env::{task, watch};
 use ottla_http::{Counted, Memory};
 use ottla_streams::BoxError;
 use ottla_streams::RecordCounts;
 use ottla_streams::runtime::{LocalStreams, RuntimeError};
 use ottla_streams::store::{StateBudget, StateFull, StateLimit};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 use super::access;
 use super::engine::{Engine, Session};

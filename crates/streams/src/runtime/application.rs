@@ -6,10 +6,9 @@ use std::sync::{Arc, Weak};
 use ottla_client::streams_group::{EndpointPartitions, Member, TaskOffsets, Topology as GroupTopology};
 use ottla_client::{Cluster, TopicPartition};
 use ottla_env::log_limit::LogLimit;
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_metrics::{Counter, Exposition, Kind, Labels};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::changelogs::RestoreListener;
 use super::collector::ProductionExceptionHandler;

@@ -13,8 +13,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use ottla_env::watch;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 /// A state of an application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

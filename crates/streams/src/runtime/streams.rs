@@ -8,9 +8,8 @@ use std::time::Duration;
 use ottla_client::streams_group::EndpointPartitions;
 use ottla_client::{Cluster, Error, Uuid};
 use ottla_env::log_limit::LogLimit;
-use ottla_env::{random, time};
+use ottla_env::{random, time, watch};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::application::{Application, Metrics, Orders, TaskStatus, Totals};
 use super::config::StreamsConfig;

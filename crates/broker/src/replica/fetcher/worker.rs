@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_client::ConnectionError;
 use ottla_client::connection::ExclusiveConnection;
-use ottla_env::{task, time};
+use ottla_env::{task, time, watch};
 use ottla_protocol::messages::fetch_request::{FetchRequest, ReplicaState};
 use ottla_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
@@ -16,7 +16,7 @@ use ottla_protocol::messages::offset_for_leader_epoch_request::{
 };
 use ottla_protocol::{ErrorCode, Uuid};
 use ottla_storage::{AppendError, DiskSpace, EpochEnd};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 use super::followed::Backoff;
 use super::partitions::FollowedPartitions;

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::time;
-use tokio::sync::watch;
+use ottla_env::{time, watch};
 
 use super::ReplicaManager;
 use crate::broker_context::BrokerContext;

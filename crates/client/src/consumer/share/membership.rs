@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{random, task, time};
+use ottla_env::{random, task, time, watch};
 use ottla_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use ottla_protocol::{ErrorCode, Uuid};
-use tokio::sync::watch;
 
 use crate::config::ConsumerConfig;
 use crate::coordinator::Coordinator;

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::time::{self, Instant};
+use ottla_env::watch;
 use ottla_protocol::ErrorCode;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 
 use super::tracker::Tracker;
 use crate::TopicPartition;

@@ -22,8 +22,7 @@ use std::time::Duration;
 
 use ottla_client::{Cluster, Error, ErrorCode};
 use ottla_connect_api::connector::Direction;
-use ottla_env::time;
-use tokio::sync::watch;
+use ottla_env::{time, watch};
 
 use super::config::WorkerConfig;
 use super::journal::Journal;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_http::{Answer, StatusCode};
 use serde_json::json;
-use tokio::sync::{Semaphore, SemaphorePermit, SetOnce, watch};
+use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 
 use super::{Call, Ready, health};
 use crate::runtime::fault::Fault;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Connector, Direction, Plugin};
-use tokio::sync::watch;
+use ottla_env::watch;
 
 use super::Wish;
 use super::fencing::keep_fenced;

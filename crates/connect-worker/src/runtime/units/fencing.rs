@@ -12,9 +12,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ottla_client::{Cluster, Producer};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
-use ottla_env::time;
+use ottla_env::{time, watch};
 use ottla_http::{Call, HttpClient, Method, path_segment};
-use tokio::sync::watch;
 
 use super::halt::Halt;
 use crate::runtime::change;

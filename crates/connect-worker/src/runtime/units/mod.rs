@@ -22,7 +22,7 @@ use std::time::Duration;
 use ottla_config::secrets::Secrets;
 use ottla_connect_api::connector::Direction;
 use ottla_env::time::{self, Instant};
-use tokio::sync::watch;
+use ottla_env::watch;
 
 use super::access;
 use super::context::Context;

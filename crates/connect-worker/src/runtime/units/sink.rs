@@ -18,10 +18,11 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Guard, Offsets as TaskOffsets, Plugin};
 use ottla_connect_api::sink::{Progress, Sink as Task, SinkBatch, SinkContext};
 use ottla_env::time::{self, Instant};
+use ottla_env::watch;
 use ottla_pattern::Budget;
 use ottla_pattern::java::Pattern;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use super::Wish;
 use super::errors::{Errors, Failure, Stage};

@@ -17,7 +17,7 @@ use ottla_connect_api::data::Record;
 use ottla_connect_api::position::{CompactRecord, SourcePosition};
 use ottla_connect_api::warnings::Warning;
 use ottla_env::time::{self, Instant};
-use tokio::sync::watch;
+use ottla_env::watch;
 use tokio::task::coop::unconstrained;
 
 use super::Wish;

@@ -16,8 +16,8 @@ use ottla_config::secrets::Secrets;
 use ottla_connect_api::Health;
 use ottla_connect_api::warnings::Warning;
 use ottla_env::time::{self, Instant};
+use ottla_env::watch;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::Wish;
 use crate::runtime::context::Context;

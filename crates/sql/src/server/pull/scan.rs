@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ottla_client::rights::{Actor, Operation};
 use ottla_env::diagnostic::Diagnostic;
-use ottla_env::{task, time};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+use ottla_env::{task, time, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::lag::Consistency;
 use super::run::Run;

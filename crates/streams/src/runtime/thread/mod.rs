@@ -29,8 +29,8 @@ use ottla_client::backoff::Backoff;
 use ottla_client::streams_group::{Assignment, Member, StatusCode};
 use ottla_client::{Consumer, ConsumerRecord, Error, Producer, TopicPartition};
 use ottla_env::time::{self, Instant};
-use ottla_env::{random, task};
-use tokio::sync::{mpsc, watch};
+use ottla_env::{random, task, watch};
+use tokio::sync::mpsc;
 
 use super::application::{Application, Orders, TaskStatus, ThreadReport};
 use super::changelogs::Changelogs;

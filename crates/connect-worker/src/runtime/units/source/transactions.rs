@@ -7,8 +7,7 @@ use ottla_client::{Error, ErrorCode, Producer, ProducerRecord};
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Boundary, Plugin, SourceTask};
-use ottla_env::time;
-use tokio::sync::watch;
+use ottla_env::{time, watch};
 
 use super::{Source, late};
 use crate::runtime::context::Context;
