@@ -16,6 +16,7 @@ use crate::broker_partitions::BrokerPartitions;
 use crate::decision::RECORDS_PER_REQUEST_MAX;
 use crate::token_hmacs::TokenHmacs;
 use crate::topic_names::TopicNames;
+use crate::unreplicated::UnreplicatedPartitions;
 
 /// Maximum size of a batch, as in Kafka (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`). Segments are at least as large.
 const BATCH_BYTES_MAX: usize = 8 << 20;
@@ -43,6 +44,7 @@ pub(crate) struct DecidedState {
     pub(crate) image: Arc<MetadataImage>,
     pub(crate) names: TopicNames,
     pub(crate) broker_partitions: BrokerPartitions,
+    pub(crate) unreplicated: UnreplicatedPartitions,
     pub(crate) token_hmacs: TokenHmacs,
 }
 
@@ -66,6 +68,7 @@ impl DecidedState {
         Self {
             names: TopicNames::of(&image),
             broker_partitions: BrokerPartitions::of(&image),
+            unreplicated: UnreplicatedPartitions::of(&image),
             token_hmacs: TokenHmacs::of(&image, token_key),
             image,
         }
@@ -96,6 +99,7 @@ impl DecidedState {
     pub(crate) fn adopt(&mut self, prepared: Prepared, records: &[MetadataRecord]) -> Vec<PreparedBatch> {
         self.names.replay(&self.image, records);
         self.broker_partitions.replay(&self.image, &prepared.image, records);
+        self.unreplicated.replay(records);
         self.token_hmacs.replay(records);
         self.image = prepared.image;
         prepared.batches

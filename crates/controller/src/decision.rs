@@ -17,6 +17,7 @@ use crate::raft::RaftCore;
 use crate::sessions::Sessions;
 use crate::token_hmacs::TokenHmacs;
 use crate::topic_names::TopicNames;
+use crate::unreplicated::UnreplicatedPartitions;
 
 /// Maximum number of records of one request, as in Kafka. They are one batch, so they are committed together or not at
 /// all.
@@ -30,6 +31,8 @@ pub(crate) struct View<'a> {
     pub(crate) names: &'a TopicNames,
     /// The partitions of each broker in `image`.
     pub(crate) broker_partitions: &'a BrokerPartitions,
+    /// The partitions in `image` that are known to have never had two in-sync replicas.
+    pub(crate) unreplicated: &'a UnreplicatedPartitions,
     /// HMACs of the delegation tokens in `image`.
     pub(crate) token_hmacs: &'a TokenHmacs,
     /// Sessions of the brokers. They are not in the log.

@@ -7,7 +7,8 @@
 //! | is not registered | is new and empty: the disk was replaced, or is not mounted | the replica leaves ISR and ELR, and is not the last known leader |
 //!
 //! If a partition without a leader waits for that replica, the assignment is refused, so that the old directory is
-//! still known when its disk comes back. An unclean election ends the wait.
+//! still known when its disk comes back. An unclean election ends the wait. A partition that has never
+//! committed a record does not wait.
 
 use ottla_metadata::image::PartitionRegistration;
 use ottla_metadata::records::{MetadataRecord, PartitionChangeRecord};
@@ -20,7 +21,7 @@ use ottla_protocol::writer::EncodeError;
 use crate::alter_partition::check_broker_epoch;
 use crate::decision::{Decision, View};
 use crate::partition_change::{Election, NO_LEADER, PartitionChange};
-use crate::partitions::{change, is_counted, may_lead};
+use crate::partitions::{change, is_counted, may_elect_any_log, may_lead};
 
 /// Assigns each replica to its log directory.
 pub(crate) fn assign_replicas(
@@ -76,6 +77,7 @@ fn assign_one(
     let mut change = change(view, topic, partition_id, partition, &alive);
     change.directories = Some(directories);
     let is_new = online && has_new_log(view, partition, broker, &change.lost);
+    let is_new = is_new && !may_elect_any_log(view, topic, partition_id, partition);
     if is_new && waits_for(partition, broker, &change) {
         return Err(ErrorCode::EligibleLeadersNotAvailable);
     }
@@ -88,12 +90,9 @@ fn assign_one(
 }
 
 /// Whether the log of a replica is new in place of one in a directory that its broker has not registered. A leader has
-/// the log that counts, and a replica without others is as good as any.
+/// the log that counts.
 fn has_new_log(view: &View<'_>, partition: &PartitionRegistration, broker: i32, lost: &[i32]) -> bool {
-    lost.contains(&broker)
-        && !has_failed(view, partition, broker)
-        && partition.leader != broker
-        && partition.replicas.len() > 1
+    lost.contains(&broker) && !has_failed(view, partition, broker) && partition.leader != broker
 }
 
 /// Whether the directory of a replica failed while its broker's process ran.

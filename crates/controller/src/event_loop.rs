@@ -454,6 +454,7 @@ impl EventLoop {
             image: &self.decided.image,
             names: &self.decided.names,
             broker_partitions: &self.decided.broker_partitions,
+            unreplicated: &self.decided.unreplicated,
             token_hmacs: &self.decided.token_hmacs,
             sessions: &self.sessions,
             options: &self.options,

@@ -21,7 +21,7 @@
 //! | `log_check` | checks the metadata log at the start, before recovery may truncate it |
 //! | `batches`, `control_records`, `snapshot_file`, `quorum_wire`, `voter_wire` | encoding of the log, of snapshots and of the quorum's responses |
 //! | `quorum_controller`, `commands`, `event_loop`, `decided_state`, `activation`, `snapshot_schedule`, `operations`, `pending` | the handle, the event loop, its state, its first records, its snapshots, its table of APIs, its waiting responses |
-//! | `topics`, `topic_names`, `broker_partitions`, `partitions`, `partition_change`, `placement`, `elect_leaders`, `reassignments`, `alter_partition`, `directories` | deciders for topics and partitions |
+//! | `topics`, `topic_names`, `broker_partitions`, `unreplicated`, `partitions`, `partition_change`, `placement`, `elect_leaders`, `reassignments`, `alter_partition`, `directories` | deciders for topics and partitions |
 //! | `brokers`, `sessions`, `controllers`, `producer_ids` | deciders for brokers and controllers |
 //! | `describe_cluster`, `describe_quorum` | APIs that every controller answers |
 //! | `acls`, `client_quotas`, `mutation_quota` | deciders for ACLs and client quotas, and the quota that the controller applies |
@@ -102,6 +102,7 @@ pub mod timeline;
 mod token_hmacs;
 mod topic_names;
 mod topics;
+mod unreplicated;
 mod update_features;
 mod voter_wire;
 

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use ottla_metadata::records::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
 
-use crate::configs::{BROKER, MIN_INSYNC_REPLICAS, TOPIC, elr_enabled};
+use crate::configs::{BROKER, MIN_INSYNC_REPLICAS, TOPIC, elr_enabled, min_insync_replicas};
 use crate::decision::View;
 use crate::partition_change::NO_LEADER;
+use crate::unreplicated::exclusion;
 
 /// The name of the cluster default in a ConfigRecord, and of all topics in a ClearElrRecord.
 const ALL: &str = "";
@@ -28,7 +29,11 @@ pub(crate) fn clear<'r>(view: &View<'_>, records: impl Iterator<Item = &'r Metad
     let (mut kept, mut cleared) = (Vec::new(), Vec::new());
     for topic in view.image.topics.iter().filter(|t| changed.contains_key(ALL) || changed.contains_key(&*t.name)) {
         let min_isr = after(&topic.name).or_else(|| after(ALL)).unwrap_or(1);
+        let rises_from_one = min_isr > 1 && min_insync_replicas(view, &topic.name) == 1;
         for (id, partition) in topic.partitions.iter() {
+            if rises_from_one && view.unreplicated.contains(topic.id, *id) {
+                [&mut kept, &mut cleared].into_iter().for_each(|list| list.push(exclusion(topic.id, *id).into()));
+            }
             if partition.elr.is_empty() && partition.last_known_elr.is_empty() {
                 continue;
             }

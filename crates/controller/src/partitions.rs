@@ -225,7 +225,7 @@ pub(crate) fn broker_stopped_uncleanly(view: &View<'_>, broker: i32) -> Vec<Meta
 }
 
 /// Removes a broker from every ISR and ELR, and as last known leader, because its log directories are an earlier copy.
-/// A partition without another replica keeps it: nobody has more records.
+/// A partition keeps it if no other log can have more committed records.
 pub(crate) fn broker_is_outdated(view: &View<'_>, broker: i32) -> Vec<MetadataRecord> {
     let others = |id: i32| id != broker && may_lead(view, id);
     for_partitions_of(view, broker, |topic, id, partition| {
@@ -235,9 +235,22 @@ pub(crate) fn broker_is_outdated(view: &View<'_>, broker: i32) -> Vec<MetadataRe
         let mut change = change(view, topic, id, partition, &others);
         change.target_isr.retain(|r| *r != broker);
         change.unclean_shutdown = Some(broker);
-        change.outdated = Some(broker).filter(|_| partition.replicas.len() > 1);
+        change.outdated = Some(broker).filter(|_| !may_elect_any_log(view, topic, id, partition));
         change.build().map(MetadataRecord::from)
     })
+}
+
+/// Whether a replica that has lost its log is as good as any other: it is the only one, or nothing was ever committed.
+pub(crate) fn may_elect_any_log(
+    view: &View<'_>,
+    topic: &TopicImage,
+    partition_id: i32,
+    partition: &PartitionRegistration,
+) -> bool {
+    partition.replicas.len() == 1
+        || view.unreplicated.contains(topic.id, partition_id)
+            && configs::elr_enabled(view.image)
+            && configs::min_insync_replicas(view, &topic.name) > 1
 }
 
 /// Records before the ELR is disabled: the ISR of a partition without a leader gets the replicas that may lead again,

@@ -19,11 +19,13 @@ use crate::raft::{ElectionState, Event, LogView, RaftCore, RaftOptions, ReplicaK
 use crate::sessions::Sessions;
 use crate::token_hmacs::TokenHmacs;
 use crate::topic_names::TopicNames;
+use crate::unreplicated::UnreplicatedPartitions;
 
 pub(crate) struct Cluster {
     pub(crate) image: Arc<MetadataImage>,
     pub(crate) names: TopicNames,
     pub(crate) broker_partitions: BrokerPartitions,
+    pub(crate) unreplicated: UnreplicatedPartitions,
     pub(crate) token_hmacs: TokenHmacs,
     pub(crate) sessions: Sessions,
     pub(crate) options: ControllerOptions,
@@ -47,6 +49,7 @@ impl Cluster {
             image: Arc::default(),
             names: TopicNames::default(),
             broker_partitions: BrokerPartitions::default(),
+            unreplicated: UnreplicatedPartitions::default(),
             token_hmacs: TokenHmacs::default(),
             sessions: Sessions::new(9000),
             options,
@@ -72,6 +75,7 @@ impl Cluster {
             image: &self.image,
             names: &self.names,
             broker_partitions: &self.broker_partitions,
+            unreplicated: &self.unreplicated,
             token_hmacs: &self.token_hmacs,
             sessions: &self.sessions,
             options: &self.options,
@@ -121,6 +125,7 @@ impl Cluster {
         records.iter().for_each(|r| delta.replay(r).expect("what is decided fits the state"));
         self.names.replay(&self.image, records);
         self.broker_partitions.replay(&self.image, delta.next(), records);
+        self.unreplicated.replay(records);
         self.token_hmacs.replay(records);
         self.image = Arc::new(delta.apply(self.image.offset + records.len() as i64, 1));
         self.mutation_quotas.update(&self.image.client_quotas);

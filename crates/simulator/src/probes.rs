@@ -29,6 +29,8 @@ pub(crate) struct Probes {
     reached: BTreeSet<&'static str>,
     waiting: Vec<Waiter>,
     last_served: Option<Instant>,
+    /// How often the quorum has elected a leader.
+    pub(crate) quorum_elections: usize,
 }
 
 pub(crate) fn observe(world: &'static World) {
@@ -37,6 +39,7 @@ pub(crate) fn observe(world: &'static World) {
         if probes.reached.insert(name) {
             event!("probe{REACHED}{name}");
         }
+        probes.quorum_elections += usize::from(name == "a voter wins an election");
         let first = probes.waiting.iter().position(|waiter| waiter.name == name && !waiter.node.is_closed());
         let Some(index) = first.filter(|_| probes.last_served.is_none_or(|at| at.elapsed() > SAME_EVENT)) else {
             return;

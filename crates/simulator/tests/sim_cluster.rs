@@ -46,6 +46,7 @@ mod plans {
     mod tiered_elections;
     mod tiered_losses;
     mod timeouts;
+    mod unreplicated;
     mod zones;
 
     use std::cell::Cell;

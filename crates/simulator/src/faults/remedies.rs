@@ -29,8 +29,8 @@ pub(super) fn omit_moved_replicas(copy: &mut BTreeMap<String, Vec<u8>>, dir: &st
 
 /// Elects leaders for the empty partitions of a broker that has lost data, until all replicas are in sync.
 ///
-/// A partition that was created while only this broker was active has no other eligible leader. The controller cannot
-/// distinguish it from a partition whose committed records are on the other replicas.
+/// A partition that was created while only this broker was active has no other eligible leader. Only the controller
+/// that has created it can always distinguish it from a partition whose committed records are on the other replicas.
 pub(super) async fn elect_leaders_of_empty_partitions(world: &'static World, broker: i32) {
     loop {
         time::sleep(seconds(10)).await;
@@ -39,6 +39,9 @@ pub(super) async fn elect_leaders_of_empty_partitions(world: &'static World, bro
         }
         if cluster::check_replicated(world).await.is_ok() {
             return;
+        }
+        if world.probes.lock().quorum_elections < 2 {
+            continue;
         }
         let admin = world.admin().await;
         for topic in admin.list_topics().await.unwrap_or_default() {

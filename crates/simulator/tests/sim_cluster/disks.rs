@@ -81,10 +81,10 @@ fn an_older_copy_does_not_lead_after_a_kill_before_its_registration() {
     });
 }
 
-/// The metadata of both partitions is the same, although only one has committed records. Apache Kafka 4.4 elects broker
-/// 2 for both, and broker 3 truncates all five records.
+/// Both partitions have the same ISR and ELR, although only one has committed records. Apache Kafka 4.4 elects broker 2
+/// for both, and broker 3 truncates all five records.
 #[test]
-fn an_older_copy_does_not_lead_an_old_or_a_new_partition() {
+fn an_older_copy_leads_a_new_partition_but_not_an_old_one() {
     simulate(1, || async {
         let (cluster, restored, other) = (Voters::Apart.start("log.dirs=/more\n"), index(2), index(3));
         let admin = &admin().await;
@@ -101,14 +101,13 @@ fn an_older_copy_does_not_lead_an_old_or_a_new_partition() {
         stop_and_restore(&cluster, restored, MORE, &copy).await;
         cluster.recover();
         all_active(admin).await;
-        assert_eq!([leadership(admin, "old").await, leadership(admin, "new").await], [Some((-1, 0)); 2]);
+        until("the new partition is replicated", async || leadership(admin, "new").await == Some((2, 2))).await;
+        assert_eq!(leadership(admin, "old").await, Some((-1, 0)));
 
         // An unclean election chooses the first running replica.
-        for topic in ["old", "new"] {
-            reassign(admin, topic, 0, &[3, 2]).await.expect("an offline partition can be reordered");
-            let is_elected = async || matches!(elect(admin, topic, ElectionType::Unclean).await, Some((3, _)));
-            until("broker 3 leads", is_elected).await;
-        }
+        reassign(admin, "old", 0, &[3, 2]).await.expect("an offline partition can be reordered");
+        until("broker 3 leads", async || matches!(elect(admin, "old", ElectionType::Unclean).await, Some((3, _))))
+            .await;
         heal(&cluster).await;
         assert_eq!(read_all("old").await.len(), 5);
     });
