@@ -56,10 +56,10 @@ impl Deferral {
         let Self { registration: Some(elected), before: Some(before), .. } = self else {
             return false;
         };
-        let is_in_sync = before.was_in_sync
-            && elected.leader_recovery_state == 0
-            && !may_be_shorter
-            && (self.has_led || reached_epoch >= before.led_epoch);
+        // A log without any epoch may be new in place of one in a directory that the broker no longer has.
+        let may_be_new = self.is_restarted_leader() && reached_epoch.is_none();
+        // A broker that has lost records leaves the ELR. Its elections then stay unclean until it has led.
+        let is_in_sync = before.was_in_sync && elected.leader_recovery_state == 0 && !may_be_shorter && !may_be_new;
         // A leader syncs what it copies, and its predecessors have copied only records below the start of its epoch.
         let has_synced = before.led_epoch.is_some() && reached_epoch == before.led_epoch;
         elected.leader_epoch - 1 == before.leader_epoch && (is_in_sync || has_synced)

@@ -180,6 +180,56 @@ fn the_last_leader_returns_without_segment_metadata_after_interrupted_elections(
     });
 }
 
+/// Earlier releases do not checkpoint a leader epoch without records.
+#[test]
+fn the_last_leader_of_an_idle_partition_returns_without_segment_metadata_after_an_upgrade() {
+    with_tiered(&[1], async |mut tiered| {
+        let (host, path) = (host_of(1), format!("{REPLICA}/leader-epoch-checkpoint"));
+        tiered.cluster.stop(0).await;
+        let read = || host.enter(|| fs::read(&path)).expect("read");
+        let epochs = read();
+        tiered.cluster.run(0);
+        eventually("node 1 has led again", async || read() != epochs).await;
+        consume(0..50).await;
+        tiered.cluster.stop(0).await;
+        host.enter(|| fs::write_atomically(&path, &epochs)).expect("written");
+        tiered.start_without_segment_metadata().await;
+        within("node 1 leads", produce(50..51)).await;
+    });
+}
+
+#[test]
+fn the_last_leader_returns_without_segment_metadata_after_an_election_that_it_has_not_seen() {
+    with_tiered(&[1], async |mut tiered| {
+        tiered.cluster.stop(0).await;
+        until("the partition is offline", async || nodes::knows(2, |known| known.leader < 0).await).await;
+        tiered.cluster.set_controller_links(0, Link::default(), late(Duration::from_millis(200)));
+        tiered.cluster.run(0);
+        wait_for(async || nodes::knows(2, |known| known.leader == 1).await).await;
+        tiered.cluster.kill(0);
+        tiered.cluster.heal();
+        tiered.start_without_segment_metadata().await;
+        within("node 1 leads", produce(50..51)).await;
+    });
+}
+
+#[test]
+fn the_last_leader_does_not_lead_without_segment_metadata_if_its_log_is_new() {
+    with_tiered(&[1], async |mut tiered| {
+        tiered.cluster.stop(0).await;
+        host_of(1).enter(|| {
+            fs::remove_dir_all(REPLICA).expect("removed");
+            for checkpoint in ["recovery-point", "replication", "log-start"] {
+                fs::remove_file(format!("{DATA}/{checkpoint}-offset-checkpoint")).expect("removed");
+            }
+        });
+        tiered.start_without_segment_metadata().await;
+        tiered.reports(&["remote-election"], "no response").await;
+        tiered.cluster.run(2);
+        produce(50..51).await;
+    });
+}
+
 #[test]
 fn remote_storage_can_be_disabled_during_a_deferred_election() {
     with_tiered(&[1], async |tiered| {
