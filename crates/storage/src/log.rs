@@ -14,7 +14,7 @@
 //!
 //! While a future log is promoted, locks 1 and 2 of the current log come before those of the future log.
 //!
-//! A read holds only lock 3, and searches indexes and files without it. If compaction swapped segments meanwhile
+//! A read holds only lock 3, and searches indexes and files without it. If segments were swapped or deleted meanwhile
 //! (`replacements`), the read starts again. Compaction reads and writes without locks, and holds lock 1 for the swap.
 
 mod active_producers;
@@ -168,7 +168,7 @@ pub struct Log {
     cleaning: Cleaning,
     tombstones: tombstones::Tombstones,
     moving: Moving,
-    /// Number of times compaction swapped segments.
+    /// Number of times that segments were swapped or deleted.
     replacements: AtomicU64,
     keys: KeyIndex,
     /// `replacements` when the key index was last compared with the log.

@@ -16,6 +16,7 @@ mod inspect_verify;
 mod inventory;
 mod kafka_reads;
 mod legacy_sets;
+mod local_retention;
 mod log_manager;
 mod lookup_by_time;
 mod mirror;

@@ -132,8 +132,8 @@ impl Log {
             if self.replacements.load(Ordering::Acquire) == before {
                 return result;
             }
-            // Compaction swapped segments during the read. Batches of old segments must not go with aborted
-            // transactions of new ones.
+            // Segments were swapped or deleted during the read. Batches of old segments must not go with the aborted
+            // transactions of the remaining ones.
         }
     }
 

@@ -309,6 +309,8 @@ impl Log {
             segments.remove(segment.base_offset());
         }
         let first = segments.first().map_or(0, |segment| segment.base_offset());
+        // A read in progress must start again: the deleted segments may have the abort markers for its batches.
+        self.replacements.fetch_add(1, Ordering::AcqRel);
         drop(segments);
         if !is_copied {
             self.log_start_offset.fetch_max(first, Ordering::AcqRel);

@@ -64,10 +64,15 @@ impl Log {
         segments.iter().flat_map(|segment| segment.damaged()).collect()
     }
 
-    /// The current bounds of a segment.
+    /// The current bounds of a segment. One that the log has deleted or replaced since a reader took it is checked on
+    /// its own, because the segment that follows now need not be its successor.
     pub(super) fn bounds(&self, segment: &Segment) -> Bounds {
-        let next_segment = self.segments.read().after(segment.base_offset()).map(|next| next.base_offset());
-        let removed = next_segment.is_some_and(|base| base <= self.log_start_offset());
+        let segments = self.segments.read();
+        let is_held = segments.floor(segment.base_offset()).is_some_and(|held| std::ptr::eq(&**held, segment));
+        let following = segments.after(segment.base_offset()).map(|next| next.base_offset());
+        drop(segments);
+        let next_segment = if is_held { following } else { Some(segment.next_offset()) };
+        let removed = !is_held || next_segment.is_some_and(|base| base <= self.log_start_offset());
         let compacted = self.was_compacted();
         Bounds { next_segment, may_have_gap: compacted || removed, compacted, given: self.log_end_offset() }
     }
