@@ -91,7 +91,9 @@ pub use log::{
     RemoteState, SegmentData, TimestampAndOffset, Verification, find_timestamp,
 };
 #[doc(hidden)]
-pub use log::{CompactedOffsets, LogEnd, RepairError, SegmentRepair, Supply, UncommittedTransactions};
+pub use log::{
+    CompactedOffsets, LogEnd, RepairError, SegmentRepair, Supply, UncommittedTransactions, find_max_timestamp,
+};
 pub use log_dir::LogDir;
 pub use log_manager::{
     AssignmentOf, ConfigOf, DirStatus, FoundLog, LogManager, LogManagerOptions, Placement, Promotion,

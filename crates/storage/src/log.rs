@@ -91,7 +91,7 @@ pub use copy::Copied;
 pub(crate) use copy::Moving;
 pub use key_records::{KeyQuestion, KeyRecords};
 pub(crate) use keys::Round;
-pub use lookup::{TimestampAndOffset, find_timestamp};
+pub use lookup::{TimestampAndOffset, find_max_timestamp, find_timestamp};
 pub use mirror::MirrorBatches;
 pub use read::LogReadResult;
 pub use remote::{ClosedSegment, RemoteState, SegmentData};

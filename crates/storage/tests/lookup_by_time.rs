@@ -106,3 +106,29 @@ fn a_damaged_time_index_hides_no_record() {
         check(&log, end);
     }
 }
+
+#[test]
+fn the_largest_timestamp_is_not_that_of_a_deleted_record() {
+    let batches: [&[i64]; 5] = [&[5, 900, 7, 8], &[9, 20, 10], &[19, 800, 15, 18, 18, 3], &[17], &[2, 1]];
+    let timestamps = batches.concat();
+    for segment_bytes in [130, 250, 1 << 20] {
+        for count in 1..=batches.len() {
+            let temp = tempfile::tempdir().expect("a directory");
+            format(temp.path());
+            let log = open(&LogDir::open(temp.path()).expect("locked"), &small(segment_bytes), OpenOptions::default());
+            for batch in &batches[..count] {
+                let mut builder = BatchBuilder::new(BatchOptions::default());
+                batch.iter().for_each(|after| builder.append(NOW + after, None, None, &[]));
+                append(&log, builder.build());
+            }
+            let end = log.log_end_offset();
+            for start in 0..=end {
+                log.delete_records_before(start).expect("deleted");
+                let records = (start..end).map(|offset| (offset, NOW + timestamps[offset as usize]));
+                let expected = records.rev().max_by_key(|(_, timestamp)| *timestamp);
+                let found = log.offset_of_max_timestamp().expect("searched");
+                assert_eq!(found.map(|f| (f.offset, f.timestamp)), expected, "{start}..{end}, {segment_bytes} bytes");
+            }
+        }
+    }
+}

@@ -1,14 +1,17 @@
 //! Lookups by timestamp (ListOffsets) and by leader epoch (OffsetForLeaderEpoch).
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ottla_env::fs::File;
 use ottla_protocol::legacy_records::{self, LegacyEntry};
-use ottla_protocol::record_batch::{self, BatchError, BatchHeader, TimestampType};
+use ottla_protocol::record_batch::{self, BatchError, BatchHeader, NO_TIMESTAMP, TimestampType};
 
 use super::Log;
+use crate::access::Access;
 use crate::batch_scan::{BatchAt, MESSAGE_SET_BYTES_MAX, is_message_set, read_batch};
 use crate::error::{ReadError, StorageError};
 use crate::leader_epoch_cache::{EpochEnd, EpochStart};
@@ -39,26 +42,43 @@ impl Log {
         let start = self.log_start_offset();
         let segments: Vec<_> = self.segments.read().from(start).cloned().collect();
         for segment in segments {
-            let bounds = || self.bounds(&segment);
-            if segment.size() == 0 || segment.with_verification(bounds, || segment.largest())?.timestamp < timestamp {
+            if self.largest_of(&segment)?.is_some_and(|largest| largest >= timestamp)
+                && let Some(found) = self.search_segment(&segment, timestamp, start)?
+            {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The largest timestamp of a segment, which may be that of a deleted or damaged record. None if it is empty.
+    fn largest_of(&self, segment: &Segment) -> Result<Option<i64>, StorageError> {
+        if segment.size() == 0 {
+            return Ok(None);
+        }
+        Ok(Some(segment.with_verification(|| self.bounds(segment), || segment.largest())?.timestamp))
+    }
+
+    /// The first record of a segment at or above `start` whose timestamp is at least `timestamp`.
+    fn search_segment(
+        &self,
+        segment: &Segment,
+        timestamp: i64,
+        start: i64,
+    ) -> Result<Option<TimestampAndOffset>, StorageError> {
+        let (bounds, mut from) = (|| self.bounds(segment), start);
+        while let Some((file, at)) = segment.with_verification(bounds, || segment.find_timestamp(timestamp, from))? {
+            // Verify the batch first: damage may have changed its offset or timestamps.
+            if !segment.is_sound(&at, at.end(), at.header.base_offset)
+                && segment.verify(Around::Position(at.position), Until::position(at.end()), &bounds())?
+            {
                 continue;
             }
-            let mut from = start;
-            while let Some((file, at)) =
-                segment.with_verification(bounds, || segment.find_timestamp(timestamp, from))?
-            {
-                // Verify the batch first: damage may have changed its offset or timestamps.
-                if !segment.is_sound(&at, at.end(), at.header.base_offset)
-                    && segment.verify(Around::Position(at.position), Until::position(at.end()), &bounds())?
-                {
-                    continue;
-                }
-                if let Some(found) = self.record_at(&file, &at, timestamp, start)? {
-                    return Ok(Some(found));
-                }
-                // The log start offset is inside this batch, and only records below it match.
-                from = at.header.next_offset();
+            if let Some(found) = self.record_at(&file, &at, timestamp, start)? {
+                return Ok(Some(found));
             }
+            // The log start offset is inside this batch, and only records below it match.
+            from = at.header.next_offset();
         }
         Ok(None)
     }
@@ -69,16 +89,43 @@ impl Log {
     /// When files cannot be read.
     pub fn offset_of_max_timestamp(&self) -> Result<Option<TimestampAndOffset>, ReadError> {
         self.check_usable()?;
-        let segments: Vec<_> = self.segments.read().from(self.log_start_offset()).cloned().collect();
-        let mut max = None;
-        for segment in segments {
-            if segment.size() > 0 {
-                let largest = segment.with_verification(|| self.bounds(&segment), || segment.largest());
-                let largest = self.or_offline_if_broken(largest)?.timestamp;
-                max = max.max((largest >= 0).then_some(largest));
+        self.or_offline_if_broken(self.search_max_timestamp())
+    }
+
+    fn search_max_timestamp(&self) -> Result<Option<TimestampAndOffset>, StorageError> {
+        let start = self.log_start_offset();
+        let segments: Vec<_> = self.segments.read().from(start).cloned().collect();
+        // Each segment under the largest timestamp that it may have. Of equal ones, the earliest segment comes last.
+        let mut candidates = BTreeMap::new();
+        for segment in &segments {
+            let key = |largest| ((largest, Reverse(segment.base_offset())), segment);
+            candidates.extend(self.largest_of(segment)?.map(key));
+        }
+        while let Some(((timestamp @ 0.., order), segment)) = candidates.pop_last() {
+            if let Some(found) = self.search_segment(segment, timestamp, start)? {
+                return Ok(Some(found));
+            }
+            // The record is below the log start offset, or damaged.
+            let rest = segment.with_verification(|| self.bounds(segment), || self.scan_largest_from(segment, start))?;
+            candidates.extend((rest < timestamp).then_some(((rest, order), segment)));
+        }
+        Ok(None)
+    }
+
+    /// The largest timestamp of the readable records of a segment from `start` on. Reads all their batch headers.
+    fn scan_largest_from(&self, segment: &Segment, start: i64) -> Result<i64, StorageError> {
+        let (file, size) = (segment.file()?, segment.size());
+        let Some(first) = segment.find(&file, start, size, Access::MayWait)? else { return Ok(NO_TIMESTAMP) };
+        let limit = self.config().max_decompressed_batch_bytes();
+        let of_first = find_max_timestamp(&first.header, &read_batch(&file, &first)?, start, limit);
+        let mut largest = of_first.map_or(NO_TIMESTAMP, |found| found.timestamp);
+        let mut scanner = segment.scanner(&file, first.end(), size);
+        while let Some(at) = scanner.next()? {
+            if at.header.record_count > 0 {
+                largest = largest.max(at.header.max_timestamp);
             }
         }
-        max.map_or(Ok(None), |timestamp| self.offset_for_timestamp(timestamp))
+        Ok(largest)
     }
 
     /// The first segment that begins at or above `offset`, and whose largest timestamp only a scan can find.
@@ -205,6 +252,32 @@ pub fn find_timestamp(
     let whole =
         TimestampAndOffset { timestamp: header.max_timestamp, offset: header.base_offset.max(start), leader_epoch };
     found.map_or(Some(whole), ControlFlow::break_value)
+}
+
+/// The first record of a batch at or above `start` with the largest timestamp of those records. `limit` bounds the
+/// decompressed size.
+#[doc(hidden)]
+#[must_use]
+pub fn find_max_timestamp(header: &BatchHeader, batch: &[u8], start: i64, limit: usize) -> Option<TimestampAndOffset> {
+    let find = |timestamp| {
+        if is_message_set(header) {
+            message_at(batch, timestamp, start).ok().flatten()
+        } else {
+            find_timestamp(header, batch, timestamp, start, limit)
+        }
+    };
+    // A binary search. The first attempt succeeds unless the largest timestamp of the batch is below `start`.
+    let (mut low, mut high, mut largest) = (0, header.max_timestamp, None);
+    let mut attempt = high;
+    while low <= high {
+        match find(attempt) {
+            Some(found) if found.timestamp >= high => return Some(found),
+            Some(found) => (low, largest) = (found.timestamp.max(attempt) + 1, Some(found)),
+            None => high = attempt - 1,
+        }
+        attempt = low.midpoint(high);
+    }
+    largest
 }
 
 /// Returns the first message of a compressed set of magic 0 or 1 with these minimum values.
