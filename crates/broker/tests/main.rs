@@ -38,6 +38,7 @@ mod refused_batches;
 mod registered_schemas;
 mod remote_log;
 mod remote_log_survives;
+mod remote_lookups;
 mod repeated_batches;
 mod replica_fetcher;
 mod replication;

@@ -341,7 +341,7 @@ fn a_remote_read_leaves_memory_for_requests() {
 }
 
 /// Error, offset and timestamp for a timestamp.
-async fn offset(client: &Client, timestamp: i64) -> (i16, i64, i64) {
+pub(crate) async fn offset(client: &Client, timestamp: i64) -> (i16, i64, i64) {
     offset_within(client, timestamp, 10_000).await
 }
 

@@ -219,12 +219,15 @@ async fn list(
             highest => start_at((highest + 1).max(log.log_start_offset())),
         }),
         timestamp => {
-            let found = match search_remote(cx, &partition, timestamp, searching).await? {
+            // The local search comes first, so that the remote one includes the segments that are deleted meanwhile.
+            let turn = searching.local.acquire().await;
+            let local = search(Arc::clone(&partition), timestamp).await;
+            drop(turn);
+            // An earlier remote record makes a local error irrelevant, except in a search for the largest timestamp.
+            let known = if timestamp == MAX_TIMESTAMP { local? } else { local.unwrap_or(None) };
+            let found = match search_remote(cx, &partition, timestamp, known, searching).await? {
                 Some(found) => Some(found),
-                None => {
-                    let _turn = searching.local.acquire().await;
-                    search(partition, timestamp).await?
-                }
+                None => local?,
             };
             let found = found.filter(|found| found.offset < visible.end);
             found.map_or(if visible.end_may_go_back { Err(not_available(cx)) } else { Ok(NOTHING) }, Ok)
@@ -239,11 +242,12 @@ fn not_available(cx: &BrokerRequest) -> ErrorCode {
 }
 
 /// Searches the records that only remote storage has. For the largest timestamp, they must have a larger one than the
-/// local records.
+/// result of the `local` search.
 async fn search_remote(
     cx: &BrokerRequest,
     partition: &Partition,
     timestamp: i64,
+    local: Option<TimestampAndOffset>,
     searching: Searching<'_>,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
     let log = partition.log();
@@ -251,15 +255,11 @@ async fn search_remote(
     let Some(manager) = cx.broker.remote_log.get().filter(|_| is_searched) else { return Ok(None) };
     let found = async {
         let _slot = manager.reader(&cx.broker.context).await;
-        if timestamp != MAX_TIMESTAMP {
-            return manager.first_possible_offset(&cx.broker.context, partition, timestamp).await;
+        if timestamp == MAX_TIMESTAMP {
+            manager.offset_of_max_timestamp(&cx.broker.context, partition, local.unwrap_or(NOTHING).timestamp).await
+        } else {
+            manager.first_possible_offset(&cx.broker.context, partition, timestamp, local).await
         }
-        let largest = manager.max_timestamp(partition).await?;
-        let local = Arc::clone(log.dir()).reads.run("list offsets", move || log.offset_of_max_timestamp()).await?;
-        if largest < 0 || local.is_some_and(|local| local.timestamp >= largest) {
-            return Ok(None);
-        }
-        manager.offset_for_timestamp(&cx.broker.context, partition, largest).await
     };
     let left = searching.timeout.saturating_sub(searching.began.elapsed());
     let found = time::timeout(left, found).await.map_err(|_| ErrorCode::RequestTimedOut)?;
