@@ -314,6 +314,26 @@ fn a_group_starts_where_its_settings_say() {
     }
 }
 
+#[test]
+fn a_group_that_starts_by_duration_gets_remote_records() {
+    support::tiered::simulate_tiered(&[], &[], |mut cluster| async move {
+        let feature = FeatureLevelRecord { name: "share.version".into(), feature_level: 1 };
+        let (name, value) = ("share.auto.offset.reset".to_owned(), Some("by_duration:PT1H".to_owned()));
+        let reset = ConfigRecord { resource_type: GROUP_CONFIG, resource_name: "g".into(), name, value };
+        let mut records: Vec<MetadataRecord> = vec![feature.into(), reset.into()];
+        records.extend(topic("__consumer_offsets", Uuid([8; 16])));
+        records.extend(topic(STATES, Uuid([6; 16])));
+        cluster.load(records);
+        let two_hours_ago = time::wall_clock_ms() - 7_200_000;
+        (0..4).for_each(|n| cluster.host(1).append_with(n, BatchOptions::default(), two_hours_ago));
+        let host = cluster.remote_only(4..30).await;
+        assert!(host.partition().log().local_log_start_offset() > 4);
+        let client = host.connect().await;
+        alter_offset(&client, -1).await;
+        assert_eq!(next_records(&client, "a", 0).await.0[0].0, 4);
+    });
+}
+
 /// Begins a new leader epoch.
 fn elect_again(rig: &Rig) {
     let election = PartitionChangeRecord { partition_id: 0, topic_id: TOPIC_ID, leader: 1, ..Default::default() };

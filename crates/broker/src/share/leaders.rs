@@ -368,7 +368,9 @@ fn is_fenced(code: ErrorCode) -> bool {
 async fn load(leaders: Arc<ShareLeaders>, leader: Arc<ShareLeader>) {
     let ShareLeader { key, partition, leader_epoch, state, .. } = &*leader;
     let has_ended = || matches!(*state.lock(), State::Ended(_));
-    let loaded = load::state(&leaders.context, &leaders.persister, key, partition, *leader_epoch, has_ended).await;
+    let remote_log = leaders.dead_letter_topics.remote_log.get();
+    let loaded =
+        load::state(&leaders.context, &leaders.persister, remote_log, key, partition, *leader_epoch, has_ended).await;
     match loaded {
         Ok(StoredState { state_epoch, start_offset, batches, .. }) => {
             let mut partition = SharePartition::new(start_offset, &batches);

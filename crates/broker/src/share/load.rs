@@ -5,18 +5,24 @@
 //! them too. So the state of an earlier leader counts up to the end of that leader's epoch in the log.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_coordinator::share::api::{ShareOperation, SharePartition as Key, ShareRequest, ShareUpdate};
+use ottla_env::log_limit::LogLimit;
 use ottla_env::time;
 use ottla_metadata::config::ShareOffsetReset;
 use ottla_protocol::ErrorCode;
-use ottla_storage::Log;
+use ottla_storage::{Log, TimestampAndOffset};
 
 use super::persister::{Persister, StoredState, error_of_coordinator};
 use super::settings;
 use crate::broker_context::BrokerContext;
+use crate::remote_log::fetch::RemoteLogReader;
 use crate::replica::partition::Partition;
 use crate::replica::partition_errors;
+
+/// Lines about failed searches in remote storage.
+static FAILED: LogLimit = LogLimit::new();
 
 /// Loads the state of a share partition, and fences the leaders before this one.
 ///
@@ -25,6 +31,7 @@ use crate::replica::partition_errors;
 pub(super) async fn state(
     context: &BrokerContext,
     persister: &Persister,
+    remote_log: Option<&RemoteLogReader>,
     key: &Key,
     partition: &Partition,
     leader_epoch: i32,
@@ -47,7 +54,7 @@ pub(super) async fn state(
     ottla_env::probe_if(!stored.batches.is_empty(), "a share partition loads unfinished records");
     let reset = (stored.start_offset < 0).then(|| settings::offset_reset(&context.image(), &key.group));
     if let Some(reset) = reset {
-        stored.start_offset = first_offset(reset, log).await?;
+        stored.start_offset = first_offset(reset, partition, remote_log).await?;
     }
     // The next leader finds the start of the log again. Any other choice would be a later offset then, and skip the
     // records between.
@@ -89,16 +96,52 @@ fn end_for(log: &Log, leader_epoch: i32, written_by: i32, stored: &StoredState) 
 }
 
 /// The first offset for a new group.
-async fn first_offset(reset: ShareOffsetReset, log: Arc<Log>) -> Result<i64, ErrorCode> {
+async fn first_offset(
+    reset: ShareOffsetReset,
+    partition: &Partition,
+    remote_log: Option<&RemoteLogReader>,
+) -> Result<i64, ErrorCode> {
+    let log = partition.log();
     match reset {
         ShareOffsetReset::Earliest => Ok(log.log_start_offset()),
         ShareOffsetReset::Latest => Ok(log.high_watermark()),
         ShareOffsetReset::ByDuration { ms } => {
             let timestamp = time::wall_clock_ms().saturating_sub(ms);
-            let dir = Arc::clone(log.dir());
-            let search = move || (log.offset_for_timestamp(timestamp), log.high_watermark());
-            let (found, end) = dir.reads.run("share offset", search).await;
-            Ok(found.map_err(|cause| partition_errors::read(&cause))?.map_or(end, |found| found.offset))
+            // Read the end first: the search may miss records that are appended meanwhile.
+            let (dir, end) = (Arc::clone(log.dir()), log.high_watermark());
+            let local = dir.reads.run("share offset", move || log.offset_for_timestamp(timestamp)).await;
+            let found = match search_remote(partition, remote_log, timestamp).await? {
+                Some(found) => Some(found),
+                None => local.map_err(|cause| partition_errors::read(&cause))?,
+            };
+            Ok(found.map_or(end, |found| found.offset))
         }
     }
+}
+
+/// The first record with at least this timestamp among those that only remote storage has.
+async fn search_remote(
+    partition: &Partition,
+    remote_log: Option<&RemoteLogReader>,
+    timestamp: i64,
+) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+    let log = partition.log();
+    if log.log_start_offset() >= log.local_log_start_offset() || !log.is_remote() {
+        return Ok(None);
+    }
+    let RemoteLogReader { context, manager, .. } = remote_log.ok_or(ErrorCode::KafkaStorageError)?;
+    let timeout = Duration::from_millis(context.dynamic_config.load().remote_list_offsets_request_timeout_ms);
+    let search = async {
+        let _slot = manager.reader(context).await;
+        manager.offset_for_timestamp(context, partition, timestamp).await
+    };
+    // Share consumers retry after this error.
+    let found = time::timeout(timeout, Box::pin(search)).await.map_err(|_| ErrorCode::KafkaStorageError)?;
+    found.map_err(|cause| {
+        if let Some(suppressed) = FAILED.allow("share offset") {
+            tracing::warn!(topic = %partition.topic, partition = partition.index, %cause, suppressed,
+                "could not search remote storage for the start offset of a share group");
+        }
+        ErrorCode::KafkaStorageError
+    })
 }

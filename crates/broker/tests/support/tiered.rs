@@ -232,6 +232,9 @@ impl Cluster {
         broker.remote_log.set(Arc::clone(&remote_log)).unwrap();
         loader.add_publisher(Arc::new(DynamicConfigPublisher::new(Arc::clone(&broker))));
         loader.add_publisher(Arc::clone(&broker.replicas) as _);
+        loader.add_publisher(Arc::clone(&broker.groups) as _);
+        loader.add_publisher(Arc::clone(&broker.share_states) as _);
+        loader.add_publisher(Arc::clone(&broker.share_leaders) as _);
         loader.add_publisher(remote_log);
         let running = lifecycle::start(&broker, vec![BoundListener { listener: Arc::new(listener), socket, port }]);
         self.hosts.insert(id, Host { broker, logs, loader, running, port, storage, dir });
