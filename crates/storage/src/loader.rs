@@ -33,6 +33,7 @@
 //! of compacted segments before all that, and `manifest/check.rs` detects missing and altered files.
 
 mod epochs;
+mod inherited_gaps;
 mod operator_changes;
 mod transaction_indexes;
 
@@ -168,18 +169,22 @@ impl Loaded {
 /// Loads a log, as the module describes.
 pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
     let mut files = sweep(plan.folder)?;
-    let (plan, manifest) = &apply_manifest(plan, &mut files)?;
+    let (mut plan, manifest) = apply_manifest(plan, &mut files)?;
     let epochs_path = plan.folder.file(leader_epoch_cache::FILE_NAME);
     let (mut epochs, mut broken) = leader_epoch_cache::load(&epochs_path)?;
     let mut lost = Vec::new();
     if manifest.is_none() {
-        lost.extend(operator_changes::recreate_compacted_segments(plan, &mut files)?);
-        lost.extend(operator_changes::recreate_start(plan, &epochs, &mut files)?);
+        lost.extend(operator_changes::recreate_compacted_segments(&plan, &mut files)?);
+        lost.extend(inherited_gaps::accept(&mut plan, &mut files)?);
+        lost.extend(operator_changes::recreate_start(&plan, &epochs, &mut files)?);
     }
+    let plan = &plan;
     let snapshots = SnapshotFiles::new(Arc::clone(plan.folder), offsets_with(&files, SNAPSHOT));
     let mut segments = open_segments(plan, &files)?;
-    for (empty, next) in lost.iter().filter_map(|base| segments.floor(*base).zip(segments.after(*base))) {
-        empty.record_lost_range(empty.base_offset(), next.base_offset(), "segments are missing".to_owned());
+    for offset in lost {
+        if let Some((segment, next)) = segments.floor(offset).zip(segments.after(offset)) {
+            segment.record_lost_range(offset, next.base_offset(), "segments are missing".to_owned());
+        }
     }
     let (mut findings, mut are_epochs_corrected) = (Findings::default(), false);
     if let Some(manifest) = &manifest {

@@ -22,6 +22,8 @@ mod compaction;
 mod copy_stories;
 #[path = "sim_storage/cut_short.rs"]
 mod cut_short;
+#[path = "sim_storage/first_open.rs"]
+mod first_open;
 #[path = "sim_storage/full_disk.rs"]
 mod full_disk;
 #[path = "sim_storage/key_stories.rs"]

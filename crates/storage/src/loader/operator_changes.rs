@@ -188,7 +188,7 @@ pub(super) fn recreate_compacted_segments(plan: &Plan<'_>, files: &mut Files) ->
     Ok(lost)
 }
 
-fn create_empty(plan: &Plan<'_>, base_offset: i64, files: &mut Files) -> Result<(), StorageError> {
+pub(super) fn create_empty(plan: &Plan<'_>, base_offset: i64, files: &mut Files) -> Result<(), StorageError> {
     let name = offset_file(base_offset, LOG);
     File::create_briefly(plan.folder.file(&name)).map_err(StorageError::Open)?;
     files.insert(name, 0);
