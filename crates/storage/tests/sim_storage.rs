@@ -30,6 +30,8 @@ mod full_disk;
 mod key_stories;
 #[path = "sim_storage/lost_markers.rs"]
 mod lost_markers;
+#[path = "sim_storage/lost_moves.rs"]
+mod lost_moves;
 #[path = "sim_storage/manifest_stories.rs"]
 mod manifest_stories;
 #[path = "sim_storage/many.rs"]

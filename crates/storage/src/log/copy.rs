@@ -10,6 +10,7 @@
 //! Before it copies the next batch it truncates whatever the current log does not have. Leader epochs show where the
 //! two diverge (KIP-101), and so does each truncation of the current log in this process (`truncated_at`).
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
@@ -18,11 +19,12 @@ use ottla_protocol::record_batch::BatchHeader;
 
 use super::Log;
 use crate::batch_scan::BatchAt;
-use crate::error::{CopyError, StorageError};
+use crate::error::{CopyError, ReadError, StorageError};
 use crate::file_names::partition_dir;
 use crate::producer_snapshot;
 use crate::producer_state::ProducerState;
 use crate::removal::{Doubt, Reason};
+use crate::segment::DamagedRange;
 
 /// Value of `truncated_at` without a truncation since the last copy.
 const NOT_TRUNCATED: i64 = i64::MAX;
@@ -103,7 +105,7 @@ impl Log {
     /// no longer has. Blocks for the disk.
     ///
     /// # Errors
-    /// When either log cannot be used, or the next range of `source` is damaged.
+    /// When either log cannot be used, or the next range of `source` is damaged and not known to be lost.
     pub fn copy_from(&self, source: &Self, max_bytes: u32) -> Result<Copied, CopyError> {
         let (start, copied) = loop {
             let start = source.local_log_start_offset();
@@ -120,7 +122,10 @@ impl Log {
     }
 
     fn copy_next(&self, source: &Self, max_bytes: u32) -> Result<Copied, CopyError> {
-        let found = source.read_verified(self.log_end_offset(), max_bytes, i64::MAX, true).map_err(CopyError::Read)?;
+        let found = match source.read_verified(self.log_end_offset(), max_bytes, i64::MAX, true) {
+            Err(ReadError::Damaged { .. }) if self.copy_loss(source)? => return Ok(Copied::Bytes(0)),
+            found => found.map_err(CopyError::Read)?,
+        };
         let Some(slice) = found.slice else {
             self.end_at(found.log_end_offset)?;
             return Ok(Copied::CaughtUp);
@@ -130,6 +135,55 @@ impl Log {
         self.truncate_for(&batches, source)?;
         self.append_as_follower(&batches)?;
         Ok(Copied::Bytes(u64::from(slice.len)))
+    }
+
+    /// Continues after the next damaged offsets of `source`, as a follower does; they count as damaged here too.
+    /// Returns false unless every replica was found to lack them.
+    fn copy_loss(&self, source: &Self) -> Result<bool, StorageError> {
+        let own_end = self.log_end_offset();
+        let next = source.damaged_offsets().into_iter().find(|range| own_end < range.end);
+        let Some(start) = next.filter(|range| source.is_lost(range)).map(|range| range.start.max(own_end)) else {
+            return Ok(false);
+        };
+        let Some(end) = source.end_of_damage(start) else { return Ok(false) };
+        self.keep_corrupt_segment(source, start)?;
+        if own_end < start {
+            // Compaction has left a gap before the lost offsets.
+            let mut appender = self.appender.lock();
+            self.check_usable()?;
+            let active = self.segments.read().active().cloned().ok_or_else(|| self.no_segment())?;
+            let rolled = self.begin_segment(&mut appender, &active, start, &self.config(), time::wall_clock_ms());
+            self.or_offline_unless_full(rolled)?;
+            self.log_end_offset.store(start, Ordering::Release);
+        }
+        self.append_damage(end, &source.uncommitted_at_damage(start)?)?;
+        Ok(true)
+    }
+
+    /// Copies the segment of `source` to a `-stray` directory if its first corrupt bytes are at `offset`. An operator
+    /// may still recover records from them, and the move deletes the segment.
+    fn keep_corrupt_segment(&self, source: &Self, offset: i64) -> Result<(), StorageError> {
+        let Some(segment) = source.segments.read().floor(offset).cloned() else { return Ok(()) };
+        let start = source.log_start_offset();
+        let is_corrupt = |range: &DamagedRange| {
+            range.position < range.end_position && range.first_offset.max(start) < range.end_offset
+        };
+        if segment.damaged().into_iter().find(is_corrupt).is_some_and(|range| range.first_offset.max(start) == offset) {
+            let whole = (segment.base_offset(), 0);
+            let path = self.set_aside(&[(segment, whole)], Doubt::Corrupt)?;
+            tracing::warn!(event = "corrupt_segment_set_aside", path = %path.display(),
+                "kept a copy of a segment with corrupt records that no replica has supplied");
+        }
+        Ok(())
+    }
+
+    /// The start of the first damaged range of this future log in which `source` has records, as after a repair.
+    fn first_repaired(&self, source: &Self) -> Option<i64> {
+        let (start, theirs) = (source.log_start_offset(), source.damaged_offsets());
+        let is_shared = |own: &Range<i64>| {
+            own.end <= start || theirs.iter().any(|range| range.start <= own.start.max(start) && own.end <= range.end)
+        };
+        self.damaged_offsets().into_iter().find(|own| !is_shared(own)).map(|own| own.start)
     }
 
     /// Whether the log was truncated, or its log start offset moved from `start`, since the future log last matched
@@ -181,7 +235,9 @@ impl Log {
     /// compaction on the leader left the gap.
     pub(crate) fn truncate_to_match_at_start(&self, source: &Self) -> Result<(), StorageError> {
         self.truncate_to_match(source)?;
-        let mut common = self.log_end_offset();
+        // An empty segment may stand for lost offsets. In a compacted log, a crash can leave no evidence of that.
+        let empty = self.all_segments().into_iter().find(|segment| segment.size() == 0);
+        let mut common = empty.map_or(self.log_end_offset(), |empty| empty.base_offset());
         while let Some(last) = self.last_below(common)?
             && source.has_gap_at(last.header.base_offset)?
         {
@@ -212,7 +268,7 @@ impl Log {
 
     /// The offset up to which both logs have the same batches. `cut` is the lowest truncation of `source`.
     fn common_end(&self, source: &Self, cut: i64) -> Result<i64, StorageError> {
-        let common = self.common_by_epochs(source, cut);
+        let common = self.common_by_epochs(source, cut).min(self.first_repaired(source).unwrap_or(i64::MAX));
         // A batch that crosses `common` does not come from the source: its batches end there.
         let there = if common < self.log_end_offset() { self.head_at(common)? } else { None };
         Ok(there.map_or(common, |at| common.min(at.header.base_offset)))
@@ -292,6 +348,11 @@ impl Log {
         let points = &self.folder.dir.recovery_points;
         let checkpointed = points.set(self.topic(), self.partition(), Some(self.flushed_offset()));
         self.or_offline_unless_full(checkpointed)?;
+        if self.is_damaged() {
+            self.confirm_loss(&Vec::from_iter(self.damaged_offsets().into_iter().filter(|own| source.is_lost(own))));
+            // Without the manifest, the next process could take the lost offsets for compacted ones.
+            self.update_manifest()?;
+        }
         let away = source.rename_replaced(Reason::moved(source, self))?;
         self.become_current()?;
         Ok(Some(away))
@@ -304,6 +365,9 @@ impl Log {
         let end = self.log_end_offset();
         let start = source.local_log_start_offset();
         if cut < end || start > end || start < self.log_start_offset() || end > source.log_end_offset() {
+            return false;
+        }
+        if self.first_repaired(source).is_some() {
             return false;
         }
         // The source need not know an epoch that has no batch.

@@ -39,7 +39,9 @@ impl Log {
     /// As [`Self::update_manifest`]. A shutdown cannot afford a sync for each intact log.
     pub(super) fn write_manifest(&self, syncs: bool) -> Result<Option<u32>, StorageError> {
         let _no_removal = self.flushing.lock();
-        if self.flushed_offset() == 0 || self.is_future() || self.check_usable().is_err() {
+        // A future log needs a manifest only to keep the evidence of lost offsets.
+        let is_needless = self.flushed_offset() == 0 || self.is_future() && !self.is_damaged();
+        if is_needless || self.check_usable().is_err() {
             return Ok(None);
         }
         let has_unlisted = self.segments.read().after(self.flushed_offset()).is_some();
