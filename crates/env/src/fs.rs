@@ -8,6 +8,7 @@
 //! uncached reads, recovery and deletion belong on [`crate::task::blocking`] or a thread.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 pub use crate::platform::fs::{
@@ -46,6 +47,18 @@ pub fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
     let path = path.as_ref();
     let not_utf8 = |_| named("read", path, io::Error::new(io::ErrorKind::InvalidData, "the file is not UTF-8"));
     String::from_utf8(read(path)?).map_err(not_utf8)
+}
+
+/// Whether a file or directory exists. Unlike [`exists`], it does not take a failure of the disk for a missing file.
+///
+/// # Errors
+/// Other errors of stat(2) than those for a missing name.
+#[doc(hidden)]
+pub fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
+    match file_id(path) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(false),
+        found => found.map(|_| true),
+    }
 }
 
 /// Replaces a file atomically: after a crash it has the old or the new content. Writes and syncs `<path>.tmp`, renames
@@ -203,18 +216,51 @@ pub(crate) fn named(operation: &str, path: &Path, error: io::Error) -> io::Error
 /// As [`named`], for a failed sync: what it had to write may be lost, whatever the system says.
 pub(crate) fn named_sync(operation: &str, path: &Path, error: io::Error) -> io::Error {
     let text = format!("{operation} {}: {error}", path.display());
-    io::Error::new(error.kind(), Named { text, os_error: os_error(&error), is_sync: true })
+    io::Error::new(error.kind(), Named { text, os_error: os_error(&error), is_sync: true, read: None })
 }
 
 /// Replaces the message of an error. The kind stays the same.
 pub(crate) fn with_text(text: String, error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), Named { text, os_error: os_error(&error), is_sync: false })
+    io::Error::new(error.kind(), Named { text, os_error: os_error(&error), is_sync: false, read: None })
 }
 
-/// Whether the device failed (EIO). Lack of space, descriptors or permissions is not a device failure.
+/// Adds the range of a failed read to an error from [`named`].
+pub(crate) fn of_read(path: &Path, offset: u64, len: usize, mut error: io::Error) -> io::Error {
+    if let Some(named) = error.get_mut().and_then(|inner| inner.downcast_mut::<Named>()) {
+        named.read = Some((path.to_owned(), offset..offset.saturating_add(len as u64)));
+    }
+    error
+}
+
+/// The file and the positions of a read that the system has failed.
+#[doc(hidden)]
+#[must_use]
+pub fn failed_read(error: &io::Error) -> Option<(&Path, Range<u64>)> {
+    named_error(error)?.read.as_ref().map(|(path, positions)| (path.as_path(), positions.clone()))
+}
+
+/// Whether the device or the file system has reported that the data itself may be bad. A timeout, a lost connection to
+/// the device, and a lack of space, descriptors or permissions are not device failures.
 #[must_use]
 pub fn is_device_failure(error: &io::Error) -> bool {
-    os_error(error) == Some(rustix::io::Errno::IO.raw_os_error())
+    use rustix::io::Errno;
+    const OF_DATA: &[Errno] = &[
+        // Any error without a code of its own, and any failed read through the page cache.
+        Errno::IO,
+        // A medium error, such as a bad sector.
+        Errno::NODATA,
+        // A mismatch of the protection information, or of a checksum of dm-integrity.
+        Errno::ILSEQ,
+        // A wrong checksum in the metadata of ext4 or XFS.
+        Errno::BADMSG,
+        // Other corruption of that metadata.
+        #[cfg(target_os = "linux")]
+        Errno::UCLEAN,
+        // A hardware error of the target.
+        #[cfg(target_os = "linux")]
+        Errno::REMOTEIO,
+    ];
+    os_error(error).is_some_and(|error| OF_DATA.iter().any(|known| known.raw_os_error() == error))
 }
 
 /// Whether the process or the system has no free file descriptor.
@@ -248,6 +294,7 @@ struct Named {
     text: String,
     os_error: Option<i32>,
     is_sync: bool,
+    read: Option<(PathBuf, Range<u64>)>,
 }
 
 #[cfg(test)]

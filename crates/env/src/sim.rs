@@ -21,6 +21,8 @@
 #![allow(clippy::disallowed_methods)]
 #![allow(unreachable_pub, reason = "`both` exports what `real` exports in release builds")]
 
+#[doc(hidden)]
+pub mod calls;
 mod content;
 mod context;
 mod disk;
@@ -53,6 +55,8 @@ use std::pin::pin;
 use std::sync::Arc;
 
 pub use faults::{DiskFaults, DiskOperation};
+#[doc(hidden)]
+pub use fs::intercepted;
 pub use host::{Host, host};
 pub use network::Link;
 pub use trace::Trace;

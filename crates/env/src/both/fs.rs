@@ -22,10 +22,13 @@ impl File {
         }
     }
 
-    /// A simulated disk has no separate cache to bypass.
     #[doc(hidden)]
     pub fn open_direct(path: impl AsRef<Path>) -> io::Result<Self> {
-        if is_simulated() { Self::open(path) } else { real::fs::File::open_direct(path).map(Self::Real) }
+        if is_simulated() {
+            sim::fs::File::open_direct(path).map(Self::Simulated)
+        } else {
+            real::fs::File::open_direct(path).map(Self::Real)
+        }
     }
 
     pub fn open_rw(path: impl AsRef<Path>) -> io::Result<Self> {

@@ -226,3 +226,20 @@ fn direct_reads_accept_any_range_and_see_unsynced_writes() {
         assert!(buf[..got] == *expected, "{len} bytes at {offset}");
     }
 }
+
+/// The errors are those of `blk_errors` in Linux's `block/blk-core.c`.
+#[cfg(target_os = "linux")]
+#[test]
+fn every_error_of_the_block_layer_has_a_class() {
+    use rustix::io::Errno as E;
+    let of_data = [E::IO, E::NODATA, E::ILSEQ, E::REMOTEIO];
+    let of_memory = [E::NOMEM, E::AGAIN];
+    let of_access = [E::TIMEDOUT, E::TIME, E::NOLINK, E::NODEV, E::BADE, E::BUSY, E::REMCHG];
+    let of_request = [E::OPNOTSUPP, E::INVAL, E::NOSPC, E::TOOMANYREFS, E::OVERFLOW];
+    for errno in [&of_data[..], &of_memory, &of_access, &of_request].concat() {
+        let error = of_read(Path::new("a"), 3, 4, named("read", Path::new("a"), errno.into()));
+        let expected = (of_data.contains(&errno), of_memory.contains(&errno));
+        assert_eq!((is_device_failure(&error), is_refusal(&error)), expected, "{errno}");
+        assert_eq!(failed_read(&error), Some((Path::new("a"), 3..7)));
+    }
+}

@@ -4,7 +4,6 @@ use std::io;
 use std::path::Path;
 
 use super::fs::{File, retry};
-use crate::fs::named;
 
 /// `O_DIRECT` requires that the address, the position and the length of a read are multiples of the block size.
 const BLOCK_BYTES: usize = 4096;
@@ -56,7 +55,7 @@ impl File {
             }
             other => Ok(other?),
         });
-        let got = got.map_err(|error| named("read", self.path(), error))?.saturating_sub(skipped).min(wanted);
+        let got = got.map_err(|error| self.read_error(offset, wanted, error))?.saturating_sub(skipped).min(wanted);
         buf[..got].copy_from_slice(&blocks[skipped..skipped + got]);
         Ok(got)
     }

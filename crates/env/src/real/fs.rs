@@ -103,7 +103,12 @@ impl File {
         if self.is_direct {
             return self.read_aligned_at(buf, offset);
         }
-        retry(|| self.file.read_at(buf, offset)).map_err(|error| named("read", &self.path, error))
+        retry(|| self.file.read_at(buf, offset)).map_err(|error| self.read_error(offset, buf.len(), error))
+    }
+
+    #[cold]
+    pub(super) fn read_error(&self, offset: u64, len: usize, error: io::Error) -> io::Error {
+        crate::fs::of_read(&self.path, offset, len, named("read", &self.path, error))
     }
 
     /// Writes all of `buf` at `offset` to the page cache. A gap before it is filled with zeros.

@@ -94,7 +94,7 @@ impl File {
                 Ok(got) if got == wanted => return Ok(()),
                 Err(error) if lacks_no_wait(error) => {}
                 Ok(_) | Err(rustix::io::Errno::AGAIN) => return Err(io::ErrorKind::WouldBlock.into()),
-                Err(error) => return Err(named("read", self.path(), error.into())),
+                Err(error) => return Err(self.read_error(offset, wanted, error.into())),
             }
         }
         fill_exactly(self.path(), buf, offset, |buf, offset| self.read_at(buf, offset))

@@ -67,6 +67,10 @@ pub(super) struct FileNode {
     pending: Vec<Change>,
     /// A failed sync of the whole file system lost changes, and no sync of this file has reported it.
     pub(super) has_failed: bool,
+    /// Reads that include this position fail.
+    pub(super) bad_sector: Option<u64>,
+    /// A position, and what the page cache has there regardless of the medium.
+    pub(super) cached_byte: Option<(u64, u8)>,
 }
 
 #[derive(Debug, Default)]
@@ -215,6 +219,7 @@ impl FileNode {
 
     /// Replaces the cached content with that of the medium and the pending changes.
     pub(super) fn evict(&mut self) {
+        self.cached_byte = None;
         let len = self.current.len();
         self.current.clone_from(&self.synced);
         self.pending.iter().for_each(|change| change.apply(&mut self.current));

@@ -159,7 +159,7 @@ const STEP_NS: u64 = 1_000;
 
 fn poll_task(world: &Arc<World>, id: u64) {
     let waker = Waker::from(Arc::new(TaskWaker { task: id, ready: Arc::clone(&world.ready) }));
-    let (mut future, context, aborted, caller) = {
+    let (mut future, context, aborted, (caller, outer)) = {
         let state = &mut *world.state.lock();
         let Some(task) = state.tasks.get_mut(&id) else { return };
         let resumes_ns = state.hosts[task.host].paused_until_ns.max(task.resumes_ns);
@@ -180,7 +180,8 @@ fn poll_task(world: &Arc<World>, id: u64) {
         state.note(format_args!("run {id} {name}"));
         state.hosts[context.host].usage.polls += 1;
         let caller = state.switch_to(context.host);
-        (future, context, aborted, caller)
+        let outer = state.running.replace((name, context.host));
+        (future, context, aborted, (caller, outer))
     };
 
     let _entered = context.enter();
@@ -189,6 +190,7 @@ fn poll_task(world: &Arc<World>, id: u64) {
     let finished = {
         let state = &mut *world.state.lock();
         state.switch_to(caller);
+        state.running = outer;
         let woken = state.woken_meanwhile.remove(&id);
         let resumes_ns = std::mem::take(&mut state.task_resumes_ns);
         match state.tasks.get_mut(&id) {

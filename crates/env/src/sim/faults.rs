@@ -67,6 +67,8 @@ pub(super) struct Faults {
     pub(super) hung_effects: u64,
     /// Scheduled failures: remaining operations by type.
     appointments: BTreeMap<DiskOperation, u64>,
+    /// The scenario has decided that the current operation fails.
+    pub(super) is_failing: bool,
     /// Files that are not opened for want of a descriptor.
     refused_files: u64,
     effects: u64,
@@ -111,7 +113,7 @@ impl Faults {
                 return true;
             }
         }
-        rng.per_million(self.rates().rate(operation))
+        self.is_failing || rng.per_million(self.rates().rate(operation))
     }
 
     pub(super) fn fail_at(&mut self, operation: DiskOperation, nth: u64) {

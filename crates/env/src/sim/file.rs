@@ -12,7 +12,10 @@ use super::faults::DiskOperation;
 use super::fs;
 use super::rng::Rng;
 use super::world::World;
-use crate::fs::{fill_exactly, is_refusal, named, read_and_discard};
+use crate::fs::{fill_exactly, is_refusal, of_read, read_and_discard};
+
+/// Minimum pause before a refused file is created again.
+const REFUSAL_NS: u64 = 1_000_000;
 
 /// An open file of a simulated host. All calls fail after a kill or power cut of the host.
 #[derive(Debug)]
@@ -22,6 +25,7 @@ pub struct File {
     generation: u64,
     node: NodeId,
     writable: bool,
+    is_direct: bool,
     path: Box<Path>,
 }
 
@@ -40,6 +44,10 @@ impl File {
     /// As open(2).
     pub fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         Self::open_with(path.as_ref(), Mode::Read)
+    }
+
+    pub(crate) fn open_direct(path: impl AsRef<Path>) -> io::Result<Self> {
+        Self::open(path).map(|file| Self { is_direct: true, ..file })
     }
 
     /// Opens an existing file for reading and writing.
@@ -65,7 +73,7 @@ impl File {
     pub fn create_briefly(path: impl AsRef<Path>) -> io::Result<Self> {
         loop {
             match Self::create(&path) {
-                Err(error) if is_refusal(&error) => {}
+                Err(error) if is_refusal(&error) => Context::current().world.state.lock().spend_ns(REFUSAL_NS),
                 created => return created,
             }
         }
@@ -100,7 +108,7 @@ impl File {
         });
         let (node, generation) = opened?;
         let Context { world, host, .. } = Context::current();
-        Ok(Self { world, host, generation, node, writable: mode != Mode::Read, path: path.into() })
+        Ok(Self { world, host, generation, node, writable: mode != Mode::Read, is_direct: false, path: path.into() })
     }
 
     /// The path that the file was opened with.
@@ -120,16 +128,14 @@ impl File {
     /// Runs an operation, unless the host has died since the file was opened.
     fn act<T>(&self, operation: &str, act: impl FnOnce(&mut Disk, &mut Rng, i64) -> Result<T, Errno>) -> io::Result<T> {
         let state = &mut *self.world.state.lock();
-        let wall_ms = state.wall_clock_ms();
-        let disk = &mut state.hosts[self.host].disk;
-        let result = if disk.generation == self.generation {
-            disk.faults.begin(&self.path).and_then(|()| act(disk, &mut state.rng, wall_ms))
+        let result = if state.hosts[self.host].disk.generation == self.generation {
+            state.call_disk((self.host, operation, &self.path), act)
         } else {
             Err(Errno::IO)
         };
         let outcome = result.as_ref().map(|_| ()).map_err(|errno| errno.raw_os_error());
         state.note(format_args!("{operation} {} {outcome:?}", self.path.display()));
-        result.map_err(|errno| named(operation, &self.path, errno.into()))
+        result.map_err(|errno| fs::error_of(operation, &self.path, errno))
     }
 
     fn file<'a>(&self, disk: &'a mut Disk) -> Result<&'a mut FileNode, Errno> {
@@ -147,13 +153,19 @@ impl File {
     /// # Errors
     /// EIO, injected or after a crash.
     pub fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let len = self.act("read", |disk, rng, _| {
+        let read = self.act("read", |disk, rng, _| {
             fs::fail_sometimes(disk, DiskOperation::Read, rng)?;
             let rates = disk.faults.rates();
             let (short, rots) = (rng.per_million(rates.short_reads), rng.per_million(rates.bit_rot));
             let file = self.file(disk)?;
             let start = usize::try_from(offset).unwrap_or(usize::MAX).min(file.current.len());
             let mut len = buf.len().min(file.current.len() - start);
+            let cached = file.cached_byte.filter(|_| !self.is_direct);
+            let is_read =
+                |at| (offset..offset + len as u64).contains(&at) && cached.is_none_or(|(other, _)| other != at);
+            if file.bad_sector.is_some_and(is_read) {
+                return Err(Errno::NODATA);
+            }
             if rots {
                 file.rot(start..start + len, rng);
             }
@@ -161,8 +173,12 @@ impl File {
                 len = 1 + rng.index(len - 1);
             }
             file.current.read(start, &mut buf[..len]);
+            if let Some((position, byte)) = cached.filter(|(at, _)| (offset..offset + len as u64).contains(at)) {
+                buf[(position - offset) as usize] = byte;
+            }
             Ok(len)
-        })?;
+        });
+        let len = read.map_err(|error| of_read(&self.path, offset, buf.len(), error))?;
         self.world.state.lock().hosts[self.host].usage.read_bytes += len as u64;
         Ok(len)
     }

@@ -6,13 +6,15 @@ use std::path::{Component, Path};
 
 use rustix::io::Errno;
 
+use super::calls::Call;
 use super::context::Context;
 use super::disk::{DirNode, Disk, FileNode, Node, NodeId, ROOT};
 use super::faults::DiskOperation;
 pub use super::file::File;
 use super::rng::Rng;
 use super::trace::{HASH_OF_NOTHING, hash};
-use crate::fs::{DirEntry, Space, fill, named};
+use super::world::State;
+use crate::fs::{DirEntry, Space, fill, named, named_sync};
 
 /// Minimum duration of a sync.
 pub(super) const SYNC_NS: u64 = 100_000;
@@ -33,16 +35,20 @@ pub(super) fn on_disk<T>(
 ) -> io::Result<T> {
     let context = Context::current();
     let state = &mut *context.world.state.lock();
-    let wall_ms = state.wall_clock_ms();
-    let host = &mut state.hosts[context.host];
-    let result = if host.life == context.life {
-        host.disk.faults.begin(path).and_then(|()| act(&mut host.disk, &mut state.rng, wall_ms))
+    let result = if state.hosts[context.host].life == context.life {
+        state.call_disk((context.host, operation, path), act)
     } else {
         Err(Errno::IO)
     };
     let outcome = result.as_ref().map(|_| ()).map_err(|errno| errno.raw_os_error());
     state.note(format_args!("{operation} {} {outcome:?}", path.display()));
-    result.map_err(|errno| named(operation, path, errno.into()))
+    result.map_err(|errno| error_of(operation, path, errno))
+}
+
+/// The error as the real platform returns it.
+pub(super) fn error_of(operation: &str, path: &Path, errno: Errno) -> io::Error {
+    let name = if operation == "sync" { named_sync } else { named };
+    name(operation, path, errno.into())
 }
 
 /// Splits a path into names. Relative paths start at the root, too.
@@ -353,6 +359,22 @@ pub(super) fn rot(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
     })
 }
 
+pub(super) fn set_cached_byte(path: &Path, position: u64, byte: u8) -> io::Result<()> {
+    on_disk("rot", path, |disk, _, _| {
+        let node = find(disk, path)?;
+        disk.file(node).ok_or(Errno::ISDIR)?.cached_byte = Some((position, byte));
+        Ok(())
+    })
+}
+
+pub(super) fn set_bad_sector(path: &Path, position: Option<u64>) -> io::Result<()> {
+    on_disk("rot", path, |disk, _, _| {
+        let node = find(disk, path)?;
+        disk.file(node).ok_or(Errno::ISDIR)?.bad_sector = position;
+        Ok(())
+    })
+}
+
 /// Capacity of the disk.
 ///
 /// # Errors
@@ -363,4 +385,40 @@ pub fn space(path: impl AsRef<Path>) -> io::Result<Space> {
         find(disk, path)?;
         Ok(Space { total: disk.capacity, available: disk.free(path) })
     })
+}
+
+/// Whether a call of the current host to a simulated service must fail.
+#[doc(hidden)]
+#[must_use]
+pub fn intercepted(operation: &str, path: &Path) -> Option<Errno> {
+    let context = Context::current();
+    context.world.state.lock().intercept(context.host, operation, path)
+}
+
+impl State {
+    /// Ignores what a scenario does with the disk of another host.
+    fn intercept(&mut self, host: usize, operation: &str, path: &Path) -> Option<Errno> {
+        let (task, _) = self.running.filter(|(_, running_on)| *running_on == host)?;
+        let call = Call { task, operation, path, at_ms: self.now_ns / 1_000_000 };
+        self.hosts[host].interceptor.as_mut().and_then(|interceptor| interceptor.0(call))
+    }
+
+    /// Runs an operation on the disk of a host. A failed write can be partial, and a failed sync can lose data. Other
+    /// failed operations have no effect.
+    pub(super) fn call_disk<T>(
+        &mut self,
+        (host, operation, path): (usize, &str, &Path),
+        act: impl FnOnce(&mut Disk, &mut Rng, i64) -> Result<T, Errno>,
+    ) -> Result<T, Errno> {
+        let (wall_ms, error) = (self.wall_clock_ms(), self.intercept(host, operation, path));
+        let disk = &mut self.hosts[host].disk;
+        disk.faults.begin(path)?;
+        let Some(error) = error else { return act(disk, &mut self.rng, wall_ms) };
+        if matches!(operation, "write" | "sync") {
+            disk.faults.is_failing = true;
+            let _ = act(disk, &mut self.rng, wall_ms);
+            disk.faults.is_failing = false;
+        }
+        Err(error)
+    }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use super::calls::{Call, Errno, Interceptor};
 use super::context::Context;
 use super::disk::Disk;
 use super::faults::{DiskFaults, DiskOperation};
@@ -44,6 +45,7 @@ pub(super) struct HostState {
     pub(super) is_dns_down: bool,
     /// Names that resolve to the host with this index, instead of the host with that name.
     pub(super) dns_records: BTreeMap<String, usize>,
+    pub(super) interceptor: Option<Interceptor>,
 }
 
 impl HostState {
@@ -61,6 +63,7 @@ impl HostState {
             resolver: Arc::default(),
             is_dns_down: false,
             dns_records: BTreeMap::new(),
+            interceptor: None,
         }
     }
 }
@@ -194,6 +197,12 @@ impl Host {
         self.world.state.lock().hosts[self.index].disk.faults.fail_at(operation, nth);
     }
 
+    /// Passes each [call](super::calls) of this host to `decide`, which returns the error of one that must fail.
+    #[doc(hidden)]
+    pub fn intercept_calls(&self, decide: impl FnMut(Call<'_>) -> Option<Errno> + Send + 'static) {
+        self.world.state.lock().hosts[self.index].interceptor = Some(Interceptor(Box::new(decide)));
+    }
+
     /// Lets the next files that are opened or created fail for want of a file descriptor.
     pub fn refuse_files(&self, count: u64) {
         self.world.state.lock().hosts[self.index].disk.faults.refuse_files(count);
@@ -206,6 +215,25 @@ impl Host {
     /// If the file is missing.
     pub fn rot_file(&self, path: impl AsRef<Path>, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.enter(|| fs::rot(path.as_ref(), offset, bytes))
+    }
+
+    /// Makes each read of a file that includes `position` fail with ENODATA. `None` ends that.
+    ///
+    /// # Errors
+    /// If the file is missing.
+    #[doc(hidden)]
+    pub fn set_bad_sector(&self, path: impl AsRef<Path>, position: Option<u64>) -> io::Result<()> {
+        self.enter(|| fs::set_bad_sector(path.as_ref(), position))
+    }
+
+    /// Makes reads through the page cache return `byte` at `position`, whatever the medium has, until the file is
+    /// evicted.
+    ///
+    /// # Errors
+    /// If the file is missing.
+    #[doc(hidden)]
+    pub fn set_cached_byte(&self, path: impl AsRef<Path>, position: u64, byte: u8) -> io::Result<()> {
+        self.enter(|| fs::set_cached_byte(path.as_ref(), position, byte))
     }
 
     /// Slows the disk down: work of [`crate::task::blocking`], such as a sync, waits for a random time up to `longest`

@@ -69,6 +69,8 @@ pub(super) struct State {
     /// Virtual time before which the task that is being polled must not be polled again.
     pub(super) task_resumes_ns: u64,
     pub(super) probe_observer: Option<Observer>,
+    /// The name and the host of the task that is being polled.
+    pub(super) running: Option<(&'static str, usize)>,
 }
 
 impl World {
@@ -94,6 +96,7 @@ impl World {
             descriptor_limit: 64,
             task_resumes_ns: 0,
             probe_observer: None,
+            running: None,
         };
         Arc::new(Self {
             seed,
