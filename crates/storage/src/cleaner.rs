@@ -189,7 +189,7 @@ impl Cleaner {
     }
 
     /// Excludes a log from compaction until a repair or the next start, with one error in the log. A disk failure takes
-    /// the log directory offline. A full disk only delays compaction.
+    /// the log directory offline. A full disk or an unreadable segment only delays compaction.
     fn exclude(&self, log: &Log, error: &StorageError) {
         let (topic, partition) = (log.topic(), log.partition());
         match error {
@@ -202,6 +202,7 @@ impl Cleaner {
                 self.pause(log);
                 tracing::warn!(%topic, partition, %error, "compaction paused for lack of disk space or file descriptors");
             }
+            error if log.record_failed_read(error) => self.pause(log),
             StorageError::Io(io) => log.dir().set_offline(&io.to_string()),
             error => {
                 log.set_uncleanable(true);

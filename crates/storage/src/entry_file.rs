@@ -157,7 +157,7 @@ impl<const N: usize> EntryFile<N> {
     pub(crate) fn rename(&self, to: String) -> Result<Option<PathBuf>, StorageError> {
         let mut name = self.name.write();
         let (from, path) = (self.folder.file(&name), self.folder.file(&to));
-        let exists = fs::exists(&from);
+        let exists = fs::try_exists(&from)?;
         if exists {
             fs::rename(from, &path)?;
         }
@@ -339,7 +339,7 @@ impl<const N: usize> EntryFile<N> {
         if !tail.pending.is_empty() {
             let entries = tail.pending.clone();
             self.write_whole(&mut tail, &entries)?;
-        } else if fs::exists(&path) {
+        } else if fs::try_exists(&path)? {
             fs::remove_file(&path)?;
         }
         (tail.forgotten, tail.unsynced) = (false, false);

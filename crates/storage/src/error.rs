@@ -1,7 +1,8 @@
 //! Errors of this crate, one enum per operation. The broker's handlers map them to Kafka's error codes.
 
 use std::io;
-use std::path::PathBuf;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::log_manager::FoundLog;
@@ -91,6 +92,12 @@ impl StorageError {
         matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
     }
 
+    /// The file and the positions of a read that has failed for another reason than a lack of memory.
+    pub(crate) fn failed_read(&self) -> Option<(&Path, Range<u64>)> {
+        let Self::Io(error) = self else { return None };
+        ottla_env::fs::failed_read(error).filter(|_| !ottla_env::fs::is_refusal(error))
+    }
+
     /// Whether the disk is full, or a disk quota is exceeded.
     #[doc(hidden)]
     #[must_use]
@@ -170,13 +177,13 @@ pub enum CopyError {
 }
 
 impl CopyError {
-    /// Whether only disk space or descriptors are missing, so that a retry may succeed.
+    /// Whether only disk space or descriptors are missing, or a read has failed, so that a retry may succeed.
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
             Self::Read(ReadError::Storage(error))
             | Self::Append(AppendError::Storage(error))
-            | Self::Storage(error) => error.may_pass(),
+            | Self::Storage(error) => error.may_pass() || error.failed_read().is_some(),
             Self::Read(_) | Self::Append(_) => false,
         }
     }

@@ -98,7 +98,7 @@ pub(crate) fn parse_partition_dir(name: &str) -> DirKind<'_> {
 }
 
 /// Topic and partition of `topic-3.<unique>`.
-fn renamed_partition(name: &str) -> Option<(&str, i32)> {
+pub(crate) fn renamed_partition(name: &str) -> Option<(&str, i32)> {
     let (partition, unique) = name.rsplit_once('.')?;
     if unique.is_empty() { None } else { topic_and_number(partition) }
 }

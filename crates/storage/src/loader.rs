@@ -48,8 +48,9 @@ use crate::batch_scan::{check_crc, read_batch};
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::file_names::{INDEX, LOG, SNAPSHOT, TIME_INDEX, TXN_INDEX, offset_file, parse_offset_file};
+use crate::inventory::Entry;
 use crate::leader_epoch_cache::{self, LeaderEpochCache};
-use crate::log_folder::LogFolder;
+use crate::log_folder::{LogFolder, is_missing};
 use crate::manifest::{self, Findings, Fingerprint, Manifest};
 use crate::producer_state::{Marker, ProducerState};
 use crate::recovery::{self, Scope};
@@ -83,6 +84,8 @@ pub(crate) struct Plan<'a> {
     /// Whether the page cache may have batches that a failed sync did not write.
     pub(crate) may_have_stale_cache: bool,
     pub(crate) now_ms: i64,
+    /// The log at the last clean shutdown, if no other broker has used the directory since.
+    pub(crate) inventory_entry: Option<&'a Entry>,
 }
 
 /// What recovery did when a log was opened.
@@ -174,6 +177,7 @@ pub(crate) fn load(plan: &Plan<'_>) -> Result<Loaded, StorageError> {
     let (mut epochs, mut broken) = leader_epoch_cache::load(&epochs_path)?;
     let mut lost = Vec::new();
     if manifest.is_none() {
+        lost.extend(operator_changes::recreate_from_inventory(&plan, &mut files)?);
         lost.extend(operator_changes::recreate_compacted_segments(&plan, &mut files)?);
         lost.extend(inherited_gaps::accept(&mut plan, &mut files)?);
         lost.extend(operator_changes::recreate_start(&plan, &epochs, &mut files)?);
@@ -357,7 +361,7 @@ pub(crate) fn create_segment(
 fn remove_unfinished(folder: &LogFolder, base_offset: i64) {
     for suffix in [LOG, INDEX, TIME_INDEX, TXN_INDEX] {
         let path = folder.file(&offset_file(base_offset, suffix));
-        if fs::exists(&path)
+        if !is_missing(&path)
             && let Err(error) = fs::remove_file(&path)
         {
             folder.dir.set_offline(&format!("cannot remove a segment whose creation failed: {error}"));

@@ -52,6 +52,7 @@ mod space;
 mod tests;
 mod tombstones;
 mod truncate;
+mod unreadable;
 mod verification;
 mod verify;
 
@@ -76,7 +77,7 @@ use ottla_protocol::Uuid;
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::file_names::{REMOTE_MARKER, partition_dir};
-use crate::inventory::Entry;
+use crate::inventory::Noted;
 use crate::key_index::KeyIndex;
 use crate::leader_epoch_cache::LeaderEpochCache;
 use crate::loader::{self, Plan, RecoveryReport};
@@ -219,7 +220,7 @@ impl Log {
         Self::open_in(folder, topic, partition, topic_id, config, options, None)
     }
 
-    /// As [`Self::open`], in an existing directory with a topic id. An inventory entry `there` saves reading the
+    /// As [`Self::open`], in an existing directory with a topic id. An inventory entry saves reading unchanged
     /// files.
     pub(crate) fn open_in(
         folder: Arc<LogFolder>,
@@ -228,13 +229,15 @@ impl Log {
         topic_id: Uuid,
         config: Arc<LogConfig>,
         options: OpenOptions,
-        there: Option<&Entry>,
+        noted: Option<Noted<'_>>,
     ) -> Result<Arc<Self>, StorageError> {
+        let there = noted.filter(|noted| noted.is_unchanged).map(|noted| noted.entry);
         let dir = &folder.dir;
         dir.check_online()?;
         let cleaned_to = dir.cleaned.get(topic, partition).unwrap_or(0);
         let may_lack_records = !options.clean_shutdown && !options.is_written;
-        let is_marked_remote = there.map_or_else(|| fs::exists(folder.file(REMOTE_MARKER)), |e| e.is_marked_remote);
+        let is_marked_remote =
+            there.map_or_else(|| fs::try_exists(folder.file(REMOTE_MARKER)), |e| Ok(e.is_marked_remote))?;
         let plan = Plan {
             folder: &folder,
             name: (topic, partition),
@@ -250,6 +253,7 @@ impl Log {
             // The controller evicts the metadata log itself, because it checks the log before it opens it.
             may_have_stale_cache: may_lack_records && topic_id != Uuid::METADATA_TOPIC,
             now_ms: time::wall_clock_ms(),
+            inventory_entry: noted.map(|noted| noted.entry),
         };
         let loaded = there.map_or_else(|| loader::load(&plan), |entry| entry.load(&plan))?;
         if !options.clean_shutdown || loaded.log_end_offset == loaded.log_start_offset {

@@ -78,7 +78,7 @@ impl LogFolder {
         topic_id: Uuid,
     ) -> Result<(Arc<Self>, Uuid), StorageError> {
         let path = dir.path().join(name);
-        let is_new = !fs::exists(&path);
+        let is_new = !fs::try_exists(&path)?;
         let found = if is_new { None } else { partition_metadata::read(&path)? };
         if found.is_none() && !topic_id.is_zero() {
             // The checkpoints of an earlier partition with this name do not apply to the new one.
@@ -164,5 +164,5 @@ impl LogFolder {
 
 /// Whether the path certainly does not exist. Any other error is no evidence of that.
 pub(crate) fn is_missing(path: &Path) -> bool {
-    !fs::exists(path) && fs::file_len(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+    matches!(fs::try_exists(path), Ok(false))
 }

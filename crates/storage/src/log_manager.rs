@@ -16,6 +16,7 @@ mod duplicate_logs;
 mod failure;
 mod flusher;
 mod found_log;
+mod intact_copies;
 mod key_indexer;
 mod letter_case;
 mod maintenance;

@@ -24,7 +24,7 @@ pub(crate) fn write(path: &Path, ranges: &[Range<i64>]) -> Result<(), StorageErr
     let body = String::from_iter(ranges.iter().map(|range| format!("{} {}\n", range.start, range.end)));
     if !ranges.is_empty() {
         fs::replace_unsynced(path, checked_text::seal(VERSION, &body))?;
-    } else if fs::exists(path) {
+    } else if fs::try_exists(path)? {
         fs::remove_file(path)?;
     }
     Ok(())

@@ -56,7 +56,7 @@ impl MetaProperties {
     /// When it cannot be read, or is invalid.
     pub fn read(dir: &Path) -> Result<Option<Self>, MetaPropertiesError> {
         let path = dir.join(FILE_NAME);
-        if !fs::exists(&path) {
+        if !fs::try_exists(&path)? {
             return Ok(None);
         }
         let text =

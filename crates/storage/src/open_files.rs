@@ -153,6 +153,8 @@ pub struct LogFile {
     is_disposable: AtomicBool,
     /// The position at which the last reader that needed the disk will continue; `u64::MAX` if there is none.
     cold_position: AtomicU64,
+    /// See [`Self::take_failed_read`].
+    has_failed_read: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -176,6 +178,7 @@ impl LogFile {
             sync_failed: Mutex::new(false),
             is_disposable: AtomicBool::new(false),
             cold_position: AtomicU64::new(u64::MAX),
+            has_failed_read: AtomicBool::new(false),
         })
     }
 
@@ -236,13 +239,25 @@ impl LogFile {
     #[doc(hidden)]
     pub fn load(self: &Arc<Self>, position: u64, len: u64) -> io::Result<()> {
         let (file, end) = (self.open()?, position + len);
-        file.load(position, len)?;
+        file.load(position, len).inspect_err(|_| self.report_failed_read())?;
         let is_behind = end + len <= file.len()?;
         self.cold_position.store(if is_behind { end } else { u64::MAX }, Ordering::Relaxed);
         if is_behind {
             file.will_need(end, len);
         }
         Ok(())
+    }
+
+    /// Makes the next read of the segment verify its batches, which finds and records an unreadable range.
+    #[doc(hidden)]
+    pub fn report_failed_read(&self) {
+        self.has_failed_read.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a failed read was reported since the last call.
+    #[inline]
+    pub(crate) fn take_failed_read(&self) -> bool {
+        self.has_failed_read.load(Ordering::Relaxed) && self.has_failed_read.swap(false, Ordering::Relaxed)
     }
 
     /// Starts to load the page at `position` if the file is open. This does not count as a use.
@@ -277,7 +292,7 @@ impl LogFile {
     pub(crate) fn rename(&self, suffix: &str) -> io::Result<Option<PathBuf>> {
         let mut handle = self.handle.lock();
         let from = self.path_by(&handle);
-        if !fs::exists(&from) {
+        if !fs::try_exists(&from)? {
             return Ok(None);
         }
         let to = self.folder.file(&(offset_file(self.base_offset, LOG) + suffix));

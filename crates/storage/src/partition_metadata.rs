@@ -47,7 +47,7 @@ pub(crate) fn read_or_restore(folder: &Path, expected: Option<Uuid>) -> Result<O
 
 /// Syncs the content of the file, if it exists. Syncing its name is up to the directory.
 pub(crate) fn sync(folder: &Path) -> Result<(), StorageError> {
-    if !fs::exists(folder.join(FILE_NAME)) {
+    if !fs::try_exists(folder.join(FILE_NAME))? {
         return Ok(());
     }
     Ok(File::open_rw(folder.join(FILE_NAME)).map_err(StorageError::Open)?.sync_all()?)

@@ -21,10 +21,12 @@ mod load;
 mod pick;
 mod read_cursor;
 mod reindex;
+mod reread;
 mod resync;
 mod scrub;
 mod search;
 mod space;
+mod unreadable;
 mod verify;
 mod walk;
 
@@ -55,6 +57,7 @@ use read_cursor::ReadCursor;
 pub(crate) use scrub::{Scrubbed, SegmentScrub};
 pub(crate) use search::SliceLimits;
 use space::Held;
+pub(crate) use unreadable::Unreadable;
 pub(crate) use verify::{Around, Bounds, Until};
 
 /// A range of a segment's file that holds whole, verified batches, ready for sendfile.
@@ -75,7 +78,7 @@ impl FileSlice {
     /// When the file cannot be opened or read, or was truncated meanwhile.
     pub fn read(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; self.len as usize];
-        self.file.open()?.read_exact_at(&mut bytes, self.position)?;
+        self.file.open()?.read_exact_at(&mut bytes, self.position).inspect_err(|_| self.file.report_failed_read())?;
         Ok(bytes)
     }
 }

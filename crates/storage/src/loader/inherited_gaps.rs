@@ -13,8 +13,8 @@ use super::{Plan, offsets_with, segment_of};
 use crate::batch_scan::{check_crc, read_batch};
 use crate::error::StorageError;
 use crate::file_names::{DirKind, INDEX, LOG, parse_partition_dir};
-use crate::lost_offsets;
 use crate::segment::Segment;
+use crate::{lost_offsets, registration_file};
 
 /// The smallest cleaner checkpoint that allows gaps between segments.
 const COMPACTED_ONCE: i64 = 1;
@@ -26,6 +26,10 @@ pub(super) fn accept(plan: &mut Plan<'_>, files: &mut BTreeMap<String, u64>) -> 
         return Ok(Vec::new());
     }
     let (bases, indexes) = (offsets_with(files, LOG), offsets_with(files, INDEX));
+    // A crash of the machine under Ottla is much more likely than a return to Apache Kafka that has ended in a crash.
+    if bases.len() < 2 || !plan.clean_shutdown && registration_file::exists(plan.folder.dir.path())? {
+        return Ok(Vec::new());
+    }
     let (mut gaps, mut lost) = (Vec::new(), Vec::new());
     // Recovery handles the gaps above the recovery point, which a power failure may have caused.
     let synced = if plan.clean_shutdown { i64::MAX } else { plan.recovery_point };

@@ -135,6 +135,27 @@ fn copy_end(plan: &Plan<'_>, segment: &Segment, offset: i64, end: u64, files: &m
     Ok(())
 }
 
+/// Without a manifest, creates an empty segment for each closed one that the inventory lists and that is gone, unless
+/// other segments were added or changed. Returns the base offsets.
+pub(super) fn recreate_from_inventory(plan: &Plan<'_>, files: &mut Files) -> Result<Vec<i64>, StorageError> {
+    let Some(entry) = plan.inventory_entry.filter(|entry| entry.topic_id == plan.topic_id) else {
+        return Ok(Vec::new());
+    };
+    let sizes = BTreeMap::from_iter(entry.segments.iter().map(|(base, listed)| (*base, listed.size)));
+    let present = offsets_with(files, LOG);
+    if present.is_empty() || present.iter().any(|base| sizes.get(base) != files.get(&offset_file(*base, LOG))) {
+        return Ok(Vec::new());
+    }
+    let mut lost = Vec::new();
+    for ((base, size), next) in sizes.iter().zip(sizes.keys().skip(1)) {
+        if *size > 0 && *next > plan.log_start_offset && present.last() > Some(base) && !present.contains(base) {
+            create_empty(plan, *base, files)?;
+            lost.push(*base);
+        }
+    }
+    Ok(lost)
+}
+
 /// Without a manifest, creates an empty segment for the offsets that the leader epochs cover before the first segment.
 /// Retention and DeleteRecords would have removed them from the epochs. Returns its base offset.
 pub(super) fn recreate_start(

@@ -432,7 +432,7 @@ impl Log {
     fn rename_blocking_dir(&self) -> Result<(), StorageError> {
         let dir = &self.folder.dir;
         let path = dir.path().join(partition_dir(self.topic(), self.partition()));
-        if fs::exists(&path) {
+        if fs::try_exists(&path)? {
             let to = dir.rename(&path, &Doubt::NotInMetadata.dir_name(self.topic(), self.partition()))?;
             tracing::warn!(event = "stray_renamed", from = %path.display(), to = %to.display(),
                 "renamed a stray partition directory that blocked a future log; delete it if you do not need it");

@@ -53,11 +53,26 @@ impl Health {
 
 #[doc(hidden)]
 impl Log {
-    /// Whether records above the log start offset are known to be lost or corrupt.
+    /// Whether records above the log start offset are known to be lost, corrupt or unreadable.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
-        self.dir().damage_found() > 0
-            && (self.is_distrusted() || self.damaged().iter().any(|range| range.end_offset > self.log_start_offset()))
+        self.dir().damage_found() > 0 && (self.has_wrong_bytes() || !self.unreadable_offsets().is_empty())
+    }
+
+    /// As [`Self::is_damaged`], but a failed read counts only after a retry has failed too.
+    #[must_use]
+    pub fn is_damage_confirmed(&self) -> bool {
+        self.dir().damage_found() > 0 && (self.has_wrong_bytes() || self.has_failed_retry())
+    }
+
+    fn has_wrong_bytes(&self) -> bool {
+        self.is_distrusted() || self.damaged().iter().any(|range| range.end_offset > self.log_start_offset())
+    }
+
+    /// Whether all segments are missing, and another replica may have their records.
+    #[must_use]
+    pub fn is_emptied(&self) -> bool {
+        self.is_damaged() && self.size_bytes() == 0 && !self.is_loss_confirmed()
     }
 
     /// The damaged ranges above the log start offset, ascending. A range is empty if only extra bytes are invalid.

@@ -30,7 +30,7 @@ impl Log {
             names,
             end,
             has_producers: self.appender.lock().producers.len() > 0,
-            is_marked_remote: self.may_start_before_segments() && fs::exists(self.folder.file(REMOTE_MARKER)),
+            is_marked_remote: self.may_start_before_segments() && fs::try_exists(self.folder.file(REMOTE_MARKER))?,
             // An epoch without records is in no file.
             epochs: self.epochs.read().entries().iter().filter(|epoch| epoch.start_offset < end).copied().collect(),
             snapshots: self.snapshots.offsets(),

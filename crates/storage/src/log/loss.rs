@@ -9,6 +9,8 @@ use super::{Log, UncommittedTransactions};
 use crate::error::StorageError;
 use crate::leader_epoch_cache::EpochEnd;
 use crate::lost_offsets;
+use crate::removal::Reason;
+use crate::segment::{DamagedRange, Segment};
 
 #[doc(hidden)]
 impl Log {
@@ -63,7 +65,9 @@ impl Log {
     /// Whether no replica has any of the damaged records.
     #[must_use]
     pub fn is_loss_confirmed(&self) -> bool {
-        !self.is_distrusted() && self.damaged_offsets().iter().all(|range| self.is_lost(range))
+        !self.is_distrusted()
+            && self.unreadable_offsets().is_empty()
+            && self.damaged_offsets().iter().all(|range| self.is_lost(range))
     }
 
     /// Whether all damage consists of missing segments that no repair awaits.
@@ -79,6 +83,31 @@ impl Log {
         let range = shared.flat_map(|segment| segment.damaged()).find(|r| r.end_offset > self.log_start_offset())?;
         (self.config().cleanup_policy.compact && self.is_loss_confirmed())
             .then_some(range.first_offset..range.end_offset)
+    }
+
+    /// As [`Self::loss_that_blocks_compaction`], if a repair may omit all damaged bytes of that segment. Blocks.
+    #[must_use]
+    pub fn removable_loss(&self) -> Option<Range<i64>> {
+        let lost = self.loss_that_blocks_compaction()?;
+        let segment = self.segments.read().floor(lost.start).cloned()?;
+        let is_proven = |range: &DamagedRange| {
+            Reason::corrupt(&segment, range).covers(&(range.first_offset.max(lost.start)..range.end_offset))
+        };
+        segment.damaged().iter().all(is_proven).then_some(lost)
+    }
+
+    /// The first damaged range whose bytes are valid when they are read again, so that a repair needs no other replica.
+    /// Blocks.
+    #[must_use]
+    pub fn damage_with_intact_bytes(&self) -> Option<Range<i64>> {
+        self.all_segments().iter().find_map(|segment| {
+            let mut needed = segment.damaged().into_iter().filter(|range| range.end_offset > self.log_start_offset());
+            needed.find(|range| self.is_intact_now(segment, range)).map(|range| range.first_offset..range.end_offset)
+        })
+    }
+
+    pub(super) fn is_intact_now(&self, segment: &Segment, range: &DamagedRange) -> bool {
+        range.position < range.end_position && segment.is_intact_now(range, &self.bounds(segment)).unwrap_or(false)
     }
 
     /// The end of the damaged offsets from `offset` on that belong to one leader epoch.

@@ -216,7 +216,7 @@ impl Log {
     /// Path of the producer snapshot at the base offset of a segment. The flusher drops snapshots if segments roll
     /// faster than it runs, so this writes a missing one.
     fn producer_snapshot_at(&self, offset: i64) -> Result<PathBuf, StorageError> {
-        if !self.snapshots.has(offset) || !ottla_env::fs::exists(self.snapshots.path(offset)) {
+        if !self.snapshots.has(offset) || !ottla_env::fs::try_exists(self.snapshots.path(offset))? {
             let _no_truncation = self.flushing.lock();
             self.check_usable()?;
             let first = self.first_segment_offset();

@@ -60,6 +60,10 @@ impl Log {
         if !segment.is_damaged() {
             return Ok(None);
         }
+        if segment.damaged().iter().any(|range| self.is_intact_now(segment, range)) {
+            let reason = "its records are intact, and await a repair".to_owned();
+            return Err(StorageError::Corrupt { path: segment.log_path(), reason });
+        }
         if !self.has_room_for_copy(segment.size()) {
             return Err(io::Error::from(io::ErrorKind::StorageFull).into());
         }

@@ -36,7 +36,7 @@ impl Log {
     pub(super) fn mark_remote_part(&self) -> Result<(), StorageError> {
         self.is_marked_remote.store(true, Ordering::Release);
         let path = self.folder.file(REMOTE_MARKER);
-        if fs::exists(&path) {
+        if matches!(fs::try_exists(&path), Ok(true)) {
             return Ok(());
         }
         let created = File::create_briefly(path).map_err(StorageError::Open);

@@ -10,6 +10,7 @@ use super::remote::Kept;
 use crate::error::StorageError;
 use crate::file_names::TEMPORARY;
 use crate::loader::create_segment;
+use crate::log_folder::is_missing;
 use crate::removal::Reason;
 use crate::{leader_epoch_cache, producer_snapshot};
 
@@ -92,7 +93,7 @@ impl Log {
     fn check_inodes(&self) -> Result<(), StorageError> {
         let paths = [0, 1, 2, 3, 4, 5, 6, 7].map(|n| self.folder.file(&format!("probe-{n}{TEMPORARY}")));
         let created = paths.iter().try_for_each(|path| fs::File::create_briefly(path).map(drop));
-        paths.iter().filter(|path| fs::exists(path)).try_for_each(fs::remove_file)?;
+        paths.iter().filter(|path| !is_missing(path)).try_for_each(fs::remove_file)?;
         Ok(created?)
     }
 

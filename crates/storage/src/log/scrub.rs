@@ -3,6 +3,7 @@
 //! The step reads without a lock, so a truncation, a swap or a deletion can make an intact segment look damaged.
 //! It therefore reports damage only if the log still has the same segment, with the same bytes and neighbors.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use ottla_env::fs;
@@ -10,6 +11,9 @@ use ottla_env::fs;
 use super::Log;
 use crate::error::StorageError;
 use crate::segment::{Scrubbed, Segment, SegmentScrub};
+
+/// The least progress of a step whose read has failed.
+const SKIPPED_BYTES_MIN: u64 = 1 << 20;
 
 /// A byte of a log. It stays usable after any change of the log, because replaced bytes are new and need no check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,32 +73,43 @@ impl Log {
         let has_more = |segment: &&Arc<Segment>| segment.size() > 0 && ScrubPosition::end_of(segment) > from;
         let segment = self.segments.read().from(from.segment.max(self.log_start_offset())).find(has_more).cloned()?;
         let (position, bounds) = (from.within(&segment), self.bounds(&segment));
-        Some((SegmentScrub::new(segment, bounds), position))
+        Some((SegmentScrub::new(segment, bounds, self.log_start_offset()), position))
     }
 
     /// Reports what a read from `position` has found, unless a change of the log may explain it.
     pub(crate) fn finish_scrub(&self, scrub: &SegmentScrub, position: u64, read: Scrubbed) -> ScrubStep {
-        let end = read.as_ref().map_or(scrub.size, |(end, _)| *end);
-        let to = ScrubPosition { segment: scrub.segment.base_offset(), position: end };
+        let segment = &scrub.segment;
+        let end = match &read {
+            Ok((end, _)) => *end,
+            // The failure may precede `position`, because a step begins with an earlier batch.
+            Err(error) => error
+                .failed_read()
+                .map_or(scrub.size, |(_, failed)| failed.end.max(position + SKIPPED_BYTES_MIN).min(scrub.size)),
+        };
+        let to = ScrubPosition { segment: segment.base_offset(), position: end };
         let advanced = ScrubStep::Advanced { to, bytes: end.saturating_sub(position) };
-        if read.as_ref().is_ok_and(|(_, damaged)| damaged.is_empty()) {
+        if read.as_ref().is_ok_and(|(_, damaged)| damaged.is_empty()) && segment.unreadable().is_none() {
             return advanced;
         }
         let _no_removal = self.flushing.lock();
-        let is_held = self.segments.read().holds(&scrub.segment);
-        if !is_held || self.check_usable().is_err() || !scrub.is_current(&self.bounds(&scrub.segment)) {
+        let is_held = self.segments.read().holds(segment);
+        if !is_held || self.check_usable().is_err() || !scrub.is_current(&self.bounds(segment)) {
             return ScrubStep::Retry;
         }
         match read {
             Ok((_, mut damaged)) => {
                 damaged.retain(|range| range.end_offset > self.log_start_offset());
                 damaged.into_iter().for_each(|range| scrub.report(range));
+                segment.record_readable(position..end);
             }
             Err(error) => match &error {
                 StorageError::Io(io) | StorageError::Open(io) if fs::is_refusal(io) => return ScrubStep::Retry,
                 _ if error.is_missing_file() => self.suspect_files_after(&error),
+                StorageError::Io(io) | StorageError::Open(io) if io.kind() != ErrorKind::PermissionDenied => {
+                    segment.record_unreadable(position..end, io, self.log_start_offset());
+                }
                 _ => {
-                    tracing::warn!(event = "scrub_segment_skipped", path = %scrub.segment.log_path().display(), %error,
+                    tracing::warn!(event = "scrub_segment_skipped", path = %segment.log_path().display(), %error,
                     "cannot scrub a segment; retrying in the next pass")
                 }
             },

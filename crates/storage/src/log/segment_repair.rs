@@ -4,8 +4,9 @@
 //!   old   ├── intact ──┼▓▓▓ damaged ▓▓▓┼── intact ──┼▓▓▓ damaged ▓▓▓┼── intact ──┤
 //!   new   ├── copied ──┼─── fetched ───┼── copied ──┤├─ no source ─┤├── copied ──┤
 //! ```
-//! Offsets without a source become an empty segment, which stays damaged. The new segments replace the old one as after
-//! a [compaction](super::replace), so the log stays in use, and a crash leaves either version.
+//! Offsets without a source become an empty segment, which stays damaged. That requires [evidence](Reason::corrupt)
+//! that they are lost, so the repair fails if no replica supplies an unreadable range. The new segments replace the old
+//! one as after a [compaction](super::replace), so the log stays in use, and a crash leaves either version.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -21,7 +22,7 @@ use crate::batch_scan::is_message_set;
 use crate::cleaner::SourceReader;
 use crate::disk_space::SpaceUse;
 use crate::error::StorageError;
-use crate::removal::Doubt;
+use crate::removal::{Doubt, Reason};
 use crate::segment::{Around, DamagedRange, Segment, Until};
 
 /// Size of a read or a write.
@@ -54,6 +55,10 @@ pub struct SegmentRepair {
     position: u64,
     /// The rest of the current damaged range, and whether the old segment has corrupt bytes for it.
     wanted: (Range<i64>, bool),
+    /// Which of the wanted offsets may stay without a source.
+    evidence: Reason,
+    /// Offsets that were skipped without evidence. The repair cannot finish then.
+    unproven: Option<Range<i64>>,
     /// Whether the offsets from `end_offset` up to `wanted` have no source.
     is_skipping: bool,
     drops_corrupt_bytes: bool,
@@ -68,9 +73,12 @@ pub struct SegmentRepair {
 }
 
 impl SegmentRepair {
-    /// Begins the repair of the first damaged segment that reaches `end_offset`.
+    /// Begins the repair of the first segment with a damaged or unreadable range that reaches `end_offset`.
     pub fn begin(log: &Arc<Log>, end_offset: i64) -> Result<Self, RepairError> {
-        let has_damage = |segment: &Arc<Segment>| segment.damaged().iter().any(|range| range.end_offset >= end_offset);
+        let has_damage = |segment: &Arc<Segment>| {
+            segment.damaged().iter().any(|range| range.end_offset >= end_offset)
+                || segment.unreadable().is_some_and(|known| known.offsets.end >= end_offset)
+        };
         let no_truncation = log.flushing.lock();
         let old = log.all_segments().into_iter().find(has_damage).ok_or(RepairError::Interrupted)?;
         log.interrupt_cleaning();
@@ -85,6 +93,8 @@ impl SegmentRepair {
             damaged: VecDeque::new(),
             position: 0,
             wanted: (0..0, false),
+            evidence: Reason::EMPTY,
+            unproven: None,
             is_skipping: false,
             drops_corrupt_bytes: false,
             new: Vec::new(),
@@ -96,11 +106,10 @@ impl SegmentRepair {
         drop(no_truncation);
         log.flush()?;
         log.write_pending_snapshots()?;
-        // This fails if the damage is an unreadable sector, which the copy skips. The copy checks all other batches
-        // again.
+        // This fails at an unreadable sector. The copy checks all batches again.
         let _ = repair.old.verify(Around::Position(0), Until::END, &log.bounds(&repair.old));
         log.update_manifest()?;
-        repair.damaged = repair.old.damaged().into();
+        repair.damaged = repair.old.damaged().into_iter().filter(|r| !log.is_intact_now(&repair.old, r)).collect();
         repair.begin_segment()?;
         Ok(repair)
     }
@@ -133,16 +142,38 @@ impl SegmentRepair {
             if !self.wanted.0.is_empty() {
                 return Ok(Some(self.wanted.0.clone()));
             }
-            let next = self.damaged.pop_front();
-            let end = next.as_ref().map_or(self.old.size(), |range| range.position);
-            let mut reader = SourceReader::new(self.old.file()?, self.position, end, IO_BYTES);
-            while let Some((at, batch)) = reader.next()? {
-                self.add(&at.header, batch)?;
+            if !self.copy_intact_batches()? {
+                continue;
             }
-            self.position = next.as_ref().map_or(end, |range| range.end_position);
-            let Some(range) = next else { return Ok(None) };
+            let Some(range) = self.damaged.pop_front() else { return Ok(None) };
+            (self.position, self.evidence) = (range.end_position, Reason::corrupt(&self.old, &range));
             self.wanted = (range.first_offset..range.end_offset, range.position < range.end_position);
         }
+    }
+
+    /// Copies the batches up to the next damaged range. Returns false if a read has failed; the offsets up to the next
+    /// readable batch are wanted then.
+    fn copy_intact_batches(&mut self) -> Result<bool, RepairError> {
+        let (end, end_offset) = match self.damaged.front() {
+            Some(range) => (range.position, range.first_offset),
+            None => (self.old.size(), self.log.bounds(&self.old).next_segment.ok_or(RepairError::Interrupted)?),
+        };
+        let mut reader = SourceReader::new(self.old.file()?, self.position, end, IO_BYTES);
+        let error = loop {
+            match reader.next() {
+                Ok(Some((at, batch))) => self.add(&at.header, batch)?,
+                Ok(None) => {
+                    self.position = end;
+                    return Ok(true);
+                }
+                Err(error) => break error,
+            }
+        };
+        let Some((_, failed)) = error.failed_read() else { return Err(error.into()) };
+        let (position, offset) = self.old.first_readable(failed.end..end)?.unwrap_or((end, end_offset));
+        self.wanted = (self.end_offset.max(self.wanted.0.start)..offset, true);
+        (self.position, self.evidence) = (position, Reason::EMPTY);
+        Ok(false)
     }
 
     /// Adds the result of a fetch for the wanted offsets, which [`Log::examine`] has accepted.
@@ -174,6 +205,10 @@ impl SegmentRepair {
     pub fn skip_to(&mut self, offset: i64) {
         let (wanted, has_bytes) = &mut self.wanted;
         if offset.min(wanted.end) > wanted.start {
+            let needed = wanted.start.max(self.log.log_start_offset())..offset.min(wanted.end);
+            if !self.evidence.covers(&needed) {
+                self.unproven.get_or_insert(needed);
+            }
             wanted.start = offset.min(wanted.end);
             self.is_skipping = true;
             self.drops_corrupt_bytes |= *has_bytes && offset > self.log.log_start_offset();
@@ -242,6 +277,10 @@ impl SegmentRepair {
 
     fn check(&self) -> Result<(), RepairError> {
         self.log.check_usable()?;
+        if let Some(offsets) = &self.unproven {
+            let reason = format!("no replica has supplied the offsets {offsets:?}, whose records may be intact");
+            return Err(StorageError::Corrupt { path: self.old.log_path(), reason }.into());
+        }
         let is_current = self.log.cleaning_ticket() == self.ticket && self.log.segments.read().holds(&self.old);
         if is_current { Ok(()) } else { Err(RepairError::Interrupted) }
     }

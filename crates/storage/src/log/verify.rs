@@ -97,8 +97,8 @@ impl Log {
         check_damage(segment, offset)
     }
 
-    /// Takes the log directory offline if the device cannot be read. A file that became shorter or disappeared does
-    /// not: the rest of the directory may be intact.
+    /// Takes the log directory offline if the device has failed. A missing or short file, an unreadable part of a
+    /// segment and a lack of memory do not: the rest of the directory may be intact.
     pub(super) fn or_offline_if_broken<T>(&self, result: Result<T, StorageError>) -> Result<T, ReadError> {
         Ok(self.or_offline_unless_short(result)?)
     }
@@ -106,6 +106,9 @@ impl Log {
     /// As [`Self::or_offline_if_broken`], for callers other than reads.
     pub(super) fn or_offline_unless_short<T>(&self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         let result = result.inspect_err(|error| self.suspect_files_after(error));
-        if result.as_ref().is_err_and(StorageError::is_missing_file) { result } else { self.or_offline(result) }
+        let is_contained = |error: &StorageError| {
+            error.is_missing_file() || error.may_pass() && !error.is_disk_full() || self.record_failed_read(error)
+        };
+        if result.as_ref().is_err_and(is_contained) { result } else { self.or_offline(result) }
     }
 }

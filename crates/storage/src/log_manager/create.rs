@@ -130,7 +130,7 @@ impl LogManager {
         strays::rename_unopened(&self.dirs, &wanted.topic, wanted.partition, wanted.topic_id)?;
         strays::remove_unfinished(&self.dirs, &wanted.topic, wanted.partition)?;
         let name = partition_dir(&wanted.topic, wanted.partition);
-        if self.online().any(|dir| fs::exists(dir.path().join(&name))) {
+        if self.dir_containing(&name)?.is_some() {
             return Ok(None);
         }
         let assigned = if let Placement::In(id) = wanted.placement { Some(id) } else { None };
@@ -148,7 +148,7 @@ impl LogManager {
     fn placed(&self, place: usize, wanted: WantedLog) -> Result<Job, StorageError> {
         let name = partition_dir(&wanted.topic, wanted.partition);
         strays::rename_unopened(&self.dirs, &wanted.topic, wanted.partition, wanted.topic_id)?;
-        let existing = self.online().find(|dir| fs::exists(dir.path().join(&name)));
+        let existing = self.dir_containing(&name)?;
         let (dir, options) = match existing {
             Some(dir) => (dir, checkpointed(dir, &wanted, &name)),
             None => {
@@ -166,6 +166,16 @@ impl LogManager {
         }
         dir.count_log(1);
         Ok(Job { place, wanted, dir: Arc::clone(dir), options })
+    }
+
+    /// The online log directory that has a partition directory with this name.
+    fn dir_containing(&self, name: &str) -> Result<Option<&Arc<LogDir>>, StorageError> {
+        for dir in self.online() {
+            if fs::try_exists(dir.path().join(name))? {
+                return Ok(Some(dir));
+            }
+        }
+        Ok(None)
     }
 
     fn directory_for(&self, placement: Placement) -> Result<&Arc<LogDir>, StorageError> {

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ottla_env::{fs, supervisor, time};
+use ottla_env::{supervisor, time};
 
 use super::remove::key_of;
 use super::{CLUSTER_METADATA, LogManager};
@@ -24,6 +24,7 @@ use crate::error::StorageError;
 use crate::file_names::partition_dir;
 use crate::log::Log;
 use crate::log_dir::LogDir;
+use crate::log_folder::is_missing;
 
 const TICK_MS: i64 = 1_000;
 /// Shortest interval of the maintenance thread, however short the configured intervals are.
@@ -204,7 +205,7 @@ fn is_unopened(dir: &LogDir, logs: &[Arc<Log>], key: &PartitionKey) -> bool {
     let (topic, partition) = key;
     let is_open = || logs.iter().any(|log| log.partition() == *partition && log.topic() == topic);
     // Thousands of deleted partitions must not cost a search each.
-    fs::exists(dir.path().join(partition_dir(topic, *partition))) && !is_open()
+    !is_missing(&dir.path().join(partition_dir(topic, *partition))) && !is_open()
 }
 
 /// Checkpoints an offset of each log. Usually the logs are the same as the last time, and few have changed.

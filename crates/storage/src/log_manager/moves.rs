@@ -19,6 +19,7 @@ use crate::error::StorageError;
 use crate::file_names::{future_dir, partition_dir};
 use crate::log::{Log, OpenOptions};
 use crate::log_dir::LogDir;
+use crate::log_folder::is_missing;
 use crate::removal::Reason;
 
 /// Partitions whose requested directory is remembered. The oldest entry is dropped for a new one.
@@ -302,7 +303,7 @@ pub(super) fn load_futures(
         }
         let name = partition_dir(&topic, partition);
         // A log that cannot be opened still has its directory.
-        let is_alone = !dirs.iter().any(|dir| fs::exists(dir.path().join(&name)));
+        let is_alone = dirs.iter().all(|dir| is_missing(&dir.path().join(&name)));
         let is_log = is_alone && all_online && log_failure(&copy, promote(&copy, dirs));
         copy.dir().count_log(1);
         let into = if is_log { &mut *logs } else { &mut futures };
@@ -341,7 +342,7 @@ fn remove_unfinished(dir: &LogDir, name: &str, error: &StorageError) {
         return dir.set_offline(&error.to_string());
     }
     let path = dir.path().join(name);
-    if !fs::exists(&path) {
+    if is_missing(&path) {
         return;
     }
     dir.mark_names_dirty();

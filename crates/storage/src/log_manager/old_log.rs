@@ -110,8 +110,7 @@ impl OldLog {
     /// Prevents the deletion of this log if it may have committed batches at offsets that `copy` is about to skip.
     pub(super) fn check_gap(&self, copy: &Log, gap: Range<i64>) -> Result<(), StorageError> {
         let (start, end) = (gap.start.max(self.committed().start), gap.end.min(self.committed().end));
-        // Only a marker that certainly exists need not be written.
-        if start >= end || fs::exists(self.path().join(SKIPPED_MARKER)) {
+        if start >= end || fs::try_exists(self.path().join(SKIPPED_MARKER))? {
             return Ok(());
         }
         match self.reader(copy)?.read_verified(start, 1, end, true) {

@@ -21,7 +21,7 @@ use crate::config::LogConfig;
 use crate::disk_full::Chore;
 use crate::error::{OpenError, StorageError};
 use crate::file_names::{DirKind, parse_partition_dir, partition_dir};
-use crate::inventory::{self, Entry, Inventory};
+use crate::inventory::{self, Entry, Inventory, Noted};
 use crate::loader::RecoveryReport;
 use crate::log::{Log, LogEnd, OpenOptions};
 use crate::log_dir::LogDir;
@@ -144,7 +144,9 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
 fn missing_logs(dirs: &[Arc<LogDir>], logs: &Logs, mut skipped: BTreeSet<PartitionKey>) -> BTreeSet<PartitionKey> {
     let is_open = |(topic, partition): &PartitionKey| logs.get(topic).is_some_and(|logs| logs.contains_key(partition));
     for dir in dirs {
-        let is_gone = |key: &PartitionKey| !is_open(key) && !fs::exists(dir.path().join(partition_dir(&key.0, key.1)));
+        let is_gone = |key: &PartitionKey| {
+            !is_open(key) && !matches!(fs::try_exists(dir.path().join(partition_dir(&key.0, key.1))), Ok(true))
+        };
         skipped.extend(dir.high_watermarks.partitions_where(|key, offset| offset > 0 && is_gone(key)));
     }
     skipped.retain(|key| !is_open(key));
@@ -301,7 +303,7 @@ fn plan_jobs(
 fn open_log(job: Job, skipped: &Mutex<BTreeSet<PartitionKey>>) -> Option<Arc<Log>> {
     let Job { dir, name, is_future, topic, partition, topic_id, config, options, entry } = job;
     let path = dir.path().join(&name);
-    let unchanged = entry.filter(|entry| entry.holds(&path, options.recovery_point));
+    let unchanged = entry.as_ref().filter(|entry| entry.holds(&path, options.recovery_point));
     let found = match &unchanged {
         // An empty log was never flushed, so its partition.metadata may be missing.
         Some(entry) if entry.has_records() => {
@@ -319,7 +321,8 @@ fn open_log(job: Job, skipped: &Mutex<BTreeSet<PartitionKey>>) -> Option<Arc<Log
             Ok(None)
         }
         Ok(Some((folder, topic_id))) => {
-            Log::open_in(folder, &topic, partition, topic_id, config, options, unchanged.as_ref()).map(Some)
+            let noted = entry.as_ref().map(|entry| Noted { entry, is_unchanged: unchanged.is_some() });
+            Log::open_in(folder, &topic, partition, topic_id, config, options, noted).map(Some)
         }
         Err(error) => Err(error),
     };

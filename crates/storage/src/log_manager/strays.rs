@@ -35,7 +35,7 @@ pub(super) fn rename_unopened(
 ) -> Result<(), StorageError> {
     for dir in dirs.iter().filter(|dir| dir.check_online().is_ok()) {
         let path = dir.path().join(partition_dir(topic, partition));
-        if !fs::exists(&path) {
+        if !fs::try_exists(&path)? {
             continue;
         }
         let found = match partition_metadata::read_or_restore(&path, Some(topic_id))? {
@@ -60,7 +60,7 @@ pub(super) fn rename_unopened(
 pub(super) fn remove_unfinished(dirs: &[Arc<LogDir>], topic: &str, partition: i32) -> Result<(), StorageError> {
     for dir in dirs.iter().filter(|dir| dir.check_online().is_ok()) {
         let path = dir.path().join(partition_dir(topic, partition));
-        if fs::exists(&path) && partition_metadata::read(&path)?.is_none() && !has_records(&path)? {
+        if fs::try_exists(&path)? && partition_metadata::read(&path)?.is_none() && !has_records(&path)? {
             let away = dir.rename(&path, &Reason::EMPTY.dir_name(topic, partition))?;
             dir.remove_later(away, true, 0);
         }

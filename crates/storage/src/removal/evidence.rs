@@ -9,7 +9,7 @@ use ottla_protocol::{Uuid, record_batch};
 use super::Reason;
 use crate::error::StorageError;
 use crate::log::Log;
-use crate::segment::Segment;
+use crate::segment::{DamagedRange, Segment};
 
 const ALL: Range<i64> = i64::MIN..i64::MAX;
 
@@ -74,6 +74,13 @@ impl Reason {
         let is_replaced = new.first().is_some_and(|new| new.base_offset() == first.base_offset())
             && new.iter().all(|new| !new.log_file().is_unsynced());
         Self::provided(is_replaced, "replaced", first.base_offset()..last.offsets().end)
+    }
+
+    /// The bytes of a damaged range are missing, or were read again just now and have no batch with a valid checksum.
+    /// A failed read is no evidence.
+    pub(crate) fn corrupt(segment: &Segment, range: &DamagedRange) -> Self {
+        let is_proven = range.position == range.end_position || matches!(segment.has_valid_batch(range), Ok(false));
+        Self::provided(is_proven, "corrupt", range.first_offset..range.end_offset)
     }
 
     /// A future log has only copies of the records of the current log.

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use ottla_env::fs::{self, File};
-use ottla_env::sim::{DiskFaults, DiskOperation, Sim, host};
+use ottla_env::sim::{Sim, host};
 use ottla_protocol::Uuid;
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 
 use super::*;
 use crate::meta_properties::MetaProperties;
-use crate::{AppendOrigin, CleanupPolicy, Log, LogConfig, LogManagerOptions};
+use crate::{AppendOrigin, CleanupPolicy, Log, LogConfig, LogManagerOptions, SegmentRepair};
 
 const DAY_MS: i64 = 86_400_000;
 const WEEKLY: Pacing = Pacing { interval_ms: 7 * DAY_MS };
@@ -94,17 +94,38 @@ fn a_deleted_or_truncated_segment_is_found_although_it_is_open() {
 }
 
 #[test]
-fn only_a_repeated_read_error_is_damage_and_the_directory_stays_online() {
+fn a_read_error_is_no_damage_and_ends_when_the_bytes_can_be_read() {
     with_log(async |_, log| {
         host("main").refuse_files(1);
         assert_eq!(log.scrub(ScrubPosition::default(), 250), ScrubStep::Retry);
-        host("main").fail_disk_at(DiskOperation::Read, 1);
+        let path = log.all_segments()[1].log_path();
+        host("main").set_bad_sector(&path, Some(5)).expect("the file exists");
         assert_eq!(scrub(log, 250), []);
-        host("main").set_disk_faults(DiskFaults { read_errors: 1_000_000, ..DiskFaults::default() });
-        log.scrub(ScrubPosition { segment: 10, position: 0 }, 250);
-        host("main").set_disk_faults(DiskFaults::default());
-        assert_eq!(scrub(log, 250), [(10, 20)]);
-        log.dir().check_online().expect("online");
+        assert!(log.is_damaged() && !log.is_loss_confirmed() && log.dir().check_online().is_ok());
+        let mut retries = Vec::new();
+        for second in 0..100 {
+            retries.extend(log.retry_unreadable().iter().map(|offsets| (second, offsets.start, offsets.end)));
+            time::sleep(Duration::from_millis(1_001)).await;
+        }
+        assert_eq!(retries, [0, 1, 2, 4, 8, 16, 32, 62, 92].map(|second| (second, 10, 20)));
+        host("main").set_bad_sector(&path, None).expect("the file exists");
+        assert_eq!(scrub(log, 250), []);
+        assert!(!log.is_damaged());
+    });
+}
+
+#[test]
+fn a_repair_cannot_omit_unreadable_records() {
+    with_log(async |manager, _| {
+        let log = manager.get("t", 0).expect("created");
+        host("main").set_bad_sector(log.all_segments()[1].log_path(), Some(5)).expect("the file exists");
+        scrub(&log, 250);
+        let mut repair = SegmentRepair::begin(&log, 20).expect("begun");
+        assert_eq!(repair.next_wanted().expect("copied"), Some(10..20));
+        repair.skip_to(20);
+        let error = repair.finish().expect_err("no evidence").to_string();
+        assert!(error.contains("10..20, whose records may be intact"), "{error}");
+        assert_eq!(log.size_bytes(), 35 * BATCH);
     });
 }
 

@@ -115,7 +115,7 @@ impl Segment {
     /// dropped: an earlier process may have truncated the file and died before its sync.
     pub(super) fn cut_aborted(&self, offset: i64) -> Result<(), StorageError> {
         let file = self.aborted.file();
-        if self.aborted.is_empty() && !fs::exists(file.path()) {
+        if self.aborted.is_empty() && !fs::try_exists(file.path())? {
             return Ok(());
         }
         // A power failure may leave garbage in an entry, so keep only ascending ones.

@@ -49,7 +49,7 @@ impl Segment {
     /// continue. `reason` must cover the records from `log_start_offset` on.
     pub(crate) fn delete(&self, reason: Reason, log_start_offset: i64, due_ms: i64) -> Result<(), StorageError> {
         reason.check(&self.log_path(), self.base_offset.max(log_start_offset)..self.offsets().end)?;
-        let suffix = self.free_suffix();
+        let suffix = self.free_suffix()?;
         let name = |kind| offset_file(self.base_offset, kind) + &suffix;
         let renamed = [
             self.log_file.rename_deleted(&suffix)?,
@@ -73,13 +73,19 @@ impl Segment {
     }
 
     /// The suffix `.deleted`, with a number before it while a deleted segment with this base offset still exists.
-    fn free_suffix(&self) -> String {
+    fn free_suffix(&self) -> Result<String, StorageError> {
         let taken = |suffix: &str| {
             let names = [LOG, INDEX, TIME_INDEX, TXN_INDEX].map(|kind| offset_file(self.base_offset, kind) + suffix);
-            names.iter().any(|name| fs::exists(self.folder.file(name)))
+            names.iter().try_fold(false, |is_taken, name| {
+                Ok::<_, StorageError>(is_taken || fs::try_exists(self.folder.file(name))?)
+            })
         };
         let numbered = |n: u64| if n == 0 { DELETED.to_owned() } else { format!(".{n}{DELETED}") };
-        (0..u64::MAX).map(numbered).find(|suffix| !taken(suffix)).unwrap_or_else(|| DELETED.to_owned())
+        let mut number = 0;
+        while taken(&numbered(number))? {
+            number += 1;
+        }
+        Ok(numbered(number))
     }
 
     /// Removes the files of an abandoned compaction. The next start removes those that this call cannot.
@@ -87,7 +93,7 @@ impl Segment {
         self.close();
         for path in [self.log_path(), self.offsets.file().path(), self.times.file().path(), self.aborted.file().path()]
         {
-            if fs::exists(&path)
+            if !is_missing(&path)
                 && let Err(error) = fs::remove_file(&path)
             {
                 tracing::warn!(event = "file_removal_failed", path = %path.display(), %error,

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ottla_env::sync::Mutex;
 
+use super::unreadable::Unreadable;
 use crate::batch_scan::BatchAt;
 use crate::epoch_order::Reached;
 
@@ -45,6 +46,7 @@ pub struct DamagedRange {
 pub(super) struct Integrity {
     suffix: AtomicU64,
     damaged: AtomicBool,
+    is_unreadable: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -56,6 +58,7 @@ struct State {
     frontiers: Vec<Frontier>,
     /// Damaged ranges, ascending.
     damaged: Vec<DamagedRange>,
+    unreadable: Option<Box<Unreadable>>,
     /// Number of truncations and repairs. A verification that ran during one may have read old and new bytes.
     cuts: u64,
     /// The size of the segment at the last [`Integrity::expire`].
@@ -86,7 +89,12 @@ pub(super) struct Frontier {
 impl Integrity {
     /// Nothing below `size` is verified yet.
     pub(super) fn new(size: u64) -> Self {
-        Self { suffix: AtomicU64::new(size), damaged: AtomicBool::new(false), state: Mutex::default() }
+        Self {
+            suffix: AtomicU64::new(size),
+            damaged: false.into(),
+            is_unreadable: false.into(),
+            state: Mutex::default(),
+        }
     }
 
     /// Whether everything from `position` on is sound.
@@ -163,6 +171,19 @@ impl Integrity {
         if self.is_damaged() { self.state.lock().damaged.clone() } else { Vec::new() }
     }
 
+    pub(super) fn unreadable(&self) -> Option<Unreadable> {
+        self.is_unreadable.load(Ordering::Acquire).then(|| self.state.lock().unreadable.as_deref().cloned())?
+    }
+
+    pub(super) fn update_unreadable<T>(&self, update: impl FnOnce(&mut Option<Unreadable>) -> T) -> T {
+        let mut state = self.state.lock();
+        let mut unreadable = state.unreadable.take().map(|boxed| *boxed);
+        let result = update(&mut unreadable);
+        self.is_unreadable.store(unreadable.is_some(), Ordering::Release);
+        state.unreadable = unreadable.map(Box::new);
+        result
+    }
+
     /// Number of truncations. A caller reads it before it starts a verification.
     pub(super) fn cuts(&self) -> u64 {
         self.state.lock().cuts
@@ -194,6 +215,7 @@ impl Integrity {
 
     /// Records that the segment is truncated to `position` and `offset`, or is about to be.
     pub(super) fn cut(&self, position: u64, offset: i64) {
+        self.update_unreadable(|known| *known = known.take().and_then(|known| known.before(position, offset)));
         let mut state = self.state.lock();
         state.cuts += 1;
         state.frontiers.clear();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_env::fs::{self, File};
+use ottla_env::fs::File;
 
 use super::integrity::{DamagedRange, Findings};
 use super::walk::Walk;
@@ -17,6 +17,7 @@ pub(crate) struct SegmentScrub {
     pub(crate) segment: Arc<Segment>,
     pub(crate) size: u64,
     bounds: Bounds,
+    log_start_offset: i64,
     cuts: u64,
 }
 
@@ -25,8 +26,8 @@ pub(crate) type Scrubbed = Result<(u64, Vec<DamagedRange>), StorageError>;
 
 impl SegmentScrub {
     /// The caller must prevent changes of the log.
-    pub(crate) fn new(segment: Arc<Segment>, bounds: Bounds) -> Self {
-        Self { size: segment.size(), cuts: segment.integrity.cuts(), segment, bounds }
+    pub(crate) fn new(segment: Arc<Segment>, bounds: Bounds, log_start_offset: i64) -> Self {
+        Self { size: segment.size(), cuts: segment.integrity.cuts(), segment, bounds, log_start_offset }
     }
 
     /// Whether the segment has only grown since. `bounds` are the current ones.
@@ -38,27 +39,26 @@ impl SegmentScrub {
     /// Reads about `bytes` from `position` on, which need not be the start of a batch.
     pub(crate) fn read(&self, position: u64, bytes: u64) -> Scrubbed {
         // Opening the file by its name also detects a deletion that an open descriptor hides.
-        let file = Arc::new(File::open_direct(self.segment.log_path()).map_err(StorageError::Open)?);
+        let file = self.segment.on_device()?;
+        let position = position.max(self.start_position());
         let anchor = self.anchor(&file, position);
         // Without a usable index, each step begins at the start of the file. Doubling keeps the total linear.
         let end = position + bytes.max(position - anchor.map_or(0, |at| at.position));
         let walk = |anchor| Walk::new(&self.segment, &file, self.size, &self.bounds, anchor).run(&Until::position(end));
-        let attempt = || match walk(anchor)? {
+        match walk(anchor)? {
             Some(scrubbed) => Ok(scrubbed),
             // The anchor is damaged. A walk without one always has a result.
             None => Ok(walk(None)?.unwrap_or((self.size, Vec::new()))),
-        };
-        let has_failed = |read: &Scrubbed| matches!(read, Err(StorageError::Io(e)) if fs::is_device_failure(e));
-        let mut read = attempt();
-        if has_failed(&read) {
-            read = attempt();
         }
-        if !has_failed(&read) {
-            return read;
+    }
+
+    /// Where a read of the log start offset would begin. An operator may have deleted records because of a bad sector.
+    fn start_position(&self) -> u64 {
+        if self.log_start_offset <= self.segment.base_offset() {
+            return 0;
         }
-        // An unreadable sector that no client needs must not take the whole log directory offline.
-        let range = self.unreadable(&file, anchor, end);
-        Ok((range.end_position, vec![range]))
+        let entry = self.segment.offsets.floor(self.log_start_offset, Access::MayWait).ok().flatten();
+        entry.map(|entry| entry.position).filter(|position| *position < self.size).unwrap_or(0)
     }
 
     /// A batch at or before `position`, and after all known damage before it. `None` stands for the first batch.
@@ -73,18 +73,6 @@ impl SegmentScrub {
             .filter(|at| Some(at.position) >= damage_end)
             .or_else(|| self.segment.scanner(file, damage_end?, self.size).next().ok()?)
             .filter(|at| at.position <= position)
-    }
-
-    /// The range from `anchor` to the first indexed batch after `end`, or else to the end of the segment.
-    fn unreadable(&self, file: &File, anchor: Option<BatchAt>, end: u64) -> DamagedRange {
-        let (segment, start_of) = (&self.segment, |at: BatchAt| (at.position, at.header.base_offset));
-        let (position, first_offset) = anchor.map_or((0, segment.base_offset), start_of);
-        let entry = segment.offsets.behind(end).unwrap_or_default().into_iter().next();
-        let next = entry.and_then(|entry| segment.batch_at(file, &entry, self.size, Access::MayWait).ok()?);
-        let (end_position, end_offset) =
-            next.map_or((self.size, self.bounds.end_of_damage(first_offset, i64::MAX)), start_of);
-        let reason = "the disk returns an I/O error".to_owned();
-        DamagedRange { segment: segment.base_offset, first_offset, end_offset, position, end_position, reason }
     }
 
     /// Records and logs a damaged range, unless it is known. The intact bytes do not count as verified for reads,

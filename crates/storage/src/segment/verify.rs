@@ -93,6 +93,10 @@ impl Until {
 impl Segment {
     /// Whether the slice from `first` to `end` can answer a read of `offset` without verification.
     pub(crate) fn is_sound(&self, first: &BatchAt, end: u64, offset: i64) -> bool {
+        if self.log_file().take_failed_read() {
+            // A verification records the range, and returns an error to the client instead of closing its connection.
+            self.verify_at_reads();
+        }
         // If the slice begins above `offset`, either compaction left a gap or the batch before has a damaged base
         // offset. So that batch must be verified too.
         let from = if first.header.base_offset <= offset { first.position } else { first.position.saturating_sub(1) };
@@ -258,6 +262,7 @@ impl Segment {
 
     pub(super) fn tell(&self, range: &DamagedRange) {
         self.folder.dir.count_damage();
+        ottla_env::probe("a broker finds damaged records");
         tracing::error!(
             event = "records_damaged", path = %self.log_path().display(), first_offset = range.first_offset, end_offset = range.end_offset,
             position = range.position, end_position = range.end_position, reason = range.reason,

@@ -166,6 +166,7 @@ fn a_gap_before_a_lost_end_stays_a_gap() {
         let broker = broker.restart(|| {
             ["log", "index", "timeindex"].into_iter().for_each(|suffix| remove(format!("{:020}.{suffix}", 6)));
             remove(".ottla-manifest.deleted".to_owned());
+            fs::remove_file(path.with_file_name(".ottla-inventory")).expect("removed");
         });
         let broker = broker.restart(|| remove(format!("{:020}.log", 9)));
         broker.log().confirm_loss(&broker.log().damaged_offsets());

@@ -1,4 +1,4 @@
-//! Reads while disks may fail: each returns the right records, or takes the log directory offline.
+//! Reads while disks may fail: each returns the right records, or an error that the log or its directory records.
 
 use ottla_env::sim::{is_dying, note};
 use ottla_env::{random, time};
@@ -16,13 +16,14 @@ impl Run {
         }
     }
 
-    /// Whether a read succeeds. A disk failure must take the directory offline.
+    /// Whether a read succeeds. A disk failure must take the directory offline, or mark a range as unreadable.
     fn can<T>(&self, log: &Log, read: impl FnOnce() -> Result<T, ReadError>) -> bool {
         match read() {
             Err(ReadError::Storage(error)) => {
                 note(&format!("failed: {error}"));
                 // A look-up by key writes files, and the process may die meanwhile.
-                let is_known = self.is_broken() && log.dir().check_online().is_err();
+                let is_known =
+                    self.is_broken() && (log.dir().check_online().is_err() || !log.unreadable_offsets().is_empty());
                 assert!(is_known || is_dying(), "{error}, and nobody knows");
                 false
             }

@@ -143,9 +143,9 @@ pub(crate) fn remove_the_shutdown_file_twice() {
     assert_eq!(process().previous_broker_epoch(), None, "nobody has stopped since");
 }
 
-/// A disk failed during a search by time. The caller got an error, but the directory stayed online (seed 592).
+/// A disk failed during a search by time. The caller got an error, but nothing recorded it (seed 592).
 #[test]
-fn a_search_by_time_that_cannot_read_takes_the_directory_offline() {
+fn a_search_by_time_that_cannot_read_marks_the_range() {
     Sim::new(1).run(async {
         formatted();
         let manager = process();
@@ -153,7 +153,7 @@ fn a_search_by_time_that_cannot_read_takes_the_directory_offline() {
         log.append_as_leader(&mut record(NOW, 30), 0, AppendOrigin::Client, NOW).expect("appended");
         host("main").set_disk_faults(DiskFaults { read_errors: 1_000_000, ..DiskFaults::default() });
         log.offset_for_timestamp(NOW).expect_err("it cannot be read");
-        log.dir().check_online().expect_err("and everybody knows");
+        assert!(log.unreadable_offsets().iter().any(|range| range.contains(&0)) && log.dir().check_online().is_ok());
     });
 }
 
