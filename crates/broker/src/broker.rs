@@ -138,6 +138,13 @@ impl Broker {
         self.server.image()
     }
 
+    /// The number of replicas that lack records which another replica may have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn replicas_awaiting_repair(&self) -> usize {
+        self.replicas.lacking_records().len()
+    }
+
     /// The epoch of this broker's registration; -1 before it is registered.
     #[must_use]
     pub fn epoch(&self) -> i64 {

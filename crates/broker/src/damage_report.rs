@@ -6,20 +6,59 @@
 //! ```text
 //!   metric NAME VALUE
 //!   replica TOPIC PARTITION KIND FIRST_OFFSET END_OFFSET
+//!   unreadable TOPIC PARTITION KIND FIRST_OFFSET END_OFFSET
+//!   copy TOPIC PARTITION FIRST_OFFSET END_OFFSET FILE<tab>PARTITION_DIRECTORY
 //! ```
 //! KIND is `tiered`, `compacted` if DeleteRecords does not apply, or `plain`. The offsets are those of the first
-//! unreadable range, or -1 if they are unknown.
+//! damaged range, or -1 if they are unknown. `unreadable` names the first range with an I/O error. A `copy` is a file
+//! in a `-stray` directory with valid records that the log has lost.
+//!
+//! A Metadata request with [`INCOMPLETE_TAG`] gets the same field, with a line `TOPIC PARTITION` for each replica that
+//! [lacks records](Partition::lacks_records). That needs only Describe on the topic.
 
 use std::ops::Range;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use ottla_storage::Log;
+use ottla_storage::{Log, LogManager};
 
 use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
 
 /// Tag of the field.
 pub(crate) const TAG: u32 = 10_002;
+pub(crate) const INCOMPLETE_TAG: u32 = 10_005;
 /// Most replicas in the field.
 const LISTED_MAX: usize = 100;
+
+/// The field of [`INCOMPLETE_TAG`].
+pub(crate) fn incomplete(replicas: &ReplicaManager, is_visible: impl Fn(&str) -> bool) -> String {
+    let visible = |partition: &Arc<Partition>| is_visible(&partition.topic);
+    let own = replicas.lacking_records().into_iter().filter(visible).map(|p| format!("{} {}\n", p.topic, p.index));
+    // A follower of release 0.4 reports its damage only to its leader.
+    let led = replicas.online_where(|partition| !partition.incomplete_followers().is_empty());
+    let lines = |p: Arc<Partition>| {
+        p.incomplete_followers().into_iter().map(move |id| format!("{} {} {id}\n", p.topic, p.index))
+    };
+    own.chain(led.into_iter().filter(visible).flat_map(lines)).collect()
+}
+
+impl ReplicaManager {
+    pub(crate) fn lacking_records(&self) -> Vec<Arc<Partition>> {
+        let has_damage = self.logs().log_dirs().iter().any(|dir| dir.damage_found() > 0);
+        if has_damage { self.online_where(Partition::lacks_records) } else { Vec::new() }
+    }
+}
+
+/// The `copy` lines. Blocks.
+pub(crate) fn intact_copies(logs: &LogManager) -> String {
+    let line = |(log, offsets, file): (Arc<Log>, Range<i64>, PathBuf)| {
+        let [file, dir] = [file, log.path()].map(|path| std::path::absolute(&path).unwrap_or(path));
+        let (topic, partition, file, dir) = (log.topic(), log.partition(), file.display(), dir.display());
+        format!("copy {topic} {partition} {} {} {file}\t{dir}\n", offsets.start, offsets.end)
+    };
+    logs.intact_copies().take(LISTED_MAX).map(line).collect()
+}
 
 pub(crate) fn encode(replicas: &ReplicaManager) -> String {
     let logs = replicas.logs();
@@ -42,8 +81,12 @@ fn replica(log: &Log) -> String {
         (None, false) => "compacted",
         (None, true) => "plain",
     };
-    let (first, end) = join_adjacent(&log.damaged_offsets()).first().map_or((-1, -1), |range| (range.start, range.end));
-    format!("replica {} {} {kind} {first} {end}\n", log.topic(), log.partition())
+    let (damaged, unreadable) = (join_adjacent(&log.damaged_offsets()), join_adjacent(&log.unreadable_offsets()));
+    let line = |state: &str, Range { start, end }: &Range<i64>| {
+        format!("{state} {} {} {kind} {start} {end}\n", log.topic(), log.partition())
+    };
+    let damaged = damaged.first().or(unreadable.is_empty().then_some(&(-1..-1))).map(|range| line("replica", range));
+    damaged.into_iter().chain(unreadable.first().map(|range| line("unreadable", range))).collect()
 }
 
 /// Joins ascending damaged ranges, such as those of consecutive segments, so that the end of each is readable.

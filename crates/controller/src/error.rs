@@ -141,3 +141,8 @@ impl From<LoadFailure> for ControllerError {
         }
     }
 }
+
+/// Whether a file or directory exists. A failure of the disk is an error.
+pub(crate) fn exists(path: &std::path::Path) -> Result<bool, ControllerError> {
+    ottla_env::fs::try_exists(path).map_err(|source| ControllerError::Io { path: path.to_owned(), source })
+}

@@ -159,7 +159,7 @@ pub enum DirectoryState {
 /// # Errors
 /// The directory or its meta.properties cannot be read.
 pub fn inspect(dir: &Path) -> Result<DirectoryState, FormatError> {
-    if !fs::exists(dir) {
+    if !fs::try_exists(dir).map_err(|source| FormatError::Io { path: dir.to_owned(), source })? {
         return Ok(DirectoryState::Empty);
     }
     if let Some(properties) = MetaProperties::read(dir)? {

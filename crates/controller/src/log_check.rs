@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use ottla_env::fs;
 use ottla_storage::inspect::{Extent, Fault, extent};
 
-use crate::error::ControllerError;
+use crate::error::{ControllerError, exists};
 use crate::format::BOOTSTRAP;
 use crate::quorum_store::QUORUM_STATE_FILE;
 use crate::quorum_wire::METADATA_TOPIC;
@@ -160,7 +160,7 @@ pub(crate) fn check(expected: &Expected) -> Result<CheckedLog, ControllerError> 
 
 fn read_extent(expected: &Expected) -> Result<Extent, ControllerError> {
     let (folder, needed) = (&expected.folder, expected.loaded);
-    if !fs::exists(folder) {
+    if !exists(folder)? {
         return Ok(Extent::default());
     }
     let found = extent(folder, needed).and_then(|cached| {

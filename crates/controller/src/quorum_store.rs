@@ -17,7 +17,7 @@ use ottla_storage::OpenOptions;
 
 use crate::batches::decode_batches;
 use crate::control_records::Control;
-use crate::error::ControllerError;
+use crate::error::{ControllerError, exists};
 use crate::format::BOOTSTRAP;
 use crate::log_check::{self, CheckedLog, Expected};
 use crate::metadata_log::{MetadataLog, patiently};
@@ -92,7 +92,7 @@ pub(crate) fn open(
     if is_newcomer {
         core.resume_as_newcomer();
     }
-    if log.end_offset() == 0 && fs::exists(dir.join(EXISTING_QUORUM_FILE)) {
+    if log.end_offset() == 0 && exists(&dir.join(EXISTING_QUORUM_FILE))? {
         if core.voters().latest().is_only(local) {
             return Err(ControllerError::Broken("`ottla storage recover` was interrupted: run it again".to_owned()));
         }
@@ -107,7 +107,7 @@ fn load_newest(
     voters: &mut VoterHistory,
     loader: &MetadataLoader,
 ) -> Result<Option<SnapshotId>, ControllerError> {
-    if !fs::exists(dir) {
+    if !exists(dir)? {
         return Ok(None);
     }
     snapshot_file::remove_partial(dir)?;
@@ -263,20 +263,20 @@ fn check_voters(
 /// Reads the bootstrap records of `storage format`, from the bootstrap snapshot or from the file of Kafka before 4.4,
 /// whose bootstrap snapshot has the voters alone. Returns none if the directory was formatted manually.
 pub(crate) fn bootstrap_records(dir: &Path) -> Result<Vec<MetadataRecord>, ControllerError> {
-    if fs::exists(dir.join(snapshot_file::file_name(BOOTSTRAP))) {
+    if exists(&dir.join(snapshot_file::file_name(BOOTSTRAP)))? {
         let records = snapshot_file::read(dir, BOOTSTRAP)?.records;
         if !records.is_empty() {
             return Ok(records);
         }
     }
-    let earlier = dir.parent().map(|parent| parent.join(EARLIER_BOOTSTRAP_FILE)).filter(|path| fs::exists(path));
-    Ok(earlier.map(|path| snapshot_file::read_file(&path)).transpose()?.map(|s| s.records).unwrap_or_default())
+    let earlier = dir.with_file_name(EARLIER_BOOTSTRAP_FILE);
+    Ok(if exists(&earlier)? { snapshot_file::read_file(&earlier)?.records } else { Vec::new() })
 }
 
 /// The election state, and whether this replica was a newcomer.
 pub(crate) fn read_election(dir: &Path) -> Result<(ElectionState, bool), ControllerError> {
     let path = dir.join(QUORUM_STATE_FILE);
-    if !fs::exists(&path) {
+    if !exists(&path)? {
         return Ok((ElectionState::default(), false));
     }
     let bytes = fs::read(&path).map_err(|source| ControllerError::Io { path: path.clone(), source })?;

@@ -325,7 +325,11 @@ impl Node for Status {
     fn caught_up(&self) -> Option<Check> {
         Some(self.catch_up.check(|| {
             let of_quorum = self.controller.get().and_then(|controller| quorum_lag(&controller.status()));
-            of_quorum.or_else(|| replica_lag(&self.broker.get()?.image(), self.config.node_id))
+            let of_repairs = || {
+                let count = self.broker.get()?.replicas_awaiting_repair();
+                (count > 0).then(|| format!("replicas awaiting a repair: {count}"))
+            };
+            of_quorum.or_else(|| replica_lag(&self.broker.get()?.image(), self.config.node_id)).or_else(of_repairs)
         }))
     }
 

@@ -83,7 +83,12 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     let remote_log = cx.broker.remote_log.get().filter(|_| request.unknown_tagged_fields.get(problems::TAG).is_some());
     let field = remote_log.map(|manager| manager.problems.encode());
     let wants_damage = request.unknown_tagged_fields.get(damage_report::TAG).is_some();
-    let damage = wants_damage.then(|| damage_report::encode(&cx.broker.replicas));
+    let mut damage = wants_damage.then(|| damage_report::encode(&cx.broker.replicas));
+    if let Some(damage) = &mut damage {
+        let manager = Arc::clone(cx.broker.replicas.logs());
+        let copies = move || damage_report::intact_copies(&manager);
+        *damage += &cx.broker.replicas.across_dirs.run("find copies of lost records", copies).await;
+    }
     let wants_ignored = request.unknown_tagged_fields.get(ignored_properties::TAG).is_some();
     let ignored = wants_ignored.then(|| ignored_properties::encode(&cx.broker.image()));
     let mut response = DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() };

@@ -11,6 +11,7 @@
 //!   of the request is LISTENER_NOT_FOUND (LEADER_NOT_AVAILABLE before 6).
 //! * Version 0 omits unreachable replicas, and their partitions have REPLICA_NOT_AVAILABLE.
 //! * The controller id is that of a live broker, which forwards requests to the controller.
+//! * A request with the tagged field of [`damage_report`] gets the replicas of this broker that await a repair.
 //! * A client that has not finished its authentication gets ILLEGAL_SASL_STATE for each topic, and the connection
 //!   closes.
 
@@ -27,6 +28,7 @@ use ottla_protocol::{ErrorCode, Uuid};
 use super::authorized_operations;
 use crate::audit::AuditedChannel;
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
+use crate::damage_report::{self, INCOMPLETE_TAG};
 use crate::internal_topics::is_internal;
 use crate::security::authorizer::{Operation, Resource};
 
@@ -210,7 +212,10 @@ fn answer(
     // ended.
     let own_id = cx.server.config.node_id;
     let forwarder = brokers.iter().max_by_key(|broker| broker.node_id == own_id);
-    cx.answer(&MetadataResponse {
+    let is_visible = |topic: &str| cx.permits(Operation::Describe, Resource::Topic(topic));
+    let wants_incomplete = request.unknown_tagged_fields.get(INCOMPLETE_TAG).is_some();
+    let incomplete = wants_incomplete.then(|| damage_report::incomplete(&cx.broker.replicas, is_visible));
+    let mut response = MetadataResponse {
         controller_id: forwarder.map_or(-1, |broker| broker.node_id),
         brokers,
         cluster_id: Some(&cx.server.cluster_id),
@@ -221,7 +226,10 @@ fn answer(
         },
         topics,
         ..MetadataResponse::default()
-    })
+    };
+    // The only unknown field cannot be out of order.
+    let _ = incomplete.as_ref().map(|field| response.unknown_tagged_fields.push(INCOMPLETE_TAG, field.as_bytes()));
+    cx.answer(&response)
 }
 
 fn known<'a>(cx: &BrokerRequest, image: &'a MetadataImage, topic: &'a TopicImage) -> MetadataResponseTopic<'a> {

@@ -16,6 +16,8 @@ const LATE_TRANSACTION_MS: i64 = 5 * 60 * 1000;
 struct Row {
     labels: Labels,
     status: PartitionStatus,
+    /// Whether this broker leads, and a replica is out of sync or lacks records although it is in the ISR.
+    is_under_replicated: bool,
 }
 
 /// Name, help, and value of a metric with a sample for each partition; `None` leaves the sample out.
@@ -30,12 +32,9 @@ const OF_REPLICAS: [OfPartition; 4] = [
 ];
 
 /// Partitions that this broker leads.
-const OF_LEADERS: [OfPartition; 12] = [
+const OF_LEADERS: [OfPartition; 10] = [
     ("kafka_cluster_partition_replicascount", "Replicas.", |p| p.led(|l| l.replicas)),
     ("kafka_cluster_partition_insyncreplicascount", "Number of in-sync replicas.", |p| p.led(|l| l.isr)),
-    ("kafka_cluster_partition_underreplicated", "1 if a replica is not in sync.", |p| {
-        p.led(|l| usize::from(l.is_under_replicated()))
-    }),
     ("kafka_cluster_partition_underminisr", "1 if acks=all is rejected.", |p| {
         p.led(|l| usize::from(l.isr < l.min_isr))
     }),
@@ -50,19 +49,25 @@ const OF_LEADERS: [OfPartition; 12] = [
     ("kafka_topic_partition_leader_is_preferred", "1 if the preferred replica is the leader.", |p| {
         p.led(|l| usize::from(l.is_preferred))
     }),
-    ("kafka_topic_partition_under_replicated_partition", "1 if a replica is not in sync.", |p| {
-        p.led(|l| usize::from(l.is_under_replicated()))
-    }),
 ];
+
+const UNDER_REPLICATED: [&str; 2] =
+    ["kafka_cluster_partition_underreplicated", "kafka_topic_partition_under_replicated_partition"];
 
 /// `online` is ordered by topic and partition.
 pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Omitted, out: &mut Exposition) {
     omitted.partitions += online.len().saturating_sub(MAX_PARTITIONS);
     let rows: Vec<Row> = online
         .iter()
-        .map(|partition| Row {
-            labels: Labels::new(&[("topic", &partition.topic), ("partition", &partition.index)]),
-            status: partition.status(),
+        .map(|partition| {
+            let status = partition.status();
+            Row {
+                labels: Labels::new(&[("topic", &partition.topic), ("partition", &partition.index)]),
+                status,
+                is_under_replicated: status
+                    .leader
+                    .is_some_and(|l| l.is_under_replicated() || partition.has_incomplete_isr()),
+            }
         })
         .collect();
     totals(broker, &rows, out);
@@ -73,6 +78,12 @@ pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Om
             if let Some(value) = value(&row.status) {
                 metric.with(&row.labels, value);
             }
+        }
+    }
+    for name in UNDER_REPLICATED {
+        let mut metric = out.metric(name, Kind::Gauge, "1 if a replica is not in sync.");
+        for row in rows.iter().take(MAX_PARTITIONS).filter(|row| row.status.leader.is_some()) {
+            metric.with(&row.labels, i64::from(row.is_under_replicated));
         }
     }
     directories(broker, out);
@@ -92,7 +103,7 @@ fn totals(broker: &Broker, rows: &[Row], out: &mut Exposition) {
         (
             "kafka_server_replicamanager_underreplicatedpartitions",
             "Under-replicated partitions led by this broker.",
-            count(|p| p.leader.as_ref().is_some_and(|l| l.is_under_replicated())),
+            rows.iter().filter(|row| row.is_under_replicated).count(),
         ),
         (
             "kafka_server_replicamanager_underminisrpartitioncount",

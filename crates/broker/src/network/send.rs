@@ -199,7 +199,12 @@ async fn send_file(transport: &Transport, state: &ConnectionState, slice: &FileS
                 state.progress();
             }
             Err(e) if e.kind() == ErrorKind::Interrupted => {}
-            Err(e) => return Err(e),
+            Err(e) => {
+                if ottla_env::fs::is_device_failure(&e) {
+                    slice.file.report_failed_read();
+                }
+                return Err(e);
+            }
         }
     }
     Ok(())

@@ -182,7 +182,7 @@ impl RemoteLogManager {
         let lineage = Lineage::of(&log);
         let (mut offset, mut sequence) = (key.offset, self.ahead.take((key.partition, key.offset)));
         let is_damaged =
-            |offset| log.is_damaged() && log.damaged().iter().any(|r| (r.first_offset..r.end_offset).contains(&offset));
+            |offset| log.damaged_offsets().iter().chain(&log.unreadable_offsets()).any(|range| range.contains(&offset));
         // The end of a segment may have no batch, and then the next one has the record.
         while offset < log.local_log_start_offset() || is_damaged(offset) {
             let segment = self.segment_of(&log, &id, offset)?;
@@ -263,17 +263,20 @@ impl RemoteLogManager {
     ) -> Result<Vec<AbortedTransaction>, RemoteLogError> {
         let (lineage, mut at) = (Lineage::of(log), from);
         let (mut found, mut next) = (Vec::new(), Some(segment));
-        let mut is_complete = false;
-        while let Some(segment) = next.filter(|_| !is_complete) {
+        while let Some(segment) = next {
             let index = self.index(context, &segment, IndexType::Transaction).await?;
             at = lineage.end_after(&segment, at);
-            is_complete = remote_indexes::aborted_within(&index, from, to, at, &mut found);
+            if remote_indexes::aborted_within(&index, from, to, at, &mut found) {
+                break;
+            }
             next = self.next_with_aborted(&lineage, id, at)?;
-        }
-        if !is_complete {
-            let local = Arc::clone(log);
-            let read = move || local.aborted_transactions(from, to);
-            found.extend(log.dir().reads.run("aborted transactions", read).await?);
+            if next.is_none() {
+                let local = Arc::clone(log);
+                let read = move || local.aborted_transactions(from, to);
+                found.extend(log.dir().reads.run("aborted transactions", read).await?);
+                // A segment may have been copied and deleted locally while that read waited.
+                next = self.next_with_aborted(&lineage, id, at)?;
+            }
         }
         found.sort_by_key(|aborted| (aborted.first_offset, aborted.producer_id));
         // Segments of two leaders may overlap.

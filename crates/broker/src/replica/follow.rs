@@ -12,6 +12,7 @@ use ottla_storage::{AppendError, EpochEnd, Log, RemoteState, StorageError, Uncom
 use parking_lot::RwLockReadGuard;
 
 use super::fetcher_link::FetcherId;
+use super::health::is_eligible;
 use super::partition::Partition;
 use super::role::Role;
 
@@ -95,6 +96,20 @@ impl Partition {
         let has_empty_epoch = log.epoch_at(own_end - 1).is_some_and(|last| Some(last) != log.latest_epoch());
         let end = log.take_end_before_hole().or(has_empty_epoch.then_some(own_end));
         end.map_or(Ok(()), |end| task::blocking_here(|| self.truncate(&log, end, Reason::after_last_record(&log))))
+    }
+
+    /// Lets a log whose segments are all missing begin again at its log start offset. Its fetch offset then shows any
+    /// leader that it has no records. A replica that can be elected keeps its offsets, which must not be used twice.
+    pub(super) fn restart_if_emptied(&self, leader_epoch: i32) -> Result<(), FollowError> {
+        let (log, image) = (self.log(), self.context.metadata.current());
+        let registration = image.topics.partition(&self.topic, self.index);
+        if !log.is_emptied() || registration.is_none_or(|found| is_eligible(found, self.context.node_id)) {
+            return Ok(());
+        }
+        let _role = self.following(leader_epoch)?;
+        tracing::warn!(event = "replica_emptied", topic = %self.topic, partition = self.index,
+            log_end_offset = log.log_end_offset(), "all segments of this replica are missing; copying the partition again");
+        Ok(task::blocking_here(|| log.restart_for_reason(log.log_start_offset(), Reason::after_last_record(&log)))?)
     }
 
     /// Appends fetched records as they are, and takes over the leader's high watermark and log start offset. Does not

@@ -24,11 +24,14 @@ use super::succession::{self, Broker, Damage, Decision, Divergence, Eligibility,
 /// The tagged field of a Fetch request with the [reports](super::reports) of followers about their logs.
 pub(crate) const TAG: u32 = 10_001;
 /// Bits of a report: the log is damaged; the leader's last response would truncate committed records; the damage
-/// includes the end of the log; the last response had a corrupt batch.
+/// includes the end of the log; the last response had a corrupt batch; a running replica may have the damaged records;
+/// no replica has them. Release 0.4.0 sets neither of the last two.
 pub(super) const DAMAGED: u8 = 1;
 pub(super) const OBJECTS: u8 = 2;
 pub(super) const DAMAGED_END: u8 = 4;
 pub(super) const RECEIVED_CORRUPT: u8 = 8;
+pub(super) const REPAIRABLE: u8 = 16;
+pub(super) const LOST: u8 = 32;
 
 /// The tagged field of a diverging partition in a Fetch response: why the follower may truncate committed records.
 pub(crate) const REASON_TAG: u32 = 10_001;
@@ -136,6 +139,43 @@ impl Partition {
         self.health.state.lock().has_reported(id, DAMAGED)
     }
 
+    /// Whether a follower has reported that it lacks records which a running replica may have. If the leader is damaged
+    /// too, the only copy may be on a stopped broker.
+    pub(super) fn may_repair_follower(&self, id: i32, log: &Log) -> bool {
+        let state = self.health.state.lock();
+        state.has_reported(id, REPAIRABLE)
+            || state.has_reported(id, DAMAGED) && !state.has_reported(id, LOST) && !log.is_damaged()
+    }
+
+    /// Whether this replica lacks records that another replica may have, so that the others must not stop.
+    pub(crate) fn lacks_records(&self) -> bool {
+        let log = self.log.load();
+        let is_lost = || self.repair_outcome() == Some(Outcome::Lost) && log.unreadable_offsets().is_empty();
+        let is_alone = || matches!(&*self.role.read(), Role::Leader(leader) if leader.followers.is_empty());
+        log.is_damaged() && !log.is_loss_confirmed() && !is_lost() && !is_alone()
+    }
+
+    /// Whether this broker leads, and a member of the ISR [lacks records](Self::lacks_records).
+    pub(crate) fn has_incomplete_isr(&self) -> bool {
+        let is_leader = matches!(*self.role.read(), Role::Leader(_));
+        is_leader && (!self.incomplete_followers().is_empty() || self.lacks_records())
+    }
+
+    /// The followers in the ISR of this leader that have reported a damaged log, unless all replicas share the loss.
+    pub(crate) fn incomplete_followers(&self) -> Vec<i32> {
+        let role = self.role.read();
+        let Role::Leader(leader) = &*role else { return Vec::new() };
+        let state = self.health.state.lock();
+        let is_shared =
+            |id| state.has_reported(id, LOST) || !state.has_reported(id, REPAIRABLE) && self.has_lost_records();
+        leader.isr.iter().copied().filter(|id| state.has_reported(*id, DAMAGED) && !is_shared(*id)).collect()
+    }
+
+    fn has_lost_records(&self) -> bool {
+        let log = self.log.load();
+        log.is_damaged() && log.is_loss_confirmed()
+    }
+
     /// Whether a new leader may not know yet which of its offsets are in remote storage.
     pub(super) fn awaits_remote_segments(&self) -> bool {
         let log = self.log();
@@ -206,14 +246,22 @@ impl Partition {
         self.update_suspension(role);
     }
 
-    /// Records the report of a follower, which repeats it with each fetch.
-    pub(crate) fn record_report(&self, id: i32, bits: u8, until_ms: i64) {
-        let role = self.role.read();
-        let Role::Leader(leader) = &*role else { return };
+    /// Records the report of a follower, which repeats it with each fetch. Proposes to remove a follower that awaits a
+    /// repair from the ISR, unless that would block writes.
+    pub(crate) fn record_report(self: &Arc<Self>, id: i32, bits: u8, until_ms: i64) {
+        let log = self.log();
+        let mut role = self.role.write();
+        let Role::Leader(leader) = &mut *role else { return };
         let Some(follower) = leader.followers.get(&id) else { return };
         self.health.state.lock().reports.insert(id, (bits, until_ms));
         if bits & RECEIVED_CORRUPT != 0 {
-            self.log().verify_again(follower.log_end_offset);
+            log.verify_again(follower.log_end_offset);
+        }
+        let is_spare = leader.isr.len() > leader.effective_min_isr(log.config().min_insync_replicas);
+        // The followers of a suspended leader may have to succeed it.
+        let may_change = leader.proposed_isr.is_none() && self.check_not_suspended().is_ok();
+        if is_spare && may_change && leader.isr.contains(&id) && self.may_repair_follower(id, &log) {
+            self.remove_from_isr(leader, id, "a follower is damaged");
         }
     }
 
@@ -289,8 +337,8 @@ impl Partition {
     /// Returns the decision of a leader, unless it is resigning already. The caller holds the write lock of the role.
     fn update_suspension(&self, role: &Role) -> Option<Decision> {
         let (log, mut state) = (self.log(), self.health.state.lock());
-        let is_damaged = log.is_damaged();
-        if is_damaged || !state.diverged.is_empty() && log.unconfirmed_epoch_start().is_some() {
+        let is_damaged = log.is_damage_confirmed();
+        if log.is_damaged() || !state.diverged.is_empty() && log.unconfirmed_epoch_start().is_some() {
             self.context.isr_updates.repairs.add(&self.topic, self.index);
         }
         let decision = match role {
@@ -341,8 +389,9 @@ impl Partition {
             confirmed_end: log.unconfirmed_epoch_start().map(|start| (log.epoch_at(start - 1).unwrap_or(-1), start)),
             readable_end: log.gap_before_end().map_or_else(|| log.readable_end(leader.start_offset), |gap| gap + 1),
             // No successor has records that are lost on all replicas.
-            damage_end: (log.is_damaged() && !log.is_loss_confirmed())
-                .then(|| log.damaged().last().map_or(0, |range| range.end_offset)),
+            damage_end: (log.is_damage_confirmed() && !log.is_loss_confirmed()).then(|| {
+                log.damaged_offsets().iter().chain(&log.unreadable_offsets()).map(|r| r.end).max().unwrap_or(0)
+            }),
             high_watermark: log.high_watermark(),
             log_end_offset: log.log_end_offset(),
             is_unclean: state.is_unclean,

@@ -128,9 +128,11 @@ impl Partition {
             // It is being rebuilt. Producers must not wait for it.
             self.remove_from_isr(leader, id, "a follower lacks committed records");
         }
-        // A follower with a full disk would soon block writes again, so it joins only if they need it.
+        // A follower with a full disk would soon block writes again, and a damaged one lacks records. Both join only if
+        // writes need them.
         let expanded = leader.expanded_isr(id, log.high_watermark()).filter(|_| {
             leader.followers.get(&id).is_some_and(|f| f.disk_space() != DiskSpace::Full)
+                && !self.may_repair_follower(id, &log)
                 || leader.isr.len() < leader.effective_min_isr(log.config().min_insync_replicas)
         });
         if let Some(isr) = expanded.filter(|_| self.context.is_isr_eligible(id, broker_epoch) && !self.may_lack_end()) {

@@ -144,7 +144,10 @@ impl ReplicaMoves {
     /// failed, the controller elects another leader.
     fn restore_assignment(&self, ended: &Move) {
         let log = ended.partition.log();
-        if ended.promotion != Promotion::None {
+        // After the first rename of a promotion, only the future log has the records. An assignment to the online
+        // directory of the old log would create an empty one there.
+        let is_replaced = self.logs.get(log.topic(), log.partition()).is_none() && log.dir().check_online().is_ok();
+        if ended.promotion != Promotion::None && !is_replaced {
             self.assignments.assign(ended.partition.id(), log.directory_id());
         }
     }
@@ -255,6 +258,10 @@ impl ReplicaMoves {
         let partition = &moving.partition;
         let Some(future) = self.logs.future(&partition.topic, partition.index) else { return Step::Abandoned };
         let log = partition.log();
+        if !log.unreadable_offsets().is_empty() && !log.has_lasting_read_error() && log.dir().check_online().is_ok() {
+            // The repair task retries the read, with a backoff.
+            return Step::Idle;
+        }
         let max_bytes = max_bytes.min(u32::try_from(log.config().segment_bytes).unwrap_or(CHUNK));
         match future.copy_from(&log, max_bytes) {
             Ok(Copied::Bytes(bytes)) => Step::Copied(bytes),
@@ -296,9 +303,11 @@ impl ReplicaMoves {
     /// Retries later or abandons the move, depending on the error.
     fn failed(&self, log: &Log, future: &Arc<Log>, error: &CopyError) -> Step {
         let (topic, partition, to) = (log.topic(), log.partition(), future.dir().path().display());
-        if error.may_pass() {
+        // Retention is suspended during a move, so that must not wait for a bad sector forever.
+        let may_pass = error.may_pass() && !log.has_lasting_read_error();
+        if may_pass && log.dir().check_online().and(future.dir().check_online()).is_ok() {
             tracing::warn!(%topic, partition, %to, %error,
-                "could not copy to the future log for lack of space or file descriptors; retrying");
+                "could not copy to the future log; retrying");
             return Step::Idle;
         }
         match error {

@@ -161,6 +161,17 @@ impl Partition {
                     }
                     .into());
                 }
+                Ok(ReadOutcome::Records(info, _))
+                    if !info.is_verified()
+                        && let Some(moved) = remote_copy_of_unreadable(&log, read) =>
+                {
+                    return Err(moved.into());
+                }
+                Err(ReadRefused::Log(ReadError::Storage(_)))
+                    if let Some(moved) = remote_copy_of_unreadable(&log, read) =>
+                {
+                    return Err(moved.into());
+                }
                 Ok(ReadOutcome::Records(info, log)) if is_one_empty_batch(&info, read) => {
                     return self.skip_empty_batches(info, log, read);
                 }
@@ -243,6 +254,17 @@ pub(super) fn diverging_epoch(log: &Log, read: &Read) -> Option<EpochEnd> {
     }
     let end = log.end_offset_for_epoch(read.last_fetched_epoch);
     (end.epoch < read.last_fetched_epoch || end.end_offset < read.offset).then_some(end)
+}
+
+/// Sends a consumer to remote storage if that has records which are unreadable here.
+#[cold]
+fn remote_copy_of_unreadable(log: &Log, read: &Read) -> Option<ReadError> {
+    let is_consumer = matches!(read.reader, Reader::Uncommitted | Reader::Committed);
+    if !is_consumer || read.offset > log.highest_offset_in_remote_storage() {
+        return None;
+    }
+    let unreadable = log.unreadable_offsets().into_iter().find(|range| range.contains(&read.offset))?;
+    Some(ReadError::MovedToTieredStorage { offset: read.offset, local_log_start_offset: unreadable.end })
 }
 
 /// Whether a consumer would receive only the header of a batch.

@@ -1,12 +1,13 @@
 //! Repairs the damaged ranges of a log with the records of any other replica.
 //!
 //! ```text
+//!   unreadable range ──> read it again, with backoff ──> as below, but it never counts as lost
 //!   damaged range ──> ask the other replicas ──┬── one has records ──> write the segment again
 //!                                              ├── all lack them ────> report the loss; give up a missing start
 //!                                              ├── one is down ──────> ask again
 //!                                              └── the leader's batches do not fit ──> rebuild
 //! ```
-//! The replica keeps its role and its place in the ISR, and each repaired segment stays repaired.
+//! The replica keeps replicating meanwhile, and each repaired segment stays repaired.
 
 pub(crate) mod source;
 
@@ -144,6 +145,12 @@ impl Repairs {
             }
             log.trust();
         }
+        if let Some(outcome) = self.read_again(partition, log).await? {
+            return Ok(outcome);
+        }
+        if damaged.is_empty() {
+            return Ok(if log.is_damaged() { Outcome::NoSource } else { Outcome::InProgress });
+        }
         let leads = || partition.check_leader(-1).is_ok();
         if let Some(missing) = log.missing_start().filter(|_| leads()) {
             let lost = missing.start..self.end_of_loss(partition, log, missing).await?;
@@ -159,7 +166,7 @@ impl Repairs {
         let mut outcome = Outcome::Lost;
         for range in damaged {
             match self.probe(partition, log, range.clone()).await? {
-                Outcome::InProgress => return self.repair_segment(partition, log, range).await,
+                Outcome::InProgress => return self.repair_segment(partition, log, range, range.is_empty()).await,
                 other => outcome = outcome.and(other),
             }
         }
@@ -183,11 +190,39 @@ impl Repairs {
             report_loss(partition, range, "consumers must seek to end_offset");
         }
         let confirming = Arc::clone(log);
-        task::blocking("record a loss", move || confirming.confirm_loss(&lost)).await;
-        match log.loss_that_blocks_compaction() {
-            Some(range) => self.repair_segment(partition, log, &range).await,
+        let confirm = move || {
+            confirming.confirm_loss(&lost);
+            confirming.removable_loss()
+        };
+        match task::blocking("record a loss", confirm).await {
+            Some(range) => self.repair_segment(partition, log, &range, true).await,
             None => Ok(Outcome::Lost),
         }
+    }
+
+    /// Retries the unreadable ranges, and repairs one that has failed again if another replica or the page cache has
+    /// it. Also repairs a damaged range whose own bytes turn out to be valid. Returns `None` if there is nothing to
+    /// repair in these ways.
+    async fn read_again(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Outcome>, RepairError> {
+        let reading = Arc::clone(log);
+        let read = move || (reading.retry_unreadable(), reading.damage_with_intact_bytes());
+        let (unreadable, intact) = task::blocking("read damaged ranges again", read).await;
+        if let Some(range) = intact {
+            return self.repair_segment(partition, log, &range, true).await.map(Some);
+        }
+        for range in unreadable {
+            match self.probe(partition, log, range.clone()).await? {
+                // The new segment has no unreadable part, even if the copy could read the old one.
+                Outcome::InProgress => return self.repair_segment(partition, log, &range, true).await.map(Some),
+                Outcome::NeedsRebuild => return Ok(Some(Outcome::NeedsRebuild)),
+                Outcome::NoSource | Outcome::Lost | Outcome::Failed => {}
+            }
+            let (cached, offsets) = (Arc::clone(log), range.clone());
+            if task::blocking("check the page cache", move || cached.is_in_page_cache(&offsets)).await {
+                return self.repair_segment(partition, log, &range, true).await.map(Some);
+            }
+        }
+        Ok(None)
     }
 
     /// Whether a rebuild can succeed. It cannot if the same offsets were overwritten on every replica.
@@ -224,16 +259,18 @@ impl Repairs {
         Ok(result)
     }
 
+    /// `is_useful` says that the new segment is an improvement even if no replica supplies anything.
     async fn repair_segment(
         &self,
         partition: &Partition,
         log: &Arc<Log>,
         range: &Range<i64>,
+        is_useful: bool,
     ) -> Result<Outcome, RepairError> {
         *partition.health.repair.lock() = None;
         let (damaged, end_offset) = (Arc::clone(log), range.end);
         let mut repair = task::blocking("begin a repair", move || SegmentRepair::begin(&damaged, end_offset)).await?;
-        let (mut bytes, mut has_progress) = (0, range.is_empty() || log.is_loss_confirmed());
+        let (mut bytes, mut has_progress) = (0, is_useful || log.is_loss_confirmed());
         loop {
             let wanted;
             (wanted, repair) = task::blocking("copy intact batches", move || (repair.next_wanted(), repair)).await;
@@ -252,10 +289,10 @@ impl Repairs {
             return Ok(Outcome::Failed);
         }
         task::blocking("finish a repair", move || repair.finish()).await?;
-        if bytes > 0 {
+        if bytes > 0 || !range.is_empty() && !log.is_lost(range) {
             partition.context.counters.repaired_segments.add(1);
             tracing::info!(event = "segment_repaired", topic = %partition.topic, partition = partition.index,
-                first_offset = range.start, bytes, "repaired a segment with the records of other replicas");
+                first_offset = range.start, bytes, "repaired a segment");
         }
         Ok(Outcome::InProgress)
     }
@@ -278,6 +315,7 @@ fn count_loss(partition: &Partition, lost: &Range<i64>) {
 }
 
 fn report_loss(partition: &Partition, lost: &Range<i64>, consequence: &str) {
+    ottla_env::probe("a broker reports lost records");
     tracing::error!(event = "records_lost", topic = %partition.topic, partition = partition.index,
         first_offset = lost.start, end_offset = lost.end, consequence, "no replica has these records");
 }

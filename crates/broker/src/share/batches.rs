@@ -70,7 +70,10 @@ fn batches(
     let mut read_at: ReadAt<'_> = match slice {
         RecordSlice::File(slice) => {
             let file = slice.file.open()?;
-            Box::new(move |at: u32, head: &mut [u8]| file.read_exact_at(head, slice.position + u64::from(at)))
+            Box::new(move |at: u32, head: &mut [u8]| {
+                let read = file.read_exact_at(head, slice.position + u64::from(at));
+                read.inspect_err(|_| slice.file.report_failed_read())
+            })
         }
         RecordSlice::Memory(records) => Box::new(|at: u32, head: &mut [u8]| {
             let at = at as usize;

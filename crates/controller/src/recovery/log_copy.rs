@@ -9,7 +9,7 @@ use ottla_metadata::{CommittedBatch, MetadataImage, MetadataLoader};
 use super::LogEnd;
 use crate::batches::{DecodedBatch, decode_batches};
 use crate::control_records::Control;
-use crate::error::ControllerError;
+use crate::error::{ControllerError, exists};
 use crate::format::BOOTSTRAP;
 use crate::log_check::{self, CheckedLog, Expected};
 use crate::metadata_log::METADATA_FOLDER;
@@ -34,7 +34,7 @@ impl LogCopy {
     /// Reads the metadata log of a log directory. `None` if it has no metadata.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, ControllerError> {
         let folder = dir.join(METADATA_FOLDER);
-        if !fs::exists(&folder) {
+        if !exists(&folder)? {
             return Ok(None);
         }
         let ((loaded, checked), loader) = (check(dir)?, MetadataLoader::new());
@@ -89,10 +89,13 @@ impl LogCopy {
 pub(super) fn check(dir: &Path) -> Result<(i64, CheckedLog), ControllerError> {
     let (folder, checkpoint) = (dir.join(METADATA_FOLDER), dir.join("recovery-point-offset-checkpoint"));
     let loaded = snapshot_file::list(&folder)?.last().map_or(0, |id| id.end_offset);
-    let (text, prefix) = (fs::read_to_string(&checkpoint).unwrap_or_default(), format!("{METADATA_TOPIC} 0 "));
+    let read = || fs::read(&checkpoint).map_err(|source| ControllerError::Io { path: checkpoint.clone(), source });
+    let bytes = if exists(&checkpoint)? { read()? } else { Vec::new() };
+    let (text, prefix) = (String::from_utf8_lossy(&bytes), format!("{METADATA_TOPIC} 0 "));
     let recovery_point = text.lines().find_map(|line| line.strip_prefix(&prefix)?.parse().ok());
     // A node that has lost only this log still has its checkpoint.
-    let recovery_point = recovery_point.filter(|_| fs::exists(folder.join(quorum_store::QUORUM_STATE_FILE)));
+    let has_election = exists(&folder.join(quorum_store::QUORUM_STATE_FILE))?;
+    let recovery_point = recovery_point.filter(|_| has_election);
     let expected = Expected { folder, checkpoint, recovery_point, loaded, epoch: 0, has_other_voters: true };
     Ok((loaded, log_check::check(&expected)?))
 }

@@ -15,7 +15,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use super::Parts;
 use crate::broker_context::BrokerContext;
 use crate::replica::follow::{FetchedRecords, FollowError};
-use crate::replica::health::{DAMAGED, DAMAGED_END, OBJECTS, REASON_TAG, RECEIVED_CORRUPT};
+use crate::replica::health::{DAMAGED, DAMAGED_END, LOST, OBJECTS, REASON_TAG, RECEIVED_CORRUPT, REPAIRABLE};
 use crate::replica::partition::Partition;
 use crate::replica::repair::source::TRANSACTIONS_TAG;
 use crate::replica::repair_state::Outcome;
@@ -158,18 +158,24 @@ impl Followed {
 
     /// What the leader must know about the log; 0 if nothing.
     pub(super) fn report(&self, log: &Log) -> u8 {
-        let (is_damaged, end) = (log.is_damaged(), log.log_end_offset());
+        let (is_damaged, end) = (log.is_damage_confirmed(), log.log_end_offset());
         let bit = |bit, is_set| if is_set { bit } else { 0 };
         let has_unconfirmed_gap = self.agreement < Agreement::Matched && log.gap_before_end().is_some();
+        let lacks_records = is_damaged && self.partition.lacks_records();
         bit(DAMAGED, is_damaged)
+            | bit(REPAIRABLE, lacks_records && self.partition.repair_outcome() != Some(Outcome::NoSource))
+            | bit(LOST, is_damaged && !lacks_records)
             | bit(DAMAGED_END, has_unconfirmed_gap || is_damaged && log.readable_end(end) < end)
             | bit(OBJECTS, self.agreement == Agreement::Objecting && log.unconfirmed_epoch_start().is_none())
             | bit(RECEIVED_CORRUPT, self.has_received_corrupt)
     }
 
-    /// Begins the rebuild of a damaged log that cannot be repaired, if that is possible now.
+    /// Begins the rebuild of a damaged log that is empty or cannot be repaired, if that is possible now.
     #[cold]
     pub(super) fn rebuild(&mut self, parts: &Parts) {
+        if let Err(cause) = self.partition.restart_if_emptied(self.leader_epoch) {
+            return self.failed(parts.context.config.replica_fetch_backoff_ms, &cause.to_string());
+        }
         let (now_ms, partition) = (time::monotonic_ms(), &self.partition);
         let may_succeed =
             |(at_ms, offset)| now_ms - at_ms >= REBUILD_AGAIN_MS || offset < partition.log().log_start_offset();
