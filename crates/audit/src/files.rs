@@ -54,7 +54,7 @@ impl Files {
             unsynced: BTreeSet::new(),
             has_new_files: false,
             has_running: !running.is_empty(),
-            is_incomplete: fs::exists(dir.join(INCOMPLETE)),
+            is_incomplete: fs::try_exists(dir.join(INCOMPLETE))?,
         };
         for (series, number) in fs::read_dir(dir)?.iter().filter_map(|entry| parse_name(&entry.name)) {
             let bytes = fs::file_len(files.path(series, number))?;

@@ -148,7 +148,7 @@ impl DiskStores {
     /// belongs to another topic. Earlier releases stored the offset 0, so their stores stay.
     pub(crate) fn set_source(&self, task: TaskId, store: &str, topic_id: &str) -> io::Result<()> {
         let path = self.files(task, store, false).path(".source");
-        if fs::exists(&path) && fs::read(&path)? == topic_id.as_bytes() {
+        if fs::try_exists(&path)? && fs::read(&path)? == topic_id.as_bytes() {
             return Ok(());
         }
         if self.tasks.lock().get(&task).and_then(|stores| stores.offsets.get(store)).is_some_and(|offset| *offset > 0) {

@@ -18,7 +18,7 @@ impl DiskStores {
     /// When the directory cannot be read or written.
     pub(crate) fn process_id(&self, new: impl FnOnce() -> String) -> io::Result<String> {
         let path = self.directory.join(PROCESS_ID);
-        let known = if fs::exists(&path) { fs::read_to_string(&path)?.trim().to_owned() } else { String::new() };
+        let known = if fs::try_exists(&path)? { fs::read_to_string(&path)?.trim().to_owned() } else { String::new() };
         // Names of transactions begin with it.
         if (1..=PROCESS_ID_MAX).contains(&known.len()) && known.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Ok(known);

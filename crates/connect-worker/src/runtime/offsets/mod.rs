@@ -79,7 +79,7 @@ impl Offsets {
     /// When it cannot be read, or is no file of Kafka's worker.
     pub(crate) async fn in_file(path: PathBuf) -> std::io::Result<Self> {
         let file = path.clone();
-        let read = move || if fs::exists(&file) { fs::read(&file).map(Some) } else { Ok(None) };
+        let read = move || if fs::try_exists(&file)? { fs::read(&file).map(Some) } else { Ok(None) };
         let mut known = Known::default();
         if let Some(bytes) = task::blocking("connect-offsets", read).await?.filter(|bytes| !bytes.is_empty()) {
             let entries = java_map::decode(&bytes).map_err(|cause| {

@@ -65,7 +65,7 @@ impl StoreFiles {
     pub(super) fn remove(&self, suffixes: &[&str]) -> io::Result<()> {
         for suffix in suffixes {
             match self.path(suffix) {
-                path if !fs::exists(&path) => {}
+                path if !fs::try_exists(&path)? => {}
                 path if *suffix == LEGACY => fs::remove_file(path)?,
                 path => fs::remove_dir_all(path)?,
             }
