@@ -8,6 +8,7 @@ mod ends;
 mod events;
 mod group;
 mod groups;
+mod incomplete;
 mod lag;
 mod majority;
 mod map;
@@ -28,6 +29,7 @@ pub use group::{
     subscription_lag,
 };
 pub use groups::{GroupPage, GroupRow, ListedGroup, Reader, assigned_partitions, group_listing, groups, readers};
+pub use incomplete::IncompleteReplicas;
 pub use majority::{LostMajority, MissingVoter, quorum};
 pub use map::{ClusterMap, cluster_map};
 pub use partition::{PartitionLog, partition_log};

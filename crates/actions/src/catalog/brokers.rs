@@ -110,10 +110,13 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         let map = report::cluster_map(&admin, filter.as_deref(), &|topic| scope.shows_topic(topic)).await?;
         json!(map)
     } else {
-        let (found, quorum_error) = report::cluster_with_quorum_error(&admin).await?;
+        let (found, quorum_error, warning) = report::cluster_with_quorum_error(&admin).await?;
         let mut described = json!(found);
         if let Some(error) = quorum_error {
             described["quorum_error"] = json!(error.to_string());
+        }
+        if let Some(warning) = warning {
+            described["warning"] = json!(warning);
         }
         described
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_admin::offsets;
-use ottla_admin::report::{self, SilentBrokers, TopicOrder, TopicPage, TopicRow};
+use ottla_admin::report::{self, IncompleteReplicas, SilentBrokers, TopicOrder, TopicPage, TopicRow};
 use ottla_admin::topics;
 use ottla_client::admin::acl::{Operation, ResourceType};
 use ottla_client::admin::{ConfigResource, NewTopic, OffsetSpec};
@@ -201,10 +201,10 @@ async fn list(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
 async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> {
     let (admin, name) = (scope.admin()?, arguments.required(TOPIC.name()));
     let mut found = report::view(&admin, &name).await?;
-    let mut silent = SilentBrokers::default();
-    if scope.host().is_some() {
-        silent = SilentBrokers::remove_from(&admin, std::slice::from_mut(&mut found)).await;
-    }
+    let (silent, incomplete) = match scope.host() {
+        Some(_) => SilentBrokers::remove_from(&admin, std::slice::from_mut(&mut found)).await,
+        None => (SilentBrokers::default(), IncompleteReplicas::of_topics(&admin, std::slice::from_ref(&found)).await),
+    };
     let (topic, configs_error) = report::visible_topic(&admin, &found, false).await?;
     let mut described = json!(topic);
     if let Some(error) = configs_error {
@@ -217,6 +217,10 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
     for partition in described["partitions"].as_array_mut().into_iter().flatten() {
         let index = partition["partition"].as_i64().and_then(|index| i32::try_from(index).ok()).unwrap_or(-1);
         partition["size_bytes"] = json!(sizes.get(&TopicPartition::new(name.as_str(), index)));
+        let awaiting = found.partition(index).map(|p| incomplete.among(&name, index, &p.isr)).unwrap_or_default();
+        if !awaiting.is_empty() {
+            partition["awaiting_repair"] = json!(awaiting);
+        }
     }
     Ok(described)
 }

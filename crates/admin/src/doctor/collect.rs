@@ -156,6 +156,7 @@ impl Collected {
         // Without a majority of the controllers nobody takes missing nodes out of the metadata.
         let lost = self.facts.lost_majority.clone();
         let runs = |id: &i32| lost.as_ref().is_none_or(|lost| !lost.lacks(*id));
+        let incomplete = report::IncompleteReplicas::of_topics(admin, listed).await;
         let names: Vec<&str> = listed.iter().map(|topic| &*topic.name).collect();
         let configs = topic_configs(admin, &names).await;
         let mut configs = self.note("topic configurations", configs).unwrap_or_default();
@@ -168,6 +169,7 @@ impl Collected {
                     leader: if runs(&p.leader) { p.leader } else { -1 },
                     replicas: p.replicas.iter().copied().filter(|id| !adding.contains(id)).collect(),
                     in_sync: p.isr.iter().copied().filter(runs).collect(),
+                    awaits_repair: !incomplete.among(&topic.name, p.partition, &p.isr).is_empty(),
                 }
             };
             Topic {

@@ -51,6 +51,9 @@ pub struct Facts {
     pub disks: Vec<Disk>,
     pub remote_problems: Vec<RemoteProblem>,
     pub damaged_replicas: Vec<DamagedReplica>,
+    /// Replicas with offsets for which the disk returns an error.
+    pub unreadable_replicas: Vec<DamagedReplica>,
+    pub intact_copies: Vec<IntactCopy>,
     /// Running nodes of this machine.
     pub processes: Vec<Process>,
     /// Settings of this machine's kernel; only if a node has its data here.
@@ -102,6 +105,18 @@ pub struct DamagedReplica {
     pub kind: String,
     /// The first range of unreadable offsets; empty if the broker does not know it.
     pub offsets: std::ops::Range<i64>,
+}
+
+/// A file in a `-stray` directory with valid records that a replica has lost.
+#[derive(Debug, Clone)]
+pub struct IntactCopy {
+    pub broker: i32,
+    pub topic: String,
+    pub partition: i32,
+    pub offsets: std::ops::Range<i64>,
+    pub file: String,
+    /// The directory of the replica.
+    pub directory: String,
 }
 
 /// A connector or task with the state `FAILED`, or with a diagnostic.
@@ -224,6 +239,8 @@ pub struct Partition {
     /// Broker ids, the preferred leader first. Without replicas that a reassignment adds.
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
+    /// Whether one of those lacks records, and awaits a repair.
+    pub awaits_repair: bool,
 }
 
 /// The clock of a node.

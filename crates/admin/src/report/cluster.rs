@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::admin::{QuorumDescription, QuorumReplica};
+use ottla_client::cluster::TopicView;
 use ottla_client::{Admin, Error};
 use serde::Serialize;
 
-use super::LostMajority;
+use super::{IncompleteReplicas, LostMajority};
 
 /// A cluster.
 #[derive(Debug, Clone, Serialize)]
@@ -65,7 +66,7 @@ pub struct UnhealthyPartition {
     pub state: &'static str,
     /// Replicas.
     pub replicas: Vec<i32>,
-    /// Replicas in sync.
+    /// Replicas in sync, without those that await a repair.
     pub in_sync: Vec<i32>,
 }
 
@@ -77,9 +78,10 @@ pub async fn cluster(admin: &Admin) -> Result<Cluster, Error> {
     Ok(cluster_with_quorum_error(admin).await?.0)
 }
 
-/// As [`cluster`], and also returns why the quorum could not be described.
+/// As [`cluster`], and also returns why the quorum could not be described, and why more partitions may be
+/// under-replicated.
 #[doc(hidden)]
-pub async fn cluster_with_quorum_error(admin: &Admin) -> Result<(Cluster, Option<Error>), Error> {
+pub async fn cluster_with_quorum_error(admin: &Admin) -> Result<(Cluster, Option<Error>, Option<String>), Error> {
     let found = admin.describe_cluster().await?;
     // Clusters with ZooKeeper have no quorum, and others can forbid the question. The brokers are worth showing alone.
     let (quorum, lost_majority, quorum_error) = match super::quorum(admin).await {
@@ -87,7 +89,11 @@ pub async fn cluster_with_quorum_error(admin: &Admin) -> Result<(Cluster, Option
         Ok(Err(lost)) => (Vec::new(), Some(lost), None),
         Err(error) => (Vec::new(), None, Some(error)),
     };
-    let (partitions, unhealthy) = health(admin, lost_majority.as_ref()).await?;
+    let mut topics = admin.list_topics().await?;
+    let incomplete = IncompleteReplicas::of_topics(admin, &topics).await;
+    incomplete.remove_from(&mut topics);
+    let warning = incomplete.warning().filter(|_| lost_majority.is_none());
+    let (partitions, unhealthy) = health(admin, &topics, lost_majority.as_ref()).await;
     let brokers = found.brokers.into_iter().map(|b| Broker {
         id: b.id,
         address: b.address.to_string(),
@@ -96,13 +102,18 @@ pub async fn cluster_with_quorum_error(admin: &Admin) -> Result<(Cluster, Option
     });
     let (cluster_id, controller_id) = (found.cluster_id, found.controller_id);
     let brokers = brokers.collect();
-    Ok((Cluster { cluster_id, controller_id, brokers, lost_majority, quorum, partitions, unhealthy }, quorum_error))
+    let cluster = Cluster { cluster_id, controller_id, brokers, lost_majority, quorum, partitions, unhealthy };
+    Ok((cluster, quorum_error, warning))
 }
 
 /// The number of partitions, and those that are offline or under-replicated. A replica that a reassignment adds is not
 /// missing. Without a majority of the controllers the metadata still has the leaders and the ISR of before, so missing
 /// nodes are taken out here.
-async fn health(admin: &Admin, lost: Option<&LostMajority>) -> Result<(usize, Vec<UnhealthyPartition>), Error> {
+async fn health(
+    admin: &Admin,
+    topics: &[Arc<TopicView>],
+    lost: Option<&LostMajority>,
+) -> (usize, Vec<UnhealthyPartition>) {
     // Only an active controller knows them.
     let reassigning = match lost {
         None => admin.list_partition_reassignments().await.unwrap_or_default(),
@@ -110,7 +121,7 @@ async fn health(admin: &Admin, lost: Option<&LostMajority>) -> Result<(usize, Ve
     };
     let runs = |id: &i32| lost.is_none_or(|lost| !lost.lacks(*id));
     let (mut count, mut unhealthy) = (0, Vec::new());
-    for topic in admin.list_topics().await? {
+    for topic in topics {
         count += topic.partitions.len();
         for p in &topic.partitions {
             let name = ottla_client::TopicPartition::new(Arc::clone(&topic.name), p.partition);
@@ -127,7 +138,7 @@ async fn health(admin: &Admin, lost: Option<&LostMajority>) -> Result<(usize, Ve
         }
     }
     unhealthy.sort_by(|a, b| (a.state, &a.partition).cmp(&(b.state, &b.partition)));
-    Ok((count, unhealthy))
+    (count, unhealthy)
 }
 
 fn replicas(quorum: QuorumDescription) -> Vec<Replica> {

@@ -14,6 +14,7 @@ use ottla_client::{Admin, Error, TopicPartition};
 use serde::Serialize;
 
 use self::nodes::{Node, NodeState};
+use super::incomplete::IncompleteReplicas;
 use super::majority::{LostMajority, quorum};
 use super::min_isr;
 use super::polling::{PATIENCE, from_any_broker, lacks_describe, within};
@@ -112,8 +113,9 @@ struct Facts {
     cluster: ClusterDescription,
     quorum: Option<QuorumDescription>,
     lost: Option<LostMajority>,
-    /// Brokers are probed only if no controller is known to be active.
+    /// Empty if a controller is known to be active.
     silent: SilentBrokers,
+    incomplete: IncompleteReplicas,
     topics: Vec<Arc<TopicView>>,
     /// `min.insync.replicas` of the topics with under-replicated partitions.
     min_isr: BTreeMap<String, usize>,
@@ -154,12 +156,11 @@ pub async fn cluster_map(
         let found = within(PATIENCE, "listing reassignments", admin.list_partition_reassignments()).await;
         reassigning = found.unwrap_or_default();
     }
-    let mut silent = SilentBrokers::default();
-    if led.is_none() {
-        let unfenced: Vec<i32> = cluster.brokers.iter().filter(|b| !b.is_fenced).map(|b| b.id).collect();
-        silent = Box::pin(SilentBrokers::probe(admin, &unfenced)).await;
-    }
-    let mut facts = Facts { cluster, quorum: led, lost, silent, topics, min_isr: BTreeMap::new(), reassigning };
+    let unfenced: Vec<i32> = cluster.brokers.iter().filter(|b| !b.is_fenced).map(|b| b.id).collect();
+    let incomplete = IncompleteReplicas::of_brokers(admin, &unfenced).await;
+    let silent = if led.is_none() { SilentBrokers(incomplete.silent.clone()) } else { SilentBrokers::default() };
+    let min_isr = BTreeMap::new();
+    let mut facts = Facts { cluster, quorum: led, lost, silent, incomplete, topics, min_isr, reassigning };
     let under_replicated = facts.under_replicated_topics();
     facts.min_isr = min_isr::of_topics(admin, &under_replicated).await;
     Ok(ClusterMap { quorum_error, hidden_topics, ..facts.map(filter) })
@@ -292,7 +293,8 @@ impl Facts {
     }
 
     fn worst(&self, topic: &TopicView, p: &PartitionView) -> Role {
-        p.replicas.iter().map(|id| self.role(topic, p, *id)).min().unwrap_or(Role::Offline)
+        let of_leader = self.incomplete.contains(&topic.name, p.partition, p.leader).then_some(Role::OutOfSync);
+        p.replicas.iter().map(|id| self.role(topic, p, *id)).chain(of_leader).min().unwrap_or(Role::Offline)
     }
 
     /// Without a majority of the controllers, the metadata still has the leaders and the ISR of before.
@@ -307,7 +309,7 @@ impl Facts {
         if broker == p.leader {
             return Role::Leader;
         }
-        if p.isr.contains(&broker) && self.runs(broker) {
+        if p.isr.contains(&broker) && self.runs(broker) && !self.incomplete.contains(&topic.name, p.partition, broker) {
             return Role::Follower;
         }
         let reassignment = self.reassigning.get(&TopicPartition::new(Arc::clone(&topic.name), p.partition));

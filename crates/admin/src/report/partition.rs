@@ -2,13 +2,14 @@
 //!
 //! Any replica answers ListOffsets from a debugging consumer, in Apache Kafka too. Only Ottla lists segments.
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use ottla_client::cluster::PartitionView;
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
 use ottla_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use serde::{Deserialize, Serialize};
 
+use super::incomplete::IncompleteReplicas;
 use super::min_isr;
 use super::polling::{PATIENCE, lacks_describe, learn_addresses, quick_connection, within};
 
@@ -144,7 +145,7 @@ pub async fn partition_log(admin: &Admin, tp: &TopicPartition) -> Result<Partiti
     for broker in &view.replicas {
         requests.push(replica(admin, *broker, tp, &view));
     }
-    let replicas = join_all(requests).await;
+    let (mut replicas, incomplete) = join(join_all(requests), IncompleteReplicas::of_brokers(admin, &view.isr)).await;
     if offsets.high_watermark.is_some() {
         let cause = match within(PATIENCE, &what, leader_files(admin, leader, tp)).await {
             Ok(Some(found)) => {
@@ -168,6 +169,10 @@ pub async fn partition_log(admin: &Admin, tp: &TopicPartition) -> Result<Partiti
         }
     }
     let under_min_isr = min_insync_replicas.is_some_and(|least| min_isr::is_below(least, in_sync, replicas.len()));
+    // They count for `min.insync.replicas` all the same.
+    for replica in &mut replicas {
+        replica.in_sync &= !incomplete.contains(&topic, partition, replica.broker);
+    }
     Ok(PartitionLog {
         topic,
         partition,

@@ -106,7 +106,8 @@ pub async fn topics(admin: &Admin) -> Result<Vec<ListedTopic>, Error> {
 #[doc(hidden)]
 pub async fn topic_rows(admin: &Admin) -> Result<Vec<TopicRow>, Error> {
     let mut topics = from_any_broker(admin, || admin.list_topics()).await?;
-    let silent = SilentBrokers::remove_from(admin, &mut topics).await;
+    let (silent, incomplete) = SilentBrokers::remove_from(admin, &mut topics).await;
+    incomplete.remove_from(&mut topics);
     let counts = Counts::of(admin, &topics, &silent).await?;
     Ok(topics.iter().map(|topic| counts.list(topic)).collect())
 }
@@ -155,7 +156,8 @@ impl TopicPage {
                 && part.as_deref().is_none_or(|part| topic.name.to_lowercase().contains(part))
         });
         let total = topics.len();
-        let silent = SilentBrokers::remove_from(admin, &mut topics).await;
+        let (silent, incomplete) = SilentBrokers::remove_from(admin, &mut topics).await;
+        incomplete.remove_from(&mut topics);
         // An order by counts needs those of all topics.
         let counts_all = matches!(self.order, TopicOrder::Records | TopicOrder::Size);
         if counts_all {

@@ -49,6 +49,8 @@ function isBelowMinIsr(p, entries) {
   return p.isr.length < Math.min(least, p.replicas.length);
 }
 
+const isUnderReplicated = (p) => p.isr.length < p.replicas.length || p.awaiting_repair != null;
+
 /** The figures below the name of a topic. */
 function facts(partitions, entries) {
   const properties = Object.fromEntries(entries.map((entry) => [entry.name, entry.value]));
@@ -59,7 +61,7 @@ function facts(partitions, entries) {
   };
   const records = (p) => p.start_offset == null || p.end_offset == null ? null : BigInt(String(p.end_offset)) - BigInt(String(p.start_offset));
   const offline = partitions.filter((p) => p.leader < 0).length, led = partitions.filter((p) => p.leader >= 0);
-  const under_replicated = led.filter((p) => p.isr.length < p.replicas.length).length;
+  const under_replicated = led.filter(isUnderReplicated).length;
   const under_min_isr = led.filter((p) => isBelowMinIsr(p, entries)).length;
   const silent = led.filter((p) => p.end_offset == null).length;
   return h("dl", { class: "facts" },
@@ -86,14 +88,14 @@ const STATES = {
 
 async function partitionsTab(name, partitions, isTiered, entries) {
   const state = (p) => p.leader < 0 ? "offline" : p.end_offset == null ? "not responding"
-    : isBelowMinIsr(p, entries) ? "below min ISR" : p.isr.length < p.replicas.length ? "under-replicated" : "in sync";
+    : isBelowMinIsr(p, entries) ? "below min ISR" : isUnderReplicated(p) ? "under-replicated" : "in sync";
   const largest = Math.max(1, ...partitions.map((p) => p.size_bytes ?? 0));
   const tiers = isTiered ? await api(path("topics", name, "tiers")) : [], tier = (p) => tiers.find((tier) => tier.partition === p.partition);
   return table([
     { name: "Partition", value: (p) => p.partition, cell: (p) => partition.logLink(name, p.partition), number: true },
     { name: "State", value: state, cell: (p) => pill(state(p), STATES[state(p)]) },
     { name: "Leader", value: (p) => p.leader, cell: (p) => p.leader < 0 ? "none" : link(path("brokers", p.leader), p.leader), number: true },
-    { name: "Replicas", value: (p) => p.replicas.join(", ") }, { name: "In sync", value: (p) => p.isr.length, cell: (p) => p.isr.join(", ") || "none" },
+    { name: "Replicas", value: (p) => p.replicas.join(", ") }, { name: "In sync", value: (p) => p.isr.length, cell: (p) => p.isr.map((id) => p.awaiting_repair?.includes(id) ? `${id} (awaits a repair)` : id).join(", ") || "none" },
     { name: "Start", value: (p) => p.start_offset, cell: (p) => count(p.start_offset), number: true }, { name: "End", value: (p) => p.end_offset, cell: (p) => count(p.end_offset), number: true },
     ...(isTiered ? [
       { name: "Last offset in remote storage", value: (p) => tier(p)?.last_remote_offset, cell: (p) => count(tier(p)?.last_remote_offset), number: true, wide: true },

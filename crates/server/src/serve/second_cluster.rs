@@ -31,7 +31,7 @@ fn explanation(config: &BrokerConfig) -> String {
 
 /// Fails if an earlier process has found a second cluster.
 pub(super) fn check(config: &BrokerConfig) -> anyhow::Result<()> {
-    ensure!(!fs::exists(marker(config)), explanation(config));
+    ensure!(!fs::try_exists(marker(config))?, explanation(config));
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use anyhow::bail;
 use clap::Args;
+use ottla_admin::report::IncompleteReplicas;
 use ottla_client::admin::{ConfigEntry, ConfigResource, ConfigSource, PartitionReassignment};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition, Uuid};
 use ottla_protocol::messages::describe_topic_partitions_request::{
@@ -42,6 +43,8 @@ struct Partition {
     leader: i32,
     replicas: Vec<i32>,
     isr: Vec<i32>,
+    /// The members of the ISR that lack records. Apache Kafka has none.
+    awaiting_repair: Vec<i32>,
     elr: Option<Vec<i32>>,
     last_known_elr: Option<Vec<i32>>,
 }
@@ -63,7 +66,13 @@ pub(super) async fn run(options: &Options, admin: &Admin) -> anyhow::Result<()> 
     // A cluster that may not be described still has topics.
     let moves = admin.list_partition_reassignments().await.unwrap_or_default();
     let mut text = String::new();
-    for topic in partitions_of(options, admin, &names).await? {
+    let topics = partitions_of(options, admin, &names).await?;
+    let incomplete = IncompleteReplicas::of_brokers(admin, &Vec::from_iter(alive.iter().copied())).await;
+    if let Some(warning) = incomplete.warning() {
+        eprintln!("warning: {warning}");
+    }
+    for mut topic in topics {
+        topic.partitions.iter_mut().for_each(|p| p.awaiting_repair = incomplete.among(&topic.name, p.index, &p.isr));
         let configs = admin.describe_configs(&ConfigResource::Topic(topic.name.clone())).await?;
         describe(&options.report, &topic, &configs, (&alive, &moves), &mut text);
     }
@@ -108,6 +117,7 @@ async fn partitions_of(options: &Options, admin: &Admin, names: &[String]) -> an
                 leader: p.leader_id,
                 replicas: p.replica_nodes.clone(),
                 isr: p.isr_nodes.clone(),
+                awaiting_repair: Vec::new(),
                 elr: p.eligible_leader_replicas.clone(),
                 last_known_elr: p.last_known_elr.clone(),
             });
@@ -153,7 +163,8 @@ fn describe(report: &Report, topic: &Topic, configs: &[ConfigEntry], (alive, mov
     for partition in &topic.partitions {
         let (isr, moved) = (partition.isr.len(), moved(partition));
         let is_shown = !is_selective
-            || report.under_replicated_partitions && isr < replication_factor(partition, moved)
+            || report.under_replicated_partitions
+                && isr - partition.awaiting_repair.len() < replication_factor(partition, moved)
             || report.unavailable_partitions && !alive.contains(&partition.leader)
             || report.under_min_isr_partitions && (partition.leader < 0 || isr < min_isr)
             || report.at_min_isr_partitions && isr == min_isr;
@@ -174,8 +185,12 @@ fn line(topic: &str, p: &Partition, moved: Option<&PartitionReassignment>) -> St
     let moving = moved.map_or_else(String::new, |moved| {
         format!("\tAdding Replicas: {}\tRemoving Replicas: {}", join(&moved.adding, ","), join(&moved.removing, ","))
     });
+    let repairs = match &p.awaiting_repair[..] {
+        [] => String::new(),
+        ids => format!("\tAwaiting Repair: {}", join(ids, ",")),
+    };
     format!(
-        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: {}\tLastKnownElr: {}\n",
+        "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{moving}\tElr: {}\tLastKnownElr: {}{repairs}\n",
         p.index,
         join(&p.replicas, ","),
         join(&p.isr, ","),

@@ -1,10 +1,41 @@
-//! Replicas with missing or corrupt records: the partition, the next readable offset, and the remedy.
+//! Replicas with missing, corrupt or unreadable records: the partition, the next readable offset, and the remedy.
 
-use super::super::facts::{DamagedReplica, Facts, broker};
+use super::super::facts::{DamagedReplica, Facts, IntactCopy, broker};
 use super::super::finding::Finding;
 
 pub(super) fn check(facts: &Facts) -> Vec<Finding> {
-    facts.damaged_replicas.iter().map(|replica| finding(facts, replica)).collect()
+    // The remedy for a loss must not give up records that a copy has.
+    let lacks_copy = |replica: &&DamagedReplica| {
+        let mut copies = facts.intact_copies.iter().filter(|copy| copy.offsets.start < replica.offsets.end);
+        !copies.any(|copy| (&copy.topic, copy.partition) == (&replica.topic, replica.partition))
+    };
+    let damaged = facts.damaged_replicas.iter().filter(lacks_copy).map(|replica| finding(facts, replica));
+    let unreadable = facts.unreadable_replicas.iter().map(unreadable);
+    facts.intact_copies.iter().map(intact_copy).chain(damaged).chain(unreadable).collect()
+}
+
+fn intact_copy(copy: &IntactCopy) -> Finding {
+    let IntactCopy { topic, partition, offsets, file, directory, .. } = copy;
+    let (first, last) = (offsets.start, offsets.end - 1);
+    let seen = format!("offsets {first} to {last} of {topic}-{partition} count as lost, but {file} has their records");
+    Finding::serious("intact-copy", [broker(copy.broker)], seen)
+        .because("Release 0.4.0 removed intact records from a compacted log after an I/O error, and kept this copy. Do not delete it.")
+        .remedy(
+            format!("stop the broker, and restore the file to {directory}, as the manual describes in"),
+            "docs/operate/damaged-replicas.md#restore-a-segment-from-a-stray-copy",
+        )
+}
+
+fn unreadable(replica: &DamagedReplica) -> Finding {
+    let DamagedReplica { topic, partition, offsets, .. } = replica;
+    let (first, last) = (offsets.start, offsets.end - 1);
+    let seen = format!("the disk returns errors within offsets {first} to {last} of {topic}-{partition}");
+    Finding::serious("unreadable-records", [broker(replica.broker)], seen)
+        .because("The records may be intact. The broker retries, and copies them from another replica if one has them. Until then, consumers wait there.")
+        .remedy(
+            "check the disk, start any stopped brokers, and if the errors persist, follow",
+            "docs/operate/damaged-replicas.md#unreadable-records",
+        )
 }
 
 fn finding(facts: &Facts, replica: &DamagedReplica) -> Finding {

@@ -24,7 +24,10 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
     let uncleanable = facts.flagged(UNCLEANABLE).map(|on| {
         Finding::serious("compaction", on, "the log cleaner cannot read some partitions")
             .because("They are no longer compacted, and grow until the disk is full.")
-            .remedy("find the partitions in the broker's log, under", "records_damaged\ncould not compact a log")
+            .remedy(
+                "find the partitions in the broker's log, under",
+                "records_damaged\nrecords_unreadable\ncould not compact a log",
+            )
     });
     let strays = facts.flagged("ottla_log_stray_partitions").map(|on| {
         Finding::warning("stray-partitions", on, "a log directory contains partitions that the broker does not use")
@@ -39,7 +42,8 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
 
 fn damage(facts: &Facts) -> impl Iterator<Item = Finding> {
     // A broker that names its damaged replicas gets a finding for each of them instead.
-    let names_none = |[on]: &[String; 1]| facts.damaged_replicas.iter().all(|replica| broker(replica.broker) != *on);
+    let named = || facts.damaged_replicas.iter().chain(&facts.unreadable_replicas);
+    let names_none = move |[on]: &[String; 1]| named().all(|replica| broker(replica.broker) != *on);
     let damaged = facts.flagged("ottla_log_damaged_replicas").filter(names_none).map(|on| {
         Finding::serious("damaged-replicas", on, "replicas have missing or corrupt records, and are not being rebuilt")
             .because("A rebuild needs enough other replicas in sync. If none has the records, consumers receive CORRUPT_MESSAGE.")
@@ -54,7 +58,7 @@ fn damage(facts: &Facts) -> impl Iterator<Item = Finding> {
             )
     });
     let found = facts.flagged("ottla_log_damage_found_total").map(|on| {
-        Finding::warning("damage-found", on, "missing or corrupt records were found since startup")
+        Finding::warning("damage-found", on, "missing, corrupt or unreadable records were found since startup")
             .because("The disk may be failing, even if the replicas have been repaired.")
             .remedy("on the broker, check for disk errors", "dmesg --level err,warn | tail -n 30")
     });

@@ -31,7 +31,7 @@ fn min_isr_of(topic: &Topic) -> usize {
 }
 
 fn health(facts: &Facts) -> Vec<Finding> {
-    let is_complete = |p: &Partition| p.replicas.iter().all(|id| p.in_sync.contains(id));
+    let is_complete = |p: &Partition| !p.awaits_repair && p.replicas.iter().all(|id| p.in_sync.contains(id));
     // The broker takes the number of replicas if min.insync.replicas is higher.
     let lacks = |t: &Topic, p: &Partition| p.in_sync.len() < min_isr_of(t).min(p.replicas.len());
     let offline = partitions(facts, |_, p| p.leader < 0);
@@ -66,7 +66,7 @@ fn health(facts: &Facts) -> Vec<Finding> {
         let seen = format!("{} under-replicated", count(behind.len(), "partition"));
         findings.push(
             Finding::warning("under-replicated", behind, seen)
-                .because("A follower is down or lagging: one more failure may block writes.")
+                .because("A replica is down, lagging or damaged: one more failure may block writes.")
                 .remedy("look for a broker that appears repeatedly in the output of this command", describe),
         );
     }
@@ -164,7 +164,8 @@ fn min_isr(facts: &Facts) -> Vec<Finding> {
 
 /// Topics that are replicated, and acknowledge what one broker alone has.
 fn one_acknowledges(facts: &Facts) -> Option<Finding> {
-    let is_at_risk = |t: &&Topic| !t.is_internal && t.replication_factor() >= 3 && min_isr_of(t) == 1;
+    let is_at_risk =
+        |t: &&Topic| !t.is_internal && t.replication_factor() >= 3 && t.config.number("min.insync.replicas") == Some(1);
     let topics: Vec<String> = facts.topics.iter().filter(is_at_risk).map(|t| t.name.clone()).collect();
     let command = format!("ottla topic alter {} --set min.insync.replicas=2", topics.first()?);
     let finding = Finding::advice("min-isr-one", topics, "min.insync.replicas=1 with three or more replicas")
@@ -221,7 +222,7 @@ mod tests {
     use super::*;
 
     fn partition(leader: i32, replicas: &[i32], in_sync: &[i32]) -> Partition {
-        Partition { number: 0, leader, replicas: replicas.to_vec(), in_sync: in_sync.to_vec() }
+        Partition { number: 0, leader, replicas: replicas.to_vec(), in_sync: in_sync.to_vec(), awaits_repair: false }
     }
 
     /// Topic `t` in a cluster of three brokers.

@@ -13,7 +13,8 @@ use ottla_env::time;
 use ottla_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 
 use super::super::facts::{
-    self, Broker, Certificates, Clock, DamagedReplica, Disk, IgnoredProperties, Node, Reach, RemoteProblem, Source,
+    self, Broker, Certificates, Clock, DamagedReplica, Disk, IgnoredProperties, IntactCopy, Node, Reach, RemoteProblem,
+    Source,
 };
 use super::{Collected, certificates};
 use crate::configs;
@@ -43,6 +44,8 @@ pub(super) struct Seen {
     remote_problems: Vec<RemoteProblem>,
     /// `None` if the broker has not reported them.
     damaged_replicas: Option<Vec<DamagedReplica>>,
+    unreadable_replicas: Vec<DamagedReplica>,
+    intact_copies: Vec<IntactCopy>,
     ignored_properties: Vec<IgnoredProperties>,
     login: Option<BrokerLogin>,
     dynamic_login: Option<String>,
@@ -63,6 +66,8 @@ impl Seen {
         facts.disks.extend(self.disks);
         facts.remote_problems.extend(self.remote_problems);
         facts.damaged_replicas.extend(self.damaged_replicas.into_iter().flatten());
+        facts.unreadable_replicas.extend(self.unreadable_replicas);
+        facts.intact_copies.extend(self.intact_copies);
         facts.ignored_properties.extend(self.ignored_properties);
         facts.clocks.extend(self.clock);
         collected.not_checked.extend(self.not_checked);
@@ -218,16 +223,35 @@ impl Seen {
     fn read_damage(&mut self, field: &str) {
         let broker = self.broker.id;
         let replica = |line: &str| {
-            let mut words = line.strip_prefix("replica ")?.split(' ');
+            let mut words = line.split(' ');
             let (topic, partition) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
             let kind = words.next()?.to_owned();
             let offsets = words.next()?.parse().ok()?..words.next()?.parse().ok()?;
             Some(DamagedReplica { broker, topic, partition, kind, offsets })
         };
-        let replicas: Vec<_> = field.lines().filter_map(replica).collect();
+        let copy = |line: &str| {
+            let mut words = line.splitn(5, ' ');
+            let (topic, partition) = (words.next()?.to_owned(), words.next()?.parse().ok()?);
+            let offsets = words.next()?.parse().ok()?..words.next()?.parse().ok()?;
+            let (file, directory) = words.next()?.split_once('\t')?;
+            Some(IntactCopy {
+                broker,
+                topic,
+                partition,
+                offsets,
+                file: file.to_owned(),
+                directory: directory.to_owned(),
+            })
+        };
+        let lines = |prefix: &'static str| field.lines().filter_map(move |line| line.strip_prefix(prefix));
+        let replicas: Vec<_> = lines("replica ").filter_map(replica).collect();
+        self.unreadable_replicas = lines("unreadable ").filter_map(replica).collect();
+        self.intact_copies = lines("copy ").filter_map(copy).collect();
+        let all = replicas.iter().chain(&self.unreadable_replicas);
+        let listed = all.map(|replica| (&replica.topic, replica.partition)).collect::<BTreeSet<_>>().len();
         let count = |line: &str| line.strip_prefix("metric ottla_log_damaged_replicas ")?.parse::<usize>().ok();
-        if let Some(count) = field.lines().find_map(count).filter(|count| *count > replicas.len()) {
-            self.skip("further damaged replicas", &format_args!("it lists only {} of {count}", replicas.len()));
+        if let Some(count) = field.lines().find_map(count).filter(|count| *count > listed) {
+            self.skip("further damaged replicas", &format_args!("it lists only {listed} of {count}"));
         }
         self.flags.extend(field.lines().filter_map(|line| flag(line.strip_prefix("metric ")?)));
         self.damaged_replicas = Some(replicas);

@@ -27,7 +27,8 @@ fn facts(brokers: i32, down: &[i32], topics: Vec<Arc<TopicView>>) -> Facts {
     let brokers = (1..=brokers).map(broker).collect();
     let cluster = ClusterDescription { cluster_id: "c".to_owned(), controller_id: 1, brokers };
     let (silent, min_isr) = (SilentBrokers::default(), BTreeMap::new());
-    Facts { cluster, quorum: None, lost: None, silent, topics, min_isr, reassigning: BTreeMap::new() }
+    let incomplete = IncompleteReplicas::default();
+    Facts { cluster, quorum: None, lost: None, silent, incomplete, topics, min_isr, reassigning: BTreeMap::new() }
 }
 
 /// A field of each entry.

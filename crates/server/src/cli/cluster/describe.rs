@@ -27,15 +27,27 @@ pub(crate) struct DescribeArgs {
     output: OutputArgs,
 }
 
+#[derive(serde::Serialize)]
+struct Described<'a> {
+    #[serde(flatten)]
+    cluster: &'a Cluster,
+    /// Says that more partitions may be under-replicated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<&'a str>,
+}
+
 pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     if args.events {
         return super::events::run(&args.connect, args.metadata_log.as_deref(), &args.output).await;
     }
     let admin = args.connect.admin().await?;
-    let (cluster, quorum_error) = report::cluster_with_quorum_error(&admin).await?;
-    args.output.show(&cluster, || tables(&cluster))?;
+    let (cluster, quorum_error, warning) = report::cluster_with_quorum_error(&admin).await?;
+    args.output.show(&Described { cluster: &cluster, warning: warning.as_deref() }, || tables(&cluster))?;
     if let Some(error) = quorum_error {
         crate::output::note(&format!("the controller quorum is not shown: {error}"));
+    }
+    if let Some(warning) = warning {
+        crate::output::note(&warning);
     }
     if cluster.lost_majority.is_some() {
         crate::output::note("if most voters have permanently lost their disks, use `ottla storage recover`");

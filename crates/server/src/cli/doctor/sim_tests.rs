@@ -24,6 +24,8 @@ use super::{Finding, Severity, checks, collect};
 const NODES: [i32; 3] = [1, 2, 3];
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MINUTE: Duration = Duration::from_secs(60);
+/// Each change of the ISR restarts `log.dir.failure.timeout.ms`, because its metadata record reaches the page cache.
+const FREEZE: Duration = Duration::from_secs(240);
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -66,13 +68,17 @@ fn simulate(fault: Fault, alert: &str, cause: &str) {
 }
 
 async fn run(fault: Fault, alert: &str, cause: &str) {
-    let victim = NODES[random::below(3) as usize];
-    let (second, witness) = (victim % 3 + 1, (victim + 1) % 3 + 1);
+    let mut victim = NODES[random::below(3) as usize];
     for id in NODES {
         node(id).set_disk_capacity(1 << 30);
         node(id).enter(|| process::format(&config(id)));
         start(id);
     }
+    // An active controller with a frozen disk is replaced, and its broker is fenced within the minute.
+    if matches!(fault, Fault::FrozenDisk) && active_controller().await == victim {
+        victim = victim % 3 + 1;
+    }
+    let (second, witness) = (victim % 3 + 1, (victim + 1) % 3 + 1);
     create_topic([victim, second, witness]).await;
     wait_until_healthy(witness).await;
 
@@ -95,8 +101,11 @@ async fn run(fault: Fault, alert: &str, cause: &str) {
         assert!(get(id, "/livez").await.is_some() && get(id, "/readyz").await.is_some(), "probes of node {id}");
     }
 
-    while matches!(fault, Fault::FrozenDisk) && !can_write(witness).await {
-        assert!(began.elapsed() < MINUTE * 2 - TIMEOUT * 2, "the broker gives up its partitions while its disk hangs");
+    if matches!(fault, Fault::FrozenDisk) {
+        while !can_write(witness).await {
+            assert!(began.elapsed() < FREEZE - TIMEOUT * 2, "the broker gives up its partitions while its disk hangs");
+        }
+        time::sleep(FREEZE.saturating_sub(began.elapsed())).await;
     }
     drop(connections);
     for id in NODES {
@@ -119,7 +128,7 @@ async fn inject(fault: Fault, victim: i32, second: i32) -> Vec<Connection> {
                 host.set_disk_capacity(space.total - space.available);
             }
         }
-        Fault::FrozenDisk => node(victim).freeze_disk(MINUTE * 2),
+        Fault::FrozenDisk => node(victim).freeze_disk(FREEZE),
         Fault::LostMajority => [victim, second].map(node).iter().for_each(Host::kill),
         Fault::ReplicationBlocked => NODES.map(node).iter().for_each(|from| node(victim).set_refused(from, 9092, true)),
         Fault::ConnectionLimit => {
@@ -164,6 +173,16 @@ fn client(bootstrap: i32) -> ClientConfig {
     config.set("bootstrap.servers", &format!("node-{bootstrap}:9092")).unwrap();
     config.set("socket.connection.setup.timeout.ms", super::SETUP_TIMEOUT_MS).unwrap();
     config
+}
+
+async fn active_controller() -> i32 {
+    let leader = async || ottla_admin::report::quorum(&Admin::connect(&client(1)).await.ok()?).await.ok()?.ok();
+    loop {
+        match leader().await {
+            Some(quorum) => return quorum.leader_id,
+            None => time::sleep(TIMEOUT).await,
+        }
+    }
 }
 
 async fn create_topic(replicas: [i32; 3]) {

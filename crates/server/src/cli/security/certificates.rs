@@ -52,7 +52,7 @@ pub(super) fn run(args: &IssueArgs) -> anyhow::Result<()> {
     ensure!(args.name != "ca", "ca.pem is the certificate of the authority: choose another name");
     let issuer = issuer(&args.dir)?;
     let (name, path) = (&args.name, args.dir.join(format!("{}.pem", args.name)));
-    if !fs::exists(&path) {
+    if !fs::try_exists(&path)? {
         fs::write_private(&path, issue(&issuer, name, &args.host)?)?;
         println!("Wrote the key and certificate for {name} to {}", path.display());
         if !args.host.is_empty() {

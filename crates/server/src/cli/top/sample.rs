@@ -135,7 +135,9 @@ impl Sampler {
             sample.hides_coordinators = Coordinators::GROUPS.are_hidden(admin).await.unwrap_or(true);
         }
         let lost = sample.lost_majority.as_ref();
-        let all = view.topics.values().flat_map(|t| t.partitions.iter().map(|p| (Arc::clone(&t.name), p)));
+        let mut topics: Vec<_> = view.topics.values().cloned().collect();
+        report::IncompleteReplicas::of_topics(admin, &topics).await.remove_from(&mut topics);
+        let all = topics.iter().flat_map(|t| t.partitions.iter().map(|p| (Arc::clone(&t.name), p)));
         sample.partitions =
             all.map(|(topic, p)| (TopicPartition { topic, partition: p.partition }, partition(p, lost))).collect();
         let (mut replicas, mut groups): (BTreeMap<TopicPartition, u64>, _) = (BTreeMap::new(), Vec::new());

@@ -30,7 +30,10 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     let admin = args.connect.admin().await?;
     let mut described = Vec::new();
     let mut first_error = None;
-    for topic in admin.describe_topics(&args.topics).await? {
+    let mut topics = admin.describe_topics(&args.topics).await?;
+    let incomplete = report::IncompleteReplicas::of_topics(&admin, &topics).await;
+    incomplete.remove_from(&mut topics);
+    for topic in topics {
         if topic.error == ErrorCode::None {
             let (topic, configs_error) = report::visible_topic(&admin, &topic, args.all_configs).await?;
             described.push(topic);
@@ -42,6 +45,9 @@ pub(super) async fn run(args: DescribeArgs) -> anyhow::Result<ExitCode> {
     }
     if !described.is_empty() {
         args.output.show(&described, || described.iter().flat_map(tables).collect())?;
+    }
+    if let Some(warning) = incomplete.warning() {
+        crate::output::note(&warning);
     }
     match first_error {
         Some(error) => Err(error.into()),

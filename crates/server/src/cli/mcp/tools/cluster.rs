@@ -48,7 +48,7 @@ pub(super) const TOOLS: &[Tool] = &[
 ];
 
 async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
-    let (cluster, quorum_error) = report::cluster_with_quorum_error(&context.admin).await?;
+    let (cluster, quorum_error, warning) = report::cluster_with_quorum_error(&context.admin).await?;
     let offline = cluster.unhealthy.iter().filter(|partition| partition.state == "offline").count();
     let under_replicated = cluster.unhealthy.len() - offline;
     let mut summary = format!(
@@ -56,8 +56,8 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
         count(cluster.brokers.len(), "broker"),
         count(cluster.partitions, "partition")
     );
-    if let Some(lost) = &cluster.lost_majority {
-        summary = format!("Warning: {}. {summary}", lost.message);
+    if let Some(warning) = warning.as_ref().or(cluster.lost_majority.as_ref().map(|lost| &lost.message)) {
+        summary = format!("Warning: {warning}. {summary}");
     }
     Ok(Answer::new(summary)
         .with("cluster_id", cluster.cluster_id)

@@ -59,7 +59,9 @@ async fn list(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Ans
 
 async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result<Answer> {
     let name = arguments.required("topic");
-    let view = report::view(&context.admin, &name).await?;
+    let mut view = report::view(&context.admin, &name).await?;
+    let incomplete = report::IncompleteReplicas::of_topics(&context.admin, std::slice::from_ref(&view)).await;
+    incomplete.remove_from(std::slice::from_mut(&mut view));
     let (topic, configs_error) = report::visible_topic(&context.admin, &view, false).await?;
     let sizes = report::sizes(&context.admin, std::slice::from_ref(&view)).await;
     let size = |partition: i32| sizes.as_ref()?.get(&TopicPartition::new(name.as_str(), partition)).copied();
@@ -74,6 +76,10 @@ async fn describe(context: Arc<Context>, arguments: Arguments) -> anyhow::Result
         .collect();
     let total = sizes.is_some().then(|| topic.partitions.iter().filter_map(|p| size(p.partition)).sum::<i64>());
     let answer = Answer::new(format!("The topic has {}.", count(partitions.len(), "partition")));
+    let answer = match incomplete.warning() {
+        Some(warning) => answer.note(format!("Warning: {warning}.")),
+        None => answer,
+    };
     let answer =
         if total.is_none() { answer.note("The user is not authorized to see partition sizes.") } else { answer };
     let answer = if configs_error.is_some() {
