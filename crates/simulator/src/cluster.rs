@@ -8,6 +8,7 @@ use ottla_controller::raft::Endpoint;
 use ottla_env::fs;
 use ottla_protocol::Uuid;
 
+use crate::intercepted_store::InterceptedStore;
 use crate::plan::Feature;
 use crate::process::{self, Store};
 use crate::servers::{Role, Server};
@@ -21,7 +22,7 @@ pub(crate) fn start(world: &'static World) {
 
 pub(crate) fn add_node(world: &'static World, id: i32) {
     let deployment = &world.plan.deployment;
-    let store = world.plan.has(Feature::Tiered).then(|| Arc::clone(&world.store) as Store);
+    let store = world.plan.has(Feature::Tiered).then(|| Arc::new(InterceptedStore(Arc::clone(&world.store))) as Store);
     let run = move || Box::pin(process::run(deployment.config(id), store.clone())) as _;
     let server = Server::start(world, Role::Node, id, run);
     if !deployment.can_preallocate {

@@ -17,6 +17,7 @@ mod deployment;
 mod dice;
 mod faults;
 mod focus;
+mod intercepted_store;
 mod laws;
 mod operations;
 mod plan;

@@ -26,7 +26,7 @@ struct Waiter {
 
 #[derive(Default)]
 pub(crate) struct Probes {
-    reached: BTreeSet<&'static str>,
+    pub(crate) reached: BTreeSet<&'static str>,
     waiting: Vec<Waiter>,
     last_served: Option<Instant>,
     /// How often the quorum has elected a leader.

@@ -206,6 +206,16 @@ impl Cluster {
         server.host.set_disk_faults_below(dir, faults);
     }
 
+    /// Lets a node exit from now on, because its disk may fail. It is started again after 5 s.
+    pub fn allow_exits(&self, node: usize) {
+        self.world.faults.lock().begin(Fault::FailingDisk, vec![Arc::clone(&self.nodes[node])]);
+    }
+
+    /// Whether any node has reached a probe.
+    pub fn has_reached(&self, probe: &str) -> bool {
+        self.world.probes.lock().reached.contains(probe)
+    }
+
     /// Changes the link from one node to another.
     pub fn set_link(&self, from: usize, to: usize, link: Link) {
         self.nodes[from].host.set_link(&self.nodes[to].host, link);

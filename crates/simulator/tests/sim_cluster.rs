@@ -18,6 +18,7 @@ mod plans {
     mod delay;
     mod disk_margin;
     mod disks;
+    mod failing_calls;
     mod failover;
     mod former_coordinators;
     mod former_leaders;
@@ -37,6 +38,7 @@ mod plans {
     mod power;
     mod repair;
     mod replay;
+    mod rolling;
     mod scripted_voter;
     mod scrubbing;
     mod share_retries;
@@ -46,6 +48,7 @@ mod plans {
     mod tiered_elections;
     mod tiered_losses;
     mod timeouts;
+    mod unreadable;
     mod unreplicated;
     mod zones;
 

@@ -29,6 +29,7 @@ pub(crate) async fn watch_quorum(world: &'static World) {
 pub(crate) fn observe_elections(world: &'static World) {
     let leaders = Mutex::new(BTreeMap::new());
     sim::observe_probes(move |probe| {
+        world.probes.lock().reached.insert(probe);
         if probe == "a voter wins an election"
             && let Some(node) = world.servers(Role::Node).iter().find(|node| node.name == sim::place().0)
         {
