@@ -13,7 +13,7 @@
 //! | a reboot or a power failure | another boot id |
 //! | a restored snapshot of the device, another device | another number of the mount |
 //! | a copy of the directory | another number of the file |
-//! | an error of the device | no file: [`remove`] |
+//! | an error of the device | an empty file: [`remove`] |
 //!
 //! A file system that does not tell its mounts apart has no such file, and recovery reads all records. A broker writes
 //! the file when it has registered, before it appends records. The file is never synced, because a power failure ends
@@ -62,10 +62,11 @@ fn proof(path: &Path) -> Result<Option<String>, StorageError> {
     Ok(Some(format!("{boot} {mount} {}", fs::file_id(path)?)))
 }
 
-/// Removes the file: something that the process wrote may be lost.
+/// Removes the proof: something that the process wrote may be lost. An empty file stays, for [`exists`].
 pub(crate) fn remove(dir: &Path) {
+    let path = dir.join(FILE_NAME);
     // On a failed device the next start cannot read the file either.
-    let _ = fs::remove_file(dir.join(FILE_NAME));
+    let _ = File::open_rw(&path).and_then(|file| file.set_len(0)).or_else(|_| fs::remove_file(&path));
 }
 
 #[cfg(all(test, debug_assertions))]

@@ -144,7 +144,7 @@ impl Partition {
     pub(super) fn may_repair_follower(&self, id: i32, log: &Log) -> bool {
         let state = self.health.state.lock();
         state.has_reported(id, REPAIRABLE)
-            || state.has_reported(id, DAMAGED) && !state.has_reported(id, LOST) && !log.is_damaged()
+            || state.has_reported(id, DAMAGED) && !state.has_reported(id, LOST) && !log.is_damage_confirmed()
     }
 
     /// Whether this replica lacks records that another replica may have, so that the others must not stop.

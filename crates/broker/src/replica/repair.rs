@@ -135,7 +135,7 @@ impl Repairs {
     /// Gives up a start that every replica lacks, or repairs the first segment for which one has records.
     async fn advance(
         &self,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         log: &Arc<Log>,
         damaged: &[Range<i64>],
     ) -> Result<Outcome, RepairError> {
@@ -203,12 +203,16 @@ impl Repairs {
     /// Retries the unreadable ranges, and repairs one that has failed again if another replica or the page cache has
     /// it. Also repairs a damaged range whose own bytes turn out to be valid. Returns `None` if there is nothing to
     /// repair in these ways.
-    async fn read_again(&self, partition: &Partition, log: &Arc<Log>) -> Result<Option<Outcome>, RepairError> {
+    async fn read_again(&self, partition: &Arc<Partition>, log: &Arc<Log>) -> Result<Option<Outcome>, RepairError> {
         let reading = Arc::clone(log);
         let read = move || (reading.retry_unreadable(), reading.damage_with_intact_bytes());
         let (unreadable, intact) = task::blocking("read damaged ranges again", read).await;
         if let Some(range) = intact {
             return self.repair_segment(partition, log, &range, true).await.map(Some);
+        }
+        if !unreadable.is_empty() {
+            // Resign first: on a failing disk, the new segment may be unreadable too.
+            partition.review_health();
         }
         for range in unreadable {
             match self.probe(partition, log, range.clone()).await? {

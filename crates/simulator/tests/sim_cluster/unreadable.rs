@@ -1,7 +1,7 @@
 //! Bad sectors, bytes that are wrong only for a while, and the place of a damaged replica in the ISR.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use ottla_admin::doctor::finding::Finding;
 use ottla_admin::report;
@@ -300,6 +300,26 @@ fn one_failed_read_causes_no_election() {
         time::sleep(HEALING).await;
         assert!(failures.load(Ordering::Relaxed) > 1, "the segment was not read again");
         assert_eq!((epoch().await, partition(&log.admin).await), (before, Some((1, 2))));
+    });
+}
+
+#[test]
+fn a_leader_resigns_if_its_repaired_segment_is_unreadable_too() {
+    simulate(1, || async {
+        let log = Filled::start(ALL, "", &[], 100).await;
+        let is_failing = Arc::new(AtomicBool::new(true));
+        let fails = Arc::clone(&is_failing);
+        host_of(1).intercept_calls(move |call| {
+            let is_read = call.operation == "read" && call.path.to_string_lossy().starts_with(&segment(1));
+            (is_read && call.task != "copy intact batches" && fails.load(Ordering::Relaxed)).then_some(Errno::IO)
+        });
+        let has_resigned = async || {
+            let _ = log.read(1, 0).await;
+            partition(&log.admin).await.is_some_and(|(leader, _)| leader > 1)
+        };
+        until("another replica leads", has_resigned).await;
+        is_failing.store(false, Ordering::Relaxed);
+        log.until_served(1).await;
     });
 }
 

@@ -79,12 +79,13 @@ impl Log {
     /// Reports what a read from `position` has found, unless a change of the log may explain it.
     pub(crate) fn finish_scrub(&self, scrub: &SegmentScrub, position: u64, read: Scrubbed) -> ScrubStep {
         let segment = &scrub.segment;
+        let first = || position.max(scrub.start_position());
         let end = match &read {
             Ok((end, _)) => *end,
             // The failure may precede `position`, because a step begins with an earlier batch.
             Err(error) => error
                 .failed_read()
-                .map_or(scrub.size, |(_, failed)| failed.end.max(position + SKIPPED_BYTES_MIN).min(scrub.size)),
+                .map_or(scrub.size, |(_, failed)| failed.end.max(first() + SKIPPED_BYTES_MIN).min(scrub.size)),
         };
         let to = ScrubPosition { segment: segment.base_offset(), position: end };
         let advanced = ScrubStep::Advanced { to, bytes: end.saturating_sub(position) };
@@ -106,7 +107,7 @@ impl Log {
                 StorageError::Io(io) | StorageError::Open(io) if fs::is_refusal(io) => return ScrubStep::Retry,
                 _ if error.is_missing_file() => self.suspect_files_after(&error),
                 StorageError::Io(io) | StorageError::Open(io) if io.kind() != ErrorKind::PermissionDenied => {
-                    segment.record_unreadable(position..end, io, self.log_start_offset());
+                    segment.record_unreadable(first()..end, io, self.log_start_offset());
                 }
                 _ => {
                     tracing::warn!(event = "scrub_segment_skipped", path = %segment.log_path().display(), %error,

@@ -170,6 +170,7 @@ impl SegmentRepair {
             }
         };
         let Some((_, failed)) = error.failed_read() else { return Err(error.into()) };
+        self.log.record_failed_read(&error);
         let (position, offset) = self.old.first_readable(failed.end..end)?.unwrap_or((end, end_offset));
         self.wanted = (self.end_offset.max(self.wanted.0.start)..offset, true);
         (self.position, self.evidence) = (position, Reason::EMPTY);

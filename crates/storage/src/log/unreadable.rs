@@ -54,15 +54,14 @@ impl Log {
         self.unreadable_segments().iter().any(|(_, known)| known.is_lasting(time::monotonic_ms()))
     }
 
-    /// Whether the page cache still has one of the [unreadable ranges](Self::unreadable_offsets). Blocks.
+    /// Whether the page cache still has one of the [unreadable ranges](Self::unreadable_offsets), and its segment has
+    /// no other damage that would make a repair fail. Blocks.
     #[must_use]
     pub fn is_in_page_cache(&self, unreadable: &Range<i64>) -> bool {
-        self.unreadable_segments().iter().filter(|(_, known)| known.offsets.end == unreadable.end).any(
-            |(segment, known)| {
-                let (position, len) = (known.positions.start, known.positions.end - known.positions.start);
-                segment.file().is_ok_and(|file| file.is_cached(position, len) && file.load(position, len).is_ok())
-            },
-        )
+        let found = self.unreadable_segments().into_iter().find(|(_, known)| known.offsets.end == unreadable.end);
+        let Some((segment, known)) = found.filter(|(segment, _)| !segment.is_damaged()) else { return false };
+        let (position, len) = (known.positions.start, known.positions.end - known.positions.start);
+        segment.file().is_ok_and(|file| file.is_cached(position, len) && file.load(position, len).is_ok())
     }
 
     pub(super) fn has_failed_retry(&self) -> bool {

@@ -22,7 +22,13 @@ impl Segment {
         if !self.is_intact_in(&self.on_device()?, range, bounds)? {
             return Ok(false);
         }
-        cached.evict()?;
+        let is_only_cached = |other| self.is_intact_in(&cached, other, bounds).unwrap_or(true);
+        if self.unreadable().is_some() || self.damaged().iter().any(is_only_cached) {
+            // The page cache may have the last copy of another range.
+            return Ok(false);
+        }
+        // An eviction syncs the file. Linux reports a failed write once per descriptor, and the writer must see it.
+        File::open(self.log_path()).map_err(StorageError::Open)?.evict()?;
         self.is_intact_in(&cached, range, bounds)
     }
 

@@ -53,7 +53,7 @@ impl SegmentScrub {
     }
 
     /// Where a read of the log start offset would begin. An operator may have deleted records because of a bad sector.
-    fn start_position(&self) -> u64 {
+    pub(crate) fn start_position(&self) -> u64 {
         if self.log_start_offset <= self.segment.base_offset() {
             return 0;
         }
