@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ottla_env::sim::calls::Errno;
 use ottla_env::sim::{crash, die_at_effect, host, kill, seeds};
 use ottla_env::{fs, random};
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
@@ -192,5 +193,23 @@ fn corrupt_bytes_outlive_the_move() {
         let stray = fs::read_dir(&dir).expect("listed").into_iter().find(|entry| entry.name.ends_with("-stray"));
         let copy = dir.join(stray.expect("a copy").name).join(path.file_name().expect("a name"));
         assert_eq!(fs::read(copy).expect("read"), corrupt);
+    });
+}
+
+#[test]
+fn no_empty_log_replaces_a_future_log_whose_last_rename_has_failed() {
+    many::all(&seeds(2), || {
+        let broker = Broker::written().0;
+        broker.copy().expect("copied");
+        let target = Arc::clone(broker.manager.future(TOPIC.0, 0).expect("a future log").dir());
+        host("main").intercept_calls(|call| {
+            (call.operation == "rename" && call.path.to_string_lossy().ends_with("-future")).then_some(Errno::IO)
+        });
+        broker.finish_move().expect_err("the rename fails");
+        host("main").intercept_calls(|_| None);
+        broker.manager.handle_log_dir_failure(&target);
+        let config = Arc::new(broker.config.clone());
+        broker.manager.create(TOPIC.0, 0, TOPIC.1, config).expect_err("the only copy is offline");
+        broker.restart_after(kill).assert_unreadable(&[]);
     });
 }
