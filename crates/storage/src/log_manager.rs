@@ -168,9 +168,9 @@ pub struct LogManager {
     missing: Mutex<BTreeSet<PartitionKey>>,
     /// The requested ones among them, until they get a new log. On a full disk that takes several attempts.
     lost: Mutex<BTreeSet<(ottla_protocol::Uuid, i32)>>,
-    /// The offline directories of future logs that have no current log, by topic ID and partition. Each may be the only
-    /// copy of its partition, so no empty log must be created for it.
-    offline_futures: Mutex<BTreeMap<(Uuid, i32), Arc<LogDir>>>,
+    /// The failed directory with the only log of a partition, by topic ID and partition. Around the end of a move, the
+    /// metadata can assign the other directory, in which no empty log must be created.
+    offline_logs: Mutex<BTreeMap<(Uuid, i32), Arc<LogDir>>>,
     /// Serializes creation, deletion and moves of logs.
     changing: Mutex<()>,
     previous_broker_epoch: Option<i64>,

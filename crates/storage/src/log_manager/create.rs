@@ -124,7 +124,9 @@ impl LogManager {
 
     /// Promotes the future log of a partition whose current log does not exist.
     fn promote_future_of(&self, wanted: &WantedLog) -> Result<Option<Arc<Log>>, StorageError> {
-        if let Some(dir) = self.offline_futures.lock().get(&(wanted.topic_id, wanted.partition)) {
+        if let Placement::In(_) = wanted.placement
+            && let Some(dir) = self.offline_logs.lock().get(&(wanted.topic_id, wanted.partition))
+        {
             dir.check_online()?;
         }
         if self.future(&wanted.topic, wanted.partition).is_none() {

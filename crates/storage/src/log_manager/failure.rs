@@ -16,10 +16,10 @@ impl LogManager {
         }
         // A partition that was moving to the failed directory keeps its current log.
         for copy in &copies {
-            if self.get(copy.topic(), copy.partition()).is_none() {
-                self.offline_futures.lock().insert((copy.topic_id(), copy.partition()), Arc::clone(dir));
-            }
             self.forget_future(copy.topic(), copy.partition());
+        }
+        for log in gone.iter().chain(&copies).filter(|log| self.get(log.topic(), log.partition()).is_none()) {
+            self.offline_logs.lock().insert((log.topic_id(), log.partition()), Arc::clone(dir));
         }
         gone
     }

@@ -126,7 +126,7 @@ pub(super) fn open(mut options: LogManagerOptions) -> Result<Arc<LogManager>, Op
         old_logs: Mutex::new(old_logs.into_iter().map(|old| (old.key.clone(), Arc::new(old))).collect()),
         missing: Mutex::new(missing),
         lost: Mutex::default(),
-        offline_futures: Mutex::default(),
+        offline_logs: Mutex::default(),
         changing: Mutex::new(()),
         adaptable: Mutex::default(),
         scrubbing: Default::default(),

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_env::sim::calls::Errno;
-use ottla_env::sim::{crash, die_at_effect, host, kill, seeds};
-use ottla_env::{fs, random};
+use ottla_env::sim::{Sim, crash, die_at_effect, host, kill, seeds};
+use ottla_env::{fs, random, task};
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_storage::{
-    AppendOrigin, CleanupPolicy, Copied, CopyError, Log, LogConfig, LogManager, ReadError, SegmentRepair,
+    AppendOrigin, CleanupPolicy, Copied, CopyError, Log, LogConfig, LogManager, Placement, ReadError, SegmentRepair,
+    WantedLog,
 };
 
 use crate::stories::{NOW, TOPIC, begin_move, format, process_of, record};
@@ -197,19 +198,26 @@ fn corrupt_bytes_outlive_the_move() {
 }
 
 #[test]
-fn no_empty_log_replaces_a_future_log_whose_last_rename_has_failed() {
-    many::all(&seeds(2), || {
-        let broker = Broker::written().0;
-        broker.copy().expect("copied");
-        let target = Arc::clone(broker.manager.future(TOPIC.0, 0).expect("a future log").dir());
-        host("main").intercept_calls(|call| {
-            (call.operation == "rename" && call.path.to_string_lossy().ends_with("-future")).then_some(Errno::IO)
+fn no_empty_log_is_created_in_the_source_after_the_target_has_failed() {
+    for is_renamed in [false, true] {
+        Sim::new(1).run(async {
+            let broker = Broker::written().0;
+            let placement = Placement::In(broker.log().directory_id());
+            broker.copy().expect("copied");
+            let target = Arc::clone(broker.manager.future(TOPIC.0, 0).expect("a future log").dir());
+            host("main").intercept_calls(move |call| {
+                let is_last_rename = call.operation == "rename" && call.path.to_string_lossy().ends_with("-future");
+                (is_last_rename && !is_renamed).then_some(Errno::IO)
+            });
+            let manager = Arc::clone(&broker.manager);
+            let promote = move || manager.promotion(TOPIC.0, 0).expect("both logs").finish().is_ok();
+            assert_eq!(task::blocking("promote", promote).await, is_renamed);
+            target.set_offline("it has failed");
+            broker.manager.handle_log_dir_failure(&target);
+            let config = Arc::new(broker.config.clone());
+            let wanted = WantedLog { topic: Arc::from(TOPIC.0), partition: 0, topic_id: TOPIC.1, config, placement };
+            assert!(broker.manager.create_all(vec![wanted])[0].is_err(), "the only copy is offline");
+            broker.restart_after(kill).assert_unreadable(&[]);
         });
-        broker.finish_move().expect_err("the rename fails");
-        host("main").intercept_calls(|_| None);
-        broker.manager.handle_log_dir_failure(&target);
-        let config = Arc::new(broker.config.clone());
-        broker.manager.create(TOPIC.0, 0, TOPIC.1, config).expect_err("the only copy is offline");
-        broker.restart_after(kill).assert_unreadable(&[]);
-    });
+    }
 }

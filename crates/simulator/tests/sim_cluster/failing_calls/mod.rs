@@ -113,9 +113,9 @@ fn damage(host: &Host) {
         let is_segment = |path: &str| path.contains(&format!("/{topic}-0/")) && path.ends_with(".log");
         let segments = Vec::from_iter(all.iter().filter(|(path, bytes)| is_segment(path) && !bytes.is_empty()));
         if let [.., (deleted, _), (corrupt, bytes), _] = segments[..] {
-            // A log has no manifest after a failed swap. Then its first segment may as well have expired.
-            let (folder, _) = deleted.rsplit_once('/').expect("an absolute path");
-            if all.contains_key(&format!("{folder}/.ottla-manifest.deleted")) {
+            // In a failed directory, a manifest may be missing or outdated. A first segment then counts as expired.
+            let (dir, _) = deleted.split_once(&format!("/{topic}-0/")).expect("a segment of the topic");
+            if all.contains_key(&format!("{dir}/.kafka_cleanshutdown")) {
                 Damage::Deleted.apply(host, deleted, None);
             }
             host.rot_file(corrupt, bytes.len() as u64 - 3, &[0x55]).expect("the file exists");
