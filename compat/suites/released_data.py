@@ -236,6 +236,7 @@ RELEASES: dict[str, list[Callable[[str], None]]] = {
     "dc9df425": [delayed_records],
     "7e6ff98f": [audit_log, profile, topic_query],
     "ba7f1b76": [open_window, foreign_key_join],
+    "1bde49d5": [],
 }
 
 
