@@ -33,6 +33,8 @@ pub use converter::{StoreError, StoreErrorKind, Versions};
 pub use health::Health;
 pub use history::{History, HistoryTopic};
 pub use memory::MemorySchemaStore;
+#[doc(hidden)]
+pub use ottla_env::error_class::{ClassifiedError, ErrorClass};
 pub use transformation::{Predicate, Transformation};
 
 /// A future that a trait object returns.
@@ -49,5 +51,18 @@ impl DataError {
     #[must_use]
     pub fn new(cause: impl Into<String>) -> Self {
         Self(cause.into())
+    }
+}
+
+impl From<ClassifiedError> for DataError {
+    fn from(error: ClassifiedError) -> Self {
+        Self(error.message)
+    }
+}
+
+/// An unclassified error never allows skipping a record.
+impl From<DataError> for ClassifiedError {
+    fn from(error: DataError) -> Self {
+        Self::needs_operator(error)
     }
 }

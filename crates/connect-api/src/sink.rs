@@ -37,7 +37,7 @@ pub(crate) use adapter::Adapter;
 
 use crate::config::{Config, ConfigKey};
 use crate::connector::{Direction, Errant, Guard, Offsets, Origin, Plugin, SinkRecord};
-use crate::{DataError, Health, Work};
+use crate::{ClassifiedError, DataError, Health, Work};
 
 /// Writes records to a target system. Only [`Self::put`] and [`Self::flush`] are required.
 ///
@@ -209,6 +209,13 @@ impl From<DataError> for SinkError {
 impl From<std::io::Error> for SinkError {
     fn from(error: std::io::Error) -> Self {
         Self::Retriable(DataError::new(error.to_string()))
+    }
+}
+
+/// An invalid record that the task cannot report in [`Progress::rejected`] is permanent.
+impl From<ClassifiedError> for SinkError {
+    fn from(error: ClassifiedError) -> Self {
+        if error.is_retriable() { Self::Retriable(error.into()) } else { Self::Permanent(error.into()) }
     }
 }
 

@@ -22,6 +22,8 @@ pub mod cache;
 pub mod collections;
 #[doc(hidden)]
 pub mod diagnostic;
+#[doc(hidden)]
+pub mod error_class;
 pub mod fs;
 pub mod log_levels;
 pub mod log_limit;

@@ -82,6 +82,8 @@ pub use on_demand::{OnDemand, Service};
 pub use ottla_security::http::{
     Call, HttpClient, InvalidServer, NoResponse, ReceivedBody, Socks5, basic_authorization, path_segment,
 };
+#[doc(hidden)]
+pub use ottla_security::http::{FullResponse, retry_after};
 pub use ottla_security::ssl::SslConfig;
 pub use page::is_from_a_page;
 pub use reply::{Reply, ReplyBody, json, reply, stream, text};

@@ -3,12 +3,15 @@
 mod client;
 mod connection;
 mod received;
+mod response;
 mod socks;
 mod stream;
 mod tunnel;
 
 pub use client::{Call, HttpClient, InvalidServer, NoResponse, basic_authorization, path_segment};
 pub use received::ReceivedBody;
+#[doc(hidden)]
+pub use response::{FullResponse, retry_after};
 pub use socks::Socks5;
 pub use stream::HyperStream;
 pub use tunnel::HttpsProxy;

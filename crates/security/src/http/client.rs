@@ -15,6 +15,7 @@ use ottla_env::time;
 
 use super::connection::Connection;
 use super::received::{Idle, ReceivedBody};
+use super::response::{FullResponse, retry_after};
 use super::socks::Socks5;
 use super::stream::HyperStream;
 use super::tunnel::HttpsProxy;
@@ -209,6 +210,12 @@ impl HttpClient {
     /// # Errors
     /// When the server cannot be reached, or its response is too large or takes too long.
     pub async fn send(&self, call: &Call<'_>) -> io::Result<Answer> {
+        self.send_full(call).await.map(|response| (response.status, response.body))
+    }
+
+    /// As [`Self::send`], with the `Retry-After` header of the response.
+    #[doc(hidden)]
+    pub async fn send_full(&self, call: &Call<'_>) -> io::Result<FullResponse> {
         let Call { method, path, body, media_type } = call;
         let mut request = Request::builder()
             .method(method)
@@ -218,7 +225,7 @@ impl HttpClient {
             request = request.header(header::CONTENT_TYPE, *media_type);
         }
         let body = Bytes::copy_from_slice(body.unwrap_or_default().as_bytes());
-        self.request(request.body(body).map_err(invalid_input)?, TIMEOUT).await
+        self.request_full(request.body(body).map_err(invalid_input)?, TIMEOUT).await
     }
 
     /// Sends a request of any form, whose address is a path of the server. `Host` and `Authorization` are added.
@@ -226,12 +233,18 @@ impl HttpClient {
     /// # Errors
     /// As [`Self::send`].
     pub async fn request(&self, request: Request<Bytes>, timeout: Duration) -> io::Result<Answer> {
+        self.request_full(request, timeout).await.map(|response| (response.status, response.body))
+    }
+
+    /// As [`Self::request`], with the `Retry-After` header of the response.
+    #[doc(hidden)]
+    pub async fn request_full(&self, request: Request<Bytes>, timeout: Duration) -> io::Result<FullResponse> {
         let answered = time::timeout(timeout, async {
             // Boxed, because each timeout multiplies the size of the future in it.
             let mut response = Box::pin(self.open(request.map(|body| vec![body]), timeout)).await?;
             let mut body = Vec::new();
             while response.body_mut().read(&mut body, self.largest_answer).await? {}
-            Ok((response.status().as_u16(), body))
+            Ok(FullResponse { status: response.status().as_u16(), retry_after: retry_after(response.headers()), body })
         });
         answered.await.unwrap_or_else(|_| Err(no_response_in_time()))
     }
