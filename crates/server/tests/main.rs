@@ -92,6 +92,7 @@ mod permissions;
 #[cfg(feature = "sql")]
 mod policies;
 mod profiles;
+mod readers;
 mod readiness;
 mod records;
 mod redrive;

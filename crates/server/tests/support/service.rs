@@ -1,22 +1,22 @@
 //! A standalone server as a child process.
 
 use std::net::SocketAddr;
-use std::process::{Child, Command};
+use std::process::{Child, Command, ExitStatus};
 
 use ottla_env::fs;
+use ottla_env::polling::Polling;
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 
-use super::{binary, eventually};
+use super::{NO_PROFILES, binary, eventually};
 
 /// A standalone server, which is killed when it is dropped.
-pub struct Service(Child, NamedTempFile);
+pub struct Service(Child, NamedTempFile, NamedTempFile);
 
 impl Service {
     /// Runs `ottla` with arguments that are separated by spaces, and returns the address of its HTTP listener.
     pub async fn start(arguments: &str) -> (Self, SocketAddr) {
-        let log = NamedTempFile::new().unwrap();
-        let child = Command::new(binary()).args(arguments.split(' ')).stderr(log.reopen().unwrap()).spawn().unwrap();
-        let (mut service, mut address) = (Self(child, log), None);
+        let (mut service, mut address) = (Self::spawn(arguments.split(' ')), None);
         eventually("the server is ready", async || {
             let log = service.log();
             assert!(service.0.try_wait().unwrap().is_none(), "{}", service.log());
@@ -26,6 +26,36 @@ impl Service {
         })
         .await;
         (service, address.unwrap())
+    }
+
+    /// Runs `ottla` without waiting for a listener.
+    pub fn spawn<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Self {
+        let [log, output] = [(); 2].map(|()| NamedTempFile::new().unwrap());
+        let mut command = Command::new(binary());
+        command.envs(NO_PROFILES).args(arguments).stderr(log.reopen().unwrap()).stdout(output.reopen().unwrap());
+        Self(command.spawn().unwrap(), log, output)
+    }
+
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.0.try_wait().unwrap()
+    }
+
+    /// Waits for the process to exit, and returns whether it succeeded.
+    pub async fn wait(&mut self) -> bool {
+        Polling::DEFAULT.find("the exit", async || self.exit_status()).await.success()
+    }
+
+    /// Shuts the process down gracefully.
+    pub async fn stop(&mut self) {
+        if self.exit_status().is_none() {
+            kill_process(Pid::from_child(&self.0), Signal::INT).unwrap();
+        }
+        self.wait().await;
+    }
+
+    /// Its standard output so far.
+    pub fn output(&self) -> String {
+        String::from_utf8_lossy(&fs::read(self.2.path()).unwrap()).into_owned()
     }
 
     pub fn log(&self) -> String {
