@@ -203,3 +203,24 @@ fn the_deepest_statements_are_harmless() {
     let sum = deepest(&|depth| format!("SELECT 1{} FROM s;", " + 1".repeat(depth)));
     assert!(parentheses >= 40 && sum >= 400, "{parentheses} parentheses, {sum} summands");
 }
+
+#[test]
+fn only_a_pull_query_gets_the_advice_to_export() {
+    let message = |text: &str| parse(text, &Types::new(), &Variables::new()).unwrap_err().to_string();
+    for (select, advice) in [
+        ("SELECT RANK() OVER (ORDER BY x) FROM s", "TOPK"),
+        ("SELECT * FROM s JOIN (SELECT * FROM t) u ON s.k = u.k", "second statement"),
+        ("SELECT * FROM s WHERE k IN (SELECT k FROM t)", "second statement"),
+        ("SELECT * FROM s UNION ALL SELECT * FROM t", "INSERT INTO"),
+    ] {
+        for text in [
+            format!("SHOW TYPES; CREATE STREAM c AS {select};"),
+            format!("INSERT INTO c {select};"),
+            format!("{select} EMIT CHANGES;"),
+        ] {
+            assert!(message(&text).contains(advice) && !message(&text).contains("DuckDB"), "{}", message(&text));
+        }
+        let pull = format!("CREATE STREAM c AS SELECT * FROM s; {select}; SELECT * FROM s EMIT CHANGES;");
+        assert!(message(&pull).contains("DuckDB"), "{}", message(&pull));
+    }
+}

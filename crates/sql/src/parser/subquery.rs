@@ -1,7 +1,7 @@
 //! `WITH` and subqueries. Each query has one source, so those in `FROM` form a chain that starts at a topic. A scalar
 //! subquery is a chain of its own.
 
-use super::lexer::Kind;
+use super::lexer::{Kind, Token};
 use super::{Parser, Result};
 use crate::ast::{Expression, PullClauses, Query, Statement};
 
@@ -12,9 +12,11 @@ const MAX_COPIED_TOKENS: usize = 1_000_000;
 /// What a subquery adds to the depth. It needs more of the stack than an expression.
 const DEPTH: usize = 25;
 
-/// What to do about SQL that needs several sources or several passes.
+/// What to do about a pull query that needs several sources or several passes.
 pub(crate) const EXPORT_HINT: &str = "DuckDB can run it on an export: ottla sql -o parquet --output-file t.parquet -e \
     'SELECT * FROM t;'. Flink can read the topics with its Kafka connector";
+/// What to do about a subquery in a push or persistent query.
+const SECOND_STATEMENT: &str = "Create a stream or table from the subquery in a second statement, and join that";
 
 /// The query that reads the topic. Its clauses contain the queries around it.
 pub(super) type Chain = (Query, PullClauses);
@@ -126,19 +128,41 @@ impl Parser<'_> {
         let token = |back: usize| self.tokens.get(self.position.checked_sub(back)?).map(|token| self.text_of(*token));
         let is = |back: usize, word: &str| token(back).is_some_and(|text| text.eq_ignore_ascii_case(word));
         let is_near = |words: &[&str]| words.iter().any(|word| is(0, word) || is(1, word));
-        let what = if is_near(&["OVER", "QUALIFY"]) {
-            "A window function"
+        let (what, streaming_hint) = if is_near(&["OVER", "QUALIFY"]) {
+            (
+                "A window function",
+                "Use GROUP BY with TOPK for the top rows of each group, or join the result of a second statement",
+            )
         } else if is_near(&["UNION", "INTERSECT", "EXCEPT", "RECURSIVE"]) {
-            "A query that combines several results"
-        } else if is(1, "JOIN") && is(0, "(") || expected.contains(&"ON") || is(0, ",") && expected.contains(&"JOIN") {
-            "This kind of join"
+            (
+                "A query that combines several results",
+                "To merge streams, write each into the same stream with a separate INSERT INTO statement",
+            )
+        } else if is(1, "JOIN") && is(0, "(") {
+            ("A join with a subquery", SECOND_STATEMENT)
+        } else if expected.contains(&"ON") || is(0, ",") && expected.contains(&"JOIN") {
+            ("This kind of join", "Write JOIN source ON a = b")
         } else if is(1, "(") && is(0, "SELECT") || (is(0, "EXISTS") || is(0, "ALL")) && self.is(1, "(") {
-            "A subquery with IN, EXISTS, ANY or ALL"
+            ("A subquery with IN, EXISTS, ANY or ALL", SECOND_STATEMENT)
         } else if is(0, "AT") && self.is(1, "TIME") || is(1, "AT") && is(0, "TIME") {
             return Some("Convert time zones with CONVERT_TZ(timestamp, 'UTC', 'Europe/Rome')".to_owned());
         } else {
             return None;
         };
-        Some(format!("{what} is not supported. {EXPORT_HINT}"))
+        Some(format!("{what} is not supported. {}", if self.is_streaming() { streaming_hint } else { EXPORT_HINT }))
+    }
+
+    /// Whether the current statement has a push or persistent query, which an export cannot replace.
+    fn is_streaming(&self) -> bool {
+        let is = |token: &Token, word: &str| self.text_of(*token).eq_ignore_ascii_case(word);
+        let (before, after) = self.tokens.split_at(self.position.min(self.tokens.len()));
+        let start = before.iter().rposition(|token| is(token, ";")).map_or(0, |index| index + 1);
+        let end = before.len() + after.iter().take_while(|token| !is(token, ";")).count();
+        let statement = &self.tokens[start..end];
+        // The first word may be EXPLAIN.
+        statement.iter().take(2).any(|token| is(token, "CREATE") || is(token, "INSERT"))
+            || statement
+                .windows(2)
+                .any(|pair| is(&pair[0], "EMIT") && (is(&pair[1], "CHANGES") || is(&pair[1], "FINAL")))
     }
 }
