@@ -6,13 +6,12 @@ Column names, values, their types, the scale of decimals and the order of ORDER 
   as doubles, and Ottla rounds to 12 places.
 - Without ORDER BY, rows can have any order, and LIMIT can return any rows of the full result.
 - DuckDB runs with integer_division, because dividing integers truncates in ksqlDB and PostgreSQL.
-- Streams and tables have ksqlDB's rules for NULL, which DuckDB gets as macros: a comparison with NULL is false, and the
-  SUM or AVG of only NULLs is 0.
 - In DuckDB, ROWTIME, ROWPARTITION and ROWOFFSET are ordinary columns, an ISO time that is compared with ROWTIME is
   converted to milliseconds, and a->b is written a.b.
 - DuckDB's ~ must match the whole string, so it gets regexp_matches for PostgreSQL's operators.
 
-It then compares the values of generated expressions between pull, push and persistent queries.
+It then compares the values of generated expressions between pull, push and persistent queries. Push and persistent
+queries may differ from pull queries only if they warn, or in ksqlDB's aggregates of too few values.
 """
 
 import argparse
@@ -31,7 +30,7 @@ from typing import Any
 
 import duckdb
 from query_data import METADATA, Source, load, sources
-from query_generator import MACROS, Generator, Query
+from query_generator import Generator, Query
 from query_kinds import check_kinds
 from query_node import Failure, Node
 
@@ -98,8 +97,6 @@ def run(node: Node, seed: int, numbers: Sequence[int], rounds: int) -> int:
     """Returns the number of failures."""
     database = duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False})
     database.execute("SET integer_division = true")
-    for macro in MACROS:
-        database.execute(f"CREATE MACRO {macro}")
     all_sources = sources()
     for source in all_sources:
         load(node, database, source, Random(f"{seed} {source.name}"))

@@ -24,21 +24,16 @@ NUMERIC_EXPRESSIONS = {
 }
 OTHER_EXPRESSIONS = {
     "item": ["COALESCE(item, region)", "CONCAT(region, '/', item)", "NULLIF(item, 'tea')", "(item IS NULL)"],
+    "qty": ["(qty > 2)", "(qty NOT IN (1, 2))", "(region || item)"],
     "region": ["UCASE(region)", "SUBSTRING(region, 2, 2)", "LEN(region)", "CAST(big AS VARCHAR)"],
     "seen": ["CAST(seen AS DATE)"],
 }
-# ksqlDB's rules for NULL, which apply to streams and tables, as macros of DuckDB.
-MACROS = [
-    "_KSQL(comparison) AS COALESCE(comparison, FALSE)",
-    "SUM_KSQL(x) AS CASE WHEN COUNT(*) > 0 THEN COALESCE(SUM(x), 0) END",
-    "AVG_KSQL(x) AS CASE WHEN COUNT(*) > 0 THEN COALESCE(AVG(x), 0) END",
-]
 
 
 @dataclass
 class Query:
     source: Source
-    # Without LIMIT. MS('…') marks an ISO time that is compared with ROWTIME, and the suffix _KSQL one of MACROS.
+    # Without LIMIT. MS('…') marks an ISO time that is compared with ROWTIME.
     text: str
     is_ordered: bool = False
     limit: int | None = None
@@ -48,7 +43,7 @@ class Query:
     has_from: bool = True
 
     def for_ottla(self) -> str:
-        text = re.sub(r"MS\((.*?)\)", r"\1", self.text).replace("_KSQL", "")
+        text = re.sub(r"MS\((.*?)\)", r"\1", self.text)
         return text + ("" if self.limit is None else f" LIMIT {self.limit}")
 
     def for_duckdb(self) -> str:
@@ -64,7 +59,6 @@ class Generator:
         self.columns = [name for name in source.columns if name != "address"]
         # As in ksqlDB, a table's state has no partitions or offsets.
         self.metadata = METADATA[:1] if source.is_table else METADATA
-        self.suffix = "" if source.kind == "TOPIC" else "_KSQL"
 
     def chance(self, probability: float) -> bool:
         return self.r.random() < probability
@@ -117,15 +111,14 @@ class Generator:
         if self.chance(0.1):
             return f"{column} IS {r.choice(['', 'NOT '])}NULL"
         if column == "paid":
-            return r.choice([f"{negation}paid", f"{self.suffix}(paid = {a})", f"{self.suffix}(paid <> {a})"])
+            return r.choice([f"{negation}paid", f"(paid = {a})", f"(paid <> {a})"])
         if self.pull_only and self.chance(0.1):
-            return f"{self.suffix}({column} {operator} {self.scalar_subquery(column)})"
+            return f"({column} {operator} {self.scalar_subquery(column)})"
         if column in ("item", "region") and self.chance(0.3):
             return regex_match(r, column)
         if column == "item" and self.chance(0.5):
             like = r.choice(["LIKE", "ILIKE"])
             return f"item {negation}{like} '{r.choice(['tea%', '%a%', '_ea', '%', '%ü%', '東_', 'a_b'])}'"
-        before, negation = (negation, "") if self.suffix else ("", negation)
         comparison = r.choice(
             [
                 f"{column} {operator} {a}",
@@ -133,10 +126,15 @@ class Generator:
                 f"{a} {operator} {column}",
                 f"{column} {negation}BETWEEN {min(a, b)} AND {max(a, b)}",
                 f"{column} {negation}IN ({a}, {b}, {c})",
+                f"{column} {negation}IN ({a}, NULL)",
+                f"id {negation}IN (qty, {r.randrange(150)})",
+                f"id {negation}BETWEEN qty AND {r.randrange(150)}",
                 f"{self.expression(is_numeric=True)} {operator} qty",
             ]
         )
-        return f"{before}{self.suffix}({comparison})"
+        if self.chance(0.1):
+            return f"(({comparison}) IS {r.choice(['NULL', 'FALSE', 'NOT TRUE', 'NOT FALSE'])})"
+        return f"{'NOT ' * self.chance(0.15)}({comparison})"
 
     def condition(self, depth: int = 2) -> str:
         if depth == 0 or self.chance(0.5):
@@ -148,12 +146,12 @@ class Generator:
         call = self.statistic() if self.chance(0.25) else self.basic_aggregate()
         if self.chance(0.2):
             return f"{call} FILTER (WHERE {self.condition(1)})"
-        return re.sub(r"^(SUM|AVG)\((?!DISTINCT)", rf"\1{self.suffix}(", call)
+        return call
 
     def statistic(self) -> str:
         r = self.r
         value, fraction = r.choice(["qty", "ratio", "id"]), r.choice([0.07, 0.25, 0.5, 0.9, 1.0])
-        function = r.choice(["MEDIAN", "STDDEV", "STDDEV_POP", "VARIANCE", "VAR_POP"])
+        function = r.choice(["MEDIAN", "STDDEV", "STDDEV_SAMP", "STDDEV_POP", "VARIANCE", "VAR_POP"])
         order = f"WITHIN GROUP (ORDER BY {value}{r.choice(['', ' DESC'])})"
         return r.choice([f"{function}({value})", f"PERCENTILE_{r.choice(['CONT', 'DISC'])}({fraction}) {order}"])
 
@@ -168,7 +166,7 @@ class Generator:
 
     def having(self, items: list[str]) -> str:
         aliases = [f"c{index}" for index, item in enumerate(items) if item.startswith(("COUNT", "SUM"))]
-        subject = self.r.choice(["COUNT(*)", f"SUM{self.suffix}(qty)", "MAX(qty) - MIN(qty)", *aliases])
+        subject = self.r.choice(["COUNT(*)", "SUM(qty)", "MAX(qty) - MIN(qty)", *aliases])
         return f" HAVING {subject} {self.r.choice(OPERATORS)} {self.r.randrange(12)}"
 
     def order(self, keys: list[str]) -> str:

@@ -1,4 +1,4 @@
-"""Checks that a generated expression has the same values in every kind of query."""
+"""Checks that a generated expression has the same values in every kind of query, unless the query warns."""
 
 import json
 import math
@@ -14,6 +14,14 @@ from query_spellings import disputed
 EXPRESSIONS_PER_ROUND = 30
 PROPERTIES = {"auto.offset.reset": "earliest", "commit.interval.ms": 100}
 AGGREGATES = ["COUNT", "SUM", "AVG", "MIN", "MAX", "STDDEV", "STDDEV_SAMP", "STDDEV_SAMPLE", "VAR_POP", "VARIANCE"]
+# How a pull query gets the result that an aggregate has in ksqlDB.
+AS_IN_KSQLDB = {
+    "SUM": "COALESCE(SUM({}), 0)",
+    "AVG": "COALESCE(AVG({}), 0)",
+    "STDDEV_SAMP": "COALESCE(VAR_SAMP({}), 0)",
+    "STDDEV_SAMPLE": "COALESCE(STDDEV({}), 0)",
+    "CORRELATION": "COALESCE(CORR({}), 0e0 / 0e0)",
+}
 Rows = list[list[Any]]
 
 
@@ -30,7 +38,7 @@ def persistent(node: Node, kind: str, name: str, select: str) -> Rows:
     return rows
 
 
-def differences(items: list[str], results: dict[str, Rows], is_exact: bool) -> list[str]:
+def differences(items: list[str], results: dict[str, Rows], is_exact: bool) -> dict[str, str]:
     """Compares each kind of query with the first one. The first column identifies a row."""
 
     def agree(a: Any, b: Any) -> bool:
@@ -47,7 +55,16 @@ def differences(items: list[str], results: dict[str, Rows], is_exact: bool) -> l
             for item, a, b in zip(items, expected[key], row, strict=True):
                 if not agree(a, b):
                     found.setdefault(item, f"{item}\n  row {key}: {a} in {first}, but {b} in {kind}")
-    return list(found.values())
+    return found
+
+
+def warns(node: Node, source: Source, item: str) -> bool:
+    """Whether a persistent query with the expression is told that it treats nulls as ksqlDB does."""
+    kind = "TABLE" if source.is_table else "STREAM"
+    statement = f"CREATE {kind} warned WITH (FORMAT='JSON') AS SELECT id, {item} AS c FROM {source.name};"
+    body = post(f"{node.sql}/ksql", {"ksql": statement})
+    node.execute(f"DROP {kind} warned;")
+    return b"As in ksqlDB" in body
 
 
 def select_list(items: list[str]) -> str:
@@ -68,25 +85,34 @@ def check_scalars(node: Node, source: Source, name: str, r: Random) -> list[str]
         "a sorted scan": node.query(f"{select} ORDER BY id").rows,
         "a grouped scan": node.query(f"{select} GROUP BY ALL").rows,
         "a subquery": node.query(f"SELECT id, {select_list(items)} FROM (SELECT * FROM {source.name})").rows,
-        "a persistent query": persistent(node, "TABLE" if source.is_table else "STREAM", name, select),
     }
+    streaming = {"a persistent query": persistent(node, "TABLE" if source.is_table else "STREAM", name, select)}
     if source.is_table:
         keys = ", ".join(str(row["id"]) for row in source.rows)
         results["a key lookup"] = node.query(f"{select} WHERE id IN ({keys})").rows
     else:
-        results["a push query"] = push(node, select, len(source.rows))
-    return differences(items, results, is_exact=True)
+        streaming["a push query"] = push(node, select, len(source.rows))
+    across = differences(items, {"a pull query": results["a pull query"], **streaming}, is_exact=True)
+    return [
+        *differences(items, results, is_exact=True).values(),
+        *differences(items, streaming, is_exact=True).values(),
+        *(f"{text}, without a warning" for item, text in across.items() if not warns(node, source, item)),
+    ]
 
 
 def check_aggregates(node: Node, stream: Source, name: str, r: Random) -> list[str]:
     """The groups are small, so that some have one value or none."""
-    arguments = ["qty", "ratio", "ROUND(qty / 2e0)", "CASE WHEN NOT qty > 2 THEN ratio END"]
-    items = [f"{function}({r.choice(arguments)})" for function in AGGREGATES]
-    items += ["AVG(price)", "CORR(id, id + qty * 9)", "CORRELATION(id, id + qty * 9)"]
+    arguments = ["qty", "ratio", "ROUND(qty / 2e0)", "CASE WHEN qty <= 2 THEN ratio END"]
+    calls = [(function, r.choice(arguments)) for function in AGGREGATES]
+    calls += [("AVG", "price"), ("CORR", "id, id + qty * 9"), ("CORRELATION", "id, id + qty * 9")]
+    items = [f"{function}({argument})" for function, argument in calls]
+    scanned = [AS_IN_KSQLDB.get(function, function + "({})").format(argument) for function, argument in calls]
     key = f"id / {r.randint(2, 4)}"
-    select = f"SELECT {key} AS k, {select_list(items)} FROM {stream.name} GROUP BY {key}"
-    results = {"a scan": node.query(select).rows, "a persistent query": persistent(node, "TABLE", name, select)}
-    return differences(items, results, is_exact=False)
+    select, scan = (
+        f"SELECT {key} AS k, {select_list(one)} FROM {stream.name} GROUP BY {key}" for one in (items, scanned)
+    )
+    results = {"a scan": node.query(scan).rows, "a persistent query": persistent(node, "TABLE", name, select)}
+    return list(differences(items, results, is_exact=False).values())
 
 
 def check_kinds(node: Node, stream: Source, table: Source, seed: int, rounds: int) -> int:

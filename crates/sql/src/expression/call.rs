@@ -8,10 +8,10 @@ use super::compiler::{Compiler, Typed, is_printable};
 use super::error::TypeError;
 use super::node::{Context, Frame, Node, constant, forgiving};
 use super::standard::{Conversions, common_number};
-use crate::ast::{Expression, cast_target, split_filter};
+use crate::ast::{Expression, Operator, cast_target, split_filter};
 use crate::functions::{
-    Argument, Body, Call, FunctionError, Lambda, Match, Overload, Pattern, Variables, canonical, check_constants,
-    limit, version_1_body,
+    Argument, Body, Call, FunctionError, Lambda, Match, Overload, Pattern, Rules, Variables, canonical,
+    check_constants, limit, round_away_from_zero, version_1_body,
 };
 use crate::time::{Interval, TimeError};
 use crate::types::SqlType;
@@ -187,7 +187,10 @@ impl Compiler<'_> {
                 find(&parts).map_err(|_| error)?
             }
         };
-        let (sql_type, node) = self.matched(name, found, parts)?;
+        // The function CONCAT ignores a null, but the standard operator does not.
+        let is_strict = matches!(expression, Expression::Binary { operator: Operator::Concatenate, .. })
+            && self.mode().is_latest_pull();
+        let (sql_type, node) = self.matched(name, found, parts, is_strict)?;
         Ok(Typed::new(expression, sql_type, node))
     }
 
@@ -198,7 +201,7 @@ impl Compiler<'_> {
         };
         let parts = self.parts(arguments)?;
         let arguments: Vec<Argument> = parts.iter().map(Part::argument).collect();
-        self.matched(name, self.registry.table(name, &arguments)?, parts)
+        self.matched(name, self.registry.table(name, &arguments)?, parts, false)
     }
 
     fn parts<'e>(&self, arguments: &'e [Expression]) -> Result<Vec<Part<'e>>, TypeError> {
@@ -211,11 +214,13 @@ impl Compiler<'_> {
         arguments.iter().filter(|argument| **argument != Expression::Star).map(part).collect()
     }
 
+    /// With `is_strict`, a null argument makes the result null even if the function accepts it.
     fn matched(
         &self,
         name: &str,
         found: Match<'_, Overload>,
         parts: Vec<Part<'_>>,
+        is_strict: bool,
     ) -> Result<(SqlType, Node), TypeError> {
         let (mut variables, mut arguments) = (found.variables, Arguments::default());
         let count = parts.len();
@@ -241,7 +246,13 @@ impl Compiler<'_> {
                         let (function, lambda) = (name.to_owned(), expression.to_string());
                         return Err(TypeError::Lambda { function, lambda, actual: body.type_name(), expected });
                     }
-                    arguments.lambdas.push(body.node);
+                    let node = body.node;
+                    arguments.lambdas.push(if canonical(name) == "FILTER" && self.mode().is_latest_pull() {
+                        // As in WHERE, an unknown condition is not met.
+                        Box::new(move |context| Ok(Value::Boolean(matches!(node(context)?, Value::Boolean(true)))))
+                    } else {
+                        node
+                    });
                 }
             }
         }
@@ -251,11 +262,14 @@ impl Compiler<'_> {
                 .ok_or_else(|| TypeError::UnknownResult(name.to_owned()))?,
         };
         let returns = super::compiler::bounded(returns)?;
-        let old_body = version_1_body(&canonical(name), count).filter(|_| self.mode().is_version_1());
-        let body = old_body.unwrap_or(found.overload.body);
+        let body = match self.mode().rules {
+            Rules::Version1Standard if name == "ROUND" => round_away_from_zero,
+            rules if rules.is_version_1() => version_1_body(&canonical(name), count).unwrap_or(found.overload.body),
+            _ => found.overload.body,
+        };
         let checker = self.checker.filter(|_| ORDERING.contains(&canonical(name).as_str()));
         let checks = checker.map(|checker| Arc::clone(&checker.checks));
-        let node = arguments.call(body, found.overload.takes_null, returns.clone(), checks);
+        let node = arguments.call(body, found.overload.takes_null && !is_strict, returns.clone(), checks);
         Ok((returns, node))
     }
 }

@@ -7,7 +7,7 @@ use super::cast::{Conversion, conversion};
 use super::decimal;
 use super::mode::Mode;
 use crate::ast::Operator;
-use crate::functions::{FunctionError, decimal_of};
+use crate::functions::{FunctionError, Rules, decimal_of};
 use crate::time::Interval;
 use crate::types::SqlType;
 use crate::value::Value;
@@ -68,7 +68,9 @@ impl Comparison {
                 return Some(Self { left: None, right: None, is_hopeless: false });
             }
             (Struct(_), Struct(_))
-                if left == right && *left == Interval::sql_type() && (!mode.is_version_1() || !is_equality) =>
+                if left == right
+                    && *left == Interval::sql_type()
+                    && (mode.rules != Rules::Version1 || !is_equality) =>
             {
                 let length = |value: &Value| {
                     Ok(Interval::of(value).map_or(Value::Null, |interval| Value::Bigint(interval.nominal_ms())))
@@ -113,7 +115,7 @@ impl Comparison {
         right: &Value,
         mode: Mode,
     ) -> Result<Option<bool>, FunctionError> {
-        let is_unknown = mode.is_standard()
+        let is_unknown = mode.has_standard_nulls()
             && (left.is_null() || right.is_null())
             && !matches!(operator, Operator::Distinct | Operator::NotDistinct);
         if is_unknown { Ok(None) } else { self.holds(operator, left, right).map(Some) }

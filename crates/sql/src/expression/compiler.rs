@@ -98,7 +98,7 @@ impl<'a> Compiler<'a> {
 
     pub(super) fn mode(&self) -> Mode {
         let rules = self.registry.rules();
-        let is_analytic = rules == Rules::Standard || self.scope.is_analytic();
+        let is_analytic = matches!(rules, Rules::Standard | Rules::Version1Standard) || self.scope.is_analytic();
         Mode { rules, is_analytic, is_in_lambda: !self.lambdas.is_empty() }
     }
 
@@ -214,7 +214,7 @@ impl<'a> Compiler<'a> {
                     return Err(TypeError::Index { base: SqlType::Array(element.clone()), index: index.type_name() });
                 }
                 let (base, index) = (base.node, index.converted(&SqlType::Bigint)?);
-                let allows_null = self.mode().allows_null();
+                let allows_null = self.mode().allows_null() && !self.mode().is_version_1();
                 let node: Node = Box::new(move |context| match (base(context)?, index(context)?) {
                     (Value::Array(elements), Value::Bigint(index)) => {
                         Ok(element_at(&elements, index).cloned().unwrap_or(Value::Null))

@@ -11,7 +11,7 @@
 //! * An error makes the expression null. It ends earlier at a `CAST`, at an element of a constructor, and at an
 //!   argument that is a call or a field: that part is null.
 //!
-//! The [`Registry`] carries the rules of the statement, which differ for older stored queries and for topics.
+//! The [`Registry`] carries the rules of the statement, which differ for older stored queries and for pull queries.
 
 mod arithmetic;
 mod call;

@@ -7,35 +7,44 @@ use crate::functions::Rules;
 pub(super) struct Mode {
     pub(super) rules: Rules,
     /// Whether overflow is an error, and operands of mixed types are converted instead of refused.
-    /// This depends on the kind of query, so it must never replace one value with another.
+    /// This differs between pull queries, so it must never replace one value with another.
     pub(super) is_analytic: bool,
     pub(super) is_in_lambda: bool,
 }
 
 impl Mode {
+    /// Whether `CAST`, decimal scales and division by zero follow standard SQL.
     pub(super) fn is_standard(self) -> bool {
-        self.rules == Rules::Standard
+        matches!(self.rules, Rules::Standard | Rules::Version1Standard)
+    }
+
+    /// Whether a comparison with null is unknown instead of false, and `||` with a null is null.
+    pub(super) fn has_standard_nulls(self) -> bool {
+        self.is_standard() || self.rules == Rules::Pull
+    }
+
+    pub(super) fn is_latest_pull(self) -> bool {
+        matches!(self.rules, Rules::Pull | Rules::Standard)
     }
 
     pub(super) fn is_version_1(self) -> bool {
-        self.rules == Rules::Version1
+        self.rules.is_version_1()
     }
 
     /// Whether a null operand of arithmetic, logic, `LIKE` or a subscript is an unknown value instead of an error.
     pub(super) fn allows_null(self) -> bool {
         match self.rules {
             Rules::Version1 => false,
-            // ksqlDB specifies that the whole result of TRANSFORM or FILTER is null in this case. An analytic query
-            // cannot report that and continue, so it accepts the operand.
-            Rules::Latest => !self.is_in_lambda || self.is_analytic,
-            Rules::Standard => true,
+            // ksqlDB specifies that the whole result of TRANSFORM or FILTER is null in this case.
+            Rules::Latest => !self.is_in_lambda,
+            Rules::Version1Standard | Rules::Pull | Rules::Standard => true,
         }
     }
 
     /// The conversions of `CAST`, of comparisons and of arguments.
     pub(super) fn conversions(self) -> Conversions {
         Conversions {
-            iso_timestamps: !self.is_version_1(),
+            iso_timestamps: self.rules != Rules::Version1,
             dates_with_time: !self.is_version_1(),
             standard_booleans: self.is_standard(),
             checks_range: self.is_analytic,

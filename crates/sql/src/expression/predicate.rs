@@ -76,7 +76,7 @@ impl Compiler<'_> {
         let value = self.compile(value)?;
         let is_null = |element: &&Expression| matches!(element, Expression::Literal(Value::Null));
         let has_null = list.contains(&Expression::Literal(Value::Null));
-        let unknown = if self.mode().is_standard() { None } else { Some(false) };
+        let unknown = if self.mode().has_standard_nulls() { None } else { Some(false) };
         let list = list.iter().filter(|element| !is_null(element)).map(|element| self.compile(element));
         let list = list.collect::<Result<Vec<_>, _>>()?;
         let Some(common) = common_type([&value].into_iter().chain(&list).map(|typed| &typed.shape))? else {

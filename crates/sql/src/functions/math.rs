@@ -180,8 +180,16 @@ fn whole_type(types: &[SqlType]) -> Result<SqlType, FunctionError> {
 
 /// `ROUND`, or else `TRUNC`. As in ksqlDB, halves are rounded toward positive infinity.
 fn rounded(call: &Call<'_>, is_round: bool) -> Result<Value, FunctionError> {
-    // The mode for negative numbers.
-    let mode = if is_round { RoundingMode::HalfDown } else { RoundingMode::Down };
+    round_with(call, if is_round { RoundingMode::HalfDown } else { RoundingMode::Down })
+}
+
+/// `ROUND` under [`super::Rules::Version1Standard`].
+pub(crate) fn round_away_from_zero(call: &Call<'_>) -> Result<Value, FunctionError> {
+    round_with(call, RoundingMode::HalfUp)
+}
+
+/// `mode` is that of negative numbers.
+fn round_with(call: &Call<'_>, mode: RoundingMode) -> Result<Value, FunctionError> {
     let integer = |value: i64, digits: i32| {
         let rounded = to_digits(&value.into(), digits.into(), mode).to_i64();
         rounded.map(Value::Bigint).ok_or_else(|| FunctionError::new("The rounded number overflows BIGINT"))
@@ -195,6 +203,7 @@ fn rounded(call: &Call<'_>, is_round: bool) -> Result<Value, FunctionError> {
             let below = value.floor();
             Value::Bigint(if value - below >= 0.5 { below + 1.0 } else { below } as i64)
         }
+        [Value::Double(value)] if mode == RoundingMode::HalfUp => Value::Bigint(value.round() as i64),
         [Value::Double(value)] => Value::Bigint(*value as i64),
         [Value::Double(value), Value::Integer(_)] if !value.is_finite() => Value::Double(*value),
         [Value::Double(value), Value::Integer(digits)] => {

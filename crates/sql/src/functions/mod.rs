@@ -45,6 +45,7 @@ use std::fmt::Debug;
 
 pub use aggregates::AGGREGATES;
 pub(crate) use aggregates::{CHECKED_SUMS, average};
+pub(crate) use math::round_away_from_zero;
 pub(crate) use names::{canonical, unknown};
 pub use registry::{CallError, Described, Match, Registry};
 pub(crate) use rules::{EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION, Rules};
@@ -235,7 +236,8 @@ pub trait Accumulator: Debug + Send + Sync {
     fn merge(&self, left: Value, right: Value) -> Result<Value, FunctionError>;
     /// The result of a state.
     fn result(&self, state: &Value) -> Result<Value, FunctionError>;
-    /// A warning if [`Self::add`] would omit a value because the state is at its size limit.
+    /// A warning if [`Self::add`] would omit a value because the state is at its size limit, or advice if it would
+    /// leave a result of 0 where standard SQL has null.
     #[doc(hidden)]
     fn add_warning(&self, _state: &Value, _arguments: &[Value]) -> Option<Diagnostic> {
         None
@@ -261,3 +263,5 @@ pub trait Undo: Debug + Send + Sync {
 /// The codes of an [`Accumulator`]'s warnings, which contain no data of a row.
 pub(crate) const COLLECTION_FULL: &str = "collection_full";
 pub(crate) const INACCURATE_AGGREGATE: &str = "inaccurate_aggregate";
+/// The code of the warning about an expression that probably does not do what was intended.
+pub(crate) const LIKELY_MISTAKE: &str = "likely_mistake";

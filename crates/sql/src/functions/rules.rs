@@ -1,4 +1,4 @@
-//! [`Rules`]: which meaning the expressions of a statement have. The kind of query has no influence.
+//! [`Rules`]: which meaning the expressions of a statement have, by its version and its kind of query.
 
 use std::collections::BTreeMap;
 
@@ -12,20 +12,46 @@ pub(crate) const LATEST_VERSION: &str = "2";
 pub(crate) enum Rules {
     /// A null operand is an error, `::` means `CAST`, and `TO_DATE` parses like `STRPTIME`.
     Version1,
-    /// ksqlDB's syntax has ksqlDB's values. Other syntax, and null operands on which ksqlDB fails, follow standard SQL.
+    /// For the scans of version 1 that ksqlDB lacks. Like [`Self::Standard`], but with the times and the `::` of
+    /// version 1, and `ROUND` rounds halves away from zero.
+    Version1Standard,
+    /// For push and persistent queries. ksqlDB's syntax has ksqlDB's values. Other syntax, and null operands on which
+    /// ksqlDB fails, follow standard SQL.
     Latest,
-    /// For a topic without a stream or table, which ksqlDB cannot query: comparisons with null, `||`, `CAST`, decimal
-    /// scales and aggregates also follow standard SQL.
+    /// For pull queries of streams and tables: comparisons with null, `||` and aggregates also follow standard SQL.
+    Pull,
+    /// For a topic without a stream or table, which ksqlDB cannot query: `CAST`, decimal scales and division by zero
+    /// also follow standard SQL.
     Standard,
 }
 
 impl Rules {
-    pub(crate) const ALL: [Self; 3] = [Self::Version1, Self::Latest, Self::Standard];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Version1, Self::Version1Standard, Self::Latest, Self::Pull, Self::Standard];
 
-    /// The rules for a statement on streams and tables.
+    /// The rules for push and persistent queries.
     pub(crate) fn of(properties: &BTreeMap<String, String>) -> Self {
         let is_first = properties.get(EXPRESSION_VERSION).is_some_and(|version| version.trim() == FIRST_VERSION);
         if is_first { Self::Version1 } else { Self::Latest }
+    }
+
+    /// The rules of the same version for a pull query that only filters and projects a stream or a materialized table,
+    /// or that looks up keys of a topic.
+    pub(crate) fn for_plain_pull(self, is_topic: bool) -> Self {
+        if self.is_version_1() { Self::Version1 } else { self.for_analytic_pull(is_topic) }
+    }
+
+    /// The rules of the same version for any other pull query.
+    pub(crate) fn for_analytic_pull(self, is_topic: bool) -> Self {
+        match (self.is_version_1(), is_topic) {
+            (true, _) => Self::Version1Standard,
+            (false, true) => Self::Standard,
+            (false, false) => Self::Pull,
+        }
+    }
+
+    pub(crate) fn is_version_1(self) -> bool {
+        matches!(self, Self::Version1 | Self::Version1Standard)
     }
 
     pub(crate) fn is_version(text: &str) -> bool {

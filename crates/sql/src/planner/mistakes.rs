@@ -2,12 +2,13 @@
 
 use ottla_env::diagnostic::Diagnostic;
 
+use super::null_differences;
 use super::walk::{columns, visit};
 use crate::ast::{Expression, Operator, Query, Statement};
 use crate::catalog::Catalog;
 use crate::catalog::schema::is_time_column;
 use crate::expression::{Scope, compile};
-use crate::functions::{Registry, Rules, canonical};
+use crate::functions::{LIKELY_MISTAKE, Registry, Rules, canonical};
 use crate::time::{format_date, parse_date};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -60,6 +61,10 @@ impl Mistakes {
             let is_topic = catalog.source(&query.from.source).is_none();
             let functions = if is_topic { functions.with_rules(Rules::Standard) } else { functions };
             mistakes.check(all, &Sources(query, catalog), functions);
+            if mistakes.is_persistent || query.emit.is_some() {
+                let room = MAX_WARNINGS.saturating_sub(mistakes.warnings.len());
+                mistakes.warnings.extend(null_differences::of(query, catalog, room).into_iter().map(warning));
+            }
         }
         mistakes.warnings
     }
@@ -78,7 +83,6 @@ impl Mistakes {
         for expression in all {
             visit(expression, &mut |part| {
                 let found = call(part)
-                    .or_else(|| squared_deviation(part, functions))
                     .or_else(|| unquoted_column(part, scope, functions))
                     .or_else(|| partial_date(part, &mut type_of))
                     .or_else(|| self.is_persistent.then(|| lost_fraction(part, &mut type_of))?)
@@ -93,7 +97,7 @@ impl Mistakes {
 }
 
 fn warning(message: String) -> Diagnostic {
-    Diagnostic::warning("likely_mistake", "", message)
+    Diagnostic::warning(LIKELY_MISTAKE, "", message)
 }
 
 fn string(expression: &Expression) -> Option<&str> {
@@ -121,12 +125,6 @@ fn call(expression: &Expression) -> Option<String> {
         ("LOG", [_]) => Some("LOG is the natural logarithm. Write LN, or LOG10 for base 10".to_owned()),
         _ => None,
     }
-}
-
-fn squared_deviation(expression: &Expression, functions: &Registry) -> Option<String> {
-    let Expression::Call { name, .. } = expression else { return None };
-    (canonical(name) == "STDDEV_SAMP" && functions.rules() != Rules::Standard)
-        .then(|| "As in ksqlDB, STDDEV_SAMP returns the variance. Write STDDEV for the standard deviation".to_owned())
 }
 
 /// An aggregate of a number that is also the name of a column, as in a table with a column for each year.

@@ -23,6 +23,7 @@ mod keys;
 mod magic_times;
 mod mistakes;
 mod names;
+mod null_differences;
 mod projection;
 mod query;
 mod relations;

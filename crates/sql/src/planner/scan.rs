@@ -11,7 +11,7 @@ use super::relations::Relations;
 use super::spelling::Spelling;
 use super::tools::Tools;
 use super::walk::{column, columns, rewrite, visit};
-use super::{Settings, magic_times, names};
+use super::{Settings, magic_times, names, version_1};
 use crate::ast::{Expression, PullClauses, Query, SelectItem, SortOrder};
 use crate::catalog::schema::{is_pseudo_column, quoted};
 use crate::catalog::{Schema, Source, StatementError};
@@ -342,7 +342,10 @@ impl Resolver<'_> {
         if self.spelling.is_some() {
             self.check_binary(&qualified)?;
         }
-        let fixed = with_current_time(&qualified, self.now_ms);
+        let mut fixed = with_current_time(&qualified, self.now_ms);
+        if self.tools.settings.rules().is_version_1() {
+            fixed = version_1::convert(&fixed);
+        }
         self.tools.magic_times(&self.relations.unqualify(&fixed))
     }
 

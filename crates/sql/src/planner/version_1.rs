@@ -9,7 +9,7 @@ use super::walk::rewrite;
 use crate::ast::{Expression, SelectItem, Statement};
 use crate::functions::Rules;
 
-fn convert(expression: &Expression) -> Expression {
+pub(super) fn convert(expression: &Expression) -> Expression {
     rewrite(expression, &mut |part| part.in_version_1().map(|old| convert(&old)))
 }
 

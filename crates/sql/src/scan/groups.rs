@@ -1,8 +1,9 @@
-//! [`Groups`]: hash aggregation with the accumulators of persistent queries.
+//! [`Groups`]: hash aggregation with the accumulators of persistent queries, and the results of standard SQL.
 
 use std::sync::Arc;
 
 use bigdecimal::{BigDecimal, ToPrimitive};
+use ottla_env::diagnostic::Severity;
 
 use super::blocks::Blocks;
 use super::collected::Collected;
@@ -13,7 +14,7 @@ use crate::ast::{DISTINCT, Expression, split_filter};
 use crate::catalog::{Schema, StatementError};
 use crate::expression::{Compiled, ValueChecks};
 use crate::functions::average::DecimalAverage;
-use crate::functions::{Accumulator, FunctionError, Rules, canonical};
+use crate::functions::{Accumulator, FunctionError, canonical};
 use crate::planner::{ScanPlan, Settings, accumulator, aggregate_column, argument_column, columns};
 use crate::time::Interval;
 use crate::types::{Field, SqlType};
@@ -21,9 +22,6 @@ use crate::value::Value;
 
 /// Holds any sum of integers.
 const INTEGER_SUM: SqlType = SqlType::Decimal { precision: 38, scale: 0 };
-
-/// The aggregates of ksqlDB that have a value even if a group has too few non-null inputs.
-const NEVER_NULL: [&str; 6] = ["SUM", "SUM_LIST", "AVG", "STDDEV_SAMP", "STDDEV_SAMPLE", "CORRELATION"];
 
 /// How the result follows from that of the accumulator.
 enum Finish {
@@ -64,8 +62,6 @@ struct Aggregate {
     widened: Option<SqlType>,
     /// With fewer non-null inputs, the result is null.
     min_inputs: i64,
-    /// Whether `min_inputs` applies only if there are no rows, where a persistent query has no result.
-    is_never_null: bool,
     finish: Finish,
     /// The arguments that each group has seen, for `DISTINCT`.
     seen: Option<KeySet>,
@@ -103,8 +99,6 @@ impl Aggregate {
             )));
         }
         let collected = Collected::new(&name, input_type, written.get(1..).unwrap_or_default())?;
-        let is_standard = input.functions.rules() == Rules::Standard;
-        let is_never_null = !is_standard && filter.is_none() && seen.is_none() && NEVER_NULL.contains(&name.as_str());
         // An average is computed from a sum, whose state needs no allocation.
         let (name, widened, min_inputs, finish) = match (name.as_str(), first) {
             _ if let Some(collected) = collected => {
@@ -129,8 +123,8 @@ impl Aggregate {
                 ("COUNT", None, 0, Finish::Same)
             }
             // ksqlDB's STDDEV_SAMP returns the variance.
-            ("STDDEV_SAMP", Some(_)) if is_standard => ("STDDEV_SAMPLE", Some(SqlType::Double), 2, Finish::Same),
-            (name @ ("CORR" | "CORRELATION" | "STDDEV" | "STDDEV_SAMP" | "STDDEV_SAMPLE" | "VAR_SAMP"), Some(_)) => {
+            ("STDDEV_SAMP", Some(_)) => ("STDDEV_SAMPLE", Some(SqlType::Double), 2, Finish::Same),
+            (name @ ("CORR" | "CORRELATION" | "STDDEV" | "STDDEV_SAMPLE" | "VAR_SAMP"), Some(_)) => {
                 (name, Some(SqlType::Double), 2, Finish::Same)
             }
             (name @ ("STDDEV_POP" | "VAR_POP"), Some(_)) => (name, Some(SqlType::Double), 1, Finish::Same),
@@ -165,19 +159,7 @@ impl Aggregate {
         };
         let orders_text = matches!(name, "MIN" | "MAX") && accumulator.state_type() == SqlType::String;
         let checks = input.checks.clone().filter(|_| orders_text);
-        Ok(Self {
-            accumulator,
-            arguments,
-            filter,
-            widened,
-            min_inputs,
-            is_never_null,
-            finish,
-            seen,
-            grows,
-            fast_path,
-            checks,
-        })
+        Ok(Self { accumulator, arguments, filter, widened, min_inputs, finish, seen, grows, fast_path, checks })
     }
 
     fn result_type(&self) -> SqlType {
@@ -233,7 +215,9 @@ impl Aggregate {
         }
         if self.grows {
             memory.shrink(value_weight(state));
-            if let Some(warning) = self.accumulator.add_warning(state, arguments) {
+            // Advice concerns ksqlDB's result for only nulls, which `min_inputs` replaces.
+            let warning = self.accumulator.add_warning(state, arguments);
+            if let Some(warning) = warning.filter(|warning| warning.severity != Severity::Advice) {
                 evaluator.errors.add(&warning.message, evaluator.position);
             }
         }
@@ -255,12 +239,10 @@ impl Aggregate {
             (FastPath::Sum { .. }, sum) => self.accumulator.add(sum, &[Value::Bigint(*subtotal)])?,
         };
         match &mut self.finish {
-            _ if *inputs < self.min_inputs && !self.is_never_null => Ok(Value::Null),
+            _ if *inputs < self.min_inputs => Ok(Value::Null),
             Finish::Collected(collected) => Ok(collected.result(group)),
             Finish::Same => self.accumulator.result(state),
-            Finish::DoubleAverage => {
-                Ok(double(state).map_or(Value::Null, |sum| Value::Double(sum / (*inputs).max(1) as f64)))
-            }
+            Finish::DoubleAverage => Ok(double(state).map_or(Value::Null, |sum| Value::Double(sum / *inputs as f64))),
             Finish::DecimalAverage(average) => {
                 average.result(&Value::Struct([state.clone(), Value::Bigint(*inputs)].into()))
             }
@@ -364,7 +346,6 @@ impl Groups {
         if self.by.is_empty() && self.keys.count() == 0 {
             self.keys.insert(&[], memory, "groups")?;
             self.add_group(0, memory)?;
-            self.aggregates.iter_mut().for_each(|aggregate| aggregate.is_never_null = false);
         }
         if self.returned == self.keys.count() {
             return Ok(None);

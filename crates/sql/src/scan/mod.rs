@@ -118,12 +118,8 @@ impl Scan {
     ) -> Result<Self, StatementError> {
         let Options { is_standard, fails_on_invalid, inferred, memory, retention } = options;
         let (mut mistakes, checks) = (Mistakes::default(), Arc::new(ValueChecks::default()));
-        let rules = match environment.settings.rules() {
-            _ if inferred.is_some() => Rules::Standard,
-            // In version 1, the meaning did depend on the kind of query.
-            Rules::Version1 if is_standard => Rules::Standard,
-            rules => rules,
-        };
+        let (version, is_topic) = (environment.settings.rules(), inferred.is_some());
+        let rules = if is_standard { version.for_analytic_pull(is_topic) } else { version.for_plain_pull(is_topic) };
         Ok(Self {
             rules,
             first: Stage::new(plan, environment, rules, is_standard, &mut mistakes, &checks)?,
@@ -131,7 +127,7 @@ impl Scan {
             mistakes,
             checks,
             skipped: Causes::default(),
-            is_topic: inferred.is_some(),
+            is_topic,
             decoder: Decoder::new(plan, source, inferred, environment)?,
             fails_on_invalid,
             fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),

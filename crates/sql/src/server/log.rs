@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::warnings::prefixed;
 use crate::causes::Causes;
 use crate::expression::ValueChecks;
-use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE};
+use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE, LIKELY_MISTAKE};
 use crate::topology::{Outcome, ProcessingError, ProcessingErrorKind, ProcessingLog};
 
 /// Queries whose errors are counted. A new one replaces the query whose last error is the oldest.
@@ -88,8 +88,13 @@ impl ServerLog {
     /// records, so a user who may not read the query's sources gets only their codes.
     pub(crate) fn warnings_of(&self, query: &str, may_read: bool) -> Vec<Diagnostic> {
         let Some(all) = self.diagnostics.lock().get(query).cloned() else { return Vec::new() };
-        let limit =
-            |code: &str| if may_read || matches!(code, COLLECTION_FULL | INACCURATE_AGGREGATE) { MAX_NAMED } else { 0 };
+        let limit = |code: &str| {
+            if may_read || matches!(code, COLLECTION_FULL | INACCURATE_AGGREGATE | LIKELY_MISTAKE) {
+                MAX_NAMED
+            } else {
+                0
+            }
+        };
         let describe = |others: Diagnostic| {
             let message = format!("a converter has reported {} for fields that are not shown", others.code);
             Diagnostic { message, remedy: None, ..others }

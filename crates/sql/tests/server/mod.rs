@@ -9,6 +9,7 @@ mod compare;
 mod event_time;
 mod expression_rules;
 mod limits;
+mod nulls;
 mod outages;
 mod policy;
 mod queries;

@@ -68,6 +68,8 @@ fn topics_and_streams_give_the_answers_of_standard_sql() {
             ("n % 2 AS odd, COUNT(*) c FROM sales GROUP BY odd, day HAVING c > 1", "[1,2]"),
             ("s.city FROM sales s GROUP BY city ORDER BY SUM(s.n) NULLS FIRST LIMIT 1", r#"["Rome"]"#),
             ("DISTINCT n FROM sales ORDER BY 1 LIMIT 2", "[1][2147483647]"),
+            ("COUNT(*) FROM sales WHERE NOT (city = 'Oslo')", "[1]"),
+            ("COUNT(*) FROM sales WHERE city NOT IN ('Oslo', NULL) OR n NOT BETWEEN 0 AND 5", "[1]"),
             ("COUNT(*) FROM sales WHERE day > DATE '2026-12-01' AND ROWTIME > '2020-01-01 10:00'", "[2]"),
             ("SUM(CASE WHEN city LIKE 'O%' THEN price ELSE 1 END), MIN(COALESCE(price, 0)) FROM sales", "[2.30,0.00]"),
             ("COUNT_DISTINCT(n), COUNT(DISTINCT UNIX_TIMESTAMP()) FROM sales", "[2,1]"),
@@ -93,15 +95,13 @@ fn topics_and_streams_give_the_answers_of_standard_sql() {
             (many_copies.as_str(), "too large"),
         ];
         check(&sql, json!({}), &of_topic).await;
-        // The results for the topic, and for a stream, which follows ksqlDB.
+        // The results for the topic, and for a stream, which has ksqlDB's decimal scales since version 2.
         let by_source = [
             (
                 "AVG(price), ROUND(AVG(price), 1) FROM sales WHERE city = 'Oslo'",
                 "[0.150000000000,0.2]",
                 "[0.150000000000,0.200000000000]",
             ),
-            ("COUNT(*) FROM sales WHERE NOT (city = 'Oslo')", "[1]", "[2]"),
-            ("COUNT(*) FROM sales WHERE city NOT IN ('Oslo', NULL) OR n NOT BETWEEN 0 AND 5", "[1]", "[3]"),
             (
                 "MIN(price) / MAX(price) FROM sales WHERE price < 1",
                 "[0.500000000000000000]",
@@ -114,6 +114,9 @@ fn topics_and_streams_give_the_answers_of_standard_sql() {
         sql.execute("CREATE STREAM sales (city STRING, n INT, price DECIMAL(19, 2), day DATE) WITH (KAFKA_TOPIC='sales', VALUE_FORMAT='JSON');").await;
         check(&sql, json!({}), &cases).await;
         check(&sql, json!({}), &by_source.map(|(query, _, stream)| (query, stream))).await;
+        let version_1 = json!({ "ottla.sql.expression.version": "1" });
+        check(&sql, version_1.clone(), &cases).await;
+        check(&sql, version_1, &by_source.map(|(query, topic, _)| (query, topic))).await;
 
         sql.execute("CREATE TABLE prices AS SELECT city, AVG(price) AS price FROM sales GROUP BY city;").await;
         sql.has("SELECT price FROM prices WHERE city = 'Oslo';", &[json!([0.15])]).await;

@@ -192,7 +192,8 @@ fn a_likely_mistake_keeps_its_meaning_and_gets_the_right_spelling() {
         assert!(body.contains("write SUM(`2024`)") && body.contains("compared as text"), "{body}");
         let created =
             sql.execute(&format!("CREATE STREAM c AS SELECT {} FROM s;", cases.map(|case| case.0).join(", "))).await;
-        assert_eq!(created[0]["warnings"].as_array().unwrap().len(), cases.len(), "{created:?}");
+        // One more says that the comparisons of d are false for a null.
+        assert_eq!(created[0]["warnings"].as_array().unwrap().len(), cases.len() + 1, "{created:?}");
         let created = sql.execute("CREATE STREAM r AS SELECT ROUND(LEN('abc') / 2) FROM s;").await;
         assert!(created[0]["warnings"].to_string().contains("a::DOUBLE / b"), "{created:?}");
         sql.server.stop().await;

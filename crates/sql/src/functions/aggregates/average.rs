@@ -1,8 +1,9 @@
 //! `AVG` of decimals, from an exact sum.
 
 use bigdecimal::BigDecimal;
+use ottla_env::diagnostic::Diagnostic;
 
-use super::unfit;
+use super::{unfit, zero_for_nulls};
 use crate::expression::decimal;
 use crate::functions::{Accumulator, AggregateCall, FunctionError, Undo};
 use crate::types::SqlType;
@@ -61,6 +62,10 @@ impl Accumulator for DecimalAverage {
     fn add(&self, state: Value, arguments: &[Value]) -> Result<Value, FunctionError> {
         let [Value::Decimal(value)] = arguments else { return Ok(state) };
         read(&state).map(|(sum, count)| self.write(&(sum + value), count + 1))
+    }
+
+    fn add_warning(&self, state: &Value, arguments: &[Value]) -> Option<Diagnostic> {
+        (matches!(arguments, [Value::Null]) && read(state).ok()?.1 == 0).then(|| zero_for_nulls("AVG"))
     }
 
     fn undo(&self) -> Option<&dyn Undo> {

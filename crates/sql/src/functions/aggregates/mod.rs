@@ -13,6 +13,8 @@ mod sum;
 #[cfg(test)]
 mod testing;
 
+use ottla_env::diagnostic::{Diagnostic, Severity};
+
 use super::{Aggregate, FunctionError};
 use crate::value::Value;
 
@@ -55,4 +57,12 @@ fn size(constant: Option<&Value>, function: &str) -> Result<usize, FunctionError
     };
     size.filter(|size| *size > 0)
         .ok_or_else(|| FunctionError(format!("The number of values of {function} must be 1 or greater")))
+}
+
+/// Advice for an aggregate that is 0 because its group has only nulls.
+fn zero_for_nulls(name: &str) -> Diagnostic {
+    let message = format!(
+        "As in ksqlDB, {name} is 0 while a group has only nulls. For null, write CASE WHEN COUNT(x) > 0 THEN {name}(x) END"
+    );
+    Diagnostic::warning(super::LIKELY_MISTAKE, name, message).with_severity(Severity::Advice)
 }

@@ -2,7 +2,9 @@
 
 mod correlation;
 
-use super::{average, unfit};
+use ottla_env::diagnostic::Diagnostic;
+
+use super::{average, unfit, zero_for_nulls};
 use crate::functions::{Accumulator, Aggregate, AggregateCall, AggregateOverload, FunctionError, Rules, Undo};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -31,7 +33,7 @@ fn min_rows(call: &AggregateCall<'_>, standard: u64) -> u64 {
 pub(super) const AGGREGATES: &[Aggregate] = &[
     Aggregate {
         name: "AVG",
-        description: "The average of the values, or 0.0 if there are none.",
+        description: "The average of the values. Without any, it is NULL in a pull query, and otherwise 0.",
         overloads: &[
             overload("INTEGER -> DOUBLE", |_| Ok(Box::new(AVERAGE))),
             overload("BIGINT -> DOUBLE", |_| Ok(Box::new(AVERAGE))),
@@ -56,7 +58,7 @@ pub(super) const AGGREGATES: &[Aggregate] = &[
     },
     Aggregate {
         name: "STDDEV_SAMP",
-        description: "On streams and tables, the square of the sample standard deviation, as in ksqlDB. Use STDDEV.",
+        description: "The sample standard deviation in a pull query. As in ksqlDB, other queries return its square; use STDDEV there.",
         overloads: of_numbers!(VARIANCE, 0),
     },
     Aggregate {
@@ -203,6 +205,11 @@ impl<const N: usize> Accumulator for Sums<N> {
         let Some(row) = numbers(arguments)? else { return Ok(state) };
         let (sums, count) = self.read(&state)?;
         Ok(Self::write(plus(sums, (self.share)(&sums, count as f64, &row), 1.0), count + 1))
+    }
+
+    fn add_warning(&self, state: &Value, arguments: &[Value]) -> Option<Diagnostic> {
+        let is_null_average = matches!(arguments, [Value::Null]) && self.names[..] == AVERAGE.names;
+        (is_null_average && self.read(state).ok()?.1 == 0).then(|| zero_for_nulls("AVG"))
     }
 
     fn undo(&self) -> Option<&dyn Undo> {

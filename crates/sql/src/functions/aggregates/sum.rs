@@ -1,8 +1,9 @@
 //! `SUM` and `SUM_LIST`.
 
 use bigdecimal::{BigDecimal, Zero};
+use ottla_env::diagnostic::Diagnostic;
 
-use super::{CHECKED_SUMS, unfit};
+use super::{CHECKED_SUMS, unfit, zero_for_nulls};
 use crate::functions::{Accumulator, Aggregate, AggregateCall, AggregateOverload, FunctionError, Undo};
 use crate::types::SqlType;
 use crate::value::Value;
@@ -125,6 +126,11 @@ impl Accumulator for Sum {
 
     fn add(&self, state: Value, arguments: &[Value]) -> Result<Value, FunctionError> {
         arguments.iter().try_fold(state, |state, value| self.combine(state, value, false))
+    }
+
+    /// The state has no count, so values that add up to 0 look like no values.
+    fn add_warning(&self, state: &Value, arguments: &[Value]) -> Option<Diagnostic> {
+        (matches!(arguments, [Value::Null]) && *state == self.initial()).then(|| zero_for_nulls("SUM"))
     }
 
     fn undo(&self) -> Option<&dyn Undo> {

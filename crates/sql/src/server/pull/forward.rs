@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
-use ottla_env::diagnostic::Diagnostic;
+use ottla_env::diagnostic::{Diagnostic, Severity};
 use ottla_env::time;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
@@ -17,7 +17,7 @@ use super::routes::Routes;
 use super::stores::{DELETED_ROWS, DISCONNECTED, Wanted};
 use crate::causes::PROCESSING_ERROR;
 use crate::expression::{COMPARED_AS_TEXT, DIGITS_DROPPED};
-use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE};
+use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE, LIKELY_MISTAKE};
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
 use crate::server::metastore::PersistentQuery;
@@ -128,7 +128,11 @@ impl Engine {
 }
 
 fn on_server(host: &str, warnings: Vec<Diagnostic>) -> impl Iterator<Item = Diagnostic> {
-    warnings.into_iter().map(move |warning| prefixed(&format!("On {host}"), warning))
+    warnings.into_iter().map(move |warning| {
+        // Responses have no severity. Advice about an upstream query must not fail a scan that cannot carry warnings.
+        let severity = if warning.code == LIKELY_MISTAKE { Severity::Advice } else { warning.severity };
+        prefixed(&format!("On {host}"), warning.with_severity(severity))
+    })
 }
 
 /// The warnings about the rows in another server's response. This server finds the others itself, but a key lookup

@@ -6,10 +6,9 @@ use std::collections::BTreeSet;
 use crate::ast::{Expression, Operator, Parsed, Query, Statement};
 use crate::catalog::Schema;
 use crate::expression::{Scope, compile};
-use crate::functions::limit;
+use crate::functions::{Registry, limit};
 use crate::planner;
 use crate::scan::KEY;
-use crate::server::engine::Engine;
 use crate::topology::Key;
 use crate::types::{Field, SqlType};
 
@@ -112,16 +111,16 @@ pub(super) fn mismatched_struct<'s>(filter: &Expression, schema: &'s Schema) -> 
 }
 
 /// The keys that a condition allows, if it names them: `K = 1 AND …`, `K IN (1, 2)`.
-pub(super) fn keys(filter: &Expression, schema: &Schema, engine: &Engine) -> Option<Vec<Key>> {
+pub(super) fn keys(filter: &Expression, schema: &Schema, functions: &Registry) -> Option<Vec<Key>> {
     // All keys together have the budget of one row.
-    limit::of_row(|| named_keys(filter, schema, engine))
+    limit::of_row(|| named_keys(filter, schema, functions))
 }
 
-fn named_keys(filter: &Expression, schema: &Schema, engine: &Engine) -> Option<Vec<Key>> {
+fn named_keys(filter: &Expression, schema: &Schema, functions: &Registry) -> Option<Vec<Key>> {
     let columns: Vec<&Field> = schema.key().collect();
     let value = |expression: &Expression, column: &Field| {
         let cast = Expression::Cast(Box::new(expression.clone()), column.sql_type.clone());
-        compile(&cast, &Nothing, &engine.functions).ok()?.evaluate(&[]).ok().filter(|value| !value.is_null())
+        compile(&cast, &Nothing, functions).ok()?.evaluate(&[]).ok().filter(|value| !value.is_null())
     };
     let mut conditions = vec![filter];
     let mut found = vec![None; columns.len()];

@@ -242,9 +242,12 @@ impl Engine {
         let plan = plan.query.ok_or_else(|| Fault::server("a SELECT has no query"))?;
         let columns = columns_of(&plan, source);
         let log = Arc::new(ResultLog::new(&self.log));
-        let selection =
-            Selection::new(&plan, &Environment { log: Arc::clone(&log) as _, ..self.environment(&settings) })?;
-        let keys = query.filter.as_ref().and_then(|filter| keys(filter, &source.schema, self));
+        let functions = self.functions.with_rules(settings.rules().for_plain_pull(false));
+        let selection = Selection::new(
+            &plan,
+            &Environment { functions, log: Arc::clone(&log) as _, ..self.environment(&settings) },
+        )?;
+        let keys = query.filter.as_ref().and_then(|filter| keys(filter, &source.schema, functions));
         let is_range = !source.is_windowed()
             && !is_off(&settings, RANGE_SCAN)
             && query.filter.as_ref().is_some_and(|filter| has_range(filter, &source.schema));

@@ -228,7 +228,7 @@ impl Engine {
         Some(Diagnostic::warning("window_expiry", &table.name, message))
     }
 
-    /// Whether ksqlDB has this query. Such a query keeps ksqlDB's rules and errors.
+    /// Whether ksqlDB has this query. Such a query keeps ksqlDB's errors.
     fn is_ksqldb(&self, asked: Asked<'_>, query: &Query, origin: &Origin) -> bool {
         matches!(origin, Origin::Declared(source) if source.kind == SourceKind::Stream)
             && is_plain(query, asked.clauses, &self.functions)

@@ -28,7 +28,6 @@ use crate::catalog::schema::ROWTIME;
 use crate::catalog::{Coding, Column, Source};
 use crate::causes::Causes;
 use crate::formats::{Access, FormatError, FormatName, Layout, MessageId, Part, ReaderSchema, RowSerde};
-use crate::functions::Rules;
 use crate::parser::spellings;
 use crate::planner::{Planner, Settings};
 use crate::scan::{KEY, Sample};
@@ -289,7 +288,7 @@ impl Engine {
             }
             (catalog, table) = declare(&create)?;
         }
-        let functions = self.functions.with_rules(Rules::Standard);
+        let functions = self.functions.with_rules(planner.settings.rules().for_plain_pull(true));
         let plan = Planner { catalog: &catalog, functions, ..*planner }.plan(&coerced(parsed, &table.schema), 0)?;
         let plan = plan.query.ok_or_else(|| Fault::server("a SELECT has no query"))?;
         let Coding { format, wrapping } = table.topic.key.clone();
@@ -310,7 +309,7 @@ impl Engine {
         if let Some(key) = mismatched_struct(filter, &table.schema) {
             return Err(Fault::statement(format!("The key of {topic} is a {key}: specify exactly these fields")));
         }
-        let Some(wanted) = keys(filter, &table.schema, self) else { return Ok(None) };
+        let Some(wanted) = keys(filter, &table.schema, functions) else { return Ok(None) };
         if wanted.len() > MAX_KEYS {
             return Err(Fault::statement(format!("A lookup in the topic {topic} accepts up to {MAX_KEYS} keys.")));
         }
