@@ -18,6 +18,8 @@ from .nodes import OTTLA, Node, require_isolation, run, start_cluster
 BROKER, REGISTRY, SQL = "127.0.0.1:44092", "http://127.0.0.1:44081", "http://127.0.0.1:44088"
 # The samples age, and must not expire.
 RETENTION = {"log.retention.hours": -1, "offsets.retention.minutes": 50_000_000}
+# The start of the open window of the table `minutes`.
+MINUTE = 1799020800000
 
 
 def expect(actual: Iterable[object], expected: Iterable[object]) -> None:
@@ -210,6 +212,51 @@ def foreign_key_join(release: str) -> None:
     wait_for_rows(query, [7, "first"])
 
 
+def stored_null_rules(release: str) -> None:
+    """The stored query keeps a null with NOT IN, as it did when it was created. A pull query does not."""
+
+    def nulls(topic: str) -> int:
+        return sum(json.loads(value)["LINE"] is None for value in read(topic))
+
+    before = nulls("calls")
+    expect([nulls("OTHERS")], [before])
+    for line in ("'x'", "NULL"):
+        request("POST", f"{SQL}/ksql", {"ksql": f"INSERT INTO calls VALUES (1, {line}, {MINUTE + 4000});"})
+    wait_until("the query keeps the new null", lambda: nulls("OTHERS") == before + 1)
+    expect(pull("SELECT line FROM others WHERE line = 'x';"), [])
+    expect(pull("SELECT line FROM calls WHERE line NOT IN ('x', 'a', 'later');"), [])
+
+
+def final_window(release: str) -> None:
+    """The stored window counts one more record, and is emitted once when it closes, also across a restart."""
+
+    def counts() -> list[int]:
+        # The key ends with the window start in binary, so only the value is read.
+        return [json.loads(value)["N"] for value in read("MINUTES")]
+
+    if not any(json.loads(value)["LINE"] == "later" for value in read("calls")):
+        expect(counts(), [])
+        insert("calls", 1, "a", MINUTE + 5000)
+        # The watermark follows the slowest partition.
+        for partition in "01":
+            later = json.dumps({"LINE": "later", "TS": MINUTE + 300_000})
+            run("kcat", "-b", BROKER, "-P", "-t", "calls", "-p", partition, stdin=later + "\n")
+    wait_until("the window is emitted", lambda: 4 in counts())
+    # The other row is that of the line x, which stored_null_rules has added.
+    wait_until("each closed window is emitted once", lambda: sorted(counts()) == [1, 4])
+    expect(pull("SELECT windowstart, n FROM minutes WHERE line = 'a';"), [[MINUTE, 4]])
+
+
+def schema_context(release: str) -> None:
+    """ID 1 is another schema in the context than outside it."""
+    stored = call(f"{REGISTRY}/subjects/:.east:pay-value/versions/1")
+    expect((stored["subject"], stored["id"]), (":.east:pay-value", 1))
+    for query, is_same in (("?subject=:.east:pay-value", True), ("", False)):
+        schema = json.loads(call(f"{REGISTRY}/schemas/ids/1{query}")["schema"])
+        assert (schema == json.loads(stored["schema"])) == is_same, schema
+    expect(json.loads(stored["schema"])["fields"], [{"name": "payee", "type": "int"}])
+
+
 def appends(release: str) -> None:
     run("kcat", "-b", BROKER, "-P", "-t", "small", stdin="200001\n")
     expect_sequence("small", 200_001)
@@ -236,7 +283,7 @@ RELEASES: dict[str, list[Callable[[str], None]]] = {
     "dc9df425": [delayed_records],
     "7e6ff98f": [audit_log, profile, topic_query],
     "ba7f1b76": [open_window, foreign_key_join],
-    "1bde49d5": [],
+    "1bde49d5": [stored_null_rules, final_window, schema_context],
 }
 
 
