@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use ottla_schemas::{Import, SchemaType};
 
 use crate::data::Data;
-use crate::framing::{Headers, SchemaId};
-use crate::{DataError, Work};
+use crate::framing::{Headers, SchemaId, SchemaKey};
+use crate::{ClassifiedError, DataError, ErrorClass, Work};
 
 /// Makes bytes of data, and data of bytes. One instance converts keys, another values.
 pub trait Converter: Debug + Send + Sync {
@@ -29,15 +29,25 @@ pub trait Converter: Debug + Send + Sync {
         None
     }
 
-    /// As [`Self::to_data`], with the record's headers, which can identify the schema.
+    /// As [`Self::to_bytes`], with the class of an error. A converter that depends on a server must override it.
+    #[doc(hidden)]
+    fn to_bytes_classified<'a>(
+        &'a self,
+        topic: &'a str,
+        data: &'a Data,
+    ) -> Work<'a, Result<Option<Vec<u8>>, ClassifiedError>> {
+        Box::pin(async move { self.to_bytes(topic, data).await.map_err(ClassifiedError::invalid_record) })
+    }
+
+    /// As [`Self::to_data`], with the record's headers, which can identify the schema, and with the class of an error.
     #[doc(hidden)]
     fn to_data_with_headers<'a>(
         &'a self,
         topic: &'a str,
         _: &'a Headers,
         bytes: Option<&'a [u8]>,
-    ) -> Work<'a, Result<Data, DataError>> {
-        self.to_data(topic, bytes)
+    ) -> Work<'a, Result<Data, ClassifiedError>> {
+        Box::pin(async move { self.to_data(topic, bytes).await.map_err(ClassifiedError::invalid_record) })
     }
 }
 
@@ -91,6 +101,17 @@ impl From<StoreError> for DataError {
     }
 }
 
+/// A failed request is no evidence about a record.
+impl From<StoreError> for ClassifiedError {
+    fn from(failure: StoreError) -> Self {
+        let class = match failure.kind {
+            StoreErrorKind::Unavailable | StoreErrorKind::Denied => ErrorClass::Retriable,
+            StoreErrorKind::Incompatible | StoreErrorKind::Other => ErrorClass::NeedsOperator,
+        };
+        Self::new(class, failure.error)
+    }
+}
+
 /// A schema registry, as converters need it. The worker has a client of one.
 pub trait SchemaStore: Debug + Send + Sync {
     /// Finds or registers a schema of a subject, and returns its id.
@@ -119,27 +140,33 @@ pub trait SchemaStore: Debug + Send + Sync {
 
     /// The schema with an ID or a GUID, if there is one.
     #[doc(hidden)]
-    fn schema_of_record(&self, id: SchemaId) -> Work<'_, Result<Option<StoredSchema>, DataError>> {
-        match id {
-            SchemaId::Id(id) => self.schema(id),
-            SchemaId::Guid(_) => Box::pin(std::future::ready(Ok(None))),
-        }
+    fn schema_of_record(&self, key: SchemaKey) -> Work<'_, Result<Option<StoredSchema>, StoreError>> {
+        Box::pin(async move {
+            let SchemaId::Id(id) = key.id else { return Ok(None) };
+            Ok(self.schema(id).await?)
+        })
     }
 
     /// Fails if the rules of a schema forbid Ottla to write records with it.
     #[doc(hidden)]
-    fn check_rules(&self, _id: i32) -> Work<'_, Result<(), DataError>> {
+    fn check_rules(&self, _id: i32) -> Work<'_, Result<(), StoreError>> {
         Box::pin(std::future::ready(Ok(())))
     }
 
     /// The recent versions of a subject, the latest first.
     #[doc(hidden)]
-    fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, DataError>> {
+    fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, StoreError>> {
         Box::pin(async move { Ok(Versions { schemas: Vec::from_iter(self.latest(subject).await?), omission: None }) })
     }
 
     /// The latest schema of a subject with its id, if there is one.
     fn latest<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Option<(i32, StoredSchema)>, DataError>>;
+
+    /// As [`Self::latest`], with the kind of a failure.
+    #[doc(hidden)]
+    fn resolve_latest<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Option<(i32, StoredSchema)>, StoreError>> {
+        Box::pin(async move { Ok(self.latest(subject).await?) })
+    }
 
     /// Registers the schema with an id for another subject, with the schemas that it refers to. Returns its id there.
     fn register_again<'a>(&'a self, subject: &'a str, id: i32) -> Work<'a, Result<i32, DataError>>;

@@ -9,6 +9,34 @@ use ottla_schemas::avro;
 /// The headers of a consumed record.
 pub type Headers = [(Bytes, Option<Bytes>)];
 
+/// Identifies the schema of a record. An ID is unique only within a context, which the registry finds by the subject.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct SchemaKey {
+    pub id: SchemaId,
+    /// If no context has the ID under this subject, the default context applies.
+    pub subject: Option<String>,
+}
+
+impl SchemaKey {
+    /// The key of an ID that was found in a topic.
+    #[must_use]
+    pub fn new(id: SchemaId, topic: &str, side: Side) -> Self {
+        Self { id, subject: matches!(id, SchemaId::Id(_)).then(|| [topic, "-", side.name()].concat()) }
+    }
+
+    #[must_use]
+    pub fn in_subject(id: i32, subject: &str) -> Self {
+        Self { id: SchemaId::Id(id), subject: Some(subject.to_owned()) }
+    }
+}
+
+/// The key of an ID in the default context.
+impl From<SchemaId> for SchemaKey {
+    fn from(id: SchemaId) -> Self {
+        Self { id, subject: None }
+    }
+}
+
 /// A schema ID and the data that it describes.
 pub type Located<'r> = (SchemaId, Cow<'r, [u8]>);
 

@@ -66,3 +66,9 @@ impl From<DataError> for ClassifiedError {
         Self::needs_operator(error)
     }
 }
+
+impl From<config::InvalidConfig> for ClassifiedError {
+    fn from(error: config::InvalidConfig) -> Self {
+        Self::needs_operator(error)
+    }
+}

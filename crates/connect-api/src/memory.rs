@@ -107,7 +107,7 @@ impl SchemaStore for MemorySchemaStore {
         Box::pin(std::future::ready(Ok(self.find(|known, _, _| known == subject))))
     }
 
-    fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, DataError>> {
+    fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, crate::StoreError>> {
         let all = self.schemas.lock();
         let schemas =
             all.iter().rev().filter(|(known, ..)| known == subject).map(|(_, id, schema)| (*id, schema.clone()));

@@ -51,6 +51,11 @@ pub(crate) const RENAMED: Warning = Warning {
     message: "matched a field with a column by its number",
     remedy: "if the field is unrelated, create the source again without the column",
 };
+pub(crate) const PARTIAL_DATE: Warning = Warning {
+    code: "partial_date",
+    message: "a google.type.Date is not a complete date, so it is NULL, or fails its record where NULL is not allowed",
+    remedy: "use another Protobuf type for dates that lack a year, month or day",
+};
 pub(crate) const UNREAD_BRANCH: Warning = Warning {
     code: "union_branch_ignored",
     message: "the values of a union branch are read as NULL",

@@ -12,9 +12,9 @@ use std::time::Duration;
 pub enum ErrorClass {
     /// This record is invalid, and others can succeed. No other class may be skipped or become a dead letter.
     InvalidRecord,
-    /// The same attempt can succeed later, for example when a server is unreachable or overloaded.
+    /// The same attempt can succeed later: a server is unreachable or overloaded, or a permission may be restored.
     Retriable,
-    /// An operator must act, for example to correct a password, a permission, a property or a table.
+    /// An operator must act, for example to correct a property or a table.
     NeedsOperator,
 }
 

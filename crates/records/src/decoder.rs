@@ -14,7 +14,7 @@ use ottla_client::ConsumerRecord;
 use ottla_protocol::hex;
 use serde_json::{Value, json};
 
-use crate::framing::{Located, SchemaId, Side, verified_schema_of};
+use crate::framing::{Located, SchemaId, SchemaKey, Side, verified_schema_of};
 use crate::internal::InternalTopic;
 use crate::schemas::{EVICTED, MAX_ATTEMPTS, Schemas};
 use crate::tree::Tree;
@@ -102,6 +102,21 @@ impl Decoder {
 
     /// Decodes a key or a value. It requests a missing schema from the registry.
     pub async fn part(&self, record: &ConsumerRecord, side: Side) -> Part {
+        let part = self.load_part(record, side).await;
+        if let (Some(cause), Some(_), Some(_)) = (&part.problem, part.schema, &self.schemas)
+            && let Some(diagnostics) = ottla_env::diagnostic::Diagnostics::current()
+        {
+            diagnostics.report("not_decoded", side.name(), |first| {
+                let (side, tp, offset) = (side.name(), record.topic_partition(), record.offset);
+                first.with_message(format!(
+                    "some {side}s are shown undecoded, first at offset {offset} of {tp}: {cause}"
+                ))
+            });
+        }
+        part
+    }
+
+    async fn load_part(&self, record: &ConsumerRecord, side: Side) -> Part {
         let headers = record.headers.iter().map(|(name, value)| (&**name, value.as_deref()));
         let raw = Raw { key: record.key.as_deref(), value: record.value.as_deref(), headers };
         for _ in 0..MAX_ATTEMPTS {
@@ -110,10 +125,10 @@ impl Decoder {
                 // The next iteration finds the schema or the failure in the cache.
                 Err(missing) => match &self.schemas {
                     Some(schemas) => {
-                        if let Err(cause) = schemas.format(missing).await
-                            && schemas.known(missing).is_none()
+                        if let Err(cause) = schemas.format_of(&missing).await
+                            && schemas.known(&missing).is_none()
                         {
-                            return Part { schema: Some(missing), problem: Some(cause), ..raw.plain(side) };
+                            return Part { schema: Some(missing.id), problem: Some(cause), ..raw.plain(side) };
                         }
                     }
                     None => return raw.plain(side),
@@ -126,11 +141,15 @@ impl Decoder {
     /// The schema ID and the data of a key or value. The error is a header's schema that is not in the cache.
     pub(crate) fn locate<'r>(
         &self,
+        topic: &str,
         side: Side,
         bytes: &'r [u8],
         headers: impl Iterator<Item = (&'r [u8], Option<&'r [u8]>)>,
-    ) -> Result<Option<Located<'r>>, SchemaId> {
-        let describes = |id| self.schemas().map_or(Ok(true), |schemas| schemas.describes(id, bytes).ok_or(id));
+    ) -> Result<Option<Located<'r>>, SchemaKey> {
+        let describes = |id| {
+            let key = SchemaKey::new(id, topic, side);
+            self.schemas().map_or(Ok(true), |schemas| schemas.describes(&key, bytes).ok_or(key))
+        };
         verified_schema_of(side, bytes, headers, describes)
     }
 
@@ -138,7 +157,7 @@ impl Decoder {
     ///
     /// # Errors
     /// When the schema is not in the cache. Returns its id.
-    pub(crate) fn known_part<'r, H>(&self, topic: &str, side: Side, raw: Raw<'r, H>) -> Result<Part, SchemaId>
+    pub(crate) fn known_part<'r, H>(&self, topic: &str, side: Side, raw: Raw<'r, H>) -> Result<Part, SchemaKey>
     where
         H: Iterator<Item = (&'r [u8], Option<&'r [u8]>)> + Clone,
     {
@@ -150,13 +169,16 @@ impl Decoder {
                 Err(cause) => Part { problem: Some(cause), ..raw.plain(side) },
             });
         }
-        let Some((id, data)) = self.locate(side, bytes, raw.headers.clone())? else { return Ok(raw.plain(side)) };
+        let Some((id, data)) = self.locate(topic, side, bytes, raw.headers.clone())? else {
+            return Ok(raw.plain(side));
+        };
         // Numbers of eight bytes begin like data with the id 0, which no registry gives.
         if id == SchemaId::Id(0) {
             return Ok(raw.plain(side));
         }
+        let key = SchemaKey::new(id, topic, side);
         let decoded = match &self.schemas {
-            Some(schemas) => schemas.known(id).ok_or(id)?.and_then(|format| format.decode(&data)),
+            Some(schemas) => schemas.known(&key).ok_or(key)?.and_then(|format| format.decode(&data)),
             None => Err("no schema registry is configured".to_owned()),
         };
         Ok(match decoded {

@@ -10,7 +10,7 @@ use ottla_protocol::hex;
 use crate::clock::{self, Scale};
 use crate::decoder::{Content, Decoded, Decoder, Part};
 use crate::format::Format;
-use crate::framing::{SchemaId, Side, join, verified_schema};
+use crate::framing::{SchemaId, SchemaKey, Side, join, verified_schema};
 use crate::tree::Tree;
 use crate::write::{NewRecord, Text};
 
@@ -73,14 +73,12 @@ impl Decoder {
         let bytes = bytes.as_deref().filter(|_| !Self::is_internal(&record.topic))?;
         let schemas = self.schemas()?;
         let describes = |id| async move {
-            schemas
-                .format(id)
-                .await
-                .map(|format| format.is_avro_value(bytes))
-                .or_else(|_| schemas.describes(id, bytes).ok_or(()))
+            let key = SchemaKey::new(id, &record.topic, side);
+            let format = schemas.format_of(&key).await;
+            format.map(|format| format.is_avro_value(bytes)).or_else(|_| schemas.describes(&key, bytes).ok_or(()))
         };
         let (id, data) = verified_schema(side, bytes, &record.headers, describes).await.ok()??;
-        Some((id, schemas.format(id).await.ok()?, data))
+        Some((id, schemas.format_of(&SchemaKey::new(id, &record.topic, side)).await.ok()?, data))
     }
 }
 

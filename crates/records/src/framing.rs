@@ -1,7 +1,9 @@
 //! Reads and writes the schema id of a record: before the data, or in a header. The forms are in
 //! [`ottla_protocol::schema_id`].
 
-pub(crate) use ottla_connect_api::framing::{Located, is_avro_value, schema_of, verified_schema, verified_schema_of};
+pub(crate) use ottla_connect_api::framing::{
+    Located, SchemaKey, is_avro_value, schema_of, verified_schema, verified_schema_of,
+};
 pub use ottla_protocol::schema_id::{SchemaId, Side};
 
 /// The bytes with the id before the data.

@@ -74,7 +74,7 @@ impl Records {
     /// The records of a cluster, with the permissions of the client's user.
     #[must_use]
     pub fn new(admin: &Admin, decoder: Decoder) -> Self {
-        let ranges = RangeReader::new(admin.cluster()).without_wait_for_repair();
+        let ranges = RangeReader::committed(admin.cluster()).without_wait_for_repair();
         let keys = KeyReader::new(admin.cluster());
         Self { admin: admin.clone(), ranges: Arc::new(ranges), keys: Arc::new(keys), decoder }
     }

@@ -88,7 +88,10 @@ impl Loader {
             return Ok(file::plain_bytes(file::member(line, side))?.map(Encoded::exact));
         };
         let schemas = self.decoder.schemas().ok_or("no schema registry is configured")?;
-        let format = schemas.format(id).await?;
+        // The ID belongs to the context of the topic from which the record was saved.
+        let topic = line.get("topic").and_then(Tree::scalar).unwrap_or_default();
+        let key = if topic.is_empty() { id.into() } else { crate::framing::SchemaKey::new(id, topic, side) };
+        let format = schemas.format_of(&key).await?;
         schemas.check_rules(id).await?;
         with_schema(line, side, headers, id, &format)
     }

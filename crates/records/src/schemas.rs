@@ -12,7 +12,7 @@ use ottla_registry_client::{Registry, Retry};
 use parking_lot::Mutex;
 
 use crate::format::Format;
-use crate::framing::{SchemaId, Side};
+use crate::framing::{SchemaId, SchemaKey, Side};
 
 /// Most schemas in the cache.
 const MAX_KNOWN: usize = 500;
@@ -50,7 +50,7 @@ pub struct Latest {
 #[derive(Debug)]
 pub struct Schemas {
     registry: Registry,
-    formats: Cache<SchemaId, (Instant, Known)>,
+    formats: Cache<SchemaKey, (Instant, Known)>,
     /// The last failure to reach the registry.
     failure: Mutex<Option<(Instant, String)>>,
 }
@@ -99,21 +99,21 @@ impl Schemas {
     }
 
     /// The schema or the recent failure from the cache.
-    pub(crate) fn known(&self, id: SchemaId) -> Option<Known> {
-        let known = self.formats.get(&id).filter(|(at, known)| known.is_ok() || at.elapsed() < FAILURE_AGE);
+    pub(crate) fn known(&self, key: &SchemaKey) -> Option<Known> {
+        let known = self.formats.get(key).filter(|(at, known)| known.is_ok() || at.elapsed() < FAILURE_AGE);
         known.map(|(_, known)| known).or_else(|| self.recent_failure().map(Err))
     }
 
     /// Whether the schema in a header applies to these bytes; `None` if it must be requested first.
     /// During an outage of the registry it applies, so that the record is reported instead of misread.
-    pub(crate) fn describes(&self, id: SchemaId, bytes: &[u8]) -> Option<bool> {
-        Some(self.known(id)?.map_or_else(|_| self.recent_failure().is_some(), |format| format.is_avro_value(bytes)))
+    pub(crate) fn describes(&self, key: &SchemaKey, bytes: &[u8]) -> Option<bool> {
+        Some(self.known(key)?.map_or_else(|_| self.recent_failure().is_some(), |format| format.is_avro_value(bytes)))
     }
 
-    fn remember(&self, id: SchemaId, known: &Known) {
+    fn remember(&self, key: SchemaKey, known: &Known) {
         let bytes = known.as_ref().map_or_else(String::len, |format| format.memory_bytes());
         // Decoders expect the newest schema in the cache, whatever its size.
-        self.formats.put(id, (Instant::now(), known.clone()), bytes.min(MAX_BYTES));
+        self.formats.put(key, (Instant::now(), known.clone()), bytes.min(MAX_BYTES));
     }
 
     fn recent_failure(&self) -> Option<String> {
@@ -125,21 +125,20 @@ impl Schemas {
     /// # Errors
     /// When the schema cannot be used, with the reason in a sentence. The failure stays in the cache for some seconds.
     pub async fn format(&self, id: SchemaId) -> Result<Arc<Format>, String> {
-        if let Some(known) = self.known(id) {
+        self.format_of(&id.into()).await
+    }
+
+    /// As [`Self::format`], in the context of a subject.
+    pub(crate) async fn format_of(&self, key: &SchemaKey) -> Result<Arc<Format>, String> {
+        if let Some(known) = self.known(key) {
             return known;
         }
-        let asked = async {
-            match id {
-                SchemaId::Id(id) => self.registry.schema(id).await,
-                SchemaId::Guid(_) => self.registry.schema_with_guid(&id.to_string()).await,
-            }
-        };
-        let found = self.in_time(asked).await?;
+        let found = self.in_time(async { Ok(self.registry.schema_of_record(key.clone()).await?) }).await?;
         let known = match found {
             Some(stored) => Format::new(&stored).map(Arc::new).map_err(|error| error.to_string()),
-            None => Err(format!("the schema registry has no schema {id}")),
+            None => Err(format!("the schema registry has no schema {}", key.id)),
         };
-        self.remember(id, &known);
+        self.remember(key.clone(), &known);
         known
     }
 
@@ -157,11 +156,12 @@ impl Schemas {
     /// As [`Self::latest`].
     pub async fn version(&self, subject: &str, number: Option<i32>) -> Result<Option<Latest>, String> {
         let Some(found) = self.in_time(self.registry.version(subject, number)).await? else { return Ok(None) };
-        let format = match self.known(SchemaId::Id(found.id)) {
+        let key = SchemaKey::in_subject(found.id, subject);
+        let format = match self.known(&key) {
             Some(Ok(format)) => format,
             _ => {
                 let known = Format::new(&found.schema).map(Arc::new).map_err(|error| error.to_string());
-                self.remember(SchemaId::Id(found.id), &known);
+                self.remember(key, &known);
                 known?
             }
         };
@@ -170,7 +170,7 @@ impl Schemas {
 
     /// Fails if the rules of a schema forbid Ottla to write records with it.
     pub(crate) async fn check_rules(&self, id: SchemaId) -> Result<(), String> {
-        self.in_time(Box::pin(self.registry.refusal(id))).await?.map_or(Ok(()), Err)
+        self.in_time(Box::pin(async { Ok(self.registry.refusal(id).await?) })).await?.map_or(Ok(()), Err)
     }
 
     /// Waits for the registry for a short time, and caches a timeout as a failure.

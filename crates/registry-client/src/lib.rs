@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::converters::{BEARER_TOKEN, REGISTRY_URL, USER_INFO};
-use ottla_connect_api::framing::SchemaId;
+use ottla_connect_api::framing::{SchemaId, SchemaKey};
 use ottla_connect_api::{DataError, SchemaStore, StoreError, StoreErrorKind, StoredSchema, Versions, Work};
 use ottla_env::cache::Cache;
 use ottla_env::share::work_memory::independent_io;
@@ -61,7 +61,7 @@ pub struct Registry {
     servers: Vec<HttpClient>,
     retry: Retry,
     ids: Cache<(String, String), (i32, Instant)>,
-    schemas: Cache<SchemaId, StoredSchema>,
+    schemas: Cache<SchemaKey, StoredSchema>,
     keys: Cache<String, Arc<KeySchemas>>,
     candidates: Cache<String, (Instant, Arc<lookup::candidates::Candidates>)>,
     listing: Cache<(), Arc<lookup::candidates::Listing>>,
@@ -69,7 +69,6 @@ pub struct Registry {
     is_listing: AtomicBool,
     verdicts: Cache<SchemaId, rules::Verdict>,
     ignored_rules: BTreeSet<String>,
-    has_refused: AtomicBool,
     /// Whether the last request had no answer, or an error of the server.
     is_down: AtomicBool,
 }
@@ -88,6 +87,8 @@ struct Stored {
     id: Option<i32>,
     /// Missing where the request names the id.
     version: Option<i32>,
+    /// Missing where the request names the id.
+    subject: Option<String>,
     schema: String,
     schema_type: Option<String>,
     references: Option<Vec<Reference>>,
@@ -144,7 +145,6 @@ impl Registry {
             is_listing: AtomicBool::new(false),
             verdicts: Cache::new(MAX_KNOWN / 4, usize::MAX),
             ignored_rules: ignored_rules.split([',', ' ']).filter(|name| !name.is_empty()).map(str::to_owned).collect(),
-            has_refused: AtomicBool::new(false),
             is_down: AtomicBool::new(false),
         })
     }
@@ -303,7 +303,8 @@ impl Registry {
     async fn complete(&self, stored: Stored) -> Result<StoredSchema, StoreError> {
         let schema_type = stored.schema_type.as_deref().map_or(Ok(SchemaType::Avro), str::parse);
         let schema_type = schema_type.map_err(|error| DataError::new(format!("{error}")))?;
-        Ok((schema_type, stored.schema, self.imports(stored.references.unwrap_or_default()).await?))
+        let references = in_context_of(stored.subject.as_deref(), stored.references);
+        Ok((schema_type, stored.schema, self.imports(references).await?))
     }
 
     /// The schemas to which one refers, each after its own.
@@ -322,13 +323,27 @@ impl Registry {
             if seen.len() > MAX_IMPORTS {
                 return Err(DataError::new(format!("a schema refers to more than {MAX_IMPORTS} others")).into());
             }
-            let path = format!("/subjects/{}/versions/{}", path_segment(&reference.subject), reference.version);
+            // Records outlive a soft deletion of their schemas.
+            let path =
+                format!("/subjects/{}/versions/{}?deleted=true", path_segment(&reference.subject), reference.version);
             let stored: Stored = self.get(&path).await?;
+            let own = in_context_of(Some(&reference.subject), stored.references);
             waiting.push((reference, Some(stored.schema)));
-            waiting.extend(stored.references.unwrap_or_default().into_iter().rev().map(|reference| (reference, None)));
+            waiting.extend(own.into_iter().rev().map(|reference| (reference, None)));
         }
         Ok(imports)
     }
+}
+
+/// A reference without a context belongs to the context of the subject that contains it.
+fn in_context_of(subject: Option<&str>, references: Option<Vec<Reference>>) -> Vec<Reference> {
+    let mut references = references.unwrap_or_default();
+    if let Some((context, _)) = subject.and_then(|subject| subject.strip_prefix(":.")?.split_once(':')) {
+        for reference in references.iter_mut().filter(|reference| !reference.subject.starts_with(":.")) {
+            reference.subject = format!(":.{context}:{}", reference.subject);
+        }
+    }
+    references
 }
 
 fn kind_of(status: u16) -> StoreErrorKind {
@@ -386,40 +401,50 @@ impl SchemaStore for Registry {
     }
 
     fn schema(&self, id: i32) -> Work<'_, Result<Option<StoredSchema>, DataError>> {
-        self.schema_of_record(SchemaId::Id(id))
+        Box::pin(async move { Ok(self.schema_of_record(SchemaId::Id(id).into()).await?) })
     }
 
-    fn schema_of_record(&self, id: SchemaId) -> Work<'_, Result<Option<StoredSchema>, DataError>> {
+    fn schema_of_record(&self, key: SchemaKey) -> Work<'_, Result<Option<StoredSchema>, StoreError>> {
         Box::pin(async move {
-            if let Some(found) = self.schemas.get(&id) {
+            if let Some(found) = self.schemas.get(&key) {
                 return Ok(Some(found));
             }
-            let Some(stored) = self.ask::<Stored>(&path_of(id), None).await? else { return Ok(None) };
-            self.remember_rules(id, &stored.rule_set);
-            let found = self.complete(stored).await?;
-            self.schemas.put(id, found.clone(), memory_bytes(&found));
+            let Some(found) = self.load(&key).await? else { return Ok(None) };
+            self.schemas.put(key, found.clone(), memory_bytes(&found));
             Ok(Some(found))
         })
     }
 
-    fn check_rules(&self, id: i32) -> Work<'_, Result<(), DataError>> {
-        Box::pin(async move { self.refusal(SchemaId::Id(id)).await?.map_or(Ok(()), |cause| Err(self.refuse(cause))) })
+    fn check_rules(&self, id: i32) -> Work<'_, Result<(), StoreError>> {
+        Box::pin(
+            async move { self.refusal(SchemaId::Id(id)).await?.map_or(Ok(()), |cause| Err(DataError(cause).into())) },
+        )
     }
 
-    fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, DataError>> {
+    fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, StoreError>> {
         Box::pin(async move {
             match self.load_versions(subject).await {
                 // A reader may be authorized to fetch schemas only by ID.
                 Err(StoreError { kind: StoreErrorKind::Denied, error }) => {
                     Ok(Versions { schemas: Vec::new(), omission: Some(error.0) })
                 }
-                loaded => loaded.map_err(DataError::from),
+                loaded => loaded,
             }
         })
     }
 
+    fn resolve_latest<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Option<(i32, StoredSchema)>, StoreError>> {
+        Box::pin(async move {
+            let path = format!("/subjects/{}/versions/latest", path_segment(subject));
+            let Some(stored) = self.ask::<Stored>(&path, None).await? else { return Ok(None) };
+            let id = stored.id.ok_or_else(|| DataError::new("the schema registry's response has no ID"))?;
+            self.remember_rules(SchemaId::Id(id), &stored.rule_set);
+            Ok(Some((id, self.complete(stored).await?)))
+        })
+    }
+
     fn latest<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Option<(i32, StoredSchema)>, DataError>> {
-        Box::pin(async move { Ok(self.version(subject, None).await?.map(|latest| (latest.id, latest.schema))) })
+        Box::pin(async move { Ok(self.resolve_latest(subject).await?) })
     }
 
     fn register_again<'a>(&'a self, subject: &'a str, id: i32) -> Work<'a, Result<i32, DataError>> {

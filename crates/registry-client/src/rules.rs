@@ -1,7 +1,5 @@
 //! Decides whether Ottla, which executes no rules, may write records with a schema.
 
-use std::sync::atomic::Ordering;
-
 use ottla_connect_api::converters::IGNORED_RULES;
 use ottla_connect_api::framing::SchemaId;
 use ottla_connect_api::{DataError, StoreError, StoreErrorKind};
@@ -38,18 +36,6 @@ impl Registry {
         verdict
     }
 
-    pub(crate) fn refuse(&self, cause: String) -> DataError {
-        self.has_refused.store(true, Ordering::Relaxed);
-        DataError(cause)
-    }
-
-    /// Whether a rule has stopped a write. That is no fault of the record, which therefore must not be skipped.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_refused(&self) -> bool {
-        self.has_refused.load(Ordering::Relaxed)
-    }
-
     /// Registers a schema under the path of a subject, unless it would inherit a rule that forbids its use. Such a
     /// version could lack the tags of the fields that other clients encrypt.
     pub(crate) async fn register(&self, subject: &str, schema: &Value) -> Result<i32, StoreError> {
@@ -63,14 +49,14 @@ impl Registry {
             latest => latest.unwrap_or_default(),
         };
         match latest.and_then(|latest| self.remember_rules(SchemaId::Id(latest.id?), &latest.rule_set).refusal) {
-            Some(cause) => Err(self.refuse(cause).into()),
+            Some(cause) => Err(DataError(cause).into()),
             None => Ok(()),
         }
     }
 
     /// Why records must not be written with a schema. Logs the conditions that are not checked, once per schema.
     #[doc(hidden)]
-    pub async fn refusal(&self, id: SchemaId) -> Result<Option<String>, DataError> {
+    pub async fn refusal(&self, id: SchemaId) -> Result<Option<String>, StoreError> {
         let verdict = match self.verdicts.get(&id) {
             Some(verdict) => verdict,
             None => match self.ask::<Stored>(&path_of(id), None).await {
@@ -79,7 +65,7 @@ impl Registry {
                 Err(StoreError { kind: StoreErrorKind::Denied, error }) => {
                     Verdict { refusal: None, unchecked: vec![format!("unknown, because {error}")] }
                 }
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(error),
             },
         };
         if verdict.refusal.is_none() && !verdict.unchecked.is_empty() {

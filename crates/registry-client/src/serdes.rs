@@ -1,6 +1,6 @@
 //! The requests of `ottla-serde`, which has its own caches and acts on the kind of an error.
 
-use ottla_connect_api::framing::SchemaId;
+use ottla_connect_api::framing::SchemaKey;
 use ottla_connect_api::{DataError, StoreError, StoreErrorKind, StoredSchema};
 use ottla_http::path_segment;
 use ottla_schemas::SchemaType;
@@ -43,20 +43,30 @@ impl Registration<'_> {
 impl Registry {
     /// The schema with an ID, without caching it. `None` if the registry does not have it.
     #[doc(hidden)]
-    pub async fn load(&self, id: SchemaId) -> Result<Option<StoredSchema>, StoreError> {
-        let Some(stored) = self.ask::<Stored>(&path_of(id), None).await? else { return Ok(None) };
-        self.remember_rules(id, &stored.rule_set);
+    pub async fn load(&self, key: &SchemaKey) -> Result<Option<StoredSchema>, StoreError> {
+        let path = path_of(key.id);
+        if let Some(subject) = key.subject.as_deref().map(path_segment)
+            && let Some(mut stored) = self.ask::<Stored>(&format!("{path}?subject={subject}"), None).await?
+        {
+            if stored.subject.is_none() && stored.references.as_ref().is_some_and(|references| !references.is_empty()) {
+                stored.subject = self.any_subject(&format!("{path}/versions?subject={subject}&deleted=true")).await?;
+            }
+            return self.complete(stored).await.map(Some);
+        }
+        // Not every registry falls back to the default context by itself.
+        let Some(stored) = self.ask::<Stored>(&path, None).await? else { return Ok(None) };
+        self.remember_rules(key.id, &stored.rule_set);
         self.complete(stored).await.map(Some)
     }
 
-    /// The ID and the schema of a subject's latest version. `None` if there is no such subject.
-    #[doc(hidden)]
-    pub async fn load_latest(&self, subject: &str) -> Result<Option<(i32, StoredSchema)>, StoreError> {
-        let path = format!("/subjects/{}/versions/latest", path_segment(subject));
-        let Some(stored) = self.ask::<Stored>(&path, None).await? else { return Ok(None) };
-        let id = stored.id.ok_or_else(|| DataError::new("the schema registry's response has no ID"))?;
-        self.remember_rules(SchemaId::Id(id), &stored.rule_set);
-        Ok(Some((id, self.complete(stored).await?)))
+    /// The first subject in a list of versions. Its prefix reveals the context in which an ID was found.
+    async fn any_subject(&self, path: &str) -> Result<Option<String>, StoreError> {
+        match self.ask::<Value>(path, None).await {
+            Ok(versions) => Ok(versions.and_then(|versions| Some(versions[0]["subject"].as_str()?.to_owned()))),
+            Err(failure) if failure.kind == StoreErrorKind::Unavailable => Err(failure),
+            // A reader may be authorized to fetch schemas only by ID.
+            Err(_) => Ok(None),
+        }
     }
 
     /// Registers or looks up a schema, and returns its ID.
@@ -78,22 +88,5 @@ impl Registry {
         let stored = self.ask::<Stored>(&path, Some(&body)).await?;
         let version = stored.and_then(|stored| stored.version);
         version.ok_or_else(|| DataError::new("the schema registry's response has no version").into())
-    }
-
-    /// Fails if a schema has a rule that writers must execute.
-    #[doc(hidden)]
-    pub async fn check_writable(&self, id: i32) -> Result<(), StoreError> {
-        let id = SchemaId::Id(id);
-        // Unlike `refusal`, this request keeps the kind of its error. `refusal` tolerates a lack of permission.
-        if self.verdicts.get(&id).is_none() {
-            match self.load(id).await {
-                Err(failure) if failure.kind != StoreErrorKind::Denied => return Err(failure),
-                _ => {}
-            }
-        }
-        match self.refusal(id).await? {
-            Some(cause) => Err(self.refuse(cause).into()),
-            None => Ok(()),
-        }
     }
 }

@@ -48,7 +48,7 @@ impl Registry {
         if !is_current {
             self.ids.retain(|(known, _), (known_id, _)| known != subject || *known_id != id);
             self.verdicts.retain(|known, _| *known != SchemaId::Id(id));
-            self.schemas.retain(|known, _| *known != SchemaId::Id(id));
+            self.schemas.retain(|known, _| known.id != SchemaId::Id(id));
         }
         Some(is_current)
     }

@@ -37,8 +37,8 @@ fn schemas_come_with_those_to_which_they_refer() {
                 "GET /schemas/ids/7",
                 r#"{"schema":"top","schemaType":"PROTOBUF","references":[{"name":"x","subject":"x","version":1},{"name":"y","subject":"y","version":2}]}"#,
             ),
-            ("GET /subjects/x/versions/1", r#"{"schema":"X","references":[{"name":"y","subject":"y","version":2}]}"#),
-            ("GET /subjects/y/versions/2", r#"{"schema":"Y"}"#),
+            ("GET /subjects/x/versions/1?deleted=true", r#"{"schema":"X","references":[{"name":"y","subject":"y","version":2}]}"#),
+            ("GET /subjects/y/versions/2?deleted=true", r#"{"schema":"Y"}"#),
             ("DELETE /subjects/a%2Fb-value", "[1,2]"),
             ("GET /schemas/ids/7/versions", r#"[{"subject":"a/b-value","version":3},{"subject":"c","version":1}]"#),
             ("GET /schemas/guids/ab-cd/ids", r#"[{"context":".staging","id":1},{"context":".","id":7}]"#),
@@ -97,7 +97,6 @@ fn no_version_is_registered_after_one_with_a_rule_that_changes_data() {
         .await;
         let registry = Registry::new(&Config([("schema.registry.url".to_owned(), url)].into()), Retry::NEVER).unwrap();
         assert!(registry.id_of("s", SchemaType::Avro, "b", true).await.unwrap_err().0.contains("pii (ENCRYPT)"));
-        assert!(registry.has_refused());
     });
 }
 
@@ -220,6 +219,30 @@ fn the_kind_of_an_error_depends_only_on_the_status() {
             assert_eq!(registry.resolve_id(subject, SchemaType::Avro, "s", true).await.unwrap_err().kind, kind);
         }
         assert!(registry.recent_versions("b").await.unwrap().omission.is_some());
+    });
+}
+
+#[test]
+fn a_schema_and_its_references_come_from_the_context_of_the_subject() {
+    Runtime::new(1).unwrap().block_on(async {
+        let url = serve(&[
+            ("GET /schemas/ids/1", r#"{"schema":"default"}"#),
+            (
+                "GET /schemas/ids/1?subject=t-value",
+                r#"{"schema":"east","references":[{"name":"x","subject":"x","version":1}]}"#,
+            ),
+            (
+                "GET /schemas/ids/1/versions?subject=t-value&deleted=true",
+                r#"[{"subject":":.east:t-value","version":1}]"#,
+            ),
+            ("GET /subjects/%3A.east%3Ax/versions/1?deleted=true", r#"{"schema":"X"}"#),
+        ])
+        .await;
+        let registry = Registry::new(&Config([("schema.registry.url".to_owned(), url)].into()), Retry::NEVER).unwrap();
+        for (subject, text, imports) in [("u-value", "default", 0), ("t-value", "east", 1), ("u-value", "default", 0)] {
+            let found = registry.schema_of_record(SchemaKey::in_subject(1, subject)).await.unwrap().unwrap();
+            assert_eq!((&*found.1, found.2.len()), (text, imports));
+        }
     });
 }
 

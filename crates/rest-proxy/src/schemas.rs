@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::framing::{SchemaId, Side, verified_schema};
+use ottla_connect_api::framing::{SchemaId, SchemaKey, Side, verified_schema};
 use ottla_connect_api::{DataError, SchemaStore as _};
 use ottla_env::cache::Cache;
 use ottla_env::time::Instant;
@@ -139,7 +139,7 @@ pub(crate) struct Schemas {
     /// Schemas of writers, with the time at which they expire.
     written: Cache<(Subject, Wanted), (Instant, Arc<Registered>)>,
     /// Schemas of records, by id.
-    read: Cache<SchemaId, Arc<Codec>>,
+    read: Cache<SchemaKey, Arc<Codec>>,
 }
 
 impl Schemas {
@@ -165,7 +165,10 @@ impl Schemas {
     /// The schema that a request writes with, unless its rules forbid that.
     pub(crate) async fn for_writing(&self, subject: Subject, wanted: Wanted) -> Result<Arc<Registered>, Fault> {
         let found = self.find(subject, wanted).await?;
-        self.registry()?.check_rules(found.id).await.map_err(|error| Fault::registry("Cannot write", &error))?;
+        self.registry()?
+            .check_rules(found.id)
+            .await
+            .map_err(|failure| Fault::registry("Cannot write", &failure.error))?;
         Ok(found)
     }
 
@@ -263,7 +266,7 @@ impl Schemas {
         let Some((id, data)) = self.locate(record, side).await else {
             return Err(Fault::unreadable("the data does not begin with a schema ID, and no header has one"));
         };
-        let codec = self.codec(id).await?;
+        let codec = self.codec(SchemaKey::new(id, &record.topic, side)).await?;
         if codec.schema_type() != expected {
             return Err(unreadable(id, &format!("its type is {}, not {expected}", codec.schema_type())));
         }
@@ -273,20 +276,31 @@ impl Schemas {
     /// The schema ID and the data of a key or value.
     async fn locate<'r>(&self, record: &'r ConsumerRecord, side: Side) -> Option<(SchemaId, Cow<'r, [u8]>)> {
         let bytes = bytes_of(record, side)?;
-        let describes =
-            |id| async move { Ok::<_, Infallible>(self.codec(id).await.is_ok_and(|codec| codec.is_avro_value(bytes))) };
+        let describes = |id| async move {
+            let key = SchemaKey::new(id, &record.topic, side);
+            Ok::<_, Infallible>(match self.codec(key.clone()).await {
+                Ok(codec) => codec.is_avro_value(bytes),
+                // If the registry fails, the header applies, so that the record is reported instead of misread.
+                Err(_) => match self.registry() {
+                    Ok(registry) => registry.schema_of_record(key).await.is_err(),
+                    Err(_) => false,
+                },
+            })
+        };
         verified_schema(side, bytes, &record.headers, describes).await.ok()?
     }
 
     /// The schema of a record.
-    async fn codec(&self, id: SchemaId) -> Result<Arc<Codec>, Fault> {
-        if let Some(codec) = self.read.get(&id) {
+    async fn codec(&self, key: SchemaKey) -> Result<Arc<Codec>, Fault> {
+        let id = key.id;
+        if let Some(codec) = self.read.get(&key) {
             return Ok(codec);
         }
-        let stored = self.registry()?.schema_of_record(id).await.map_err(|error| unreadable(id, &error))?;
+        let stored =
+            self.registry()?.schema_of_record(key.clone()).await.map_err(|failure| unreadable(id, &failure.error))?;
         let stored = stored.ok_or_else(|| unreadable(id, &"not found in the schema registry"))?;
         let codec = Arc::new(Codec::new(&stored).map_err(|error| unreadable(id, &error))?);
-        self.read.put(id, Arc::clone(&codec), ENTRY + codec.memory_bytes());
+        self.read.put(key, Arc::clone(&codec), ENTRY + codec.memory_bytes());
         Ok(codec)
     }
 
@@ -295,7 +309,7 @@ impl Schemas {
     pub(crate) async fn read_any(&self, record: &ConsumerRecord, side: Side, json: &mut Vec<u8>) -> Format {
         let (bytes, length) = (bytes_of(record, side), json.len());
         if let Some((id, data)) = self.locate(record, side).await
-            && let Ok(codec) = self.codec(id).await
+            && let Ok(codec) = self.codec(SchemaKey::new(id, &record.topic, side)).await
         {
             if codec.decode(&data, json).is_ok() {
                 return Format::of(codec.schema_type());

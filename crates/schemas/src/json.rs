@@ -152,7 +152,32 @@ impl<'de> Visitor<'de> for InOrder {
                 }
             }
         }
-        Ok(Json::Object(members))
+        match members.as_slice() {
+            [(name, Json::String(digits))] if name == NUMBER_TOKEN && has_arbitrary_precision() => {
+                self.visit_digits(digits)
+            }
+            _ => Ok(Json::Object(members)),
+        }
+    }
+}
+
+/// With its feature `arbitrary_precision`, `serde_json` passes a number as a map or struct with this one name.
+#[doc(hidden)]
+pub const NUMBER_TOKEN: &str = "$serde_json::private::Number";
+
+/// Any dependency of an application can enable the feature, so only its effect shows it.
+fn has_arbitrary_precision() -> bool {
+    "1.50".parse::<serde_json::Number>().is_ok_and(|number| number.to_string() == "1.50")
+}
+
+impl InOrder {
+    /// Reads a number as `serde_json` does without `arbitrary_precision`.
+    fn visit_digits<E: de::Error>(self, digits: &str) -> Result<Json, E> {
+        match (digits.parse(), digits.parse()) {
+            (Ok(unsigned), _) => self.visit_u64(unsigned),
+            (_, Ok(signed)) => self.visit_i64(signed),
+            _ => self.visit_f64(digits.parse().map_err(E::custom)?),
+        }
     }
 }
 

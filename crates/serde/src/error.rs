@@ -12,6 +12,7 @@ use ottla_connect_api::{StoreError, StoreErrorKind};
 pub enum ErrorKind {
     /// The record is malformed, has an unknown schema ID or another format, or does not fit the Rust type.
     /// This is the only kind after which a consumer should skip a record.
+    /// [`Error::invalid_record_cause`] tells whether the record or the reader is at fault.
     InvalidRecord,
     /// The value to write does not fit the schema.
     InvalidValue,
@@ -23,10 +24,23 @@ pub enum ErrorKind {
     Config,
 }
 
+/// Why an error has the kind [`ErrorKind::InvalidRecord`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum InvalidRecordCause {
+    /// The record has no schema ID, or its data cannot be decoded with its own schema.
+    Malformed,
+    /// The registry does not have the record's schema. With the wrong registry, this applies to every record.
+    UnknownSchema,
+    /// Another reader may accept the record. It does not fit this one's format, schema, Rust type or validation.
+    ReaderMismatch,
+}
+
 /// Why a record cannot be read or written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error {
     kind: ErrorKind,
+    record_cause: Option<InvalidRecordCause>,
     message: String,
     topic: Option<Arc<str>>,
     position: Option<(i32, i64)>,
@@ -34,15 +48,23 @@ pub struct Error {
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Self {
-        Self { kind, message: message.to_string(), topic: None, position: None }
+        Self { kind, record_cause: None, message: message.to_string(), topic: None, position: None }
     }
 
     pub(crate) fn config(message: impl fmt::Display) -> Self {
         Self::new(ErrorKind::Config, message)
     }
 
-    pub(crate) fn record(message: impl fmt::Display) -> Self {
-        Self::new(ErrorKind::InvalidRecord, message)
+    pub(crate) fn record(cause: InvalidRecordCause, message: impl fmt::Display) -> Self {
+        Self { record_cause: Some(cause), ..Self::new(ErrorKind::InvalidRecord, message) }
+    }
+
+    pub(crate) fn malformed(message: impl fmt::Display) -> Self {
+        Self::record(InvalidRecordCause::Malformed, message)
+    }
+
+    pub(crate) fn mismatch(message: impl fmt::Display) -> Self {
+        Self::record(InvalidRecordCause::ReaderMismatch, message)
     }
 
     pub(crate) fn value(message: impl fmt::Display) -> Self {
@@ -66,6 +88,18 @@ impl Error {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         self.kind
+    }
+
+    /// The finer cause, if the kind is [`ErrorKind::InvalidRecord`].
+    #[must_use]
+    pub fn invalid_record_cause(&self) -> Option<InvalidRecordCause> {
+        self.record_cause
+    }
+
+    /// Whether the record itself is at fault, so that skipping it loses nothing that another reader could decode.
+    #[must_use]
+    pub fn is_malformed(&self) -> bool {
+        self.record_cause == Some(InvalidRecordCause::Malformed)
     }
 
     /// Whether the same call may succeed later.

@@ -3,7 +3,7 @@
 use ottla_schemas::json::Json;
 use ottla_schemas::{Schema, SchemaType};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::schema::Parsed;
 use crate::value::to_value;
@@ -42,12 +42,16 @@ impl<T: Serialize> Encode<T> for JsonSchema {
 
 impl<T: DeserializeOwned> Decode<T> for JsonSchema {
     fn decode(writer: &Parsed, _: Option<&Parsed>, validates: bool, data: &[u8]) -> Result<T, Error> {
-        check(writer, validates, data).map_err(Error::record)?;
+        let classify = |error: &dyn std::fmt::Display| {
+            let is_json = serde_json::from_slice::<IgnoredAny>(data).is_ok();
+            if is_json || writer.validator.is_none() { Error::mismatch(error) } else { Error::malformed(error) }
+        };
+        check(writer, validates, data).map_err(|error| classify(&error))?;
         serde_json::from_slice(data).or_else(|_| {
             let exact = with_integers(data);
             // The first validation compared these numbers as doubles.
-            check(writer, validates, &exact).map_err(Error::record)?;
-            serde_json::from_slice(&exact).map_err(Error::record)
+            check(writer, validates, &exact).map_err(|error| classify(&error))?;
+            serde_json::from_slice(&exact).map_err(|error| classify(&error))
         })
     }
 }

@@ -18,7 +18,7 @@ mod typed;
 mod value;
 
 pub use avro::Avro;
-pub use error::{Error, ErrorKind};
+pub use error::{Error, ErrorKind, InvalidRecordCause};
 pub use format::{Decode, Encode, Format};
 pub use json::JsonSchema;
 #[cfg(feature = "prost")]

@@ -65,14 +65,17 @@ impl<T: Name> Encode<T> for Protobuf {
 
 impl<T: Name + Default> Decode<T> for Protobuf {
     fn decode(writer: &Parsed, _: Option<&Parsed>, _: bool, mut data: &[u8]) -> Result<T, Error> {
-        let (file, messages) = parts(writer).ok_or_else(|| Error::record(writer.mismatch(SchemaType::Protobuf)))?;
+        let (file, messages) = parts(writer).ok_or_else(|| Error::mismatch(writer.mismatch(SchemaType::Protobuf)))?;
         let name = read_message_indexes(&mut data).and_then(|indexes| file.message_name(&indexes));
-        let name = name.ok_or_else(|| Error::record("the message indexes do not match the schema"))?;
+        let name = name.ok_or_else(|| Error::malformed("the message indexes do not match the schema"))?;
         if name != T::full_name() {
-            return Err(Error::record(format!("the message has the type {name}, but {} is expected", T::full_name())));
+            return Err(Error::mismatch(format!(
+                "the message has the type {name}, but {} is expected",
+                T::full_name()
+            )));
         }
         check_integers::<T>(messages, &name, data)?;
-        T::decode(data).map_err(Error::record)
+        T::decode(data).map_err(Error::mismatch)
     }
 }
 
@@ -93,12 +96,12 @@ fn check_integers<T: Name + Default>(messages: &Codec, name: &str, data: &[u8]) 
             return;
         }
         if tried.len() > MAX_PROBES {
-            failure = Some(Error::record("the message has large integers in too many different fields"));
+            failure = Some(Error::mismatch("the message has large integers in too many different fields"));
         } else if truncates::<T>(messages, name, path, number) {
-            failure = Some(Error::record(format!("the integer in the field {path:?} does not fit its Rust type")));
+            failure = Some(Error::mismatch(format!("the integer in the field {path:?} does not fit its Rust type")));
         }
     };
-    messages.walk(name, data, false, &mut check).map_err(Error::record)?;
+    messages.walk(name, data, false, &mut check).map_err(Error::malformed)?;
     failure.map_or(Ok(()), Err)
 }
 

@@ -5,8 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::framing::SchemaId;
-use ottla_connect_api::{StoreError, StoredSchema, Work};
+use ottla_connect_api::framing::SchemaKey;
+use ottla_connect_api::{SchemaStore as _, StoreError, StoredSchema, Work};
 use ottla_env::cache::Cache;
 use ottla_env::time;
 use ottla_registry_client::{Registration, Registry, Retry};
@@ -14,7 +14,7 @@ use ottla_schemas::SchemaType;
 
 use crate::config::{Config, Selection};
 use crate::schema::{Parsed, Reference};
-use crate::{Error, ErrorKind, Schema};
+use crate::{Error, ErrorKind, InvalidRecordCause, Schema};
 
 /// The memory for parsed schemas.
 const CACHE_BYTES: usize = 64 << 20;
@@ -67,7 +67,7 @@ pub struct SchemaRegistry(Arc<Shared>);
 struct Shared {
     client: Registry,
     config: Config,
-    schemas: Cache<SchemaId, Arc<Parsed>>,
+    schemas: Cache<SchemaKey, Arc<Parsed>>,
 }
 
 impl fmt::Debug for SchemaRegistry {
@@ -93,25 +93,29 @@ impl SchemaRegistry {
         &self.0.config
     }
 
-    pub(crate) fn cached(&self, id: SchemaId) -> Option<Arc<Parsed>> {
-        self.0.schemas.get(&id)
+    pub(crate) fn cached(&self, key: &SchemaKey) -> Option<Arc<Parsed>> {
+        self.0.schemas.get(key)
     }
 
-    /// The schema of a record. An unknown ID is the fault of the record.
-    pub(crate) async fn schema(&self, id: SchemaId) -> Result<Arc<Parsed>, Error> {
-        if let Some(schema) = self.cached(id) {
+    /// The schema of a record.
+    pub(crate) async fn schema(&self, key: SchemaKey) -> Result<Arc<Parsed>, Error> {
+        if let Some(schema) = self.cached(&key) {
             return Ok(schema);
         }
-        let stored = self.retrying(|| Box::pin(self.0.client.load(id))).await?;
-        self.parse(id, &stored.ok_or_else(|| Error::record(format!("the schema registry has no schema {id}")))?)
+        let stored = self.retrying(|| Box::pin(self.0.client.load(&key))).await?;
+        let unknown = || {
+            Error::record(InvalidRecordCause::UnknownSchema, format!("the schema registry has no schema {}", key.id))
+        };
+        let stored = stored.ok_or_else(unknown)?;
+        self.parse(key, &stored)
     }
 
     /// The latest version of a subject.
     pub(crate) async fn latest(&self, subject: &str) -> Result<(i32, Arc<Parsed>), Error> {
-        let latest = self.retrying(|| Box::pin(self.0.client.load_latest(subject))).await?;
+        let latest = self.retrying(|| self.0.client.resolve_latest(subject)).await?;
         let missing = || Error::new(ErrorKind::Registry, format!("the schema registry has no subject {subject}"));
         let (id, stored) = latest.ok_or_else(missing)?;
-        Ok((id, self.parse(SchemaId::Id(id), &stored)?))
+        Ok((id, self.parse(SchemaKey::in_subject(id, subject), &stored)?))
     }
 
     /// The ID of a schema in a subject.
@@ -124,7 +128,7 @@ impl SchemaRegistry {
 
     /// Fails if the schema has a rule that writers must execute.
     pub(crate) async fn check_rules(&self, id: i32) -> Result<(), Error> {
-        self.retrying(|| Box::pin(self.0.client.check_writable(id))).await
+        self.retrying(|| self.0.client.check_rules(id)).await
     }
 
     /// Resolves the references of a schema to versions.
@@ -145,13 +149,14 @@ impl SchemaRegistry {
         })
     }
 
-    fn parse(&self, id: SchemaId, stored: &StoredSchema) -> Result<Arc<Parsed>, Error> {
+    fn parse(&self, key: SchemaKey, stored: &StoredSchema) -> Result<Arc<Parsed>, Error> {
+        let id = key.id;
         let invalid = |cause| Error::new(ErrorKind::Registry, format!("schema {id} cannot be parsed: {cause}"));
         let parsed = Arc::new(Parsed::new(stored).map_err(invalid)?);
         if parsed.memory_bytes > CACHE_BYTES / 2 {
             return Err(Error::new(ErrorKind::Registry, format!("schema {id} is too large for the cache")));
         }
-        self.0.schemas.put(id, Arc::clone(&parsed), parsed.memory_bytes);
+        self.0.schemas.put(key, Arc::clone(&parsed), parsed.memory_bytes);
         Ok(parsed)
     }
 

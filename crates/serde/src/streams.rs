@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_connect_api::Work;
-use ottla_connect_api::framing::{self, SchemaId};
+use ottla_connect_api::framing::{self, SchemaKey};
 use ottla_env::cache::Cache;
 use ottla_env::task;
 use ottla_env::time::Instant;
@@ -69,7 +69,7 @@ impl<T: Clone + Send + 'static> Request<T> {
 }
 
 /// The requests for the schemas of queued source records.
-pub(crate) struct Requests(Cache<SchemaId, Arc<Request<Arc<Parsed>>>>);
+pub(crate) struct Requests(Cache<SchemaKey, Arc<Request<Arc<Parsed>>>>);
 
 impl Requests {
     pub(crate) fn new() -> Self {
@@ -108,22 +108,22 @@ fn until_available<T: Clone + Send + 'static>(work: impl Fn() -> Work<'static, R
 }
 
 impl Schemas {
-    fn schema_blocking(&self, id: SchemaId, is_source: bool) -> Result<Arc<Parsed>, Error> {
-        if let Some(schema) = self.registry.cached(id) {
+    fn schema_blocking(&self, key: SchemaKey, is_source: bool) -> Result<Arc<Parsed>, Error> {
+        if let Some(schema) = self.registry.cached(&key) {
             return Ok(schema);
         }
         let load = || -> Work<'static, Result<Arc<Parsed>, Error>> {
-            let registry = self.registry.clone();
-            Box::pin(async move { registry.schema(id).await })
+            let (registry, key) = (self.registry.clone(), key.clone());
+            Box::pin(async move { registry.schema(key).await })
         };
         if !is_source || Caller::current() != Caller::Tasks {
             return until_available(load);
         }
-        let result = match self.requests.0.get(&id).filter(|request| !request.has_expired()) {
+        let result = match self.requests.0.get(&key).filter(|request| !request.has_expired()) {
             Some(request) => request.wait(Duration::ZERO),
             None => {
                 let request = Request::start(load())?;
-                self.requests.0.put(id, Arc::clone(&request), 1);
+                self.requests.0.put(key, Arc::clone(&request), 1);
                 request.wait(WAIT)
             }
         };
@@ -151,12 +151,13 @@ fn classified(error: Error) -> BoxError {
 }
 
 impl<T, F: Decode<T>> RegistrySerde<T, F> {
-    fn decode_blocking(&self, headers: &[Header], bytes: &[u8], is_source: bool) -> Result<T, Error> {
+    fn decode_blocking(&self, topic: &str, headers: &[Header], bytes: &[u8], is_source: bool) -> Result<T, Error> {
         let schemas = &self.schemas;
         let headers = headers.iter().map(|(name, value)| (&**name, value.as_deref()));
-        let check = |id| describes(schemas.schema_blocking(id, is_source), bytes);
+        let key = |id| SchemaKey::new(id, topic, schemas.side);
+        let check = |id| describes(schemas.schema_blocking(key(id), is_source), bytes);
         let (id, data) = require_id(framing::verified_schema_of(schemas.side, bytes, headers, check)?)?;
-        let writer = schemas.schema_blocking(id, is_source)?;
+        let writer = schemas.schema_blocking(key(id), is_source)?;
         self.decode_with(&writer, &data)
     }
 }
@@ -169,11 +170,11 @@ impl<T, F: Encode<T> + Decode<T>> Serde<T> for RegistrySerde<T, F> {
         bytes.map(|bytes| Some(Bytes::from(bytes))).map_err(|error| classified(error.in_topic(topic)))
     }
 
-    fn deserialize(&self, _: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
-        self.decode_blocking(headers, bytes, false).map(Some).map_err(classified)
+    fn deserialize(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
+        self.decode_blocking(topic, headers, bytes, false).map(Some).map_err(classified)
     }
 
-    fn deserialize_source(&self, _: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
-        self.decode_blocking(headers, bytes, true).map(Some).map_err(classified)
+    fn deserialize_source(&self, topic: &str, headers: &[Header], bytes: &[u8]) -> Result<Option<T>, BoxError> {
+        self.decode_blocking(topic, headers, bytes, true).map(Some).map_err(classified)
     }
 }

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
-use ottla_connect_api::framing::{self, Located, SchemaId, Side};
+use ottla_connect_api::framing::{self, Located, SchemaId, SchemaKey, Side};
 use ottla_env::cache::Cache;
 use ottla_schemas::SchemaType;
 
@@ -126,10 +126,11 @@ impl<T, F: Decode<T>> RegistrySerde<T, F> {
         let Schemas { registry, side, .. } = &*self.schemas;
         let bytes = if *side == Side::Key { record.key.as_deref() } else { record.value.as_deref() };
         let Some(bytes) = bytes else { return Ok(None) };
-        let check = move |id: SchemaId| async move { describes(registry.schema(id).await, bytes) };
+        let key = |id| SchemaKey::new(id, &record.topic, *side);
+        let check = move |id: SchemaId| async move { describes(registry.schema(key(id)).await, bytes) };
         let located = framing::verified_schema(*side, bytes, &record.headers, check).await;
         let (id, data) = located.and_then(require_id).map_err(|error| error.at(record))?;
-        let writer = registry.schema(id).await;
+        let writer = registry.schema(key(id)).await;
         writer.and_then(|writer| self.decode_with(&writer, &data)).map(Some).map_err(|error| error.at(record))
     }
 
@@ -151,12 +152,20 @@ impl Schemas {
                     ErrorKind::InvalidRecord => Error::config(format!("use.schema.id: {error}")),
                     _ => error,
                 };
-                (id, registry.schema(SchemaId::Id(id)).await.map_err(unknown)?)
+                (id, registry.schema(SchemaKey::new(SchemaId::Id(id), topic, self.side)).await.map_err(unknown)?)
             }
             (Selection::Register | Selection::LookUp, Some((schema, parsed))) => {
-                let id = registry.id_of(&subject?, self.schema_type, schema).await?;
+                let subject = subject?;
+                let id = registry.id_of(&subject, self.schema_type, schema).await?;
                 let may_differ = self.is_later_message(parsed);
-                (id, if may_differ { registry.schema(SchemaId::Id(id)).await? } else { Arc::clone(parsed) })
+                (
+                    id,
+                    if may_differ {
+                        registry.schema(SchemaKey::in_subject(id, &subject)).await?
+                    } else {
+                        Arc::clone(parsed)
+                    },
+                )
             }
             (Selection::Register | Selection::LookUp, None) => {
                 return Err(Error::config("the serde has no schema: call with_schema, or set use.latest.version"));
@@ -204,5 +213,5 @@ pub(crate) fn describes(schema: Result<Arc<Parsed>, Error>, bytes: &[u8]) -> Res
 }
 
 pub(crate) fn require_id(located: Option<Located<'_>>) -> Result<Located<'_>, Error> {
-    located.ok_or_else(|| Error::record("there is no schema ID before the data or in a header"))
+    located.ok_or_else(|| Error::malformed("there is no schema ID before the data or in a header"))
 }

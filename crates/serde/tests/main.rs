@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use ottla_client::{ConsumerRecord, TimestampType};
 use ottla_env::net::TcpListener;
 use ottla_env::task;
+use ottla_serde::InvalidRecordCause::{Malformed, ReaderMismatch, UnknownSchema};
 use ottla_serde::{AvroSerde, ErrorKind, JsonSchemaSerde, ProtobufSerde, SchemaRegistry};
 use ottla_streams::serde::StringSerde;
 use ottla_streams::{Consumed, HandlerResponse, InputRecord, StreamsBuilder, TaskConfig, TopologyTestDriver};
@@ -33,7 +34,7 @@ async fn registry(status: &Arc<AtomicU16>, properties: &[(&str, &str)]) -> Schem
             let mut request = vec![0; 4096];
             let length = stream.read(&mut request).await.unwrap();
             let request = String::from_utf8_lossy(&request[..length]).into_owned();
-            let (status, body) = match (status.load(Ordering::Relaxed), request.split(' ').nth(1)) {
+            let (status, body) = match (status.load(Ordering::Relaxed), request.split([' ', '?']).nth(1)) {
                 (200, Some("/schemas/ids/1")) => (200, json!({"schema": "\"long\""})),
                 (200, Some("/schemas/ids/2")) => (200, json!({"schema": PROTO, "schemaType": "PROTOBUF"})),
                 (200, Some("/schemas/ids/3")) => {
@@ -79,9 +80,19 @@ const VALID: &[u8] = &[0, 0, 0, 0, 1, 42];
 #[tokio::test]
 async fn a_bad_record_has_a_position_and_is_not_retriable() {
     let serde = AvroSerde::<i64>::for_values(&writing_with("1").await);
-    let cases: [&[u8]; 5] = [b"", b"text", &VALID[..5], &[0, 0, 0, 0, 9, 42], &[0, 0, 0, 0, 2, 0]];
-    for bytes in cases {
+    let cases: [(&[u8], _); 6] = [
+        (b"", Malformed),
+        (b"text", Malformed),
+        (&VALID[..5], Malformed),
+        (&[0, 0, 0, 0, 9, 42], UnknownSchema),
+        (&[0, 0, 0, 0, 2, 0], ReaderMismatch),
+        (&[0, 0, 0, 0, 1, 42, 0], ReaderMismatch),
+    ];
+    let text = AvroSerde::<String>::for_values(&writing_with("1").await).decode(&record(VALID)).await;
+    assert_eq!(text.unwrap_err().invalid_record_cause(), Some(ReaderMismatch));
+    for (bytes, cause) in cases {
         let error = serde.decode(&record(bytes)).await.unwrap_err();
+        assert_eq!((error.invalid_record_cause(), error.is_malformed()), (Some(cause), cause == Malformed));
         assert_eq!(error.kind(), ErrorKind::InvalidRecord, "{error}");
         assert_eq!((error.topic(), error.partition(), error.offset()), (Some("orders"), Some(3), Some(7)));
     }
@@ -132,6 +143,9 @@ async fn json_is_validated_in_both_directions() {
     assert_eq!(serde.encode("t", &1.5).await.unwrap(), b"\0\0\0\0\x031.5");
     for invalid in [-1.0, f64::NAN] {
         assert_eq!(serde.encode("t", &invalid).await.unwrap_err().kind(), ErrorKind::InvalidValue);
+    }
+    for (bytes, cause) in [(b"\0\0\0\0\x03-1", ReaderMismatch), (b"\0\0\0\0\x03{1", Malformed)] {
+        assert_eq!(serde.decode(&record(bytes)).await.unwrap_err().invalid_record_cause(), Some(cause));
     }
     assert_eq!(serde.decode(&record(b"\0\0\0\0\x03-1")).await.unwrap_err().kind(), ErrorKind::InvalidRecord);
 }

@@ -335,3 +335,20 @@ fn a_codec_without_a_registry_writes_the_message_alone() {
         ProtobufCodec::new(&config(&[]), Arc::new(Schema::new(Type::Array(Schema::new(Type::Int32).into())))).is_err()
     );
 }
+
+#[test]
+fn a_partial_date_does_not_become_another_date() {
+    let (converter, store) = converter(&[]);
+    let text = "syntax = \"proto3\"; import \"google/type/date.proto\"; message M { google.type.Date d = 1; }";
+    store.add("t-value", SchemaType::Protobuf, text).unwrap();
+    // 1970-01-02, the year 1970 alone, and 1970-02-30.
+    for (date, expected) in
+        [("0708b20f10011802", Value::Int32(1)), ("0308b20f", Value::Null), ("0708b20f1002181e", Value::Null)]
+    {
+        let (record, reported) =
+            (bytes(&format!("0000000001000a{date}")), ottla_env::diagnostic::Diagnostics::default());
+        let read = reported.sync_scope(|| now(converter.to_data("t", Some(&record)))).unwrap();
+        assert_eq!(reported.count("partial_date"), u64::from(expected == Value::Null));
+        assert_eq!(read.value, Value::Struct(vec![expected]));
+    }
+}

@@ -85,8 +85,6 @@ fn retry(connector: &Config) -> Result<Retry, InvalidConfig> {
 pub(crate) struct Made {
     pub(crate) class: &'static ConverterClass,
     pub(crate) converter: Arc<dyn Converter>,
-    /// The schema registry that it uses.
-    pub(crate) registry: Option<Arc<Registry>>,
 }
 
 /// Makes a converter of a connector.
@@ -104,8 +102,8 @@ pub(crate) fn make(worker: &WorkerConfig, connector: &Config, role: Role) -> Res
         }
     }
     let registry = if class.uses_registry { Some(Arc::new(Registry::new(&config, retry(connector)?)?)) } else { None };
-    let store = registry.clone().map(|registry| registry as Arc<dyn SchemaStore>);
-    Ok(Made { class, converter: class.make(&config, role, store)?, registry })
+    let store = registry.map(|registry| registry as Arc<dyn SchemaStore>);
+    Ok(Made { class, converter: class.make(&config, role, store)? })
 }
 
 /// What is wrong with the converters of a connector. Those of the worker count if the connector names none.

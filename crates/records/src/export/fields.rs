@@ -87,11 +87,14 @@ impl Flattener {
         let decoded = decoder.decode(record).await;
         let mut row: Vec<Tree> = self.metadata.iter().map(|part| part.cell(record, &decoded)).collect();
         let has_key = self.metadata.iter().any(|part| matches!(part, Metadata::Key));
-        for (part, is_exported) in [(&decoded.key, has_key), (&decoded.value, true)] {
+        for (part, side, is_exported) in [(&decoded.key, Side::Key, has_key), (&decoded.value, Side::Value, true)] {
             let Some(cause) = part.problem.as_ref().filter(|_| is_exported) else { continue };
             // Without this, an outage of the registry would give a file of hexadecimal digits.
             if let (Some(schemas), Some(id)) = (decoder.schemas(), part.schema) {
-                schemas.format(id).await.map_err(io::Error::other)?;
+                schemas
+                    .format_of(&crate::framing::SchemaKey::new(id, &record.topic, side))
+                    .await
+                    .map_err(io::Error::other)?;
             }
             self.undecoded.get_or_insert_with(|| (0, cause.clone())).0 += 1;
         }

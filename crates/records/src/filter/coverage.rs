@@ -34,6 +34,9 @@ pub struct Coverage {
     has_schema_error: bool,
     /// Whether the index was searched for a key without schemas.
     pub(crate) has_unsearched_keys: bool,
+    /// The number of offsets that were deleted before the search reached them.
+    pub(crate) deleted: u64,
+    pub(crate) has_open_transaction: bool,
     /// The first field in which a time was ordered against something else.
     pub(super) mixed_times: Option<String>,
     /// One entry for each test of the condition. Empty until the condition is applied to a decoded record.
@@ -78,10 +81,19 @@ impl Coverage {
         self.undecoded.as_ref().map(|(_, cause)| cause.as_str())
     }
 
+    /// Why the result lacks records that existed when the search began.
+    #[must_use]
+    pub fn deletion(&self) -> Option<String> {
+        (self.deleted > 0).then(|| format!("{} offsets were deleted before they were read", self.deleted))
+    }
+
     /// Sentences for the user. Those about a part of a search have no counts, so that repetitions can be dropped.
     #[must_use]
     pub fn warnings(&self, filter: &Filter, is_whole_search: bool) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.deletion().map(|cause| format!("{cause}.")));
+        if self.has_open_transaction {
+            warnings.push("Records from the start of an open transaction are not included.".to_owned());
+        }
         if let Some((count, cause)) = &self.undecoded {
             let records = match count {
                 _ if !is_whole_search => "Some records".to_owned(),

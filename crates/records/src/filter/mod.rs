@@ -25,7 +25,7 @@ use ottla_schemas::SchemaType;
 use crate::clock::{self, Scale};
 use crate::decoder::{Content, Decoder, Part, Raw, content};
 use crate::format::Format;
-use crate::framing::{SchemaId, Side, schema_of};
+use crate::framing::{SchemaId, SchemaKey, Side, schema_of};
 use crate::internal::InternalTopic;
 use crate::schemas::{EVICTED, MAX_ATTEMPTS};
 use crate::tree::Tree;
@@ -211,8 +211,8 @@ impl Filter {
             };
             let Some(schemas) = decoder.schemas() else { return false };
             // The next iteration finds the schema or the failure in the cache.
-            if let Err(cause) = schemas.format(missing).await
-                && schemas.known(missing).is_none()
+            if let Err(cause) = schemas.format_of(&missing).await
+                && schemas.known(&missing).is_none()
             {
                 coverage.add_undecoded(&Undecoded::Schema(cause));
                 return false;
@@ -226,7 +226,7 @@ impl Filter {
     ///
     /// # Errors
     /// When the result depends on a schema that is not in the cache. Returns its id.
-    fn check<'r, H>(&self, seen: &Seen<'r, '_, H>, coverage: &mut Coverage) -> Result<bool, SchemaId>
+    fn check<'r, H>(&self, seen: &Seen<'r, '_, H>, coverage: &mut Coverage) -> Result<bool, SchemaKey>
     where
         H: Iterator<Item = (&'r [u8], Option<&'r [u8]>)> + Clone,
     {
@@ -244,7 +244,7 @@ impl Filter {
         Ok(is_match)
     }
 
-    fn has_key_and_part<'r, H>(&self, seen: &Seen<'r, '_, H>) -> Result<bool, SchemaId>
+    fn has_key_and_part<'r, H>(&self, seen: &Seen<'r, '_, H>) -> Result<bool, SchemaKey>
     where
         H: Iterator<Item = (&'r [u8], Option<&'r [u8]>)> + Clone,
     {
@@ -281,8 +281,8 @@ struct Seen<'r, 'd, H> {
     offset: i64,
     timestamp_ms: i64,
     raw: Raw<'r, H>,
-    key: OnceCell<Result<Part, SchemaId>>,
-    value: OnceCell<Result<Part, SchemaId>>,
+    key: OnceCell<Result<Part, SchemaKey>>,
+    value: OnceCell<Result<Part, SchemaKey>>,
     /// Why a part that the filter needed could not be decoded.
     problem: OnceCell<Undecoded>,
     /// The first field in which a time was ordered against something else.
@@ -300,13 +300,13 @@ where
         Self { decoder, topic, partition, offset, timestamp_ms, raw, key, value, problem, mixed_times }
     }
 
-    fn part(&self, side: Side) -> Result<&Part, SchemaId> {
+    fn part(&self, side: Side) -> Result<&Part, SchemaKey> {
         let cell = if side == Side::Key { &self.key } else { &self.value };
         let part = cell.get_or_init(|| self.decoder.known_part(self.topic, side, self.raw.clone()));
         if let Ok(Part { problem: Some(cause), .. }) = part {
             self.problem.get_or_init(|| Undecoded::Schema(cause.clone()));
         }
-        part.as_ref().map_err(|missing| *missing)
+        part.as_ref().map_err(Clone::clone)
     }
 
     /// Whether text of the part may be missing in its bytes.
@@ -317,17 +317,18 @@ where
     }
 
     /// The part if its text may be missing in its bytes.
-    fn decoded(&self, side: Side) -> Result<Option<&Part>, SchemaId> {
+    fn decoded(&self, side: Side) -> Result<Option<&Part>, SchemaKey> {
         if self.is_encoded(side) { self.part(side).map(Some) } else { Ok(None) }
     }
 
     /// The schema of a part that is in the cache, and the data after its id. `None` for data without a schema.
-    fn schema(&self, side: Side) -> Result<Option<Framed<'r>>, SchemaId> {
+    fn schema(&self, side: Side) -> Result<Option<Framed<'r>>, SchemaKey> {
         let Some(bytes) = self.raw.side(side) else { return Ok(None) };
-        let framed = self.decoder.locate(side, bytes, self.raw.headers.clone())?;
+        let framed = self.decoder.locate(self.topic, side, bytes, self.raw.headers.clone())?;
         // Numbers of eight bytes begin like data with the id 0.
         let Some((id, data)) = framed.filter(|(id, _)| *id != SchemaId::Id(0)) else { return Ok(None) };
-        match self.decoder.schemas().map(|schemas| schemas.known(id).ok_or(id)).transpose()? {
+        let key = SchemaKey::new(id, self.topic, side);
+        match self.decoder.schemas().map(|schemas| schemas.known(&key).ok_or(key)).transpose()? {
             Some(Ok(format)) => Ok(Some((format, data))),
             // The attempt to decode notes the cause.
             _ => self.part(side).map(|_| None),
@@ -335,7 +336,7 @@ where
     }
 
     /// Whether the decoded part has a text that its bytes do not have.
-    fn is_decoded(&self, side: Side, text: &Needle) -> Result<bool, SchemaId> {
+    fn is_decoded(&self, side: Side, text: &Needle) -> Result<bool, SchemaKey> {
         let may_be = InternalTopic::named(self.topic).is_some()
             || self.schema(side)?.is_some_and(|(format, data)| format.may_add(text, &data));
         Ok(may_be
@@ -343,7 +344,7 @@ where
     }
 
     /// Whether a part without a text cannot fulfil a condition that requires the text.
-    fn is_missing(&self, side: Side, bytes: &[u8], text: &Needle) -> Result<bool, SchemaId> {
+    fn is_missing(&self, side: Side, bytes: &[u8], text: &Needle) -> Result<bool, SchemaKey> {
         if InternalTopic::named(self.topic).is_some() {
             return Ok(false);
         }
@@ -362,7 +363,7 @@ where
 
     /// Whether the record fulfils a condition. `texts` are those that the condition requires in the value and in the
     /// key.
-    fn fulfils(&self, condition: &Condition, [values, keys]: &[Vec<Needle>; 2]) -> Result<bool, SchemaId> {
+    fn fulfils(&self, condition: &Condition, [values, keys]: &[Vec<Needle>; 2]) -> Result<bool, SchemaKey> {
         for (side, root, texts) in [(Side::Value, Root::Value, values), (Side::Key, Root::Key, keys)] {
             if !condition.reads(root) {
                 continue;
@@ -379,7 +380,7 @@ where
     }
 
     /// Notes which fields of a condition the record has. Once a field was found, it causes no further decoding.
-    fn note_fields(&self, condition: &Condition, fields: &mut Vec<Presence>) -> Result<(), SchemaId> {
+    fn note_fields(&self, condition: &Condition, fields: &mut Vec<Presence>) -> Result<(), SchemaKey> {
         if self.problem.get().is_some() || fields.iter().min() == Some(&Presence::Usable) {
             return Ok(());
         }

@@ -127,8 +127,9 @@ impl Lane {
         hits.chain(all.take(if self.hits.is_some() { 0 } else { usize::MAX }))
     }
 
-    /// Updates the log start offset.
-    pub(super) fn begin_at(&mut self, start: i64) {
+    /// Updates the log start offset, and returns the number of unread offsets before it.
+    pub(super) fn begin_at(&mut self, start: i64) -> u64 {
+        let unread = if self.goes_back { self.offsets.start..self.place } else { self.place..self.offsets.end };
         self.offsets.start = start.max(self.offsets.start);
         self.place = self.place.max(self.offsets.start);
         if let Some(hits) = &mut self.hits {
@@ -136,6 +137,7 @@ impl Lane {
             hits.end = hits.end.max(self.offsets.start);
         }
         self.end_hits();
+        (start.min(unread.end) - unread.start).max(0) as u64
     }
 
     /// Continues after a range that was read. Returns whether its records are used: a range is discarded if it was

@@ -94,6 +94,25 @@ impl Records {
         Ok((page, coverage))
     }
 
+    /// Adapts the place of a search to changes of the topic since the page with `topic_id`. An added partition is read
+    /// from its start, and a recreated topic anew. Returns a warning for the latter.
+    #[doc(hidden)]
+    pub async fn resume(&self, topic: &str, topic_id: &str, wanted: &mut Wanted) -> Result<Option<String>, Error> {
+        let Some(mut places) = wanted.place.as_deref().map(Places::parse).transpose()? else { return Ok(None) };
+        let view = crate::topic::view(self.admin(), topic).await?;
+        if view.id.to_string() != topic_id {
+            wanted.place = None;
+            return Ok(Some("The topic was recreated. Further records are from the new topic.".to_owned()));
+        }
+        if wanted.from == Start::Earliest {
+            for partition in &view.partitions {
+                places.0.entry(partition.partition).or_insert(0);
+            }
+            wanted.place = Some(places.to_string());
+        }
+        Ok(None)
+    }
+
     /// As [`Self::find`]. The brokers' index finds records with one of the keys.
     async fn search(&self, topic: &str, wanted: &Wanted, keys: Option<&[Vec<u8>]>) -> Result<(Page, Coverage), Error> {
         let until = Instant::now() + wanted.budget;
@@ -104,6 +123,11 @@ impl Records {
             None => self.begin(topic, wanted.from, &bounds).await?,
         };
         places.retain(|index, _| bounds.ends.contains_key(index));
+        let mut coverage = Coverage::default();
+        coverage.has_open_transaction = bounds.has_open_transaction;
+        if wanted.place.is_some() && !goes_back {
+            coverage.deleted = places.iter().map(|(index, place)| (bounds.start(*index) - place).max(0) as u64).sum();
+        }
         let lanes = places.into_iter().map(|(index, place)| {
             let place = place.clamp(bounds.start(index), bounds.end(index));
             let first = match wanted.filter.is_open() {
@@ -117,7 +141,7 @@ impl Records {
         let (found, bytes, scanned, damaged) = (Vec::new(), 0, 0, Vec::new());
         let records = self;
         let search = Search { records, topic, wanted, keys, filter, goes_back, lanes, found, bytes, scanned, damaged };
-        search.run(until, bounds).await
+        search.run(until, bounds, coverage).await
     }
 
     /// The first offsets of a search.
@@ -163,8 +187,12 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    async fn run(mut self, until: Instant, mut bounds: Bounds) -> Result<(Page, Coverage), Error> {
-        let mut coverage = Coverage::default();
+    async fn run(
+        mut self,
+        until: Instant,
+        mut bounds: Bounds,
+        mut coverage: Coverage,
+    ) -> Result<(Page, Coverage), Error> {
         loop {
             self.look_up().await?;
             // The order of the records is certain only after a read of every partition.
@@ -209,7 +237,7 @@ impl Search<'_> {
             // Retention has removed the beginning of the log meanwhile.
             let starts = offsets(self.records.admin(), self.topic, &[partition], OffsetSpec::Earliest).await?;
             bounds.starts.extend(&starts);
-            lane.begin_at(bounds.start(partition));
+            coverage.deleted += lane.begin_at(bounds.start(partition));
         } else if lane.take(&taken) {
             self.scanned += taken.count;
             coverage.merge(&taken.coverage);

@@ -44,12 +44,15 @@ pub struct Page {
     pub scanned: u64,
     /// Log start offsets of the searched partitions.
     pub starts: BTreeMap<i32, i64>,
-    /// High watermarks of the searched partitions.
+    /// Last stable offsets of the searched partitions.
     pub ends: BTreeMap<i32, i64>,
     /// Partitions without a leader. They may have further records.
     pub unread: Vec<i32>,
     /// Records that the search left out, because they cannot be read.
     pub damaged: Vec<Damage>,
+    /// The ID of the topic, to which the places belong.
+    #[doc(hidden)]
+    pub topic_id: ottla_client::Uuid,
     places: Places,
 }
 
@@ -61,8 +64,8 @@ impl Page {
         bounds: Bounds,
         places: Places,
     ) -> Self {
-        let Bounds { starts, ends, unread } = bounds;
-        Self { records, is_newest_first, scanned, starts, ends, unread, damaged: Vec::new(), places }
+        let Bounds { starts, ends, unread, topic_id, .. } = bounds;
+        Self { records, is_newest_first, scanned, starts, ends, unread, damaged: Vec::new(), topic_id, places }
     }
 
     /// The place of the next page. `None` if there are no further records.

@@ -160,7 +160,7 @@ impl Candidates {
         self.bytes += ENTRY + codec.memory_bytes();
         // Some interfaces encode keys themselves, and would request each schema again.
         let bytes = memory_bytes(&schema);
-        registry.schemas.put(SchemaId::Id(id), schema, bytes);
+        registry.schemas.put(SchemaId::Id(id).into(), schema, bytes);
         Some(codec)
     }
 }

@@ -43,7 +43,8 @@ const MAX_VALUES: usize = 4_000_000;
 /// `Option`, have `#[serde(default)]`, or have a default in the serde's schema. With such a schema, Avro's rules for
 /// schema resolution apply, and times are converted to its units.
 /// Writing fails on a field that the schema lacks, and uses the default of a field that the struct lacks.
-/// A value that does not fit is an error. The only rounding is Avro's promotion of a written `int` or `long` to a
+/// Writing truncates a time to the unit of the schema.
+/// Any other value that does not fit is an error. The only rounding is Avro's promotion of a written `int` or `long` to a
 /// `float` or `double` in the serde's schema. `#[serde(flatten)]` and untagged enums bypass the conversions of times,
 /// UUIDs and bytes, and the check of floating-point numbers, when they are read.
 ///
@@ -88,15 +89,24 @@ impl<T: Serialize> Encode<T> for Avro {
 
 impl<T: DeserializeOwned> Decode<T> for Avro {
     fn decode(writer: &Parsed, reader: Option<&Parsed>, _: bool, data: &[u8]) -> Result<T, Error> {
-        let writer = writer.avro().ok_or_else(|| Error::record(writer.mismatch(SchemaType::Avro)))?;
-        let read = || read::read(writer, reader.and_then(Parsed::avro), data).map_err(Error::record);
+        let writer = writer.avro().ok_or_else(|| Error::mismatch(writer.mismatch(SchemaType::Avro)))?;
+        let classify = |error| match is_malformed(writer, data) {
+            true => Error::malformed(error),
+            false => Error::mismatch(error),
+        };
+        let read = || read::read(writer, reader.and_then(Parsed::avro), data).map_err(classify);
         // serde does not tell which variants have data. A nullable string that equals the name of a variant is first
         // read as that variant, and then as the content of the variant `String`.
         match T::deserialize(read()?) {
             Ok(value) => Ok(value),
-            Err(error) => T::deserialize(read()?.with_branches()).map_err(|_| Error::record(error)),
+            Err(error) => T::deserialize(read()?.with_branches()).map_err(|_| Error::mismatch(error)),
         }
     }
+}
+
+/// Whether the data does not begin with a value of its own schema. Other readers ignore bytes after the value.
+fn is_malformed(writer: &Schema, mut data: &[u8]) -> bool {
+    writer.root().kind != Kind::Primitive(Primitive::Bytes) && ottla_schemas::avro::decode(writer, &mut data).is_err()
 }
 
 /// Limits the work for one record. Values such as `null` take no bytes, so its length is no limit.

@@ -174,7 +174,7 @@ pub(super) fn time_text(number: i64, logical: LogicalType) -> Result<String, Inv
     }
 }
 
-/// The inverse of [`time_text`].
+/// The inverse of [`time_text`]. It truncates a time to the unit of the type.
 pub(crate) fn parse_time(text: &str, logical: LogicalType) -> Result<i64, Invalid> {
     let nanos = match logical {
         LogicalType::Timestamp(_) => {
@@ -188,5 +188,20 @@ pub(crate) fn parse_time(text: &str, logical: LogicalType) -> Result<i64, Invali
         LogicalType::Time(_) => text.parse::<Time>().map_err(Invalid::new)?.duration_since(Time::midnight()).as_nanos(),
         _ => text.parse::<DateTime>().map_err(Invalid::new)?.duration_since(EPOCH).as_nanos(),
     };
-    from_nanos(nanos, logical)
+    // The current time is more precise than most schemas. Avro's Java library truncates it too.
+    let unit = nanos_per_unit(logical).filter(|_| logical != LogicalType::Date).unwrap_or(1);
+    from_nanos(nanos - nanos.rem_euclid(unit), logical)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_written_time_is_truncated_toward_the_past() {
+        let millis = LogicalType::Timestamp(Unit::Millis);
+        assert_eq!(parse_time("1970-01-01T00:00:00.001999999Z", millis).unwrap(), 1);
+        assert_eq!(parse_time("1969-12-31T23:59:59.9999Z", millis).unwrap(), -1);
+        assert!(parse_time("1970-01-02T12:00:00", LogicalType::Date).is_err());
+    }
 }

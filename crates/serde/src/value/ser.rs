@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use ottla_schemas::json::NUMBER_TOKEN;
 use serde::ser::{self, Serialize, Serializer};
 
 use super::{Invalid, Name, Value};
@@ -223,6 +224,9 @@ macro_rules! fields {
             }
 
             fn end(self) -> Built {
+                if let (Some(NUMBER_TOKEN), [(_, Value::String(digits))]) = (self.name, self.entries.as_slice()) {
+                    return digits.parse().map(Value::Integer).or_else(|_| digits.parse().map(Value::Double)).map_err(Invalid::new);
+                }
                 let fields = Value::Struct(self.entries);
                 Ok(match self.name {
                     Some(name) => Value::Named(Name::new(name), Box::new(fields)),

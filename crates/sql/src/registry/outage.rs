@@ -9,8 +9,8 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
-use ottla_connect_api::framing::SchemaId;
-use ottla_connect_api::{DataError, SchemaStore, StoreError, StoredSchema, Versions, Work};
+use ottla_connect_api::framing::{SchemaId, SchemaKey};
+use ottla_connect_api::{DataError, SchemaStore, StoreError, StoreErrorKind, StoredSchema, Versions, Work};
 use ottla_env::share::work_memory::independent_io;
 use ottla_env::task::{self, JoinHandle};
 use ottla_env::time::{self, Instant};
@@ -26,7 +26,7 @@ const REGISTRATION_INTERVAL: Duration = Duration::from_secs(2);
 /// The background requests of one kind whose results are kept.
 const MAX_PENDING: usize = 100;
 
-type Request<'a, T> = Work<'a, Result<T, DataError>>;
+type Request<'a, T, E = DataError> = Work<'a, Result<T, E>>;
 
 tokio::task_local! {
     static IN_SOURCE: ();
@@ -39,10 +39,10 @@ pub(crate) fn reading_source<T>(read: impl FnOnce() -> T) -> T {
 
 /// Background requests by what they ask for.
 #[derive(Debug)]
-struct Pending<T>(Mutex<BTreeMap<String, JoinHandle<Result<T, DataError>>>>);
+struct Pending<T>(Mutex<BTreeMap<String, JoinHandle<Result<T, StoreError>>>>);
 
 impl<T: Send + 'static> Pending<T> {
-    async fn run(&self, key: String, mut request: Request<'static, T>) -> Result<T, DataError> {
+    async fn run(&self, key: String, mut request: Request<'static, T, StoreError>) -> Result<T, StoreError> {
         if IN_SOURCE.try_with(|()| ()).is_err() {
             return request.await;
         }
@@ -62,7 +62,10 @@ impl<T: Send + 'static> Pending<T> {
             pending.pop_first();
         }
         pending.insert(key, running);
-        Err(DataError::new("the schema registry is not available"))
+        Err(StoreError {
+            kind: StoreErrorKind::Unavailable,
+            error: DataError::new("the schema registry is not available"),
+        })
     }
 }
 
@@ -83,7 +86,7 @@ pub(crate) struct QueryRegistry {
     versions: Pending<Versions>,
     /// The last ID that the registry did not have. A record that fails is read a second time, with fewer columns, and
     /// with a slow registry both attempts would never complete together.
-    missing: Mutex<Option<(SchemaId, Instant)>>,
+    missing: Mutex<Option<(SchemaKey, Instant)>>,
     /// When each request in progress began.
     requests: Mutex<Vec<Weak<Instant>>>,
     had_outage: AtomicBool,
@@ -147,25 +150,26 @@ impl QueryRegistry {
 
 impl SchemaStore for QueryRegistry {
     fn schema(&self, id: i32) -> Request<'_, Option<StoredSchema>> {
-        self.schema_of_record(SchemaId::Id(id))
+        Box::pin(async move { Ok(self.schema_of_record(SchemaId::Id(id).into()).await?) })
     }
 
-    fn schema_of_record(&self, id: SchemaId) -> Request<'_, Option<StoredSchema>> {
+    fn schema_of_record(&self, key: SchemaKey) -> Request<'_, Option<StoredSchema>, StoreError> {
         let client = Arc::clone(&self.client);
         self.track(async move {
-            if self.missing.lock().is_some_and(|(missing, at)| missing == id && at.elapsed() < WAIT) {
+            if self.missing.lock().as_ref().is_some_and(|(missing, at)| *missing == key && at.elapsed() < WAIT) {
                 return Ok(None);
             }
-            let found =
-                self.schemas.run(id.to_string(), Box::pin(async move { client.schema_of_record(id).await })).await?;
+            let wanted = key.clone();
+            let request = Box::pin(async move { client.schema_of_record(wanted).await });
+            let found = self.schemas.run(format!("{key:?}"), request).await?;
             if found.is_none() {
-                *self.missing.lock() = Some((id, Instant::now()));
+                *self.missing.lock() = Some((key, Instant::now()));
             }
             Ok(found)
         })
     }
 
-    fn recent_versions<'a>(&'a self, subject: &'a str) -> Request<'a, Versions> {
+    fn recent_versions<'a>(&'a self, subject: &'a str) -> Request<'a, Versions, StoreError> {
         let (client, subject) = (Arc::clone(&self.client), subject.to_owned());
         self.track(self.versions.run(subject.clone(), Box::pin(async move { client.recent_versions(&subject).await })))
     }
@@ -193,11 +197,15 @@ impl SchemaStore for QueryRegistry {
         self.track(self.client.latest(subject))
     }
 
+    fn resolve_latest<'a>(&'a self, subject: &'a str) -> Request<'a, Option<(i32, StoredSchema)>, StoreError> {
+        self.track(self.client.resolve_latest(subject))
+    }
+
     fn register_again<'a>(&'a self, subject: &'a str, id: i32) -> Request<'a, i32> {
         self.track(self.client.register_again(subject, id))
     }
 
-    fn check_rules(&self, id: i32) -> Request<'_, ()> {
+    fn check_rules(&self, id: i32) -> Request<'_, (), StoreError> {
         self.track(self.client.check_rules(id))
     }
 }

@@ -29,8 +29,8 @@ pub use translator::SchemaTranslator;
 use super::{Role, memory};
 use crate::config::Config;
 use crate::data::Data;
-use crate::framing::{Headers, SchemaId, Side, is_avro_value, verified_schema};
-use crate::{Converter, DataError, SchemaStore, StoreError, StoreErrorKind, StoredSchema, Work, data};
+use crate::framing::{Headers, SchemaId, SchemaKey, Side, is_avro_value, verified_schema};
+use crate::{ClassifiedError, Converter, DataError, SchemaStore, StoreError, StoreErrorKind, StoredSchema, Work, data};
 
 /// The first byte of data with a schema id.
 const MAGIC: u8 = 0;
@@ -45,22 +45,30 @@ fn cache<K: Eq + std::hash::Hash, V: Clone>(config: &Config) -> Result<Cache<K, 
 
 /// The part of a registry converter that depends on the schema type.
 trait Format: Debug + Send + Sync {
-    fn write(&self, topic: &str, data: &Data) -> impl Future<Output = Result<Option<Vec<u8>>, DataError>> + Send;
+    fn write(&self, topic: &str, data: &Data) -> impl Future<Output = Result<Option<Vec<u8>>, ClassifiedError>> + Send;
     fn read(
         &self,
         topic: &str,
         headers: &Headers,
         bytes: &[u8],
-    ) -> impl Future<Output = Result<Data, DataError>> + Send;
+    ) -> impl Future<Output = Result<Data, ClassifiedError>> + Send;
 }
 
 impl<F: Format> Converter for F {
     fn to_bytes<'a>(&'a self, topic: &'a str, data: &'a Data) -> Work<'a, Result<Option<Vec<u8>>, DataError>> {
+        Box::pin(async move { Ok(self.write(topic, data).await?) })
+    }
+
+    fn to_bytes_classified<'a>(
+        &'a self,
+        topic: &'a str,
+        data: &'a Data,
+    ) -> Work<'a, Result<Option<Vec<u8>>, ClassifiedError>> {
         Box::pin(self.write(topic, data))
     }
 
     fn to_data<'a>(&'a self, topic: &'a str, bytes: Option<&'a [u8]>) -> Work<'a, Result<Data, DataError>> {
-        self.to_data_with_headers(topic, &[], bytes)
+        Box::pin(async move { Ok(self.to_data_with_headers(topic, &[], bytes).await?) })
     }
 
     fn to_data_with_headers<'a>(
@@ -68,7 +76,7 @@ impl<F: Format> Converter for F {
         topic: &'a str,
         headers: &'a Headers,
         bytes: Option<&'a [u8]>,
-    ) -> Work<'a, Result<Data, DataError>> {
+    ) -> Work<'a, Result<Data, ClassifiedError>> {
         Box::pin(async move {
             match bytes {
                 Some(bytes) => self.read(topic, headers, bytes).await,
@@ -106,7 +114,7 @@ pub(super) struct Registry {
     /// The columns that data is read into; see [`super::projection`].
     target: Option<data::Schema>,
     /// The schemas in headers, if they are Avro.
-    in_headers: Cache<SchemaId, Option<Arc<ottla_schemas::avro::Schema>>>,
+    in_headers: Cache<SchemaKey, Option<Arc<ottla_schemas::avro::Schema>>>,
     /// By subject.
     renames: Cache<String, Arc<Renames>>,
 }
@@ -160,21 +168,22 @@ impl Registry {
         topic: &str,
         record: Option<&str>,
         schema: Schema,
-    ) -> Result<(i32, Schema), DataError> {
-        let (id, schema) = self.choose(self.subject(topic, record)?, schema).await?;
+    ) -> Result<(i32, Schema), ClassifiedError> {
+        let (id, schema) = self.choose(self.subject(topic, record).map_err(unusable)?, schema).await?;
         self.store.check_rules(id).await?;
         Ok((id, schema))
     }
 
-    async fn choose(&self, subject: String, schema: Schema) -> Result<(i32, Schema), DataError> {
+    async fn choose(&self, subject: String, schema: Schema) -> Result<(i32, Schema), ClassifiedError> {
         if !self.may_register
             && let Some((id, is_strict)) = self.schema_id
         {
-            let stored = self.store.schema(id).await?.ok_or_else(|| missing(&id))?;
+            let stored =
+                self.store.schema_of_record(SchemaKey::in_subject(id, &subject)).await?.ok_or_else(|| missing(&id))?;
             return Ok((id, registered(stored, is_strict.then_some(&schema), &id)?));
         }
         if self.uses_latest && !self.may_register {
-            let (id, latest) = self.store.latest(&subject).await?.ok_or_else(|| missing(&subject))?;
+            let (id, latest) = self.store.resolve_latest(&subject).await?.ok_or_else(|| missing(&subject))?;
             return Ok((id, registered(latest, self.is_strict.then_some(&schema), &subject)?));
         }
         let text = if self.normalizes { schema.normalized() } else { schema.canonical() };
@@ -183,7 +192,14 @@ impl Registry {
             return Ok((id, schema));
         }
         let id = self.store.resolve_id(&key.0, schema.schema_type(), &key.1, self.may_register).await;
-        let id = id.map_err(|error| with_remedy(error, &key.0, schema.schema_type()))?;
+        let id = id.map_err(|failure| match failure.kind {
+            // A connector's record has its own schema. That of a query is the same for all of its rows.
+            StoreErrorKind::Incompatible if self.target.is_none() => {
+                unusable(with_remedy(failure, &key.0, schema.schema_type()))
+            }
+            StoreErrorKind::Incompatible => with_remedy(failure, &key.0, schema.schema_type()).into(),
+            _ => ClassifiedError::from(failure),
+        })?;
         let bytes = key.0.len() + key.1.len();
         self.ids.try_put(key, id, bytes);
         Ok((id, schema))
@@ -192,28 +208,32 @@ impl Registry {
     /// The schema ID and the data of a key or value.
     async fn unframed<'r>(
         &self,
+        topic: &str,
         headers: &'r Headers,
         bytes: &'r [u8],
-    ) -> Result<(SchemaId, Cow<'r, [u8]>), DataError> {
+    ) -> Result<(SchemaKey, Cow<'r, [u8]>), ClassifiedError> {
         let side = if self.role == Role::Key { Side::Key } else { Side::Value };
-        let found = verified_schema(side, bytes, headers, |id| self.describes(id, bytes)).await?;
-        found.ok_or_else(|| DataError::new("the data does not start with a schema ID, and no header has one"))
+        let key = |id| SchemaKey::new(id, topic, side);
+        let found = verified_schema(side, bytes, headers, |id| self.describes(key(id), bytes)).await?;
+        let (id, data) =
+            found.ok_or_else(|| unusable("the data does not start with a schema ID, and no header has one"))?;
+        Ok((key(id), data))
     }
 
-    async fn describes(&self, id: SchemaId, bytes: &[u8]) -> Result<bool, DataError> {
-        let mut known = self.in_headers.get(&id);
+    async fn describes(&self, key: SchemaKey, bytes: &[u8]) -> Result<bool, StoreError> {
+        let mut known = self.in_headers.get(&key);
         if known.is_none() {
-            let stored = self.store.schema_of_record(id).await?;
+            let stored = self.store.schema_of_record(key.clone()).await?;
             let parsed = stored.map(|(schema_type, text, imports)| parse_stored(schema_type, &text, &imports));
             let avro = if let Some(Ok(Schema::Avro(avro))) = parsed { Some(Arc::new(avro)) } else { None };
-            self.in_headers.try_put(id, avro.clone(), avro.as_ref().map_or(0, |avro| avro.memory_bytes()));
+            self.in_headers.try_put(key, avro.clone(), avro.as_ref().map_or(0, |avro| avro.memory_bytes()));
             known = Some(avro);
         }
         Ok(known.flatten().is_some_and(|avro| is_avro_value(&avro, bytes)))
     }
 
     /// The renamed fields of a topic's subject. They are loaded again for a writer schema that they do not include.
-    async fn renames(&self, topic: &str, writer: SchemaId) -> Result<Arc<Renames>, DataError> {
+    async fn renames(&self, topic: &str, writer: SchemaId) -> Result<Arc<Renames>, ClassifiedError> {
         let subject = self.subject(topic, None)?;
         let known = self.renames.get(&subject);
         if let Some(known) = known.filter(|known| known.ids.iter().any(|id| SchemaId::Id(*id) == writer)) {
@@ -239,12 +259,13 @@ impl Registry {
     }
 
     /// The schema with an id.
-    pub(super) async fn reader(&self, id: SchemaId, expected: SchemaType) -> Result<Schema, DataError> {
-        let (schema_type, text, imports) = self.store.schema_of_record(id).await?.ok_or_else(|| missing(&id))?;
+    pub(super) async fn reader(&self, key: &SchemaKey, expected: SchemaType) -> Result<Schema, ClassifiedError> {
+        let (id, stored) = (key.id, self.store.schema_of_record(key.clone()).await?);
+        let (schema_type, text, imports) = stored.ok_or_else(|| unusable(missing(&id)))?;
         if schema_type != expected {
-            return Err(DataError::new(format!("schema {id} has type {schema_type}, not {expected}")));
+            return Err(unusable(format!("schema {id} has type {schema_type}, not {expected}")));
         }
-        parse_stored(schema_type, &text, &imports)
+        parse_stored(schema_type, &text, &imports).map_err(unusable)
     }
 }
 
@@ -307,13 +328,18 @@ fn missing(name: &dyn Display) -> DataError {
 }
 
 /// A schema of the registry. It must be able to read data of `writer`. `name` is its id or its subject.
-fn registered(stored: StoredSchema, writer: Option<&Schema>, name: &dyn Display) -> Result<Schema, DataError> {
+fn registered(stored: StoredSchema, writer: Option<&Schema>, name: &dyn Display) -> Result<Schema, ClassifiedError> {
     let (schema_type, text, imports) = stored;
     let schema = parse_stored(schema_type, &text, &imports)?;
     match writer.is_some_and(|writer| !schema.incompatibilities(writer).is_empty()) {
-        true => Err(DataError::new(format!("the registered schema {name} cannot read the data"))),
+        true => Err(unusable(format!("the registered schema {name} cannot read the data"))),
         false => Ok(schema),
     }
+}
+
+/// The error for a record whose own data or schema cannot be converted.
+pub(super) fn unusable(cause: impl Display) -> ClassifiedError {
+    ClassifiedError::invalid_record(cause)
 }
 
 pub(super) fn invalid(error: impl Display) -> DataError {

@@ -110,6 +110,8 @@ impl WorkerConfig {
         let mut config = ConsumerConfig {
             client: self.client.clone(),
             auto_offset_reset: OffsetReset::Earliest,
+            // In the target system, an aborted record would look valid.
+            isolation_level: ottla_client::config::IsolationLevel::ReadCommitted,
             ..ConsumerConfig::default()
         };
         config.set("client.id", client_id)?;

@@ -9,7 +9,7 @@ use ottla_env::watch;
 
 use super::Wish;
 use super::fencing::keep_fenced;
-use super::halt::Halt;
+use super::task_error::TaskError;
 use crate::runtime::change;
 use crate::runtime::context::Context;
 use crate::runtime::definitions::{TASKS_MAX, TASKS_MAX_ENFORCE, TOPICS, TOPICS_REGEX, warn_unserved};
@@ -25,7 +25,7 @@ pub(super) async fn run(
     config: &Arc<Config>,
     resolved: &Config,
     wishes: watch::Receiver<Wish>,
-) -> Result<(), Halt> {
+) -> Result<(), TaskError> {
     let follow = follow(context, unit, plugin, config, resolved, wishes);
     if plugin.direction() == Direction::Sink {
         return follow.await;
@@ -44,7 +44,7 @@ async fn follow(
     config: &Arc<Config>,
     resolved: &Config,
     mut wishes: watch::Receiver<Wish>,
-) -> Result<(), Halt> {
+) -> Result<(), TaskError> {
     loop {
         let wish = *wishes.borrow_and_update();
         match wish {
@@ -58,7 +58,7 @@ async fn follow(
                     return Err(wrong.into());
                 }
                 warn_unserved(plugin, resolved);
-                let mut connector = plugin.connector(resolved.clone()).map_err(Halt::lasting)?;
+                let mut connector = plugin.connector(resolved.clone()).map_err(TaskError::needs_operator)?;
                 let make = make_tasks(context, unit, plugin, (config, resolved), &mut *connector);
                 tokio::select! {
                     biased;
@@ -81,13 +81,13 @@ async fn make_tasks(
     plugin: &'static dyn Plugin,
     (config, resolved): (&Arc<Config>, &Config),
     connector: &mut dyn Connector,
-) -> Result<(), Halt> {
+) -> Result<(), TaskError> {
     let most = usize::try_from(resolved.int(&TASKS_MAX)?).unwrap_or(1).min(MAX_TASKS);
     loop {
         let mut tasks = connector.task_configs(most).await?;
         if tasks.len() > most && (tasks.len() > MAX_TASKS || resolved.boolean(&TASKS_MAX_ENFORCE)?) {
             let cause = format!("the connector generated {} tasks, but tasks.max is {most}", tasks.len());
-            return Err(Halt::lasting(cause));
+            return Err(TaskError::needs_operator(cause));
         }
         for task in &mut tasks {
             with_references(task, config, resolved);

@@ -15,7 +15,7 @@ use ottla_connect_api::config::Config;
 use ottla_env::{time, watch};
 use ottla_http::{Call, HttpClient, Method, path_segment};
 
-use super::halt::Halt;
+use super::task_error::TaskError;
 use crate::runtime::change;
 use crate::runtime::context::Context;
 use crate::runtime::fault::Fault;
@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const CONCURRENT: usize = 16;
 
 /// Fences earlier tasks whenever the connector has made others. Returns only an error.
-pub(super) async fn keep_fenced(context: &Context, unit: &Unit, connector: &Config) -> Result<Infallible, Halt> {
+pub(super) async fn keep_fenced(context: &Context, unit: &Unit, connector: &Config) -> Result<Infallible, TaskError> {
     let mut state = context.journal.subscribe();
     loop {
         let is_pending = |state: &Arc<State>| state.generation(&unit.connector).is_pending;

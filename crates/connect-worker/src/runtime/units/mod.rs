@@ -9,11 +9,11 @@ mod connector;
 mod diagnostics;
 mod errors;
 mod fencing;
-mod halt;
 mod pipeline;
 mod sink;
 mod source;
 mod stall;
+mod task_error;
 mod topics;
 
 use std::sync::Arc;
@@ -32,8 +32,8 @@ use super::plan::Spec;
 use super::secrets;
 use super::state::{Target, Unit, UnitState};
 pub(crate) use fencing::fence;
-use halt::{Halt, HaltKind, catch_panic};
 use stall::Stalls;
+use task_error::{TaskError, catch_panic};
 
 /// What the herder wants of a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,18 +57,17 @@ pub(crate) async fn run(context: Arc<Context>, unit: Unit, spec: Spec, mut wishe
     loop {
         let began = Instant::now();
         // A panic of a connector must not take the others along.
-        let Err(halt) = catch_panic(run_once(&context, &unit, &spec, wishes.clone(), &mut secrets)).await else {
+        let Err(error) = catch_panic(run_once(&context, &unit, &spec, wishes.clone(), &mut secrets)).await else {
             return;
         };
-        let trace = secrets.redact(&halt.to_string());
+        let trace = secrets.redact(&error.to_string());
         if *wishes.borrow_and_update() == Wish::End {
             tracing::warn!(%unit, error = trace, "connector or task failed while stopping");
             return;
         }
-        let restarts = match halt.kind {
-            HaltKind::LeaseExpired => Some(Restarts::AFTER_LEASE_EXPIRY),
-            HaltKind::Retriable => Restarts::new(&spec.connector).ok(),
-            HaltKind::Permanent => None,
+        let restarts = match error {
+            TaskError::LeaseExpired => Some(Restarts::AFTER_LEASE_EXPIRY),
+            TaskError::Failed(error) => Restarts::new(&spec.connector).ok().filter(|_| error.is_retriable()),
         };
         let wait = context.failures.add(&unit, &trace, began.elapsed(), restarts);
         diagnostics::publish(&context, &unit, &secrets, None);
@@ -101,12 +100,12 @@ async fn run_once(
     spec: &Spec,
     wishes: watch::Receiver<Wish>,
     secrets: &mut Arc<Secrets>,
-) -> Result<(), Halt> {
-    let plugin = context.plugins.of(&spec.connector).map_err(Halt::lasting)?;
+) -> Result<(), TaskError> {
+    let plugin = context.plugins.of(&spec.connector).map_err(TaskError::needs_operator)?;
     let connector = context.providers.resolve(&spec.connector).await?;
     *secrets = secrets::register(secrets::of(context.plugins, &spec.connector, &connector));
     let allowed = access::check_references(context, &spec.connector, &spec.connector, &connector).await;
-    allowed.map_err(Halt::lasting)?;
+    allowed.map_err(TaskError::needs_operator)?;
     let Some(task) = &spec.task else {
         return tokio::select! {
             biased;
@@ -115,7 +114,7 @@ async fn run_once(
         };
     };
     let (references, task) = (task, context.providers.resolve(task).await?);
-    access::check_references(context, &spec.connector, references, &task).await.map_err(Halt::lasting)?;
+    access::check_references(context, &spec.connector, references, &task).await.map_err(TaskError::needs_operator)?;
     let task = access::without_host_identity(&context.config, plugin, task);
     let (guard, configs) = (access::guard(context, &spec.connector, plugin.files(&task)), (&connector, &task));
     let timeout = Duration::from_millis(connector.long(&STALL_TIMEOUT)?.unsigned_abs());

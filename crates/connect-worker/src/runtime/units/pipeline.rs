@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::converters::Role;
 use ottla_connect_api::data::{Data, Header, Record, Value};
 use ottla_connect_api::framing::{Headers, Side, schema_in};
 use ottla_connect_api::transforms::Chain;
+use ottla_connect_api::{ClassifiedError, DataError};
 
 use super::errors::{Failure, Stage};
 use crate::runtime::context::Context;
@@ -71,44 +71,44 @@ impl Named {
         Ok(Self { made: converters::make(&context.config, connector, role)?, stage })
     }
 
-    fn failure(&self, cause: DataError) -> Failure {
-        // A registry that is down says nothing about the record.
-        let may_pass = self.made.registry.as_ref().is_some_and(|registry| registry.is_down());
-        let is_tolerable = self.made.registry.as_ref().is_none_or(|registry| !registry.has_refused());
-        Failure { stage: self.stage, class: self.made.class.name.to_owned(), cause, may_pass, is_tolerable }
+    fn failure(&self, error: ClassifiedError) -> Failure {
+        Failure { stage: self.stage, class: self.made.class.name.to_owned(), error }
     }
 
     async fn to_bytes(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, Failure> {
         let bytes = match self.made.converter.bytes_now(data) {
-            Some(bytes) => bytes,
-            None => self.made.converter.to_bytes(topic, data).await,
+            Some(bytes) => bytes.map_err(ClassifiedError::invalid_record),
+            None => self.made.converter.to_bytes_classified(topic, data).await,
         };
         bytes.map_err(|cause| self.failure(cause))
     }
 
     async fn to_data(&self, topic: &str, headers: &Headers, bytes: Option<&[u8]>) -> Result<Data, Failure> {
         let converted = match self.made.converter.data_now(bytes) {
-            Some(data) => data,
+            Some(data) => data.map_err(ClassifiedError::invalid_record),
             None => self.made.converter.to_data_with_headers(topic, headers, bytes).await,
         };
         converted.map_err(|cause| self.failure(self.with_schema_hint(cause, headers, bytes.unwrap_or_default())))
     }
 
     /// Names the right converters if one without a schema registry has failed on data with a schema ID.
-    fn with_schema_hint(&self, cause: DataError, headers: &Headers, bytes: &[u8]) -> DataError {
+    fn with_schema_hint(&self, cause: ClassifiedError, headers: &Headers, bytes: &[u8]) -> ClassifiedError {
         let (side, name) = match self.stage {
             Stage::KeyConverter => (Side::Key, "key"),
             Stage::ValueConverter => (Side::Value, "value"),
             _ => return cause,
         };
-        if self.made.registry.is_some() || schema_in(side, bytes, headers).is_none() {
+        if self.made.class.uses_registry || schema_in(side, bytes, headers).is_none() {
             return cause;
         }
-        DataError(format!(
-            "{cause}. The {name} appears to have a schema ID: set {name}.converter to \
+        ClassifiedError::new(
+            cause.class,
+            format!(
+                "{cause}. The {name} appears to have a schema ID: set {name}.converter to \
              io.confluent.connect.avro.AvroConverter (or ProtobufConverter or JsonSchemaConverter), and set \
              {name}.converter.schema.registry.url"
-        ))
+            ),
+        )
     }
 }
 
@@ -146,9 +146,7 @@ impl Pipeline {
         let failure = |cause| Failure {
             stage: Stage::Transformation,
             class: "transforms".to_owned(),
-            cause,
-            may_pass: false,
-            is_tolerable: true,
+            error: ClassifiedError::invalid_record(cause),
         };
         self.transformations.apply(record, offset).map_err(failure)
     }

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use ottla_client::consumer::Rebalance;
 use ottla_client::{Cluster, Consumer, ConsumerRecord, ErrorCode, OffsetAndMetadata, TopicPartition};
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Guard, Offsets as TaskOffsets, Plugin};
 use ottla_connect_api::sink::{Progress, Sink as Task, SinkBatch, SinkContext};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time::{self, Instant};
 use ottla_env::watch;
 use ottla_pattern::Budget;
@@ -26,9 +26,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Wish;
 use super::errors::{Errors, Failure, Stage};
-use super::halt::{Halt, catch_panic};
 use super::pipeline::Pipeline;
 use super::stall::Stalls;
+use super::task_error::{TaskError, catch_panic};
 use crate::runtime::context::Context;
 use crate::runtime::definitions::{TOPICS, TOPICS_REGEX};
 use crate::runtime::lease::Expired;
@@ -97,7 +97,7 @@ pub(super) async fn run(
     (connector, config): (&Config, &Config),
     (guard, stalls): (Arc<dyn Guard>, &Stalls),
     mut wishes: watch::Receiver<Wish>,
-) -> Result<(), Halt> {
+) -> Result<(), TaskError> {
     let consumer = context.config.consumer(&unit.connector, connector, &format!("connector-consumer-{unit}"));
     let mut consumer = consumer.map_err(failed)?;
     let configured_interval = consumer.max_poll_interval;
@@ -143,11 +143,11 @@ pub(super) async fn run(
         writes: Writes { stalls, expiry: Box::new(consumer.lease_expiry()), has_records: false },
         batches: Batches::new(max_poll_interval, context.failures.is_write_canceled(unit)),
         recovery: Recovery::new(context, unit, stalls),
-        pipeline: Pipeline::new(context, connector).map_err(Halt::lasting)?,
+        pipeline: Pipeline::new(context, connector).map_err(TaskError::needs_operator)?,
         errors,
         consumer,
         metadata,
-        task: plugin.sink(config.clone()).map_err(Halt::lasting)?,
+        task: plugin.sink(config.clone()).map_err(TaskError::needs_operator)?,
         class: plugin.class(),
         is_dirty: false,
         keeps_offsets: false,
@@ -169,14 +169,14 @@ pub(super) async fn run(
         never = probe => match never {},
     };
     let outcome = if outcome.is_ok() { catch_panic(sink.commit()).await } else { outcome };
-    if outcome.as_ref().is_err_and(Halt::is_lease_expiry) {
+    if outcome.as_ref().is_err_and(TaskError::is_lease_expiry) {
         if sink.keeps_offsets {
             sink.recovery.expired(configured_interval);
         } else if !sink.batches.is_empty() {
             context.failures.set_write_canceled(unit, true);
         }
     }
-    let has_expired = outcome.as_ref().is_err_and(Halt::is_lease_expiry);
+    let has_expired = outcome.as_ref().is_err_and(TaskError::is_lease_expiry);
     let closed = catch_panic(async {
         if !has_expired {
             sink.close_all().await;
@@ -218,7 +218,7 @@ impl Sink<'_> {
         &mut self,
         wishes: &mut watch::Receiver<Wish>,
         revocations: &mut mpsc::Receiver<Revocation>,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), TaskError> {
         let interval = self.context.config.offset_flush_interval;
         let mut commit_at = Instant::now() + interval;
         let mut grace = Grace::new(self.context.config.session_timeout);
@@ -285,7 +285,7 @@ impl Sink<'_> {
     }
 
     /// Puts records, and commits them if they complete a limited batch.
-    async fn put_batch(&mut self, records: Vec<ConsumerRecord>) -> Result<(), Halt> {
+    async fn put_batch(&mut self, records: Vec<ConsumerRecord>) -> Result<(), TaskError> {
         let began = Instant::now();
         self.batches.add(records.len());
         self.put(records).await?;
@@ -300,7 +300,7 @@ impl Sink<'_> {
     }
 
     /// Reads records of a paused task again later: their partition is new to it.
-    fn give_back(&mut self, records: &[ConsumerRecord]) -> Result<(), Halt> {
+    fn give_back(&mut self, records: &[ConsumerRecord]) -> Result<(), TaskError> {
         for record in records.iter().rev() {
             self.consumer.seek(&record.topic_partition(), record.offset).map_err(failed)?;
         }
@@ -313,7 +313,7 @@ impl Sink<'_> {
     async fn finish_deleted(
         &mut self,
         partitions: impl Iterator<Item = &TopicPartition>,
-    ) -> Result<BTreeSet<Arc<str>>, Halt> {
+    ) -> Result<BTreeSet<Arc<str>>, TaskError> {
         let topics = partitions.map(|partition| Arc::clone(&partition.topic)).collect();
         let deleted = self.topic_ids.deleted(&self.metadata, topics).await;
         for topic in &deleted {
@@ -323,7 +323,7 @@ impl Sink<'_> {
     }
 
     /// Commits the consumer's positions.
-    async fn commit_positions(&mut self) -> Result<(), Halt> {
+    async fn commit_positions(&mut self) -> Result<(), TaskError> {
         let mut assigned = self.consumer.assignment();
         let deleted = self.finish_deleted(assigned.iter()).await?;
         let outcome = if deleted.is_empty() {
@@ -340,7 +340,7 @@ impl Sink<'_> {
     }
 
     /// Discards the positions in recreated topics, which would skip their first records. Returns these topics.
-    async fn rewind_recreated(&mut self) -> Result<Vec<Arc<str>>, Halt> {
+    async fn rewind_recreated(&mut self) -> Result<Vec<Arc<str>>, TaskError> {
         let recreated = self.topic_ids.update(self.consumer.cluster().view(), |topic| self.topics.contains(topic));
         for topic in &recreated {
             self.flush().await?;
@@ -363,7 +363,7 @@ impl Sink<'_> {
         Ok(recreated)
     }
 
-    async fn put(&mut self, mut records: Vec<ConsumerRecord>) -> Result<(), Halt> {
+    async fn put(&mut self, mut records: Vec<ConsumerRecord>) -> Result<(), TaskError> {
         self.recovery.polled_at = Instant::now();
         self.close_lost().await?;
         let recreated = self.rewind_recreated().await?;
@@ -386,7 +386,7 @@ impl Sink<'_> {
                 Ok(None) => {}
                 Ok(Some(found)) if keeps_offsets && found.record.topic != *record.topic => {
                     let cause = "commits offsets by topic, so transformations must not change the topic of a record";
-                    return Err(Halt::lasting(format!("{} {cause}", self.class)));
+                    return Err(TaskError::needs_operator(format!("{} {cause}", self.class)));
                 }
                 Ok(Some(found)) => {
                     if awaits_commit {
@@ -414,7 +414,7 @@ impl Sink<'_> {
     }
 
     /// Fetches the committed offsets that the task needs with these records.
-    async fn fetch_group_offsets(&mut self, records: &[ConsumerRecord]) -> Result<TaskOffsets, Halt> {
+    async fn fetch_group_offsets(&mut self, records: &[ConsumerRecord]) -> Result<TaskOffsets, TaskError> {
         let runs = records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic);
         let mut needed: Vec<_> = runs.filter_map(|run| run.first().map(ConsumerRecord::topic_partition)).collect();
         needed.retain(|partition| self.task.needs_group_offset(&partition.topic, partition.partition));
@@ -426,25 +426,23 @@ impl Sink<'_> {
     }
 
     /// Skips the records that the task refuses, and reads those again that it has dropped.
-    async fn apply(&mut self, progress: Progress) -> Result<(), Halt> {
+    async fn apply(&mut self, progress: Progress) -> Result<(), TaskError> {
         for Errant { place, cause } in progress.rejected {
             let failure = Failure {
                 stage: Stage::TaskPut,
                 class: self.class.to_owned(),
-                cause,
-                may_pass: false,
-                is_tolerable: true,
+                error: ClassifiedError::invalid_record(cause),
             };
             let Some(record) = self.unjudged.get(place) else {
                 if self.errors.discards() {
                     self.errors.skip_unknown(&failure)?;
                     continue;
                 }
-                let (class, known, cause) = (self.class, self.unjudged.len(), failure.cause);
+                let (class, known, cause) = (self.class, self.unjudged.len(), failure.error);
                 let why = format!(
                     "{class} rejected the record at index {place}, but the number of pending records is {known}: {cause}"
                 );
-                return Err(Halt::lasting(why));
+                return Err(TaskError::needs_operator(why));
             };
             self.errors.divert(&failure, record).await?;
         }
@@ -466,7 +464,7 @@ impl Sink<'_> {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Halt> {
+    async fn flush(&mut self) -> Result<(), TaskError> {
         self.close_lost().await?;
         if self.is_dirty {
             let began = Instant::now();
@@ -523,7 +521,7 @@ impl Sink<'_> {
     }
 
     /// Writes what the task has kept, and commits the offsets after it.
-    async fn commit(&mut self) -> Result<(), Halt> {
+    async fn commit(&mut self) -> Result<(), TaskError> {
         self.flush().await?;
         let is_dirty = std::mem::take(&mut self.is_dirty);
         match self.offsets() {
@@ -537,7 +535,7 @@ impl Sink<'_> {
     }
 
     /// Commits the offsets of a task that wants to know whether its partitions still belong to it.
-    async fn commit_if_wanted(&mut self) -> Result<(), Halt> {
+    async fn commit_if_wanted(&mut self) -> Result<(), TaskError> {
         if !self.task.wants_commit() {
             return Ok(());
         }
@@ -551,7 +549,7 @@ impl Sink<'_> {
     }
 
     /// Commits offsets of the task's own. Returns whether the group has them now.
-    async fn commit_own(&mut self, mut offsets: Offsets) -> Result<bool, Halt> {
+    async fn commit_own(&mut self, mut offsets: Offsets) -> Result<bool, TaskError> {
         let assigned = self.consumer.assignment();
         let deleted = self.finish_deleted(offsets.keys()).await?;
         offsets.retain(|partition, _| assigned.contains(partition) && !deleted.contains(&partition.topic));
@@ -569,10 +567,10 @@ impl Sink<'_> {
     }
 
     /// Returns whether a commit has succeeded. One that failed for now is repeated later.
-    fn judge_commit(&mut self, outcome: Result<(), ottla_client::Error>) -> Result<bool, Halt> {
+    fn judge_commit(&mut self, outcome: Result<(), ottla_client::Error>) -> Result<bool, TaskError> {
         match outcome {
             Ok(()) => Ok(true),
-            Err(error) if is_passing(&error) => {
+            Err(error) if can_retry_commit(&error) => {
                 tracing::debug!(unit = %self.unit, %error, "failed to commit offsets; will retry");
                 self.is_dirty = true;
                 Ok(false)
@@ -583,7 +581,7 @@ impl Sink<'_> {
 }
 
 /// Whether the next poll or commit may succeed. If the group has removed the task, other tasks read the records again.
-fn is_passing(error: &ottla_client::Error) -> bool {
+fn can_retry_commit(error: &ottla_client::Error) -> bool {
     error.is_retriable()
         || matches!(
             error.code(),

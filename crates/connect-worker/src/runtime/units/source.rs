@@ -10,21 +10,21 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesOrdered;
 use ottla_client::{Cluster, Delivery, Producer, ProducerRecord};
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Guard, Plugin, SourceKey, SourceTask, offset_tombstone};
 use ottla_connect_api::data::Record;
 use ottla_connect_api::position::{CompactRecord, SourcePosition};
 use ottla_connect_api::warnings::Warning;
+use ottla_connect_api::{ClassifiedError, DataError, ErrorClass};
 use ottla_env::time::{self, Instant};
 use ottla_env::watch;
 use tokio::task::coop::unconstrained;
 
 use super::Wish;
-use super::errors::{Errors, Failure, Stage};
-use super::halt::{Halt, is_of_record};
+use super::errors::{Errors, Failure, SKIPPED, Stage};
 use super::pipeline::{Encoded, Pipeline};
 use super::stall::Stalls;
+use super::task_error::{TaskError, class_of};
 use super::topics::{InFlight, Topics};
 use crate::runtime::context::Context;
 use crate::runtime::counters::TaskCounters;
@@ -40,11 +40,6 @@ const MAX_UNACKNOWLEDGED: usize = 64;
 /// acknowledgments, and stores positions in the last.
 const PARTS: u32 = 3;
 const UNACKNOWLEDGED: &str = "the brokers are not acknowledging its records";
-const SKIPPED: Warning = Warning {
-    code: "record_skipped",
-    message: "skipped a record that could not be converted, transformed or written",
-    remedy: "set errors.log.enable=true to log the cause, or errors.tolerance=none to fail the task",
-};
 const HEADERS_ENCODED: Warning = Warning {
     code: "header_encoded",
     message: "replicated header values as Base64 text",
@@ -96,13 +91,13 @@ pub(super) async fn run(
     (guard, stalls): (Arc<dyn Guard>, &Stalls),
     generation: u64,
     mut wishes: watch::Receiver<Wish>,
-) -> Result<(), Halt> {
+) -> Result<(), TaskError> {
     let transactions = Transactions::new(context, plugin, connector)?;
     let producer = match &transactions {
         Some(transactions) => context.config.transactional_producer(connector, unit, transactions.interval()),
         None => context.config.producer(connector, &format!("connector-producer-{unit}")),
     };
-    let producer = producer.map_err(Halt::lasting)?;
+    let producer = producer.map_err(TaskError::needs_operator)?;
     // The task waits for brokers that cannot be reached yet.
     let cluster = Cluster::lazy(&producer.client)?;
     let producer = Producer::with_cluster(producer, cluster)?;
@@ -115,10 +110,10 @@ pub(super) async fn run(
     let offsets = SourceOffsets::open(context, &unit.connector, connector).await;
     let offsets = Arc::new(offsets.map_err(|fault| DataError::new(fault.message))?);
     let stored = offsets.all().await.map_err(|fault| DataError::new(fault.message))?;
-    plugin.check_offsets(config, &stored).map_err(Halt::lasting)?;
+    plugin.check_offsets(config, &stored).map_err(TaskError::needs_operator)?;
     drop(stored);
-    let topics = Topics::new(context, connector, producer.cluster().clone()).map_err(Halt::lasting)?;
-    let pipeline = Pipeline::new(context, connector).map_err(Halt::lasting)?;
+    let topics = Topics::new(context, connector, producer.cluster().clone()).map_err(TaskError::needs_operator)?;
+    let pipeline = Pipeline::new(context, connector).map_err(TaskError::needs_operator)?;
     let mut source = Source {
         context,
         unit,
@@ -134,7 +129,7 @@ pub(super) async fn run(
         offsets: Arc::clone(&offsets),
         transactions,
     };
-    let mut task = plugin.source_task(config.clone(), offsets).map_err(Halt::lasting)?;
+    let mut task = plugin.source_task(config.clone(), offsets).map_err(TaskError::needs_operator)?;
     task.guard(guard);
     stalls.retries.get_or_init(|| task.health());
     let writing = Box::pin(async {
@@ -161,7 +156,7 @@ pub(super) async fn run(
 }
 
 impl Source<'_> {
-    async fn follow(&mut self, task: &mut dyn SourceTask, wishes: &mut watch::Receiver<Wish>) -> Result<(), Halt> {
+    async fn follow(&mut self, task: &mut dyn SourceTask, wishes: &mut watch::Receiver<Wish>) -> Result<(), TaskError> {
         let interval = self.transactions.as_ref().and_then(Transactions::interval);
         let interval = interval.unwrap_or(self.context.config.offset_flush_interval);
         let mut store_at = Instant::now() + interval;
@@ -212,7 +207,7 @@ impl Source<'_> {
                     }
                     Some(acknowledged) = self.sent.next() => self.acknowledge(task, acknowledged)?,
                     polled = task.poll_compact(), if !is_full => {
-                        let polled = polled.map_err(|cause| Halt::new(cause, !task.needs_user()));
+                        let polled = polled.map_err(|cause| TaskError::new(cause, !task.needs_user()));
                         self.send_in_time(polled?, wishes).await?;
                         self.end_transaction(task, wishes).await?;
                         if task.wants_commit() {
@@ -225,7 +220,7 @@ impl Source<'_> {
     }
 
     /// Stores positions, with the records if there are transactions.
-    async fn save(&mut self, task: &mut dyn SourceTask, wishes: &watch::Receiver<Wish>) -> Result<(), Halt> {
+    async fn save(&mut self, task: &mut dyn SourceTask, wishes: &watch::Receiver<Wish>) -> Result<(), TaskError> {
         match &self.transactions {
             None => self.store(task).await,
             Some(transactions) if transactions.may_end() => self.commit_in_time(task, wishes).await,
@@ -240,7 +235,11 @@ impl Source<'_> {
 
     /// Sends the records of a poll. A task that shall end gives up if the brokers do not take them: its next run polls
     /// them again.
-    async fn send_in_time(&mut self, records: Vec<CompactRecord>, wishes: &watch::Receiver<Wish>) -> Result<(), Halt> {
+    async fn send_in_time(
+        &mut self,
+        records: Vec<CompactRecord>,
+        wishes: &watch::Receiver<Wish>,
+    ) -> Result<(), TaskError> {
         self.stalls.pending.blocked(UNACKNOWLEDGED);
         let late = late(wishes.clone(), self.patience());
         tokio::select! {
@@ -255,7 +254,7 @@ impl Source<'_> {
     }
 
     /// Sends the records of a poll. If one fails the task, the positions of those before it are stored all the same.
-    async fn send(&mut self, records: Vec<CompactRecord>) -> Result<(), Halt> {
+    async fn send(&mut self, records: Vec<CompactRecord>) -> Result<(), TaskError> {
         let with_topic = records.iter().filter(|record| !record.record.topic.is_empty());
         self.errors.counters.read.add(with_topic.count() as u64);
         let (mut sent, mut outcome, mut topic) = (Vec::new(), Ok(()), String::new());
@@ -269,9 +268,9 @@ impl Source<'_> {
                     Ok(None) => Ok(None),
                     Ok(Some(record)) => match &self.pipeline.encode(record).await {
                         Ok(encoded) => self.produce(record, encoded, &mut poll).await,
-                        Err(failure) => tolerate(&self.errors, failure, &topic).map(|()| None),
+                        Err(failure) => self.errors.skip(failure, &topic).map(|()| None),
                     },
-                    Err(failure) => tolerate(&self.errors, failure, &topic).map(|()| None),
+                    Err(failure) => self.errors.skip(failure, &topic).map(|()| None),
                 }
             };
             match delivery {
@@ -302,7 +301,12 @@ impl Source<'_> {
         outcome
     }
 
-    async fn produce(&mut self, record: &Record, encoded: &Encoded, poll: &mut Poll) -> Result<Option<Delivery>, Halt> {
+    async fn produce(
+        &mut self,
+        record: &Record,
+        encoded: &Encoded,
+        poll: &mut Poll,
+    ) -> Result<Option<Delivery>, TaskError> {
         let topic = &record.topic;
         if poll.prepared.as_ref() != Some(topic) {
             self.begin_transaction(topic)?;
@@ -326,15 +330,15 @@ impl Source<'_> {
         };
         match self.producer.send(record).await {
             Ok(delivery) => Ok(Some(delivery)),
-            Err(error) => skip(&self.errors, self.class, &error, topic).map(|()| None),
+            Err(error) => self.errors.skip(&failure(self.class, &error), topic).map(|()| None),
         }
     }
 
-    fn acknowledge(&mut self, task: &mut dyn SourceTask, acknowledged: Acknowledged) -> Result<(), Halt> {
+    fn acknowledge(&mut self, task: &mut dyn SourceTask, acknowledged: Acknowledged) -> Result<(), TaskError> {
         let records = acknowledged.map_err(|failure| {
             // Later positions would cover the records that are lost.
             self.sent = FuturesOrdered::new();
-            failure.halt()
+            failure.error.into()
         })?;
         self.stalls.pending.working();
         let mut records = records.into_iter().peekable();
@@ -359,7 +363,7 @@ impl Source<'_> {
     }
 
     /// Waits a while until all records are acknowledged, and stores the positions of those that are.
-    async fn store(&mut self, task: &mut dyn SourceTask) -> Result<(), Halt> {
+    async fn store(&mut self, task: &mut dyn SourceTask) -> Result<(), TaskError> {
         let mut outcome = Ok(());
         let patience = self.patience();
         let acknowledging = async {
@@ -442,20 +446,8 @@ fn newest(sent: &[Sent]) -> Vec<(SourceKey, SourceKey)> {
 }
 
 fn failure(class: &str, error: &ottla_client::Error) -> Failure {
-    let (class, cause) = (class.to_owned(), transactions::failed(error.clone()).cause);
-    Failure { stage: Stage::KafkaProduce, class, cause, may_pass: !is_of_record(error), is_tolerable: true }
-}
-
-/// Skips a record that cannot be sent, or returns the error that fails the task. A record that could be sent later is
-/// never skipped.
-fn skip(errors: &Errors, class: &str, error: &ottla_client::Error, topic: &str) -> Result<(), Halt> {
-    let failure = failure(class, error);
-    if error.is_retriable() { Err(failure.halt()) } else { tolerate(errors, &failure, topic) }
-}
-
-/// Reports a skipped record in the status, because a source has no dead letter queue.
-fn tolerate(errors: &Errors, failure: &Failure, topic: &str) -> Result<(), Halt> {
-    errors.skip(failure, topic).inspect(|()| SKIPPED.report(TOLERANCE.name))
+    let error = ClassifiedError::new(class_of(error), transactions::failed(error.clone()));
+    Failure { stage: Stage::KafkaProduce, class: class.to_owned(), error }
 }
 
 /// Waits until the brokers have the records of a poll.
@@ -471,7 +463,7 @@ async fn acknowledged(
         let offset = match delivery {
             None => None,
             Some(delivery) => match delivery.wait().await {
-                Err(error) if is_tolerant && !error.is_retriable() => {
+                Err(error) if is_tolerant && class_of(&error) == ErrorClass::InvalidRecord => {
                     tracing::warn!(%error, class, "skipped a record that the brokers rejected");
                     counters.errors.add(1);
                     counters.skipped.add(1);
@@ -512,9 +504,12 @@ mod tests {
         let errors = Errors::new(&Unit::task("a", 0), &tolerant).unwrap();
         let late = Error::Timeout { what: "finding topic t".to_owned(), after: Duration::from_secs(1), last: None };
         let large = Error::RecordTooLarge { bytes: 2, limit: 1, property: "max.request.size" };
-        assert!(skip(&errors, "Source", &late, "t").is_err());
+        let denied = Error::broker("topic t", ottla_client::ErrorCode::TopicAuthorizationFailed.code(), None);
+        for error in [late, denied] {
+            assert!(errors.skip(&failure("Source", &error), "t").is_err());
+        }
         let task = ottla_env::diagnostic::Diagnostics::default();
-        assert!(task.sync_scope(|| skip(&errors, "Source", &large, "t")).is_ok());
+        assert!(task.sync_scope(|| errors.skip(&failure("Source", &large), "t")).is_ok());
         assert_eq!(task.count("record_skipped"), 1);
     }
 }

@@ -17,13 +17,13 @@ use ottla_connect_api::converters::projection::is_field_of;
 use ottla_connect_api::converters::{ProtobufCodec, Role, memory_bytes, parse_stored, projecting_converter};
 use ottla_connect_api::data::{Data, Schema, Type, Value as ConnectValue};
 use ottla_connect_api::framing::Headers;
-use ottla_connect_api::{Converter, DataError, SchemaStore};
+use ottla_connect_api::{ClassifiedError, Converter, DataError, SchemaStore};
 use ottla_env::share::Kept;
 use ottla_env::task;
 use ottla_schemas::Schema as AnySchema;
 use ottla_streams::runtime::work_memory;
 pub(crate) use reader::{Access, MessageId, ReaderSchema};
-use registry::{Failure, WatchedRegistry, convert};
+use registry::WatchedRegistry;
 pub(super) use schema::TypeReader;
 
 use super::{FormatError, FormatName, Layout, Part};
@@ -141,14 +141,14 @@ impl Connect {
         };
         let value = value.map_err(|cause| FormatError::Serialize(message(cause)))?;
         let bytes = match &self.codec {
-            Codec::Plain(codec) => codec.encode(&value).map_err(Failure::Record),
+            Codec::Plain(codec) => codec.encode(&value).map_err(ClassifiedError::invalid_record),
             Codec::Converter(converter) => {
-                convert(converter.to_bytes(topic, &Data { schema: Some(self.schema.clone()), value }))
+                task::wait(converter.to_bytes_classified(topic, &Data { schema: Some(self.schema.clone()), value }))
             }
         };
-        bytes.map_err(|failure| match failure {
-            Failure::Record(DataError(cause)) => FormatError::Serialize(message(cause)),
-            Failure::Registry(DataError(cause)) => FormatError::Registry(message(cause)),
+        bytes.map_err(|error| match error.is_invalid_record() {
+            true => FormatError::Serialize(message(error.message)),
+            false => FormatError::Registry(message(error.message)),
         })
     }
 
@@ -156,11 +156,13 @@ impl Connect {
         let message = |cause: String| format!("Cannot decode a record of topic {topic}: {cause}");
         let data = match &self.codec {
             Codec::Plain(codec) => codec.decode(bytes),
-            Codec::Converter(converter) => match convert(converter.to_data_with_headers(topic, headers, Some(bytes))) {
-                Ok(data) => Ok(data),
-                Err(Failure::Record(error)) => Err(error),
-                Err(Failure::Registry(DataError(cause))) => return Err(FormatError::Registry(message(cause))),
-            },
+            Codec::Converter(converter) => {
+                match task::wait(converter.to_data_with_headers(topic, headers, Some(bytes))) {
+                    Ok(data) => Ok(data),
+                    Err(error) if error.is_invalid_record() => Err(error.into()),
+                    Err(error) => return Err(FormatError::Registry(message(error.message))),
+                }
+            }
         };
         if let (Some(reader), Ok(Data { schema: Some(writer), value })) = (&self.reader, &data) {
             reader.observe_record(writer, value);

@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 
 use ottla_connect_api::converters::projection::UNREAD;
 use ottla_connect_api::data::{Field as ConnectField, Schema, Type, Value as ConnectValue};
-use ottla_connect_api::framing::{Headers, SchemaId, Side, schema_in};
-use ottla_connect_api::{SchemaStore, StoredSchema};
+use ottla_connect_api::framing::{Headers, SchemaId, SchemaKey, Side, schema_in};
+use ottla_connect_api::{DataError, SchemaStore, StoredSchema};
 use ottla_env::diagnostic::{Diagnostic, Diagnostics};
 use ottla_env::task;
 use ottla_schemas::Schema as AnySchema;
@@ -42,27 +42,29 @@ const NEGATIVE: &str =
 
 /// The schema of a key or value, and the position of its message type if the schema is Protobuf.
 #[derive(Debug, Clone)]
-pub(crate) struct MessageId(SchemaId, Vec<i32>);
+pub(crate) struct MessageId(SchemaId, Vec<i32>, Side);
 
 impl MessageId {
     pub(crate) fn of(side: Side, bytes: &[u8], headers: &Headers) -> Option<Self> {
         let (id, data) = schema_in(side, bytes, headers)?;
-        Some(Self(id, read_message_indexes(&mut &*data)?))
+        Some(Self(id, read_message_indexes(&mut &*data)?, side))
     }
 
     /// The name of a sampled message if a Protobuf file has it, or else that of the file's first message.
     pub(crate) fn name_in(
+        topic: &str,
         sampled: Option<&Self>,
         file: StoredSchema,
         registry: &dyn SchemaStore,
     ) -> Result<Option<String>, FormatError> {
         let AnySchema::Protobuf(file) = parse(file)? else { return Ok(None) };
-        let name = sampled.map(|sampled| sampled.name(registry)).transpose()?.flatten();
+        let name = sampled.map(|sampled| sampled.name(topic, registry)).transpose()?.flatten();
         Ok(name.filter(|name| file.message_indexes(name).is_some()).or_else(|| file.message_name(&[0])))
     }
 
-    fn name(&self, registry: &dyn SchemaStore) -> Result<Option<String>, FormatError> {
-        let schema = task::wait(registry.schema_of_record(self.0))?.map(parse).transpose()?;
+    fn name(&self, topic: &str, registry: &dyn SchemaStore) -> Result<Option<String>, FormatError> {
+        let stored = task::wait(registry.schema_of_record(SchemaKey::new(self.0, topic, self.2)));
+        let schema = stored.map_err(DataError::from)?.map(parse).transpose()?;
         Ok(if let Some(AnySchema::Protobuf(schema)) = schema { schema.message_name(&self.1) } else { None })
     }
 }
@@ -104,6 +106,7 @@ impl ReaderSchema {
 
     /// `None` if the format has no schemas. The caller may block.
     pub(crate) fn new(
+        topic: &str,
         format: FormatName,
         stored: StoredSchema,
         access: Access<'_>,
@@ -118,7 +121,7 @@ impl ReaderSchema {
             message = file.message_name(&[1]).and(file.message_name(&[0])).map(|first| (first, vec![0]));
             if let Access::Scan(Some(sampled)) = access
                 && (message.is_some() || sampled.1 != [0])
-                && let Some(name) = sampled.name(registry)?.filter(|name| file.message_indexes(name).is_some())
+                && let Some(name) = sampled.name(topic, registry)?.filter(|name| file.message_indexes(name).is_some())
             {
                 message = Some((name, sampled.1.clone()));
             }

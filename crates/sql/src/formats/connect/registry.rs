@@ -1,44 +1,19 @@
-//! [`convert`]: tells a failure of the schema registry from an invalid record. The public error type of converters is
-//! only a text, but a query may skip only invalid records.
+//! [`WatchedRegistry`]: a schema registry for conversions that hold a memory reservation.
 
-use std::cell::Cell;
 use std::sync::Arc;
 
-use ottla_connect_api::framing::SchemaId;
+use ottla_connect_api::framing::SchemaKey;
 use ottla_connect_api::{DataError, SchemaStore, StoreError, StoredSchema, Versions, Work};
-use ottla_env::task;
 use ottla_schemas::SchemaType;
 use ottla_streams::runtime::work_memory;
 
-type Request<'a, T> = Work<'a, Result<T, DataError>>;
+type Request<'a, T, E = DataError> = Work<'a, Result<T, E>>;
 
-tokio::task_local! {
-    /// Whether a request of the current conversion has failed. An unknown schema ID is not a failure.
-    static HAS_FAILED: Cell<bool>;
+fn watch<'a, T: Send + 'a, E: Send + 'a>(request: Request<'a, T, E>) -> Request<'a, T, E> {
+    Box::pin(work_memory::request(request))
 }
 
-/// Why a conversion has failed.
-pub(super) enum Failure {
-    Record(DataError),
-    /// The registry is unavailable or has refused a request, so the record may be valid.
-    Registry(DataError),
-}
-
-/// Runs a conversion whose converter has a [`WatchedRegistry`].
-pub(super) fn convert<T>(conversion: Request<'_, T>) -> Result<T, Failure> {
-    let classify = |error| if HAS_FAILED.with(Cell::get) { Failure::Registry(error) } else { Failure::Record(error) };
-    HAS_FAILED.sync_scope(Cell::new(false), || task::wait(conversion).map_err(classify))
-}
-
-fn watch<'a, T: 'a, E: 'a>(request: Work<'a, Result<T, E>>) -> Work<'a, Result<T, E>> {
-    Box::pin(async move {
-        work_memory::request(request).await.inspect_err(|_| {
-            let _ = HAS_FAILED.try_with(|has_failed| has_failed.set(true));
-        })
-    })
-}
-
-/// A schema registry that reports its failures to [`convert`].
+/// A schema registry whose requests do not delay the large rows of other queries.
 #[derive(Debug)]
 pub(super) struct WatchedRegistry {
     store: Arc<dyn SchemaStore>,
@@ -55,16 +30,20 @@ impl SchemaStore for WatchedRegistry {
         watch(self.store.schema(id))
     }
 
-    fn schema_of_record(&self, id: SchemaId) -> Request<'_, Option<StoredSchema>> {
-        watch(self.store.schema_of_record(id))
+    fn schema_of_record(&self, key: SchemaKey) -> Request<'_, Option<StoredSchema>, StoreError> {
+        watch(self.store.schema_of_record(key))
     }
 
-    fn recent_versions<'a>(&'a self, subject: &'a str) -> Request<'a, Versions> {
+    fn recent_versions<'a>(&'a self, subject: &'a str) -> Request<'a, Versions, StoreError> {
         watch(self.store.recent_versions(subject))
     }
 
     fn latest<'a>(&'a self, subject: &'a str) -> Request<'a, Option<(i32, StoredSchema)>> {
         watch(self.store.latest(subject))
+    }
+
+    fn resolve_latest<'a>(&'a self, subject: &'a str) -> Request<'a, Option<(i32, StoredSchema)>, StoreError> {
+        watch(self.store.resolve_latest(subject))
     }
 
     fn id_of<'a>(&'a self, subject: &'a str, kind: SchemaType, text: &'a str, may_register: bool) -> Request<'a, i32> {
@@ -81,7 +60,7 @@ impl SchemaStore for WatchedRegistry {
         watch(self.store.resolve_id(subject, kind, text, may_register))
     }
 
-    fn check_rules(&self, id: i32) -> Request<'_, ()> {
+    fn check_rules(&self, id: i32) -> Request<'_, (), StoreError> {
         watch(self.store.check_rules(id))
     }
 

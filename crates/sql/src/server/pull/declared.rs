@@ -84,7 +84,7 @@ impl Engine {
         }
         let reader = match of_values.zip(self.schemas.as_deref()) {
             Some(((format, stored), registry)) => {
-                ReaderSchema::new(format, stored, access, registry).map_err(|error| refused(&error))?
+                ReaderSchema::new(topic, format, stored, access, registry).map_err(|error| refused(&error))?
             }
             None => None,
         };
@@ -150,7 +150,7 @@ fn protobuf_key(
     if fields.is_ok_and(|fields| fields.columns.iter().all(|column| column.name == KEY)) {
         return Ok(None);
     }
-    let Some(name) = MessageId::name_in(sampled, file, registry)? else { return Ok(None) };
+    let Some(name) = MessageId::name_in(topic, sampled, file, registry)? else { return Ok(None) };
     let mut whole = format.with_schema_name(&name).infer(Part::Key, Wrapping::Unwrapped, topic, registry)?;
     Ok(whole.columns.pop().map(|column| (name, column.sql_type)))
 }

@@ -23,12 +23,12 @@ use read::ValueReader;
 use write::ValueWriter;
 
 use super::properties::{IGNORE_DEFAULT, with_registry_properties};
-use super::{Cache, Format, Registry, Renames, cache, fixed, framed, invalid, memory_bytes};
+use super::{Cache, Format, Registry, Renames, cache, fixed, framed, invalid, memory_bytes, unusable};
 use crate::config::Config;
 use crate::converters::ConverterClass;
 use crate::data::{Data, Schema, Value};
-use crate::framing::{Headers, SchemaId};
-use crate::{Converter, DataError};
+use crate::framing::{Headers, SchemaKey};
+use crate::{ClassifiedError, Converter, DataError};
 
 /// The schema of a value without a schema.
 const ANYTHING_TEXT: &str = include_str!("anything.avsc");
@@ -121,17 +121,17 @@ struct AvroConverter {
     options: Options,
     /// By topic and address of the schema.
     writers: Cache<(String, usize), Arc<Writer>>,
-    readers: Cache<SchemaId, Arc<Reader>>,
+    readers: Cache<SchemaKey, Arc<Reader>>,
 }
 
 impl AvroConverter {
-    async fn writer(&self, topic: &str, schema: Option<&Arc<Schema>>) -> Result<Arc<Writer>, DataError> {
+    async fn writer(&self, topic: &str, schema: Option<&Arc<Schema>>) -> Result<Arc<Writer>, ClassifiedError> {
         let key = (topic.to_owned(), schema.map_or(0, |schema| Arc::as_ptr(schema) as usize));
         if let Some(writer) = self.writers.get(&key) {
             return Ok(writer);
         }
         let avro = match schema {
-            Some(schema) => define(self.options, schema)?,
+            Some(schema) => define(self.options, schema).map_err(unusable)?,
             None => anything()?,
         };
         let record = match &avro.root().kind {
@@ -142,39 +142,40 @@ impl AvroConverter {
         let record = record.map(|named| named.name.to_string());
         let (id, schema_of_id) = self.registry.writer(topic, record.as_deref(), AnySchema::Avro(avro)).await?;
         let AnySchema::Avro(avro) = schema_of_id else {
-            return Err(DataError::new("the latest schema of the subject is not an Avro schema"));
+            return Err(ClassifiedError::needs_operator("the latest schema of the subject is not an Avro schema"));
         };
         let writer = Arc::new(Writer { id, avro, _schema: schema.cloned() });
         self.writers.try_put(key, writer.clone(), writer.avro.memory_bytes());
         Ok(writer)
     }
 
-    async fn load_reader(&self, topic: &str, id: SchemaId) -> Result<Arc<Reader>, DataError> {
-        let AnySchema::Avro(avro) = self.registry.reader(id, SchemaType::Avro).await? else {
-            return Err(DataError::new(format!("schema {id} is not an Avro schema")));
+    async fn load_reader(&self, topic: &str, key: SchemaKey) -> Result<Arc<Reader>, ClassifiedError> {
+        let AnySchema::Avro(avro) = self.registry.reader(&key, SchemaType::Avro).await? else {
+            return Err(unusable(format!("schema {} is not an Avro schema", key.id)));
         };
         let reader = Arc::new(match self.registry.target.as_ref().filter(|_| !is_anything(&avro)) {
-            None => Reader::new(self.options, avro)?,
+            None => Reader::new(self.options, avro).map_err(unusable)?,
             Some(target) => {
-                let (mut schema, needs_renames) = Adopter::project(self.options, &avro, target, &Renames::default())?;
+                let (mut schema, needs_renames) =
+                    Adopter::project(self.options, &avro, target, &Renames::default()).map_err(unusable)?;
                 if needs_renames {
-                    let renames = self.registry.renames(topic, id).await?;
-                    (schema, _) = Adopter::project(self.options, &avro, target, &renames)?;
+                    let renames = self.registry.renames(topic, key.id).await?;
+                    (schema, _) = Adopter::project(self.options, &avro, target, &renames).map_err(unusable)?;
                 }
                 Reader { avro, schema: Some(schema.into()) }
             }
         });
         let bytes = reader.avro.memory_bytes() + reader.schema.as_deref().map_or(0, memory_bytes);
-        self.readers.try_put(id, reader.clone(), bytes);
+        self.readers.try_put(key, reader.clone(), bytes);
         Ok(reader)
     }
 }
 
 impl Format for AvroConverter {
-    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
+    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, ClassifiedError> {
         if data.value == Value::Null {
             return match &data.schema {
-                Some(schema) if !schema.is_optional => Err(DataError::new("a required value is null")),
+                Some(schema) if !schema.is_optional => Err(unusable("a required value is null")),
                 _ => Ok(None),
             };
         }
@@ -183,23 +184,23 @@ impl Format for AvroConverter {
         let values = ValueWriter { options: self.options, avro: &writer.avro };
         // Bytes alone have no length before them.
         if let (Kind::Primitive(Primitive::Bytes), Value::Bytes(bytes)) = (&root.kind, &data.value) {
-            let rescaled = values.rescaled(root, data.schema.as_deref(), bytes)?;
+            let rescaled = values.rescaled(root, data.schema.as_deref(), bytes).map_err(unusable)?;
             return Ok(Some(framed(writer.id, rescaled.as_deref().unwrap_or(bytes))));
         }
-        let json = values.value(root, data.schema.as_deref(), &data.value)?;
-        encode(&writer.avro, &json).map(|bytes| Some(framed(writer.id, &bytes))).map_err(invalid)
+        let json = values.value(root, data.schema.as_deref(), &data.value).map_err(unusable)?;
+        encode(&writer.avro, &json).map(|bytes| Some(framed(writer.id, &bytes))).map_err(unusable)
     }
 
-    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, DataError> {
-        let (id, data) = self.registry.unframed(headers, bytes).await?;
-        let reader = match self.readers.get(&id) {
+    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, ClassifiedError> {
+        let (key, data) = self.registry.unframed(topic, headers, bytes).await?;
+        let reader = match self.readers.get(&key) {
             Some(reader) => reader,
-            None => Box::pin(self.load_reader(topic, id)).await?,
+            None => Box::pin(self.load_reader(topic, key)).await?,
         };
         let root = reader.avro.root();
         if root.kind == Kind::Primitive(Primitive::Bytes) {
             return Ok(Data { schema: reader.schema.clone(), value: Value::Bytes(data.to_vec().into()) });
         }
-        reader.read(&mut &*data)
+        reader.read(&mut &*data).map_err(unusable)
     }
 }

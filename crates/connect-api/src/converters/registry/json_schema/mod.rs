@@ -13,13 +13,13 @@ use ottla_schemas::json_schema::Schema as JsonSchema;
 use ottla_schemas::{Schema as AnySchema, SchemaType};
 
 use super::properties::{IGNORE_DEFAULT, with_registry_properties};
-use super::{Budget, Cache, Format, Registry, Renames, cache, framed, invalid, memory_bytes};
+use super::{Budget, Cache, Format, Registry, Renames, cache, framed, invalid, memory_bytes, unusable};
 use crate::config::Config;
 use crate::converters::ConverterClass;
 use crate::converters::json::{Dialect, Registered, Unions, ValueReader, ValueWriter};
 use crate::data::{Data, Schema, Value};
-use crate::framing::{Headers, SchemaId};
-use crate::{Converter, DataError};
+use crate::framing::{Headers, SchemaKey};
+use crate::{ClassifiedError, Converter, DataError};
 
 pub(in crate::converters) static CLASS: ConverterClass = ConverterClass {
     name: "io.confluent.connect.json.JsonSchemaConverter",
@@ -76,24 +76,24 @@ struct JsonSchemaConverter {
     reader: ValueReader,
     /// By topic and address of the schema, which keeps its address as long as it is here.
     ids: Cache<(String, usize), (Arc<Schema>, i32)>,
-    schemas: Cache<SchemaId, Arc<Registered>>,
+    schemas: Cache<SchemaKey, Arc<Registered>>,
 }
 
 impl JsonSchemaConverter {
-    async fn id(&self, topic: &str, schema: &Arc<Schema>) -> Result<i32, DataError> {
+    async fn id(&self, topic: &str, schema: &Arc<Schema>) -> Result<i32, ClassifiedError> {
         let key = (topic.to_owned(), Arc::as_ptr(schema) as usize);
         if let Some((_, id)) = self.ids.get(&key) {
             return Ok(id);
         }
-        let json = AnySchema::Json(define(self.options, schema)?);
+        let json = AnySchema::Json(define(self.options, schema).map_err(unusable)?);
         let (id, _) = self.registry.writer(topic, schema.name.as_deref(), json).await?;
         self.ids.try_put(key, (schema.clone(), id), memory_bytes(schema));
         Ok(id)
     }
 
-    async fn load_schema(&self, topic: &str, id: SchemaId) -> Result<Arc<Registered>, DataError> {
-        let AnySchema::Json(json) = self.registry.reader(id, SchemaType::Json).await? else {
-            return Err(DataError::new(format!("schema {id} is not a JSON Schema")));
+    async fn load_schema(&self, topic: &str, key: SchemaKey) -> Result<Arc<Registered>, ClassifiedError> {
+        let AnySchema::Json(json) = self.registry.reader(&key, SchemaType::Json).await? else {
+            return Err(unusable(format!("schema {} is not a JSON Schema", key.id)));
         };
         let target = self.registry.target.as_ref();
         let adopt = |renames: Option<&Renames>| {
@@ -101,40 +101,43 @@ impl JsonSchemaConverter {
             adopter.orders = renames.map(|renames| &renames.unions);
             Ok::<_, DataError>((Arc::new(adopter.schema(json.root(), target)?), adopter.branches, adopter.needs_orders))
         };
-        let (mut schema, mut branches, needs_orders) = adopt(None)?;
+        let (mut schema, mut branches, needs_orders) = adopt(None).map_err(unusable)?;
         if needs_orders {
-            let renames = self.registry.renames(topic, id).await?;
-            (schema, branches, _) = adopt(Some(&renames))?;
+            let renames = self.registry.renames(topic, key.id).await?;
+            (schema, branches, _) = adopt(Some(&renames)).map_err(unusable)?;
         }
         let unions = (!branches.is_empty()).then(|| Unions::new(json, branches));
         let bytes = memory_bytes(&schema) + unions.as_ref().map_or(0, Unions::memory_bytes);
         let preserves_additional = self.options.preserves_additional;
         let registered = Arc::new(Registered { schema, unions, is_projected: target.is_some(), preserves_additional });
-        self.schemas.try_put(id, Arc::clone(&registered), bytes);
+        self.schemas.try_put(key, Arc::clone(&registered), bytes);
         Ok(registered)
     }
 }
 
 impl Format for JsonSchemaConverter {
-    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
+    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, ClassifiedError> {
         let Some(schema) = &data.schema else {
             return match data.value {
                 Value::Null => Ok(None),
-                _ => Err(DataError::new("JsonSchemaConverter requires a schema")),
+                _ => Err(unusable("JsonSchemaConverter requires a schema")),
             };
         };
         let mut text = String::new();
-        self.writer.value(&mut text, Some(schema), &data.value, 0)?;
+        self.writer.value(&mut text, Some(schema), &data.value, 0).map_err(unusable)?;
         Ok(Some(framed(self.id(topic, schema).await?, text.as_bytes())))
     }
 
-    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, DataError> {
-        let (id, data) = self.registry.unframed(headers, bytes).await?;
-        let registered = match self.schemas.get(&id) {
+    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, ClassifiedError> {
+        let (key, data) = self.registry.unframed(topic, headers, bytes).await?;
+        let registered = match self.schemas.get(&key) {
             Some(registered) => registered,
-            None => Box::pin(self.load_schema(topic, id)).await?,
+            None => Box::pin(self.load_schema(topic, key)).await?,
         };
-        let text = std::str::from_utf8(&data).map_err(|_| DataError::new("the data is not valid UTF-8"))?;
-        Ok(Data { value: self.reader.record(&registered, text)?, schema: Some(Arc::clone(&registered.schema)) })
+        let text = std::str::from_utf8(&data).map_err(|_| unusable("the data is not valid UTF-8"))?;
+        Ok(Data {
+            value: self.reader.record(&registered, text).map_err(unusable)?,
+            schema: Some(Arc::clone(&registered.schema)),
+        })
     }
 }

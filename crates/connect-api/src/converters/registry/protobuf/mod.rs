@@ -22,14 +22,14 @@ use shape::Shape;
 use write::ValueWriter;
 
 use super::properties::{IGNORE_DEFAULT, with_registry_properties};
-use super::{Cache, Format, Registry, Renames, cache, fixed, framed, invalid, memory_bytes};
+use super::{Cache, Format, Registry, Renames, cache, fixed, framed, invalid, memory_bytes, unusable};
 use crate::config::Config;
 use crate::converters::ConverterClass;
 use crate::converters::filling::Filling;
 use crate::converters::projection::Target;
 use crate::data::{Data, Schema, Value};
-use crate::framing::{Headers, SchemaId};
-use crate::{Converter, DataError};
+use crate::framing::{Headers, SchemaKey};
+use crate::{ClassifiedError, Converter, DataError};
 
 pub(in crate::converters) static CLASS: ConverterClass = ConverterClass {
     name: "io.confluent.connect.protobuf.ProtobufConverter",
@@ -102,7 +102,7 @@ struct ProtobufConverter {
     /// By topic and address of the schema.
     writers: Cache<(String, usize), Arc<Writer>>,
     /// By id and the path to the message.
-    readers: Cache<(SchemaId, Vec<i32>), Arc<Message>>,
+    readers: Cache<(SchemaKey, Vec<i32>), Arc<Message>>,
 }
 
 impl Message {
@@ -145,38 +145,39 @@ impl Message {
 }
 
 impl ProtobufConverter {
-    async fn writer(&self, topic: &str, schema: &Arc<Schema>) -> Result<Arc<Writer>, DataError> {
+    async fn writer(&self, topic: &str, schema: &Arc<Schema>) -> Result<Arc<Writer>, ClassifiedError> {
         let key = (topic.to_owned(), Arc::as_ptr(schema) as usize);
         if let Some(writer) = self.writers.get(&key) {
             return Ok(writer);
         }
-        let (own, name) = define(self.options, schema)?;
+        let (own, name) = define(self.options, schema).map_err(unusable)?;
         let own = AnySchema::Protobuf(own);
         let (id, AnySchema::Protobuf(protobuf)) = self.registry.writer(topic, Some(&name), own).await? else {
-            return Err(DataError::new("the latest schema of the subject is not a Protobuf schema"));
+            return Err(ClassifiedError::needs_operator("the latest schema of the subject is not a Protobuf schema"));
         };
         let indexes = protobuf.message_indexes(&name);
-        let indexes = indexes.ok_or_else(|| DataError::new(format!("the latest schema has no message {name}")))?;
-        let message = Message::new(self.options, &protobuf, name)?;
+        let indexes = indexes.ok_or_else(|| unusable(format!("the latest schema has no message {name}")))?;
+        let message = Message::new(self.options, &protobuf, name).map_err(unusable)?;
         let writer = Writer { id, indexes: write_message_indexes(&indexes), message, _schema: schema.clone() };
         let writer = Arc::new(writer);
         self.writers.try_put(key, writer.clone(), writer.message.memory_bytes);
         Ok(writer)
     }
 
-    async fn load_reader(&self, topic: &str, key: (SchemaId, Vec<i32>)) -> Result<Arc<Message>, DataError> {
-        let id = key.0;
-        let AnySchema::Protobuf(protobuf) = self.registry.reader(id, SchemaType::Protobuf).await? else {
-            return Err(DataError::new(format!("schema {id} is not a Protobuf schema")));
+    async fn load_reader(&self, topic: &str, key: (SchemaKey, Vec<i32>)) -> Result<Arc<Message>, ClassifiedError> {
+        let id = key.0.id;
+        let AnySchema::Protobuf(protobuf) = self.registry.reader(&key.0, SchemaType::Protobuf).await? else {
+            return Err(unusable(format!("schema {id} is not a Protobuf schema")));
         };
         let name = protobuf.message_name(&key.1);
-        let name = name.ok_or_else(|| DataError::new(format!("schema {id} has no message at {:?}", key.1)))?;
+        let name = name.ok_or_else(|| unusable(format!("schema {id} has no message at {:?}", key.1)))?;
         let target = self.registry.target.as_ref();
         let (mut message, needs_renames) =
-            Message::project(self.options, &protobuf, name, target, &Renames::default())?;
+            Message::project(self.options, &protobuf, name, target, &Renames::default()).map_err(unusable)?;
         if needs_renames {
             let renames = self.registry.renames(topic, id).await?;
-            (message, _) = Message::project(self.options, &protobuf, message.full_name, target, &renames)?;
+            (message, _) =
+                Message::project(self.options, &protobuf, message.full_name, target, &renames).map_err(unusable)?;
         }
         let message = Arc::new(message);
         self.readers.try_put(key, message.clone(), message.memory_bytes);
@@ -185,27 +186,27 @@ impl ProtobufConverter {
 }
 
 impl Format for ProtobufConverter {
-    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, DataError> {
+    async fn write(&self, topic: &str, data: &Data) -> Result<Option<Vec<u8>>, ClassifiedError> {
         let schema = match (&data.schema, &data.value) {
             (_, Value::Null) => return Ok(None),
-            (None, _) => return Err(DataError::new("ProtobufConverter requires a schema")),
+            (None, _) => return Err(unusable("ProtobufConverter requires a schema")),
             (Some(schema), _) => schema,
         };
         let writer = self.writer(topic, schema).await?;
-        let encoded = writer.message.encode(self.options, schema, &data.value)?;
+        let encoded = writer.message.encode(self.options, schema, &data.value).map_err(unusable)?;
         Ok(encoded.map(|encoded| framed(writer.id, &[writer.indexes.as_slice(), &encoded].concat())))
     }
 
-    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, DataError> {
-        let (id, data) = self.registry.unframed(headers, bytes).await?;
+    async fn read(&self, topic: &str, headers: &Headers, bytes: &[u8]) -> Result<Data, ClassifiedError> {
+        let (schema, data) = self.registry.unframed(topic, headers, bytes).await?;
         let mut data = &*data;
-        let indexes = read_message_indexes(&mut data)
-            .ok_or_else(|| DataError::new("the data does not identify a message type"))?;
-        let key = (id, indexes);
+        let indexes =
+            read_message_indexes(&mut data).ok_or_else(|| unusable("the data does not identify a message type"))?;
+        let key = (schema, indexes);
         let message = match self.readers.get(&key) {
             Some(message) => message,
             None => Box::pin(self.load_reader(topic, key)).await?,
         };
-        Ok(Data { schema: Some(message.schema.clone()), value: message.decode(data)? })
+        Ok(Data { schema: Some(message.schema.clone()), value: message.decode(data).map_err(unusable)? })
     }
 }

@@ -8,6 +8,7 @@ use super::options::ENUM;
 use super::shape::{Member, Shape, Slot};
 use crate::converters::filling::Filling;
 use crate::data::{DAY_MS, Decimal, Field, Logical, Moment, Schema, Type, Value};
+use crate::warnings::PARTIAL_DATE;
 
 /// The value of JSON. A missing one is a null. `None` if the JSON does not fit.
 pub(super) fn value(shape: &Shape, schema: &Schema, json: Option<&Json>, filling: &Filling) -> Option<Value> {
@@ -75,8 +76,13 @@ fn scalar(shape: &Shape, schema: &Schema, json: &Json) -> Option<Value> {
         }
         (Shape::Date, _) => {
             let (month, day) = (u32::try_from(part("month")?).ok()?, u32::try_from(part("day")?).ok()?);
-            let ms = Moment { year: part("year")?, month, day, ms: 0 }.to_ms();
-            Value::Int32(i32::try_from(ms / DAY_MS).ok()?)
+            let date = Moment { year: part("year")?, month, day, ms: 0 };
+            // The type allows zero for a missing year, month or day.
+            if !(1..=9999).contains(&date.year) || !(1..=12).contains(&month) || Moment::from_ms(date.to_ms()) != date {
+                PARTIAL_DATE.report("");
+                return schema.is_optional.then_some(Value::Null);
+            }
+            Value::Int32(i32::try_from(date.to_ms() / DAY_MS).ok()?)
         }
         (Shape::Time, _) => {
             let seconds = (part("hours")? * 60 + part("minutes")?) * 60 + part("seconds")?;

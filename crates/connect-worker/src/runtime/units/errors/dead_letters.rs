@@ -84,7 +84,7 @@ impl DeadLetters {
 
 /// The headers that say what went wrong.
 fn context(unit: &Unit, failure: &Failure, record: &ConsumerRecord, secrets: &Secrets) -> Vec<(String, String)> {
-    let cause = secrets.redact(&failure.cause.to_string());
+    let cause = secrets.redact(&failure.error.to_string());
     [
         ("topic", record.topic.to_string()),
         ("partition", record.partition.to_string()),

@@ -5,15 +5,22 @@ mod dead_letters;
 use std::sync::Arc;
 
 use ottla_client::ConsumerRecord;
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, InvalidConfig};
+use ottla_connect_api::warnings::Warning;
+use ottla_connect_api::{ClassifiedError, DataError};
 
 use super::super::context::Context;
 use super::super::counters::TaskCounters;
 use super::super::definitions::{LOG_ERRORS, LOG_MESSAGES, TOLERANCE};
 use super::super::state::Unit;
-use super::halt::Halt;
+use super::task_error::TaskError;
 use dead_letters::DeadLetters;
+
+pub(super) const SKIPPED: Warning = Warning {
+    code: "record_skipped",
+    message: "skipped a record that could not be converted, transformed or written",
+    remedy: "set errors.log.enable=true to log the cause, or errors.tolerance=none to fail the task",
+};
 
 /// The step of a task that failed, by Kafka's names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,18 +52,7 @@ pub(super) struct Failure {
     pub(super) stage: Stage,
     /// The class of the converter, transformation or connector.
     pub(super) class: String,
-    pub(super) cause: DataError,
-    /// Whether the same record may succeed later.
-    pub(super) may_pass: bool,
-    /// Whether `errors.tolerance=all` skips the record.
-    pub(super) is_tolerable: bool,
-}
-
-impl Failure {
-    /// The failure of the task.
-    pub(super) fn halt(self) -> Halt {
-        Halt::new(self.cause, self.may_pass)
-    }
+    pub(super) error: ClassifiedError,
 }
 
 /// What happens to records that cannot be handled (`errors.*`).
@@ -105,17 +101,17 @@ impl Errors {
     }
 
     /// Skips a record that a sink has rejected after the worker released it.
-    pub(super) fn skip_unknown(&self, failure: &Failure) -> Result<(), Halt> {
+    pub(super) fn skip_unknown(&self, failure: &Failure) -> Result<(), TaskError> {
         self.judge(failure, || "a record of unknown origin".to_owned())
     }
 
     /// Skips a record of a source connector, or returns the error that fails the task.
-    pub(super) fn skip(&self, failure: &Failure, topic: &str) -> Result<(), Halt> {
+    pub(super) fn skip(&self, failure: &Failure, topic: &str) -> Result<(), TaskError> {
         self.judge(failure, || format!("a record for topic {topic}"))
     }
 
     /// Skips a record of a topic after the dead letter queue has it, or returns the error that fails the task.
-    pub(super) async fn divert(&self, failure: &Failure, record: &ConsumerRecord) -> Result<(), Halt> {
+    pub(super) async fn divert(&self, failure: &Failure, record: &ConsumerRecord) -> Result<(), TaskError> {
         self.judge(failure, || format!("{}-{} at offset {}", record.topic, record.partition, record.offset))?;
         match &self.dead_letters {
             Some(dead_letters) => Ok(dead_letters.send(failure, record).await?),
@@ -123,17 +119,20 @@ impl Errors {
         }
     }
 
-    fn judge(&self, failure: &Failure, origin: impl Fn() -> String) -> Result<(), Halt> {
-        let Failure { stage, class, cause, may_pass, is_tolerable } = failure;
+    fn judge(&self, failure: &Failure, origin: impl Fn() -> String) -> Result<(), TaskError> {
+        let Failure { stage, class, error } = failure;
         self.counters.errors.add(1);
-        if !self.is_tolerant || !is_tolerable {
-            let cause = DataError::new(format!("{} failed for {}: {cause} ({class})", stage.name(), origin()));
-            return Err(Halt::new(cause, *may_pass));
+        if !self.is_tolerant || !error.is_invalid_record() {
+            let message = format!("{} failed for {}: {error} ({class})", stage.name(), origin());
+            return Err(ClassifiedError { message, ..*error }.into());
         }
         self.counters.skipped.add(1);
+        if self.dead_letters.is_none() {
+            SKIPPED.report(TOLERANCE.name);
+        }
         if self.logs {
             let origin = if self.logs_origin { origin() } else { "a record".to_owned() };
-            tracing::error!(unit = %self.unit, stage = stage.name(), class, error = %cause, "skipped {origin}");
+            tracing::error!(unit = %self.unit, stage = stage.name(), class, %error, "skipped {origin}");
         }
         Ok(())
     }

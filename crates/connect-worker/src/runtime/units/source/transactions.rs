@@ -16,7 +16,7 @@ use crate::runtime::journal::Scope;
 use crate::runtime::state::Unit;
 use crate::runtime::units::Wish;
 use crate::runtime::units::fencing::fenced;
-use crate::runtime::units::halt::Halt;
+use crate::runtime::units::task_error::TaskError;
 
 /// Where transactions end (`transaction.boundary`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,13 +40,13 @@ pub(super) struct Transactions {
 
 impl Transactions {
     /// `None` if the worker writes without transactions.
-    pub(super) fn new(context: &Context, plugin: &dyn Plugin, connector: &Config) -> Result<Option<Self>, Halt> {
+    pub(super) fn new(context: &Context, plugin: &dyn Plugin, connector: &Config) -> Result<Option<Self>, TaskError> {
         if !context.config.is_exactly_once {
             return Ok(None);
         }
         let ends = match connector.string(&BOUNDARY)?.to_ascii_lowercase().as_str() {
             "connector" if !plugin.defines_transactions(connector) => {
-                return Err(Halt::lasting(
+                return Err(TaskError::needs_operator(
                     "the connector does not define transaction boundaries: change transaction.boundary",
                 ));
             }
@@ -88,14 +88,14 @@ pub(super) async fn begin(
     producer: &Producer,
     generation: u64,
     wishes: &mut watch::Receiver<Wish>,
-) -> Result<bool, Halt> {
+) -> Result<bool, TaskError> {
     let begun = async {
         let fenced = fenced(context, &unit.connector, connector, generation).await;
         fenced.map_err(|fault| DataError::new(fault.message))?;
         producer.init_transactions().await?;
         // Another worker may have got the task in the meantime, or the connector has made others.
         context.journal.refresh(Scope::Connectors).await.map_err(|fault| DataError::new(fault.message))?;
-        Ok::<_, Halt>(context.journal.state().generation(&unit.connector).number == generation)
+        Ok::<_, TaskError>(context.journal.state().generation(&unit.connector).number == generation)
     };
     let is_current = tokio::select! {
         biased;
@@ -110,27 +110,29 @@ pub(super) async fn begin(
 }
 
 /// The error of a transaction, with advice if its time may be over.
-pub(super) fn failed(error: Error) -> Halt {
+pub(super) fn failed(error: Error) -> TaskError {
     let is_fenced = matches!(
         error.code(),
         Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced | ErrorCode::InvalidTxnState)
     );
-    let halt = Halt::from(error);
+    let error = TaskError::from(error);
     if !is_fenced {
-        return halt;
+        return error;
     }
     let cause = format!(
-        "{halt}. Another worker is now running the task, or the transaction exceeded transaction.timeout.ms. Increase producer.override.transaction.timeout.ms, or set transaction.boundary=poll"
+        "{error}. Another worker is now running the task, or the transaction exceeded transaction.timeout.ms. Increase producer.override.transaction.timeout.ms, or set transaction.boundary=poll"
     );
-    Halt { cause: DataError::new(cause), ..halt }
+    TaskError { cause: DataError::new(cause), ..error }
 }
 
 impl Source<'_> {
     /// Opens a transaction before a record is sent to a topic, if there are transactions.
-    pub(super) fn begin_transaction(&mut self, topic: &str) -> Result<(), Halt> {
+    pub(super) fn begin_transaction(&mut self, topic: &str) -> Result<(), TaskError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         if self.offsets.topic() == topic {
-            return Err(Halt::lasting(format!("a connector cannot write to its own offsets topic, {topic}")));
+            return Err(TaskError::needs_operator(format!(
+                "a connector cannot write to its own offsets topic, {topic}"
+            )));
         }
         if !transactions.is_open {
             self.producer.begin_transaction().map_err(failed)?;
@@ -144,7 +146,7 @@ impl Source<'_> {
         &mut self,
         task: &mut dyn SourceTask,
         wishes: &watch::Receiver<Wish>,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), TaskError> {
         let transactions = self.transactions.as_ref();
         match transactions.map_or(Boundary::None, |transactions| transactions.boundary(|| task.boundary())) {
             Boundary::None => Ok(()),
@@ -163,7 +165,7 @@ impl Source<'_> {
         &mut self,
         task: &mut dyn SourceTask,
         wishes: &watch::Receiver<Wish>,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), TaskError> {
         let late = late(wishes.clone(), self.patience());
         tokio::select! {
             biased;
@@ -177,7 +179,7 @@ impl Source<'_> {
     }
 
     /// Commits what the task has sent before its end, or aborts it.
-    pub(super) async fn finish(&mut self, task: &mut dyn SourceTask, has_succeeded: bool) -> Result<(), Halt> {
+    pub(super) async fn finish(&mut self, task: &mut dyn SourceTask, has_succeeded: bool) -> Result<(), TaskError> {
         let mut outcome = Ok(());
         if has_succeeded && self.transactions.as_ref().is_some_and(Transactions::may_end) {
             match time::timeout(self.patience(), self.commit(task)).await {
@@ -195,7 +197,7 @@ impl Source<'_> {
     }
 
     /// Waits until the brokers have all records that were sent.
-    async fn acknowledge_all(&mut self, task: &mut dyn SourceTask) -> Result<(), Halt> {
+    async fn acknowledge_all(&mut self, task: &mut dyn SourceTask) -> Result<(), TaskError> {
         if !self.sent.is_empty() {
             self.producer.flush().await;
         }
@@ -206,7 +208,7 @@ impl Source<'_> {
     }
 
     /// Commits the records that were sent, with their positions.
-    async fn commit(&mut self, task: &mut dyn SourceTask) -> Result<(), Halt> {
+    async fn commit(&mut self, task: &mut dyn SourceTask) -> Result<(), TaskError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         if !transactions.is_open {
             if self.positions.is_empty() {
@@ -235,7 +237,7 @@ impl Source<'_> {
         Ok(task.committed().await?)
     }
 
-    async fn abort(&mut self) -> Result<(), Halt> {
+    async fn abort(&mut self) -> Result<(), TaskError> {
         let Some(transactions) = self.transactions.as_mut().filter(|transactions| transactions.is_open) else {
             return Ok(());
         };
