@@ -275,8 +275,13 @@ fn each_reset_is_reported_with_its_new_position() {
         consumer.assign([first.clone(), second.clone()]);
         consumer.seek(&first, 2).expect("an assigned partition");
         consumer.seek(&second, 9).expect("an assigned partition");
-        assert!(consumer.poll(Duration::from_secs(5)).await.expect("no error").is_empty());
-        assert_eq!(Vec::from_iter(consumer.take_resets()), [(first, (2, 5)), (second, (9, 5))]);
-        assert_eq!(consumer.take_resets().count(), 0);
+        let reported = ottla_env::diagnostic::Diagnostics::default();
+        assert!(reported.scope(consumer.poll(Duration::from_secs(5))).await.expect("no error").is_empty());
+        let mut reported =
+            Vec::from_iter(reported.list().into_iter().map(|d| (d.code.to_string(), d.subject, d.count)));
+        reported.sort();
+        let expected = [("records_deleted", first, 3), ("source_replaced", second, 1)];
+        assert_eq!(reported, expected.map(|(code, tp, count)| (code.to_owned(), tp.to_string(), count)));
+        assert_eq!(consumer.metrics().offsets_skipped_total, 3);
     });
 }

@@ -412,16 +412,6 @@ pub(crate) const FILE_LATE: Warning = Warning {
     message: "a file arrived late or overlaps the previous one, so its records are out of order or duplicates",
     remedy: "see the worker's log for its name",
 };
-pub(crate) const MIRROR_DELETED: Warning = Warning {
-    code: "records_deleted",
-    message: "skipped records because the next offset was deleted from the source",
-    remedy: "increase the retention of the source topic",
-};
-pub(crate) const MIRROR_REPLACED: Warning = Warning {
-    code: "source_replaced",
-    message: "the source partition was truncated or replaced, so its copy can have missing or additional records",
-    remedy: "compare the topic with its copy",
-};
 pub(crate) const MIRROR_TOPIC: Warning = Warning {
     code: "topic_not_replicated",
     message: "partitions that cannot be created in the target are not replicated",

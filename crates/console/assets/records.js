@@ -115,7 +115,7 @@ export async function recordsTab(topic, partitions) {
   const stop = h("button", { type: "button", hidden: true, click: () => { running++; ended(); } }, "Stop");
   const follow = h("button", { type: "button", "aria-pressed": "false", click: () => follow.getAttribute("aria-pressed") === "true" ? (running++, ended()) : followOn() }, "Follow");
   const files = ["jsonl", "csv"].map((format) => h("a", { download: true, "data-format": format }, format === "csv" ? "CSV" : "JSON lines"));
-  let next = null, ends = {}, total = 0, scanned = 0, running = 0, found = "", isLeft = false;
+  let next = null, ends = {}, topicId = "", total = 0, scanned = 0, running = 0, found = "", isLeft = false;
 
   const parameters = () => {
     const search = new URLSearchParams();
@@ -148,6 +148,9 @@ export async function recordsTab(topic, partitions) {
     found = `${count(total)} ${total === 1 ? "record" : "records"}, ${order}${scanned > total ? `, of ${count(scanned)} read` : ""}${rest}`;
   };
 
+  /** Where following begins. A partition without a leader begins at the end that it has when it returns. */
+  const endsOf = (page) => ({ ...Object.fromEntries(page.unread_partitions.map((index) => [index, Number.MAX_SAFE_INTEGER])), ...page.end_offsets });
+
   /** Reads on step by step, and shows what each step finds, until there are enough records. */
   async function search(isNext) {
     const run = ++running, wanted = (isNext ? total : 0) + WANTED, base = parameters();
@@ -169,14 +172,14 @@ export async function recordsTab(topic, partitions) {
         const step = new URLSearchParams(base);
         step.set("limit", wanted - total);
         step.set("within", STEP);
-        if (next) step.set("place", next);
+        if (next) Object.entries({ place: next, topic_id: topicId }).forEach(([name, value]) => step.set(name, value));
         const page = await read(step);
         if (isOver(run)) return;
         list.add(page.records);
         warn(page);
         if (!isNext && !next && page.unread_partitions.length) lost.append(leaderless(page.unread_partitions));
         lost.append(...page.damaged.map(damage));
-        [next, total, scanned, ends] = [page.next, total + page.records.length, scanned + page.scanned, page.end_offsets];
+        [next, total, scanned, ends, topicId] = [page.next, total + page.records.length, scanned + page.scanned, endsOf(page), page.topic_id];
         tell(page.order);
         meter.value = page.progress;
         meter.hidden = false;
@@ -201,17 +204,21 @@ export async function recordsTab(topic, partitions) {
     while (!isOver(run)) {
       try {
         // The first search may not have ended.
-        if (!Object.keys(ends).length) ends = (await read(new URLSearchParams({ limit: 1 }))).end_offsets;
+        if (!Object.keys(ends).length) {
+          const first = await read(new URLSearchParams({ limit: 1 }));
+          [ends, topicId] = [endsOf(first), first.topic_id];
+        }
         const place = Object.entries(ends).map(([index, end]) => `${index}:${end}`).join(",");
         const step = parameters();
         ["offset", "time"].forEach((name) => step.delete(name));
-        Object.entries({ from: "earliest", place, limit: 500, within: STEP }).forEach(([name, value]) => step.set(name, value));
+        Object.entries({ from: "earliest", place, topic_id: topicId, limit: 500, within: STEP }).forEach(([name, value]) => step.set(name, value));
         const page = await read(step);
         if (isOver(run)) return;
         list.add(page.records.toReversed(), { onTop: true, limit: MOST_ROWS });
         warn(page);
-        // A place names the next offset of each partition.
-        ends = page.next ? Object.fromEntries(page.next.split(",").map((part) => part.split(":"))) : page.end_offsets;
+        // A place names the next offset of each partition. One without a leader keeps its offset.
+        const reached = page.next ? Object.fromEntries(page.next.split(",").map((part) => part.split(":"))) : page.end_offsets;
+        [ends, topicId] = [{ ...(page.topic_id === topicId ? ends : {}), ...reached }, page.topic_id];
         shown += page.records.length;
         state.textContent = `Following: ${count(shown)} new ${shown === 1 ? "record" : "records"}`;
         if (page.next) continue;

@@ -246,7 +246,9 @@ impl RestConfig {
     /// # Errors
     /// When a value is invalid.
     pub(crate) fn consumer(&self) -> Result<ConsumerConfig, ConfigError> {
-        let mut config = ConsumerConfig { client: self.client.clone(), ..ConsumerConfig::default() };
+        // A response does not show whether a record was aborted.
+        let (client, isolation_level) = (self.client.clone(), ottla_client::config::IsolationLevel::ReadCommitted);
+        let mut config = ConsumerConfig { client, isolation_level, ..ConsumerConfig::default() };
         self.consumer.iter().try_for_each(|(name, value)| config.set(name, value))?;
         Ok(config)
     }

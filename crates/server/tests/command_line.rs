@@ -304,6 +304,32 @@ fn the_version_includes_the_commit() {
 }
 
 #[test]
+fn the_last_records_exclude_markers_and_aborted_and_open_transactions() {
+    with_node(&[("transaction.state.log.num.partitions", "1")], |node| async move {
+        node.create("t", &[]).await;
+        let producer = node.producer(&[("transactional.id", "a")]).await;
+        producer.init_transactions().await.unwrap();
+        for (value, copies) in [("1", 1), ("2", 1), ("3", 1), ("aborted", 300), ("open", 5)] {
+            producer.begin_transaction().unwrap();
+            for _ in 0..copies {
+                drop(producer.send(ottla_client::ProducerRecord::new("t", value.as_bytes())).await.unwrap());
+            }
+            producer.flush().await;
+            match value {
+                "aborted" => producer.abort_transaction().await.unwrap(),
+                "open" => {}
+                _ => producer.commit_transaction().await.unwrap(),
+            }
+        }
+        for (offset, expected) in [("-1", "3\n"), ("-2", "2\n3\n"), ("-10", "1\n2\n3\n")] {
+            let ran = on(&node, &["consume", "t", "--offset", offset, "--exit"]);
+            assert!(ran.stdout == expected && ran.stderr.contains("open transaction"), "{}{}", ran.stdout, ran.stderr);
+        }
+        assert_eq!(on(&node, &["consume", "t", "--offset", "-1", "--exit", "--read-uncommitted"]).stdout, "open\n");
+    });
+}
+
+#[test]
 fn consume_reads_an_added_partition_from_its_beginning() {
     with_node(&[], |node| async move {
         node.create("t", &[]).await;

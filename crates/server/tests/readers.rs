@@ -106,6 +106,8 @@ trait Reader: Default {
     const POSITION: Position = Position::Stored;
     /// Whether it requests the schemas of records, as opposed to copying bytes.
     const USES_SCHEMAS: bool = true;
+    /// Whether it is a consumer group with `auto.offset.reset=latest`.
+    const STARTS_AT_END: bool = false;
 
     /// The suffix of the input topic's name, and the command that creates that topic.
     const INPUT: (&str, &str) = ("", "topic create");
@@ -121,6 +123,8 @@ struct Observer<'a, R> {
     reader: R,
     input: &'a Input<'a>,
     total: Report,
+    /// The length of the diagnostics before the change.
+    unrelated: usize,
 }
 
 impl<R: Reader> Observer<'_, R> {
@@ -159,7 +163,7 @@ impl<R: Reader> Observer<'_, R> {
     }
 
     fn names(&self, causes: &[&str]) -> bool {
-        causes.iter().any(|cause| self.total.diagnostics.contains(cause))
+        causes.iter().any(|cause| self.total.diagnostics[self.unrelated..].contains(cause))
     }
 }
 
@@ -174,7 +178,7 @@ async fn run<R: Reader, C: Change>(cluster: &Cluster, is_stopped: bool) -> Resul
 
 async fn check<R: Reader, C: Change>(cluster: &Cluster, name: &str, is_stopped: bool) {
     let input = &Input::new(cluster, name, R::INPUT).await;
-    let mut observer = Observer { reader: R::default(), input, total: Report::default() };
+    let mut observer = Observer { reader: R::default(), input, total: Report::default(), unrelated: 0 };
     observer.reader.start(input).await;
     // A reader that starts at the end of the topic only needs the records after its first one.
     let has_started = async |observer: &mut Observer<'_, R>| {
@@ -188,6 +192,7 @@ async fn check<R: Reader, C: Change>(cluster: &Cluster, name: &str, is_stopped: 
     if is_stopped {
         observer.reader.stop().await;
     }
+    observer.unrelated = observer.total.diagnostics.len();
     C::apply(input).await;
     if is_stopped {
         observer.reader.start(input).await;
@@ -204,7 +209,9 @@ async fn check<R: Reader, C: Change>(cluster: &Cluster, name: &str, is_stopped: 
         }
         let (missing, is_named) = (observer.missing(), observer.names(C::CAUSES));
         let is_counted = missing.is_subset(&input.history.borrow().deleted) && (is_named || !can_detect_loss);
-        missing.is_empty() || is_counted || observer.total.has_stopped && is_named && !C::IS_TEMPORARY
+        // A group whose `auto.offset.reset` is `latest` skips records by design, and must say so.
+        let is_reset = R::STARTS_AT_END && observer.names(&["auto.offset.reset is latest"]);
+        missing.is_empty() || is_counted || is_reset || observer.total.has_stopped && is_named && !C::IS_TEMPORARY
     };
     observer.until("the last records", is_accounted_for).await;
 }

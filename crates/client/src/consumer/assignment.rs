@@ -27,6 +27,13 @@ pub(super) enum ResetTo {
     Timestamp(i64),
 }
 
+/// Why a consumer applies `auto.offset.reset`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ResetCause {
+    OutOfRange { offset: i64 },
+    NoCommittedOffset { log_start: i64 },
+}
+
 /// The position of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
@@ -77,8 +84,8 @@ impl TopicHistory {
 #[derive(Debug, Clone)]
 pub(super) struct PartitionState {
     pub(super) place: Place,
-    /// The offset that was out of range, until the reset has found a position.
-    pub(super) reset_from: Option<i64>,
+    /// Why the partition is being reset, if that can skip records.
+    pub(super) reset_cause: Option<ResetCause>,
     pub(super) version: u64,
     pub(super) paused: bool,
     /// No fetch before this time, after an error.
@@ -116,7 +123,7 @@ impl Assignment {
         self.next_version += 1;
         PartitionState {
             place,
-            reset_from: None,
+            reset_cause: None,
             version: self.next_version,
             paused: false,
             not_before_ms: 0,
@@ -157,7 +164,7 @@ impl Assignment {
         (state.place, state.version, state.not_before_ms) = (place, version, 0);
         // The epoch of the record before the new position is unknown.
         (state.leader_epoch, state.fetched_epoch) = (-1, -1);
-        (state.identity, state.reset_from) = (None, None);
+        (state.identity, state.reset_cause) = (None, None);
         true
     }
 

@@ -11,9 +11,10 @@ use ottla_env::time;
 use ottla_protocol::ErrorCode;
 
 use super::Consumer;
-use super::assignment::{PartitionState, Place, PreferredReplica, ResetTo};
+use super::assignment::{PartitionState, Place, PreferredReplica, ResetCause, ResetTo};
 use super::decode::{self, DecodeOptions, FREE_BYTES, FetchedRecords, Unpacked};
 use super::fetch::{self, FetchOutcome, PartitionOutcome};
+use super::gaps::report_replaced;
 use super::record::ConsumerRecord;
 use super::requests::Event;
 use super::session::{Plan, Wanted};
@@ -203,20 +204,14 @@ impl Consumer {
         }
     }
 
-    /// The partitions that were reset since the previous call: the offset that was out of range, and the new position.
-    #[doc(hidden)]
-    pub fn take_resets(&mut self) -> impl Iterator<Item = (TopicPartition, (i64, i64))> {
-        std::mem::take(&mut self.resets).into_iter()
-    }
-
     /// Resets a partition whose log does not contain the offset.
     pub(super) fn out_of_range(&mut self, tp: &TopicPartition, offset: i64) {
         match ResetTo::of(self.config.auto_offset_reset) {
             Some(reset) => {
-                tracing::info!(partition = %tp, offset, ?reset, "fetch offset is out of range; resetting");
+                tracing::debug!(partition = %tp, offset, ?reset, "fetch offset is out of range; resetting");
                 self.assignment.move_to(tp, Place::Reset(reset));
                 if let Some(state) = self.assignment.get_mut(tp) {
-                    state.reset_from = Some(offset);
+                    state.reset_cause = Some(ResetCause::OutOfRange { offset });
                 }
             }
             None => {
@@ -242,7 +237,7 @@ impl Consumer {
             self.out_of_range(tp, position);
             return;
         }
-        tracing::warn!(partition = %tp, position, end_offset, "log was truncated; continuing where it diverges");
+        report_replaced(tp, &format!("was truncated from offset {position} to {end_offset}, where reading continues"));
         self.assignment.move_to(tp, Place::At { position: end_offset, fetch: end_offset });
         if let Some(state) = self.assignment.get_mut(tp) {
             (state.leader_epoch, state.fetched_epoch) = (epoch, epoch);

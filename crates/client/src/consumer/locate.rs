@@ -5,19 +5,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
 
 use super::Consumer;
-use super::assignment::{Place, ResetTo};
+use super::assignment::{Place, ResetCause, ResetTo};
 use super::requests::Event;
 use crate::TopicPartition;
 use crate::cluster::Cluster;
-use crate::config::{ConsumerConfig, OffsetReset};
+use crate::config::{ConsumerConfig, IsolationLevel, OffsetReset};
 use crate::coordinator::Coordinator;
 use crate::error::Error;
 use crate::offsets;
+
+/// Limits how long a leader that does not respond delays the other partitions.
+const LOG_START_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The new place of a partition.
 #[derive(Debug)]
@@ -33,6 +37,14 @@ struct Found {
     place: Place,
     /// Leader epoch of the record before the position; -1 when unknown.
     leader_epoch: i32,
+    /// The log start offset, if a group without a committed offset begins at the end.
+    log_start: Option<i64>,
+}
+
+impl Found {
+    fn new(place: Place) -> Self {
+        Self { place, leader_epoch: -1, log_start: None }
+    }
 }
 
 /// Partitions to locate, with their version.
@@ -61,10 +73,14 @@ impl Consumer {
         if !committed.is_empty() {
             self.locating.extend(committed.keys().cloned());
             let (coordinator, policy) = (self.coordinator.clone(), self.config.auto_offset_reset);
-            let is_member = self.group.is_some();
+            let (cluster, is_member) = (self.cluster.clone(), self.group.is_some());
             self.requests.start(async move {
                 let asked = committed.keys().cloned().collect();
-                Event::Located(asked, find_committed(coordinator.as_deref(), is_member, policy, committed).await)
+                let mut places = find_committed(coordinator.as_deref(), is_member, policy, committed).await;
+                if is_member {
+                    find_log_starts(&cluster, &mut places).await;
+                }
+                Event::Located(asked, places)
             });
         }
         for wanted in resets.into_values() {
@@ -85,14 +101,17 @@ impl Consumer {
         for Located { tp, version, outcome } in places {
             let Some(state) = self.assignment.current_mut(&tp, version) else { continue };
             match outcome {
-                Ok(Found { place, leader_epoch }) => {
+                Ok(Found { place, leader_epoch, log_start }) => {
                     (state.place, state.not_before_ms) = (place, 0);
                     (state.leader_epoch, state.fetched_epoch) = (leader_epoch, leader_epoch);
-                    if let (Some(offset), Place::At { position, .. }) = (state.reset_from.take(), place) {
-                        self.resets.insert(tp.clone(), (offset, position));
+                    let cause = log_start.map(|log_start| ResetCause::NoCommittedOffset { log_start });
+                    let cause = std::mem::replace(&mut state.reset_cause, cause);
+                    if let (Some(cause), Place::At { position, .. }) = (cause, place) {
+                        self.report_reset(&tp, cause, position);
                     }
+                    let is_added = self.is_added(&tp);
                     if self.group.is_some() && place == Place::Reset(ResetTo::Latest) {
-                        self.recall_topic(&tp);
+                        self.start_without_offset(&tp, is_added);
                     }
                 }
                 Err(e) => {
@@ -104,6 +123,55 @@ impl Consumer {
                     }
                 }
             }
+        }
+    }
+
+    /// Whether a partition was added after this consumer began to read its topic. The first call notes the count.
+    fn is_added(&mut self, tp: &TopicPartition) -> bool {
+        let count = self.cluster.view().topic(&tp.topic).map_or(0, |topic| topic.partitions.len());
+        let index = usize::try_from(tp.partition).unwrap_or_default();
+        match self.initial_partitions.get(&tp.topic) {
+            Some(initial) => index >= *initial,
+            // Metadata that lacks the partition is out of date.
+            None if index >= count => false,
+            None => {
+                self.initial_partitions.insert(Arc::clone(&tp.topic), count);
+                false
+            }
+        }
+    }
+
+    /// `latest` skips only the records from before the consumer's start. An added partition and a recreated topic have
+    /// none.
+    fn start_without_offset(&mut self, tp: &TopicPartition, is_added: bool) {
+        if is_added {
+            self.assignment.move_to(tp, Place::Reset(ResetTo::Earliest));
+            return;
+        }
+        self.recall_topic(tp);
+        if self.seems_recreated(tp)
+            && let Some(state) = self.assignment.get_mut(tp)
+        {
+            state.reset_cause = None;
+        }
+    }
+}
+
+/// Adds the log start offsets of the partitions that will begin at their end. A failure only costs the report.
+async fn find_log_starts(cluster: &Cluster, places: &mut [Located]) {
+    let at_end = |located: &&mut Located| {
+        located.outcome.as_ref().is_ok_and(|found| found.place == Place::Reset(ResetTo::Latest))
+    };
+    let places = Vec::from_iter(places.iter_mut().filter(at_end));
+    let wanted = places.iter().map(|located| (located.tp.clone(), ResetTo::Earliest.timestamp())).collect();
+    if places.is_empty() {
+        return;
+    }
+    let starts = offsets::list_offsets(cluster, &wanted, IsolationLevel::ReadUncommitted);
+    let starts = time::timeout(LOG_START_TIMEOUT, starts).await.unwrap_or_default();
+    for Located { tp, outcome, .. } in places {
+        if let (Ok(found), Some(Ok(start))) = (outcome, starts.get(tp)) {
+            found.log_start = Some(start.offset);
         }
     }
 }
@@ -123,11 +191,11 @@ async fn find_committed(
     let find = |tp: &TopicPartition| -> Result<Found, Error> {
         if let Some(at) = committed.as_ref().map_err(Clone::clone)?.get(tp) {
             let place = Place::At { position: at.offset, fetch: at.offset };
-            return Ok(Found { place, leader_epoch: at.leader_epoch });
+            return Ok(Found { leader_epoch: at.leader_epoch, ..Found::new(place) });
         }
         let no_offset = || Error::NoOffset { topic: tp.topic.to_string(), partition: tp.partition, offset: -1 };
         let to = ResetTo::of(policy).ok_or_else(no_offset)?;
-        Ok(Found { place: Place::Reset(to), leader_epoch: -1 })
+        Ok(Found::new(Place::Reset(to)))
     };
     wanted.into_iter().map(|(tp, (version, ()))| Located { outcome: find(&tp), tp, version }).collect()
 }
@@ -145,10 +213,7 @@ async fn reset(cluster: &Cluster, config: &ConsumerConfig, wanted: Unplaced<Rese
     let find = |tp: &TopicPartition| match found.get(tp) {
         // The leader does not say where the partition ends. The log start would repeat all records.
         Some(Ok(f)) if f.offset < 0 => Err(Error::broker(tp.to_string(), ErrorCode::OffsetNotAvailable.code(), None)),
-        Some(Ok(f)) => {
-            let place = Place::At { position: f.offset, fetch: f.offset };
-            Ok(Found { place, leader_epoch: -1 })
-        }
+        Some(Ok(f)) => Ok(Found::new(Place::At { position: f.offset, fetch: f.offset })),
         Some(Err(e)) => Err(e.clone()),
         None => Err(offsets::leader_unknown(tp)),
     };

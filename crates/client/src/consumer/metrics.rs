@@ -15,6 +15,7 @@ pub(super) struct Meter {
     pub(super) records: u64,
     pub(super) bytes: u64,
     pub(super) fetch_errors: u64,
+    pub(super) offsets_skipped: u64,
     pub(super) throttle_time: Timing,
     rebalances: u64,
     partitions_lost: u64,
@@ -35,6 +36,7 @@ impl Meter {
         to.records_consumed_total = self.records;
         to.bytes_consumed_total = self.bytes;
         to.fetch_error_total = self.fetch_errors;
+        to.offsets_skipped_total = self.offsets_skipped;
         to.fetch_throttle_time = self.throttle_time;
         to.rebalance_total = self.rebalances;
         to.partitions_lost_total = self.partitions_lost;

@@ -16,6 +16,7 @@ pub(crate) mod decode;
 pub(crate) mod fetch;
 mod fetching;
 mod flush;
+mod gaps;
 mod group;
 mod join;
 mod locate;
@@ -104,8 +105,10 @@ pub struct Consumer {
     driven_at: Instant,
     /// An error that the next poll returns.
     failed: Option<Error>,
-    /// See [`Self::take_resets`].
-    resets: BTreeMap<TopicPartition, (i64, i64)>,
+    /// See [`Self::with_deletion_code`].
+    deletion_code: Option<&'static str>,
+    /// The number of partitions that each topic had when this consumer began to read it.
+    initial_partitions: BTreeMap<Arc<str>, usize>,
     meter: metrics::Meter,
 }
 
@@ -163,7 +166,8 @@ impl Consumer {
             tracking: None,
             driven_at: Instant::now(),
             failed,
-            resets: BTreeMap::new(),
+            deletion_code: None,
+            initial_partitions: BTreeMap::new(),
             meter: metrics::Meter::default(),
         }
     }
@@ -198,6 +202,7 @@ impl Consumer {
         self.buffer.retain(|tp| partitions.contains(tp));
         self.report_commits_by_name(&partitions);
         recreated::forget_unassigned(&mut self.histories, &partitions);
+        recreated::forget_unassigned(&mut self.initial_partitions, &partitions);
         if let Some(coordinator) = &self.coordinator {
             // Revoked partitions are committed after this call, so their IDs remain until they are assigned again.
             let is_revoked = |tp: &TopicPartition| !partitions.contains(tp) && self.histories.contains_key(&tp.topic);

@@ -10,6 +10,7 @@ use ottla_protocol::Uuid;
 
 use super::Consumer;
 use super::assignment::{Place, ResetTo, TopicHistory, TopicIdentity};
+use super::gaps::report_replaced;
 use crate::TopicPartition;
 use crate::cluster::Topics;
 
@@ -45,8 +46,12 @@ impl Consumer {
             }
             None => {}
             // A cluster link or a restore preserves the offsets.
-            Some(known) if known.cluster_id != cluster_id => tracing::warn!(partition = %tp, position,
-                "the cluster ID has changed; keeping the position, which is correct only in a copy of the topic"),
+            Some(known) if known.cluster_id != cluster_id => {
+                report_replaced(
+                    tp,
+                    &format!("is in another cluster, and offset {position} is correct only in a copy of it"),
+                );
+            }
             Some(_) => {
                 state.not_before_ms = retry_ms;
                 // Poll first returns the buffered records, which exist nowhere else.
@@ -94,7 +99,7 @@ impl Consumer {
         if ResetTo::of(self.config.auto_offset_reset).is_none() {
             return self.out_of_range(tp, position);
         }
-        tracing::warn!(partition = %tp, position, "the topic was recreated; continuing at its first record");
+        report_replaced(tp, &format!("was recreated at offset {position}, so reading continues at its first record"));
         self.assignment.move_to(tp, Place::Reset(ResetTo::Earliest));
     }
 

@@ -105,6 +105,8 @@ pub struct ConsumerMetrics {
     pub fetch_total: u64,
     /// Failed Fetch requests, and partitions with an error other than `OFFSET_OUT_OF_RANGE`. Not in Java.
     pub fetch_error_total: u64,
+    /// Offsets that `auto.offset.reset` has skipped because the consumer's position had been deleted. Not in Java.
+    pub offsets_skipped_total: u64,
     /// The throttle time of each Fetch response, including those without throttling.
     pub fetch_throttle_time: Timing,
     /// OffsetCommit responses, including those with an error.

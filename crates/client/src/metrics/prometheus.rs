@@ -104,6 +104,7 @@ impl Prometheus {
             Counter bytes_consumed_total "Bytes of consumed records, without compression.",
             Counter fetch_total "Fetch responses.",
             Counter fetch_error_total "Failed Fetch requests, and partitions with an error.",
+            Counter offsets_skipped_total "Offsets that were skipped because the position had been deleted.",
             Counter commit_total "OffsetCommit responses.",
             Counter rebalance_total "Completed rebalances.",
             Counter partitions_lost_total "Partitions that were lost because the group removed the consumer.",

@@ -6,10 +6,10 @@ use std::time::Duration;
 use ottla_client::{Admin, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 use ottla_env::time;
 
-use super::failure::{Failure, ignore_transient};
+use super::failure::{classify, ignore_retriable};
 use super::filter::Filter;
 use super::properties as p;
 use super::settings::{Job, Settings, Side};
@@ -50,7 +50,7 @@ impl CheckpointConnector {
         Ok(self.settings.config.boolean(&p::ENABLED)? && self.settings.config.boolean(&p::EMIT_CHECKPOINTS)?)
     }
 
-    async fn source(&mut self) -> Result<Admin, Failure> {
+    async fn source(&mut self) -> Result<Admin, ClassifiedError> {
         if let Some(source) = &self.source {
             return Ok(source.clone());
         }
@@ -64,9 +64,9 @@ impl CheckpointConnector {
     }
 
     /// Looks for new groups; `true` if the tasks must be divided again.
-    async fn refresh_groups(&mut self) -> Result<bool, Failure> {
+    async fn refresh_groups(&mut self) -> Result<bool, ClassifiedError> {
         let source = self.source().await?;
-        let listing = source.group_listing().await.map_err(|e| Failure::of(Side::Source, &e))?;
+        let listing = source.group_listing().await.map_err(|e| classify(Side::Source, &e))?;
         let mut wanted = BTreeSet::new();
         if let Some(error) = listing.outage() {
             tracing::warn!(source = self.settings.source, %error, "some groups may not be discovered");
@@ -105,14 +105,14 @@ impl CheckpointConnector {
 pub(super) async fn readable_offsets(
     source: &Admin,
     group: &str,
-) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Failure> {
+) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, ClassifiedError> {
     match source.group_offsets(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
             tracing::warn!(group, %error, "failed to replicate the offsets of a group");
             warnings::MIRROR_GROUP.report(group);
             Ok(BTreeMap::new())
         }
-        offsets => offsets.map_err(|e| Failure::of(Side::Source, &e)),
+        offsets => offsets.map_err(|e| classify(Side::Source, &e)),
     }
 }
 
@@ -125,7 +125,7 @@ impl Connector for CheckpointConnector {
             if self.known.is_empty() {
                 let outcome = self.refresh_groups().await;
                 self.refresh.ended(&outcome, "discovering groups");
-                ignore_transient(outcome)?;
+                ignore_retriable(outcome)?;
             }
             let groups: Vec<&str> = self.known.iter().map(String::as_str).collect();
             let tasks = max.min(groups.len());
@@ -144,7 +144,7 @@ impl Connector for CheckpointConnector {
                 let outcome = self.refresh_groups().await;
                 self.refresh.ended(&outcome, "discovering groups");
                 // Without tasks, `task_configs` reports the failure in the status of the connector.
-                if ignore_transient(outcome).unwrap_or(self.known.is_empty()) {
+                if ignore_retriable(outcome).unwrap_or(self.known.is_empty()) {
                     return;
                 }
             }

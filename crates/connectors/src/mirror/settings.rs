@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use ottla_client::config::ConfigError;
 use ottla_client::{Admin, ClientConfig, ConsumerConfig, Error, ProducerConfig};
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time::{self, Instant};
 
-use super::failure::Failure;
+use super::failure::classify;
 use super::policy::Policy;
 use super::properties as p;
 use crate::login::PATIENCE;
@@ -77,12 +77,12 @@ impl Settings {
     }
 
     /// An admin client of a cluster.
-    pub(super) async fn admin(&self, side: Side, role: &str) -> Result<Admin, Failure> {
+    pub(super) async fn admin(&self, side: Side, role: &str) -> Result<Admin, ClassifiedError> {
         let mut config = ClientConfig::default();
         self.apply(side, role, "admin.", |name, value| config.set(name, value))?;
         let timeout = u64::try_from(self.config.long(&p::ADMIN_TIMEOUT)?).unwrap_or_default();
         config.default_api_timeout = Duration::from_millis(timeout);
-        Admin::connect(&config).await.map_err(|e| Failure::of(side, &e))
+        Admin::connect(&config).await.map_err(|e| classify(side, &e))
     }
 
     /// Why a cluster refuses the login of the connector. `None` if it takes it or is out of reach.
@@ -98,6 +98,8 @@ impl Settings {
         let mut config = ConsumerConfig::default();
         let mut set = |name: &str, value: &str| config.set(name, value);
         set("auto.offset.reset", "earliest").map_err(|e| failed(side, e))?;
+        // The copy has no transaction markers, so an aborted record would look valid there.
+        set("isolation.level", "read_committed").map_err(|e| failed(side, e))?;
         self.apply(side, role, "consumer.", &mut set)?;
         // The worker stores the positions.
         set("enable.auto.commit", "false").map_err(|e| failed(side, e))?;
@@ -178,9 +180,9 @@ impl Job {
     }
 
     /// Plans the next run. A job that failed runs again soon.
-    pub(super) fn ended<T>(&mut self, outcome: &Result<T, Failure>, what: &str) {
+    pub(super) fn ended<T>(&mut self, outcome: &Result<T, ClassifiedError>, what: &str) {
         let mut wait = self.interval;
-        if let Err(Failure { cause, .. }) = outcome {
+        if let Err(cause) = outcome {
             tracing::warn!("{what} failed: {cause}");
             wait = Some(wait.map_or(RETRY, |wait| wait.min(RETRY)));
         }

@@ -47,8 +47,6 @@ pub(super) struct SourceTask {
     poll_timeout: Duration,
     offsets: Arc<dyn OffsetReader>,
     consumer: Option<Consumer>,
-    /// The offset and the [`SOURCE_ID`] of the last record of each partition.
-    last: BTreeMap<TopicPartition, (i64, Option<String>)>,
     syncs: Option<Syncs>,
     /// The schema of keys, values and headers.
     schema: Arc<Schema>,
@@ -80,7 +78,6 @@ impl SourceTask {
             poll_timeout,
             offsets,
             consumer: None,
-            last: BTreeMap::new(),
             syncs,
             schema: Arc::new(Schema::new(Type::Bytes).optional()),
             settings,
@@ -101,7 +98,6 @@ impl SourceTask {
             if let Some(offset) = stored.as_ref().and_then(|stored| number(stored, "offset")) {
                 consumer.seek(tp, offset.saturating_add(1)).map_err(|e| failed(Side::Source, e))?;
                 let id = stored.as_ref().and_then(|stored| text(stored, SOURCE_ID));
-                self.last.insert(tp.clone(), (offset, id.map(str::to_owned)));
                 let identity = id.and_then(|id| id.split_once('@'));
                 if let Some((Ok(topic_id), cluster_id)) = identity.map(|(topic, cluster)| (topic.parse(), cluster)) {
                     consumer.expect_topic(tp, cluster_id, topic_id);
@@ -134,30 +130,23 @@ impl SourceTask {
         members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 
-    fn convert_all(&mut self, records: Vec<ConsumerRecord>) -> Vec<CompactRecord> {
+    fn convert_all(&self, records: Vec<ConsumerRecord>) -> Vec<CompactRecord> {
         let mut converted = Vec::with_capacity(records.len());
         let mut records = records.into_iter();
         while let [first, rest @ ..] = records.as_slice() {
             let tp = first.topic_partition();
             let same = rest.iter().take_while(|next| next.partition == tp.partition && next.topic == tp.topic);
-            let (count, last) = same.fold((1_usize, first.offset), |(count, _), next| (count + 1, next.offset));
-            let series = Arc::new(self.advance(&tp, first.offset, last));
+            let (count, series) = (1 + same.count(), Arc::new(self.series(&tp)));
             let topic = self.settings.policy.remote(&self.settings.source, &tp.topic);
             converted.extend(records.by_ref().take(count).map(|record| self.convert(record, &series, &topic)));
         }
         converted
     }
 
-    /// Notes the first and last offsets of consecutive records of a partition, and returns their series.
-    fn advance(&mut self, tp: &TopicPartition, first: i64, last: i64) -> OffsetSeries {
+    /// What the positions of consecutive records of a partition have in common.
+    fn series(&self, tp: &TopicPartition) -> OffsetSeries {
         let identity = self.consumer.as_ref().and_then(|consumer| consumer.topic_identity(tp));
         let id = identity.map(|(cluster_id, topic_id)| format!("{topic_id}@{cluster_id}"));
-        if let Some((before, old_id)) = self.last.get(tp)
-            && (first <= *before || old_id.as_ref().zip(id.as_ref()).is_some_and(|(old, new)| old != new))
-        {
-            warnings::MIRROR_REPLACED.report(&tp.to_string());
-        }
-        self.last.insert(tp.clone(), (last, id.clone()));
         OffsetSeries {
             partition: self.source_partition(&tp.topic, tp.partition),
             common: id.into_iter().map(|id| (SOURCE_ID.to_owned(), Json::String(id))).collect(),
@@ -205,14 +194,6 @@ impl connector::SourceTask for SourceTask {
             }
             let Some(consumer) = &mut self.consumer else { return Ok(Vec::new()) };
             let records = or_later(consumer.poll(self.poll_timeout).await).await?;
-            for (tp, (from, to)) in consumer.take_resets() {
-                if to > from {
-                    warnings::MIRROR_DELETED.report_many(&tp.to_string(), to.abs_diff(from));
-                } else if to < from {
-                    self.last.remove(&tp);
-                    warnings::MIRROR_REPLACED.report(&tp.to_string());
-                }
-            }
             Ok(self.convert_all(records.unwrap_or_default()))
         })
     }

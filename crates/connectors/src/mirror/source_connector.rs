@@ -8,10 +8,10 @@ use ottla_client::admin::{ConfigEntry, ConfigResource, NewTopic};
 use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 use ottla_env::time;
 
-use super::failure::{Failure, ignore_transient};
+use super::failure::{classify, ignore_retriable};
 use super::filter::Filter;
 use super::properties as p;
 use super::settings::{Job, Settings, Side, failed};
@@ -66,7 +66,7 @@ impl SourceConnector {
         Ok(is_replicated.then(|| policy.remote(&self.settings.source, topic)))
     }
 
-    async fn clients(&mut self) -> Result<(Admin, Admin), Failure> {
+    async fn clients(&mut self) -> Result<(Admin, Admin), ClassifiedError> {
         if let Some(clients) = &self.clients {
             return Ok(clients.clone());
         }
@@ -78,14 +78,14 @@ impl SourceConnector {
             let replicas = self.settings.config.int(&p::SYNCS_REPLICATION_FACTOR)?;
             let advice = "Create it, or select the other cluster with offset-syncs.topic.location";
             let created = topics::create_compacted(admin, side, &topic, replicas).await;
-            created.map_err(|e| Failure { cause: DataError::new(format!("{}. {advice}", e.cause)), ..e })?;
+            created.map_err(|e| ClassifiedError { message: format!("{e}. {advice}"), ..e })?;
         }
         self.clients = Some((source.clone(), target.clone()));
         Ok((source, target))
     }
 
     /// Looks for new topics and partitions; `true` if the tasks must be divided again.
-    async fn refresh_topics(&mut self) -> Result<bool, Failure> {
+    async fn refresh_topics(&mut self) -> Result<bool, ClassifiedError> {
         let (source, target) = self.clients().await?;
         let mut selected = Vec::new();
         for (topic, partitions) in topics::list(&source, Side::Source).await? {
@@ -100,7 +100,7 @@ impl SourceConnector {
                     Err(e) if e.is_unsupported_or_denied() => {
                         denied.insert(remote.clone(), failed(Side::Source, format!("{e}. {WITHOUT_CONFIGS}")));
                     }
-                    Err(e) => return Err(Failure::of(Side::Source, &e)),
+                    Err(e) => return Err(classify(Side::Source, &e)),
                 },
                 Some(count) if count < partitions => drop(grown.insert(remote.clone(), *partitions)),
                 Some(_) => {}
@@ -155,7 +155,7 @@ impl SourceConnector {
         })
     }
 
-    async fn sync_configs(&mut self) -> Result<(), Failure> {
+    async fn sync_configs(&mut self) -> Result<(), ClassifiedError> {
         let (source, target) = self.clients().await?;
         for topic in self.known.keys() {
             let Some(remote) = self.remote(topic)? else { continue };
@@ -167,7 +167,7 @@ impl SourceConnector {
                 warnings::MIRROR_PROPERTIES.report(topic);
                 continue;
             }
-            let changes = self.rules.changes(&entries.map_err(|e| Failure::of(Side::Source, &e))?)?;
+            let changes = self.rules.changes(&entries.map_err(|e| classify(Side::Source, &e))?)?;
             if let Err(e) = target.alter_configs(&ConfigResource::Topic(remote.clone()), &changes, false).await {
                 tracing::warn!(topic, remote, error = %e, "failed to replicate topic properties");
                 warnings::MIRROR_PROPERTIES.report(topic);
@@ -176,7 +176,7 @@ impl SourceConnector {
         Ok(())
     }
 
-    async fn sync_acls(&mut self) -> Result<(), Failure> {
+    async fn sync_acls(&mut self) -> Result<(), ClassifiedError> {
         let (source, target) = self.clients().await?;
         let of_topics = AclFilter { resource_type: ResourceType::Topic.code(), ..AclFilter::ALL };
         let acls = match source.describe_acls(&of_topics).await {
@@ -207,7 +207,7 @@ impl SourceConnector {
             let outcome = self.refresh_topics().await;
             self.refresh.ended(&outcome, "discovering topics");
             // Without tasks, `task_configs` reports the failure in the status of the connector.
-            is_changed = ignore_transient(outcome).unwrap_or(self.known.is_empty());
+            is_changed = ignore_retriable(outcome).unwrap_or(self.known.is_empty());
         }
         if self.configs.is_due() {
             let outcome = self.sync_configs().await.inspect_err(|_| warnings::MIRROR_PROPERTIES.report(""));
@@ -230,7 +230,7 @@ impl Connector for SourceConnector {
             if self.known.is_empty() {
                 let outcome = self.refresh_topics().await;
                 self.refresh.ended(&outcome, "discovering topics");
-                ignore_transient(outcome)?;
+                ignore_retriable(outcome)?;
             }
             Ok(divide(&self.known, max).iter().enumerate().map(|(index, part)| self.task(index, part)).collect())
         })
@@ -264,9 +264,9 @@ impl SourceConnector {
 }
 
 /// A cluster that lacks or denies ACL requests is asked again at the normal interval, not after a short retry delay.
-fn acls_failed(side: Side, error: &Error) -> Result<(), Failure> {
+fn acls_failed(side: Side, error: &Error) -> Result<(), ClassifiedError> {
     if !error.is_unsupported_or_denied() {
-        return Err(Failure::of(side, error));
+        return Err(classify(side, error));
     }
     tracing::warn!(?side, %error, "failed to replicate ACLs; set sync.topic.acls.enabled=false to stop retrying");
     warnings::MIRROR_ACLS.report("");
@@ -275,7 +275,11 @@ fn acls_failed(side: Side, error: &Error) -> Result<(), Failure> {
 
 /// Creates copies of topics and adds partitions to others. Returns the topics for which the target denies it. After
 /// other errors, the producer of a task may still create the topic.
-async fn create(target: &Admin, missing: &[NewTopic], grown: &Partitions) -> Result<Vec<(String, DataError)>, Failure> {
+async fn create(
+    target: &Admin,
+    missing: &[NewTopic],
+    grown: &Partitions,
+) -> Result<Vec<(String, DataError)>, ClassifiedError> {
     let mut refused = Vec::new();
     if !missing.is_empty() {
         refused.extend(refusals(target.create_topics(missing, false).await, missing.iter().map(|topic| &topic.name))?);
@@ -298,11 +302,11 @@ async fn create(target: &Admin, missing: &[NewTopic], grown: &Partitions) -> Res
 fn refusals<'t, T>(
     response: Result<BTreeMap<String, Result<T, Error>>, Error>,
     topics: impl Iterator<Item = &'t String>,
-) -> Result<Vec<(String, Error)>, Failure> {
+) -> Result<Vec<(String, Error)>, ClassifiedError> {
     match response {
         Ok(outcomes) => Ok(outcomes.into_iter().filter_map(|(topic, outcome)| Some((topic, outcome.err()?))).collect()),
         Err(e) if e.is_unsupported_or_denied() => Ok(topics.map(|topic| (topic.clone(), e.clone())).collect()),
-        Err(e) => Err(Failure::of(Side::Target, &e)),
+        Err(e) => Err(classify(Side::Target, &e)),
     }
 }
 

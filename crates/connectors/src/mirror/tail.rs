@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use ottla_client::state_topic::{CatchUp, ReadError, Timeout};
 use ottla_client::{Admin, Consumer, ConsumerRecord, ErrorCode, TopicPartition};
+use ottla_connect_api::ClassifiedError;
 
-use super::failure::Failure;
+use super::failure::classify;
 use super::settings::{Settings, Side, failed};
 
 /// How long it may take until the next records come.
@@ -27,8 +28,8 @@ impl Tail {
         side: Side,
         admin: &Admin,
         topic: &str,
-    ) -> Result<Option<Self>, Failure> {
-        let found = admin.describe_topics(&[topic.to_owned()]).await.map_err(|e| Failure::of(side, &e))?;
+    ) -> Result<Option<Self>, ClassifiedError> {
+        let found = admin.describe_topics(&[topic.to_owned()]).await.map_err(|e| classify(side, &e))?;
         if let Some(denied) = found.iter().find(|view| view.error == ErrorCode::TopicAuthorizationFailed) {
             return Err(failed(side, format!("topic {topic}: {}", denied.error)).into());
         }
@@ -36,24 +37,24 @@ impl Tail {
             return Ok(None);
         }
         let config = settings.consumer(side, &format!("{topic}-consumer"))?;
-        let mut consumer = Consumer::connect(config).await.map_err(|e| Failure::of(side, &e))?;
+        let mut consumer = Consumer::connect(config).await.map_err(|e| classify(side, &e))?;
         let partition = TopicPartition::new(topic, 0);
         consumer.assign([partition.clone()]);
-        consumer.seek_to_beginning(&partition).map_err(|e| Failure::of(side, &e))?;
+        consumer.seek_to_beginning(&partition).map_err(|e| classify(side, &e))?;
         Ok(Some(Self { side, admin: admin.clone(), consumer, partition }))
     }
 
     /// Takes the records up to the present end of the topic. Those that were taken are not read again if the future is
     /// dropped.
-    pub(super) async fn read_to_end(&mut self, mut take: impl FnMut(&ConsumerRecord)) -> Result<(), Failure> {
+    pub(super) async fn read_to_end(&mut self, mut take: impl FnMut(&ConsumerRecord)) -> Result<(), ClassifiedError> {
         let read = CatchUp::start(&self.admin, vec![self.partition.clone()], Timeout::Idle(PATIENCE)).await;
-        let read = read.map_err(|e| Failure::of(self.side, &e))?.skip_empty();
+        let read = read.map_err(|e| classify(self.side, &e))?.skip_empty();
         let replay = |records: &[ConsumerRecord]| records.iter().for_each(&mut take);
         read.read(&mut self.consumer, Duration::from_millis(100), replay).await.map_err(|error| match error {
-            ReadError::Client(error) => Failure::of(self.side, &error),
+            ReadError::Client(error) => classify(self.side, &error),
             ReadError::TimedOut { .. } => {
                 let cause = failed(self.side, format!("cannot read to the end of {}", self.partition));
-                Failure { cause, is_transient: true }
+                ClassifiedError::retriable(cause)
             }
         })
     }

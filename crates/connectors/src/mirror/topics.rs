@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use ottla_client::Admin;
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use ottla_client::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
-use ottla_connect_api::DataError;
+use ottla_connect_api::{ClassifiedError, DataError};
 
-use super::failure::Failure;
+use super::failure::{class_of, classify};
 use super::filter::Filter;
 use super::settings::{Side, failed};
 use crate::selection::try_filter;
@@ -16,15 +16,20 @@ use crate::selection::try_filter;
 pub(super) type Partitions = BTreeMap<String, i32>;
 
 /// The topics of a cluster that have partitions.
-pub(super) async fn list(admin: &Admin, side: Side) -> Result<Partitions, Failure> {
-    let topics = admin.list_topics().await.map_err(|e| Failure::of(side, &e))?;
+pub(super) async fn list(admin: &Admin, side: Side) -> Result<Partitions, ClassifiedError> {
+    let topics = admin.list_topics().await.map_err(|e| classify(side, &e))?;
     let counted =
         topics.iter().map(|topic| (topic.name.to_string(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)));
     Ok(counted.filter(|(_, count)| *count > 0).collect())
 }
 
 /// Creates a compacted topic with one partition, if it is missing.
-pub(super) async fn create_compacted(admin: &Admin, side: Side, name: &str, replicas: i32) -> Result<(), Failure> {
+pub(super) async fn create_compacted(
+    admin: &Admin,
+    side: Side,
+    name: &str,
+    replicas: i32,
+) -> Result<(), ClassifiedError> {
     let topic = NewTopic {
         name: name.to_owned(),
         partitions: Some(1),
@@ -33,9 +38,8 @@ pub(super) async fn create_compacted(admin: &Admin, side: Side, name: &str, repl
         ..NewTopic::default()
     };
     let created = admin.create_topic_if_missing(topic, false).await;
-    created.map_err(|e| Failure {
-        cause: failed(side, format!("cannot create the compacted topic {name}: {e}")),
-        is_transient: e.is_retriable(),
+    created.map_err(|e| {
+        ClassifiedError::new(class_of(&e), failed(side, format!("cannot create the compacted topic {name}: {e}")))
     })
 }
 

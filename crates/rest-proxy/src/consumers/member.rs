@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_client::{Admin, Cluster, Consumer, ConsumerConfig, Error, OffsetAndMetadata, TopicPartition};
+use ottla_env::diagnostic::Diagnostics;
 use ottla_http::Memory;
 use ottla_pattern::Regex;
 
@@ -44,6 +45,8 @@ pub(crate) struct Member {
     /// `None` without `enable.auto.commit`.
     pub(super) auto_commit: Option<AutoCommit>,
     subscription: Subscription,
+    /// What the consumer has skipped since the last response with records.
+    pub(super) gaps: Diagnostics,
 }
 
 impl Subscription {
@@ -71,6 +74,10 @@ impl Subscription {
     }
 }
 
+pub(super) fn new_gaps() -> Diagnostics {
+    Diagnostics::on_first(|first| ottla_env::log_diagnostic!(first))
+}
+
 impl Member {
     pub(super) fn new(mut config: ConsumerConfig, cluster: Cluster, schemas: Arc<Schemas>, memory: Memory) -> Self {
         // The consumer itself would commit records that are still on their way into a response.
@@ -79,7 +86,7 @@ impl Member {
         let mut consumer = Consumer::with_cluster(config, cluster);
         let taken = Taken::default();
         taken.follow(&mut consumer, is_automatic);
-        Self { consumer, schemas, memory, taken, auto_commit, subscription: Subscription::None }
+        Self { consumer, schemas, memory, taken, auto_commit, subscription: Subscription::None, gaps: new_gaps() }
     }
 
     /// Commits what clients have, and leaves the group.

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_client::{Cluster, ConsumerConfig, Error};
+use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::{self, JoinHandle};
 use ottla_env::time;
 use ottla_http::Memory;
@@ -237,16 +238,22 @@ impl Instance {
     }
 
     /// Reads records for a response. If the caller goes away, the next response has them.
-    pub(crate) async fn read(&self, format: Format, bounds: Bounds) -> Result<Records, Fault> {
+    pub(crate) async fn read(&self, format: Format, bounds: Bounds, warnings: Diagnostics) -> Result<Records, Fault> {
         let (mut answer, answered) = oneshot::channel();
         let job: Job = Box::new(move |member| {
             Box::pin(async move {
+                let gaps = member.gaps.clone();
                 let outcome = tokio::select! {
                     biased;
                     () = answer.closed() => return member.put_back(),
-                    outcome = member.read(format, bounds) => outcome,
+                    outcome = gaps.scope(member.read(format, bounds)) => outcome,
                 };
                 let has_records = outcome.is_ok();
+                if has_records {
+                    for gap in std::mem::replace(&mut member.gaps, member::new_gaps()).list() {
+                        warnings.report("records_deleted", &gap.to_string(), |_| gap.clone());
+                    }
+                }
                 match answer.send(outcome) {
                     Ok(()) if has_records => member.delivered(),
                     _ => member.put_back(),

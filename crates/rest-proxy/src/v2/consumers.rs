@@ -174,7 +174,7 @@ pub(super) async fn records(call: &Call<'_>, instance: &Instance) -> Result<Answ
             max_bytes: max_bytes.map_or(most, |bytes| bytes.min(most)),
         },
     );
-    let records = instance.read(format, bounds).await?;
+    let records = instance.read(format, bounds, call.diagnostics.clone()).await?;
     call.proxy.traffic.fetched.add(records.count);
     Ok(Answer { body: records.json, content_type: Some(media), memory: records.memory, ..Answer::default() })
 }

@@ -2,6 +2,7 @@
 
 mod damage;
 mod fields;
+mod last;
 mod share;
 mod view;
 
@@ -14,6 +15,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use ottla_client::config::IsolationLevel;
 use ottla_client::{Cluster, Consumer, Error, TopicPartition};
 use ottla_env::time::Instant;
 use ottla_records::export::FileFormat;
@@ -210,26 +212,35 @@ pub(super) async fn run(args: ConsumeArgs) -> anyhow::Result<ExitCode> {
     if let Some(group) = args.group.as_deref().filter(|_| args.share) {
         return share::run(&args, group, &mut view).await;
     }
-    let reset = if args.from_beginning { "earliest" } else { "latest" };
+    // Without a group, `begin` sets the positions, so a reset only follows a deletion and must not skip to the end.
+    let reset = if args.from_beginning || args.group.is_none() { "earliest" } else { "latest" };
     let isolation = if args.read_uncommitted { "read_uncommitted" } else { "read_committed" };
     let mut defaults =
         vec![("auto.offset.reset", reset), ("isolation.level", isolation), ("allow.auto.create.topics", "false")];
     defaults.extend(args.group.as_deref().map(|group| ("group.id", group)));
-    defaults.extend(args.follows_topics().then_some(("metadata.max.age.ms", METADATA_MAX_AGE_MS)));
+    defaults.extend(
+        (args.follows_topics() || args.group.is_some()).then_some(("metadata.max.age.ms", METADATA_MAX_AGE_MS)),
+    );
     let config = args.connect.consumer(&defaults)?;
-    let limit = config.client.receive_message_max_bytes;
+    let (limit, isolation) = (config.client.receive_message_max_bytes, config.isolation_level);
     let mut consumer = args.connect.announced(Consumer::connect(config)).await?;
     output::announced(|| format!("the metadata of {}", args.topics.join(", ")), async {
         check_topics(&args.topics, consumer.cluster()).await?;
         match args.group {
             Some(_) => consumer.subscribe(args.topics.iter().map(String::as_str))?,
-            None => begin(&args, &mut consumer).await?,
+            None => begin(&args, isolation, &mut consumer).await?,
         }
         anyhow::Ok(())
     })
     .await?;
+    let assigned = Vec::from_iter(consumer.assignment());
     let existing = match args.shape.file_format() {
-        Some(_) => ranges(&consumer, &Vec::from_iter(consumer.assignment())).await?,
+        Some(_) => ranges(&consumer, &assigned).await?,
+        None if args.exit => ottla_env::time::timeout(LEADER_CHECK, ranges(&consumer, &assigned))
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default(),
         None => BTreeMap::new(),
     };
     let interrupts = Interrupts::listen();
@@ -291,7 +302,7 @@ async fn check_leaders(args: &ConsumeArgs, cluster: &Cluster) -> anyhow::Result<
 }
 
 /// Assigns the partitions and seeks to the offsets of the flags.
-async fn begin(args: &ConsumeArgs, consumer: &mut Consumer) -> anyhow::Result<()> {
+async fn begin(args: &ConsumeArgs, isolation: IsolationLevel, consumer: &mut Consumer) -> anyhow::Result<()> {
     let patience = consumer.cluster().config().default_api_timeout;
     let mut partitions = Vec::new();
     for topic in &args.topics {
@@ -315,17 +326,19 @@ async fn begin(args: &ConsumeArgs, consumer: &mut Consumer) -> anyhow::Result<()
     if let Start::Offset(offset) = start {
         check_offset(offset, &ranges)?;
     }
+    let last = match start {
+        Start::Last(count) => last::offsets(consumer.cluster(), isolation, &ranges, count).await?,
+        _ => BTreeMap::new(),
+    };
     consumer.assign(partitions.iter().cloned());
     for tp in &partitions {
+        let range = ranges.get(tp).cloned().unwrap_or_default();
         match start {
             Start::Earliest => consumer.seek_to_beginning(tp)?,
             Start::Latest => consumer.seek_to_end(tp)?,
-            Start::Offset(offset) => consumer.seek(tp, offset.max(ranges.get(tp).map_or(0, |range| range.start)))?,
+            Start::Offset(offset) => consumer.seek(tp, offset.min(range.end).max(range.start))?,
             Start::Timestamp(ms) => consumer.seek_to_timestamp(tp, ms)?,
-            Start::Last(n) => {
-                let range = ranges.get(tp).cloned().unwrap_or_default();
-                consumer.seek(tp, (range.end - n).max(range.start))?;
-            }
+            Start::Last(_) => consumer.seek(tp, last.get(tp).copied().unwrap_or(range.start))?,
         }
     }
     Ok(())
@@ -380,6 +393,7 @@ async fn read(
     let mut out = Vec::new();
     let mut explanation: Option<Explanation> = None;
     let mut last_partition_check = Instant::now();
+    let diagnostics = output::diagnostics();
     while left > 0 {
         if args.follows_topics() && last_partition_check.elapsed() >= POLL {
             assign_new_partitions(&args.topics, consumer)?;
@@ -388,7 +402,7 @@ async fn read(
         let records = tokio::select! {
             biased;
             () = interrupts.first() => break,
-            records = damage::poll(consumer, args.group.as_deref()) => records?,
+            records = diagnostics.scope(damage::poll(consumer, args.group.as_deref())) => records?,
         };
         if !records.is_empty() {
             last_record = Instant::now();

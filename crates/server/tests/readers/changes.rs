@@ -28,8 +28,6 @@ pub(super) trait Change {
 pub(super) struct AddedPartition;
 
 impl Change for AddedPartition {
-    const CAUSES: &[&str] = &["auto.offset.reset"];
-
     async fn apply(input: &Input<'_>) {
         if input.topic != input.name {
             input.run(&format!("topic alter {} -p 2", input.name)).await;
@@ -82,10 +80,10 @@ impl Change for CompactionGaps {
         input.run(&format!("topic alter {} {properties}", input.topic)).await;
         let (producer, mut replaced) = (input.cluster.node.producer(&[("linger.ms", "0")]).await, Vec::new());
         for _ in 0..3 {
-            replaced.push(input.send(&producer, 0, Some("repeated"), true).await);
+            replaced.push(input.send(&producer, 0, Some(0), true).await);
         }
         input.history.borrow_mut().optional.extend(&replaced);
-        input.send(&producer, 0, Some("repeated"), true).await;
+        input.send(&producer, 0, Some(0), true).await;
         let is_compacted = async || {
             input.send(&producer, 0, None, true).await;
             read_topic(&input.cluster.admin, &input.topic).await.iter().all(|record| !replaced.contains(&id_of(record)))

@@ -222,15 +222,18 @@ impl<'a> Input<'a> {
     }
 
     /// Writes one record, by default with a unique key, and returns its ID.
-    pub(super) async fn send(&self, producer: &Producer, partition: i32, key: Option<&str>, will_commit: bool) -> i32 {
+    pub(super) async fn send(&self, producer: &Producer, partition: i32, key: Option<i32>, will_commit: bool) -> i32 {
         let id = self.history.borrow().last + 1;
         self.history.borrow_mut().last = id;
         self.history.borrow_mut().committed.extend(will_commit.then_some(id));
-        let (mut value, unique) = ([&[0][..], &self.schema_id.get().to_be_bytes()].concat(), id.to_string());
-        varint::write_unsigned(&mut value, id as u64 * 2);
-        value.push(0);
-        let (key, partition) = (Some(key.unwrap_or(&unique).as_bytes()), Some(partition));
-        let record = ProducerRecord { key, partition, ..ProducerRecord::new(&self.topic, &value) };
+        let encode = |schema_id: i32, id: i32| {
+            let mut bytes = [&[0][..], &schema_id.to_be_bytes()].concat();
+            varint::write_unsigned(&mut bytes, id as u64 * 2);
+            [bytes, vec![0]].concat()
+        };
+        let (key, value) = (encode(1, key.unwrap_or(id)), encode(self.schema_id.get(), id));
+        let record =
+            ProducerRecord { key: Some(&key), partition: Some(partition), ..ProducerRecord::new(&self.topic, &value) };
         producer.send(record).await.unwrap().wait().await.unwrap();
         id
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ottla_client::Consumer;
 use ottla_env::diagnostic::Diagnostics;
-use ottla_serde::{AvroSerde, ErrorKind, SchemaRegistry};
+use ottla_serde::{AvroSerde, SchemaRegistry};
 use ottla_streams::runtime::{KafkaStreams, State, StreamsConfig};
 use ottla_streams::serde::BytesSerde;
 use ottla_streams::{Consumed, StreamsBuilder};
@@ -42,6 +42,7 @@ pub(super) struct RustConsumer(Option<(Consumer, AvroSerde<Row>)>);
 
 impl Reader for RustConsumer {
     const NAME: &str = "consumer";
+    const STARTS_AT_END: bool = true;
 
     async fn start(&mut self, input: &Input<'_>) {
         let properties = [("isolation.level", "read_committed"), METADATA_MAX_AGE.split_once('=').unwrap()];
@@ -62,7 +63,7 @@ impl Reader for RustConsumer {
         for (index, record) in records.iter().enumerate() {
             match serde.decode(record).await {
                 Ok(row) => report.ids.extend(row.map(|row| row.id)),
-                Err(error) if error.kind() == ErrorKind::InvalidRecord => {}
+                Err(error) if error.is_malformed() => {}
                 Err(error) => {
                     report.diagnostics += &error.to_string();
                     for unread in records[index..].iter().rev() {
@@ -217,7 +218,7 @@ impl Reader for HttpSink {
         let properties = format!(
             "connector.class=io.aiven.kafka.connect.http.HttpSinkConnector topics={topic} http.url={url}/sink \
              http.authorization.type=none retry.backoff.ms=200 \
-             key.converter=org.apache.kafka.connect.storage.StringConverter \
+             key.converter=org.apache.kafka.connect.converters.ByteArrayConverter \
              value.converter=io.confluent.connect.avro.AvroConverter value.converter.schema.registry.url={url}"
         );
         self.0.start(input, &properties).await;

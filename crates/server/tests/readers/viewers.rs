@@ -83,6 +83,7 @@ pub(super) struct RestProxy(Option<(Service, SocketAddr)>);
 
 impl Reader for RestProxy {
     const NAME: &str = "proxy";
+    const STARTS_AT_END: bool = true;
 
     async fn start(&mut self, input: &Input<'_>) {
         let (broker, registry, group) = (input.broker(), input.gateway_url(), &input.name);
@@ -160,6 +161,7 @@ pub(super) struct Consume<const HAS_GROUP: bool>(Option<Service>);
 impl<const HAS_GROUP: bool> Reader for Consume<HAS_GROUP> {
     const NAME: &str = if HAS_GROUP { "consume-group" } else { "consume" };
     const POSITION: Position = if HAS_GROUP { Position::Stored } else { Position::WhileRunning };
+    const STARTS_AT_END: bool = HAS_GROUP;
 
     async fn start(&mut self, input: &Input<'_>) {
         let start = match HAS_GROUP {

@@ -71,7 +71,7 @@ async fn find(
     let (page, coverage) = records.find_with_coverage(topic, &wanted).await?;
     let undecoded =
         coverage.undecoded_cause().map(|cause| format!("the search could not decode some records: {cause}"));
-    let cause = gap(&page).or(undecoded);
+    let cause = gap(&page).or(undecoded).or(coverage.deletion());
     Ok((page, cause))
 }
 

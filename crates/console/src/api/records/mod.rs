@@ -26,7 +26,13 @@ const SHOWN: usize = 16 << 10;
 
 /// `GET /api/topics/NAME/records`: the newest records, or those `from` an offset, a time, the start, or a `place` on.
 pub(super) async fn browse(records: &Records, topic: &str, query: &Query) -> Result<Value, Fault> {
-    let (page, warnings) = records.find_with_warnings(topic, &wanted(query, LIMIT)?).await?;
+    let mut wanted = wanted(query, LIMIT)?;
+    let change = match query.get("topic_id") {
+        Some(topic_id) => records.resume(topic, topic_id, &mut wanted).await?,
+        None => None,
+    };
+    let (page, mut warnings) = records.find_with_warnings(topic, &wanted).await?;
+    warnings.extend(change);
     let most = if query.get("whole").is_some() { usize::MAX } else { SHOWN };
     let mut shown = Vec::with_capacity(page.records.len());
     for record in &page.records {
@@ -34,6 +40,7 @@ pub(super) async fn browse(records: &Records, topic: &str, query: &Query) -> Res
     }
     Ok(json!({
         "topic": topic,
+        "topic_id": page.topic_id.to_string(),
         "order": if page.is_newest_first { "newest first" } else { "oldest first" },
         "records": shown,
         "scanned": page.scanned,

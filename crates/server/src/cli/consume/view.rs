@@ -162,7 +162,7 @@ impl View {
                 continue;
             }
             match &mut self.output {
-                Output::Lines(look) => look.write(record, out).await,
+                Output::Lines(look) => self.diagnostics.scope(look.write(record, out)).await,
                 Output::Fields(export) => export.add(&self.decoder, record).await?,
             }
             written.shown += 1;
