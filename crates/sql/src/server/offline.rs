@@ -35,8 +35,8 @@ pub(super) async fn watch(queries: &Mutex<BTreeMap<String, Arc<Running>>>, clust
                 offline_since.insert(tp, since);
             }
         }
-        let lasting = offline_since.iter().rev().filter(|(_, since)| since.elapsed() >= DELAY);
-        let first = BTreeMap::from_iter(lasting.map(|(tp, _)| (&*tp.topic, tp)));
+        let overdue = offline_since.iter().rev().filter(|(_, since)| since.elapsed() >= DELAY);
+        let first = BTreeMap::from_iter(overdue.map(|(tp, _)| (&*tp.topic, tp)));
         queries.lock().values().for_each(|running| {
             *running.offline.lock() = running.topics().find_map(|topic| first.get(topic.as_str()).copied().cloned());
         });

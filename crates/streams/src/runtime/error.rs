@@ -52,7 +52,7 @@ impl From<StreamsError> for RuntimeError {
 
 /// What a thread does about an error.
 #[derive(Debug)]
-pub(crate) enum Fault {
+pub(crate) enum ThreadError {
     /// Its tasks begin again at their committed offsets.
     Retry(ottla_client::Error),
     /// As [`Self::Retry`], after it has joined the group again: its tasks may belong to others.
@@ -61,7 +61,7 @@ pub(crate) enum Fault {
     Fatal(RuntimeError),
 }
 
-impl From<ottla_client::Error> for Fault {
+impl From<ottla_client::Error> for ThreadError {
     fn from(error: ottla_client::Error) -> Self {
         match error.code() {
             // The last one: the group has members with the classic protocol. The coordinator converts it when their
@@ -88,13 +88,13 @@ impl From<ottla_client::Error> for Fault {
     }
 }
 
-impl From<StreamsError> for Fault {
+impl From<StreamsError> for ThreadError {
     fn from(error: StreamsError) -> Self {
         Self::Fatal(error.into())
     }
 }
 
-impl From<ConfigError> for Fault {
+impl From<ConfigError> for ThreadError {
     fn from(error: ConfigError) -> Self {
         Self::Fatal(error.into())
     }
@@ -106,11 +106,11 @@ mod tests {
 
     #[test]
     fn only_an_error_that_will_come_again_ends_a_thread() {
-        let fault = |code: ErrorCode| Fault::from(ottla_client::Error::broker("it", code.code(), None));
-        assert!(matches!(fault(ErrorCode::UnknownMemberId), Fault::Rejoin(_)));
-        assert!(matches!(fault(ErrorCode::GroupIdNotFound), Fault::Rejoin(_)));
-        assert!(matches!(fault(ErrorCode::InvalidProducerEpoch), Fault::Retry(_)));
-        assert!(matches!(fault(ErrorCode::NotCoordinator), Fault::Retry(_)));
-        assert!(matches!(fault(ErrorCode::TopicAuthorizationFailed), Fault::Fatal(RuntimeError::Client(_))));
+        let error = |code: ErrorCode| ThreadError::from(ottla_client::Error::broker("it", code.code(), None));
+        assert!(matches!(error(ErrorCode::UnknownMemberId), ThreadError::Rejoin(_)));
+        assert!(matches!(error(ErrorCode::GroupIdNotFound), ThreadError::Rejoin(_)));
+        assert!(matches!(error(ErrorCode::InvalidProducerEpoch), ThreadError::Retry(_)));
+        assert!(matches!(error(ErrorCode::NotCoordinator), ThreadError::Retry(_)));
+        assert!(matches!(error(ErrorCode::TopicAuthorizationFailed), ThreadError::Fatal(RuntimeError::Client(_))));
     }
 }

@@ -11,7 +11,7 @@ use ottla_env::time::{self, Instant};
 
 use super::StreamThread;
 use crate::runtime::application::Application;
-use crate::runtime::error::{Fault, RuntimeError};
+use crate::runtime::error::{RuntimeError, ThreadError};
 use crate::runtime::group::task_ids;
 use crate::runtime::sources::Sources;
 use crate::runtime::stale::{self, SyncState};
@@ -20,7 +20,7 @@ use crate::store::StoreFailure;
 use crate::{StreamsError, Task, TaskId};
 
 impl StreamThread {
-    pub(super) async fn follow_group(&mut self) -> Result<(), Fault> {
+    pub(super) async fn follow_group(&mut self) -> Result<(), ThreadError> {
         if self.member.take_lost() {
             let removed = || Error::broker("the member", ErrorCode::UnknownMemberId.code(), None);
             return Err(self.member.take_failure().unwrap_or_else(removed).into());
@@ -37,16 +37,16 @@ impl StreamThread {
     }
 
     /// Waits for missing topics as long as for anything else in the cluster, and fails where waiting does not help.
-    fn heed_status(&mut self) -> Result<(), Fault> {
+    fn heed_status(&mut self) -> Result<(), ThreadError> {
         let status = self.member.status();
         let mut missing = None;
         for status in status.iter() {
             match status.code {
                 StatusCode::ShutdownApplication => {
-                    return Err(Fault::Fatal(RuntimeError::ShutdownRequested(status.detail.clone())));
+                    return Err(ThreadError::Fatal(RuntimeError::ShutdownRequested(status.detail.clone())));
                 }
                 StatusCode::IncorrectlyPartitionedTopics | StatusCode::PolicyViolation => {
-                    return Err(Fault::Fatal(RuntimeError::Topics(status.detail.clone())));
+                    return Err(ThreadError::Fatal(RuntimeError::Topics(status.detail.clone())));
                 }
                 StatusCode::MissingSourceTopics | StatusCode::MissingInternalTopics => missing = Some(&status.detail),
                 _ => {}
@@ -62,12 +62,12 @@ impl StreamThread {
         });
         match since.elapsed() < self.application.config.task_timeout {
             true => Ok(()),
-            false => Err(Fault::Fatal(RuntimeError::Topics(detail.clone()))),
+            false => Err(ThreadError::Fatal(RuntimeError::Topics(detail.clone()))),
         }
     }
 
     /// Makes the tasks those of the assignment. What a task did is committed before another member gets it.
-    async fn reconcile(&mut self) -> Result<(), Fault> {
+    async fn reconcile(&mut self) -> Result<(), ThreadError> {
         let Some(assigned) = self.assigned.clone() else { return Ok(()) };
         let active = task_ids(&assigned.active);
         let copies: BTreeSet<TaskId> = &task_ids(&assigned.standby) | &task_ids(&assigned.warmup);
@@ -106,7 +106,7 @@ impl StreamThread {
     }
 
     /// Creates a task, or makes a standby task an active one. Its stores stay.
-    async fn create(&mut self, id: TaskId, phase: TaskPhase) -> Result<(), Fault> {
+    async fn create(&mut self, id: TaskId, phase: TaskPhase) -> Result<(), ThreadError> {
         if let Some(live) = self.tasks.live.get_mut(&id) {
             if (live.phase, phase) == (TaskPhase::Standby, TaskPhase::Created) {
                 live.phase = TaskPhase::Created;
@@ -129,7 +129,7 @@ impl StreamThread {
 }
 
 /// Opens the stores of a task, and deletes stale ones on disk. Also returns when they were last up to date.
-async fn open(application: &Application, id: TaskId) -> Result<(Task, SyncState), Fault> {
+async fn open(application: &Application, id: TaskId) -> Result<(Task, SyncState), ThreadError> {
     let now_ms = time::wall_clock_ms();
     let new = || {
         let (config, globals) = (Arc::clone(&application.task_config), Arc::clone(&application.globals));
@@ -149,12 +149,12 @@ async fn open(application: &Application, id: TaskId) -> Result<(Task, SyncState)
         drop(opened);
         stale.iter().try_for_each(|store| disk.remove_store(id, store))
     });
-    removed.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
+    removed.map_err(|error| ThreadError::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
     Ok((new()?, state))
 }
 
 /// Deletes the stores whose changelog is a source topic that was deleted and created again.
-async fn identify_sources(application: &Application, id: TaskId) -> Result<(), Fault> {
+async fn identify_sources(application: &Application, id: TaskId) -> Result<(), ThreadError> {
     let (Some(disk), Some(found)) = (&application.disk, application.subtopologies.get(&id.subtopology)) else {
         return Ok(());
     };
@@ -162,13 +162,13 @@ async fn identify_sources(application: &Application, id: TaskId) -> Result<(), F
         application.cluster.refresh(Topics::Used, false).await?;
         let view = application.cluster.topic(topic, false, application.cluster.config().default_api_timeout).await?;
         let recorded = task::blocking_here(|| disk.set_source(id, store, &view.id.to_string()));
-        recorded.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
+        recorded.map_err(|error| ThreadError::Fatal(RuntimeError::StateDirectory(Arc::new(error))))?;
     }
     Ok(())
 }
 
 /// The source partitions of a task. Topics that are not joined may have fewer partitions than there are tasks.
-async fn source_partitions(application: &Application, id: TaskId) -> Result<Vec<TopicPartition>, Fault> {
+async fn source_partitions(application: &Application, id: TaskId) -> Result<Vec<TopicPartition>, ThreadError> {
     let Some(found) = application.subtopologies.get(&id.subtopology) else { return Ok(Vec::new()) };
     let repartition = found.repartition_source_topics.iter().map(|topic| &topic.name);
     let (cluster, mut partitions) = (&application.cluster, Vec::new());

@@ -15,7 +15,7 @@ use ottla_protocol::ErrorCode;
 use super::StreamThread;
 use super::stall::Stall;
 use crate::TaskId;
-use crate::runtime::error::{Fault, RuntimeError};
+use crate::runtime::error::{RuntimeError, ThreadError};
 use crate::runtime::stale::logged_stores;
 use crate::runtime::tasks::{LiveTask, TaskPhase};
 use crate::window::millis;
@@ -24,7 +24,7 @@ use crate::window::millis;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 impl StreamThread {
-    pub(super) async fn commit_if_due(&mut self) -> Result<(), Fault> {
+    pub(super) async fn commit_if_due(&mut self) -> Result<(), ThreadError> {
         let interval = self.application.config.commit_interval();
         if self.committed_at.elapsed() < interval {
             Ok(())
@@ -38,7 +38,7 @@ impl StreamThread {
     }
 
     /// Commits a new watermark, or a position after transaction markers, because downstream watermarks wait for them.
-    async fn commit_progress(&mut self) -> Result<(), Fault> {
+    async fn commit_progress(&mut self) -> Result<(), ThreadError> {
         let has_moved = |(_, live): (_, &LiveTask)| live.sources.has_moved(|tp| self.consumer.position(tp));
         if self.tasks.has_advanced || self.tasks.in_phase(TaskPhase::Running).any(has_moved) {
             // The results of the next record must not wait longer because of this commit.
@@ -50,14 +50,14 @@ impl StreamThread {
         Ok(())
     }
 
-    pub(super) async fn commit(&mut self) -> Result<(), Fault> {
+    pub(super) async fn commit(&mut self) -> Result<(), ThreadError> {
         self.committed_at = Instant::now();
         let has_records = self.tasks.is_dirty;
         self.tasks.is_dirty |= std::mem::take(&mut self.tasks.has_advanced);
         if !self.tasks.is_dirty {
             return Ok(());
         }
-        let mut output = task::blocking_here(|| self.tasks.prepare_commit()).map_err(Fault::Fatal)?;
+        let mut output = task::blocking_here(|| self.tasks.prepare_commit()).map_err(ThreadError::Fatal)?;
         self.write(&mut output).await?;
         let offsets = self.offsets()?;
         if self.application.config.is_exactly_once() {
@@ -118,7 +118,7 @@ impl StreamThread {
 
     /// Makes stores on disk durable from time to time, so that a restart after a crash reads only the rest of the
     /// changelogs, and when their write buffers are full.
-    pub(super) async fn checkpoint_if_due(&mut self) -> Result<(), Fault> {
+    pub(super) async fn checkpoint_if_due(&mut self) -> Result<(), ThreadError> {
         let mut due = self.tasks.needing_checkpoint();
         if !due.is_empty() {
             self.commit().await?;
@@ -134,19 +134,19 @@ impl StreamThread {
     }
 
     /// Before tasks leave this thread.
-    pub(super) async fn commit_and_checkpoint(&mut self, ids: &BTreeSet<TaskId>) -> Result<(), Fault> {
+    pub(super) async fn commit_and_checkpoint(&mut self, ids: &BTreeSet<TaskId>) -> Result<(), ThreadError> {
         self.commit().await?;
         self.checkpoint(ids)
     }
 
     /// Makes the stores of tasks durable. To be called after a commit, and before the next record.
-    fn checkpoint(&mut self, ids: &BTreeSet<TaskId>) -> Result<(), Fault> {
+    fn checkpoint(&mut self, ids: &BTreeSet<TaskId>) -> Result<(), ThreadError> {
         if self.application.disk.is_none() {
             return Ok(());
         }
         self.advance_sync_times();
         let mut checkpoint = |id: &TaskId| self.tasks.checkpoint(*id, self.synced.get(*id), &self.store_offsets(*id));
-        task::blocking_here(|| ids.iter().try_for_each(&mut checkpoint)).map_err(Fault::Fatal)
+        task::blocking_here(|| ids.iter().try_for_each(&mut checkpoint)).map_err(ThreadError::Fatal)
     }
 
     /// The offset from which each store of a task would have to be restored, where it is known.
@@ -165,17 +165,17 @@ impl StreamThread {
     }
 
     /// Deletes the stores of a task that its changelogs do not explain. The task begins again with empty ones.
-    pub(super) fn delete_stores(&mut self, id: TaskId) -> Result<(), Fault> {
+    pub(super) fn delete_stores(&mut self, id: TaskId) -> Result<(), ThreadError> {
         tracing::warn!(task = %id, "the on-disk state is newer than the changelogs, which were deleted; deleting the state as well");
         let ids = BTreeSet::from([id]);
         task::blocking_here(|| self.tasks.close(&ids));
         self.changelogs.remove(&ids);
         self.is_reconciled = false;
         let deleted = self.application.disk.as_ref().map_or(Ok(()), |disk| disk.remove(id).map(drop));
-        deleted.map_err(|error| Fault::Fatal(RuntimeError::StateDirectory(Arc::new(error))))
+        deleted.map_err(|error| ThreadError::Fatal(RuntimeError::StateDirectory(Arc::new(error))))
     }
 
-    fn offsets(&mut self) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Fault> {
+    fn offsets(&mut self) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, ThreadError> {
         let consumer = &self.consumer;
         self.tasks.live.values_mut().for_each(|live| live.sources.identify(|tp| consumer.topic_identity(tp)));
         let mut offsets = BTreeMap::new();

@@ -35,7 +35,7 @@ use tokio::sync::mpsc;
 use super::application::{Application, Orders, TaskStatus, ThreadReport};
 use super::changelogs::Changelogs;
 use super::collector::Collector;
-use super::error::{Fault, RuntimeError};
+use super::error::{RuntimeError, ThreadError};
 use super::failure::FailureSeries;
 use super::group::group_task;
 use super::sources::{Readiness, report_reset};
@@ -148,15 +148,15 @@ impl StreamThread {
 
     async fn work_until_stopped(&mut self) -> Result<(), RuntimeError> {
         while !self.application.orders().stops {
-            if let Err(fault) = self.turn().await {
-                self.recover(fault).await?;
+            if let Err(error) = self.turn().await {
+                self.recover(error).await?;
             }
         }
         Ok(())
     }
 
     /// One round through everything that a thread has to do.
-    async fn turn(&mut self) -> Result<(), Fault> {
+    async fn turn(&mut self) -> Result<(), ThreadError> {
         self.member.touch();
         self.tasks.check_stores()?;
         self.follow_group().await?;
@@ -181,7 +181,7 @@ impl StreamThread {
     }
 
     /// Waits for news from the group, the application or a topic, at most for `poll.ms`.
-    async fn wait(&mut self) -> Result<(), Fault> {
+    async fn wait(&mut self) -> Result<(), ThreadError> {
         let config = &self.application.config;
         let mut longest = config.poll;
         if self.tasks.is_dirty {
@@ -223,7 +223,7 @@ impl StreamThread {
     }
 
     /// Fetches records if a task has too few to go on.
-    async fn fetch(&mut self, lacks_memory: bool) -> Result<bool, Fault> {
+    async fn fetch(&mut self, lacks_memory: bool) -> Result<bool, ThreadError> {
         if lacks_memory && self.tasks.readiness(|tp| lag(&self.consumer, tp)) == Readiness::Ready {
             return Ok(false);
         }
@@ -257,7 +257,7 @@ impl StreamThread {
     }
 
     /// Processes records for a slice of time, and writes what the tasks have put out.
-    async fn process(&mut self, lacks_memory: bool) -> Result<bool, Fault> {
+    async fn process(&mut self, lacks_memory: bool) -> Result<bool, ThreadError> {
         // Blocking hands the worker to another thread, and each thread keeps memory of its own in the allocator.
         if !self.tasks.has_work(|tp| lag(&self.consumer, tp)) {
             return Ok(false);
@@ -281,7 +281,7 @@ impl StreamThread {
         {
             Box::pin(self.commit()).await?;
         }
-        outcome.map_err(Fault::Fatal)?;
+        outcome.map_err(ThreadError::Fatal)?;
         if lacks_memory {
             self.flush().await?;
         }
@@ -374,14 +374,14 @@ impl StreamThread {
     async fn close(mut self, is_clean: bool) -> Result<(), RuntimeError> {
         let all: BTreeSet<_> = self.tasks.live.keys().copied().collect();
         let mut outcome = Ok(());
-        if is_clean && let Err(fault) = self.commit_and_checkpoint(&all).await {
-            outcome = match fault {
-                Fault::Retry(error) if self.stall == Stall::Abandoned => {
+        if is_clean && let Err(error) = self.commit_and_checkpoint(&all).await {
+            outcome = match error {
+                ThreadError::Retry(error) if self.stall == Stall::Abandoned => {
                     tracing::warn!(thread = self.number, %error, "stopping without a commit");
                     Ok(())
                 }
-                Fault::Retry(e) | Fault::Rejoin(e) => Err(e.into()),
-                Fault::Fatal(e) => Err(e),
+                ThreadError::Retry(e) | ThreadError::Rejoin(e) => Err(e.into()),
+                ThreadError::Fatal(e) => Err(e),
             };
         }
         task::blocking_here(|| self.tasks.close(&all));

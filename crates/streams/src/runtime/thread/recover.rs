@@ -8,7 +8,7 @@ use ottla_env::{random, task, time};
 
 use super::stall::Stall;
 use super::{StreamThread, connect_collector};
-use crate::runtime::error::{Fault, RuntimeError};
+use crate::runtime::error::{RuntimeError, ThreadError};
 use crate::runtime::failure::Activity;
 use crate::runtime::tasks::TaskPhase;
 use crate::window::millis;
@@ -19,14 +19,14 @@ impl StreamThread {
     ///
     /// # Errors
     /// When the error will come again, or there was no success for `task.timeout.ms`.
-    pub(super) async fn recover(&mut self, fault: Fault) -> Result<(), RuntimeError> {
-        let rejoins = matches!(fault, Fault::Rejoin(_));
+    pub(super) async fn recover(&mut self, error: ThreadError) -> Result<(), RuntimeError> {
+        let rejoins = matches!(error, ThreadError::Rejoin(_));
         // Opening a corrupt store again deletes it.
         let is_corrupt = self.tasks.check_stores().is_err();
-        let error = match fault {
-            Fault::Retry(error) | Fault::Rejoin(error) => error.into(),
-            Fault::Fatal(error) if is_corrupt => error,
-            Fault::Fatal(error) => return Err(error),
+        let error = match error {
+            ThreadError::Retry(error) | ThreadError::Rejoin(error) => error.into(),
+            ThreadError::Fatal(error) if is_corrupt => error,
+            ThreadError::Fatal(error) => return Err(error),
         };
         if self.stall == Stall::Abandoned {
             tracing::warn!(thread = self.number, %error, "stopping without a commit");
@@ -98,7 +98,7 @@ impl StreamThread {
             && self.tasks.live.contains_key(&failed.task)
         {
             task::blocking_here(|| self.tasks.close(&[failed.task].into()));
-            let Err(Fault::Fatal(next)) = self.commit().await else { return };
+            let Err(ThreadError::Fatal(next)) = self.commit().await else { return };
             error = next;
         }
     }

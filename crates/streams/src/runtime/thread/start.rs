@@ -20,7 +20,7 @@ use ottla_env::task;
 
 use super::{StreamThread, abandoned};
 use crate::runtime::application::Application;
-use crate::runtime::error::Fault;
+use crate::runtime::error::ThreadError;
 use crate::runtime::sources::seek_to_reset;
 use crate::runtime::tasks::TaskPhase;
 use crate::runtime::{watermark, window_changelogs};
@@ -83,7 +83,7 @@ async fn find(
 
 impl StreamThread {
     /// Moves new tasks on. Returns whether one has begun to run.
-    pub(super) async fn start_tasks(&mut self) -> Result<bool, Fault> {
+    pub(super) async fn start_tasks(&mut self) -> Result<bool, ThreadError> {
         if self.preparation.as_ref().is_some_and(Preparation::is_finished) {
             let found = finished(&mut self.preparation).await?;
             self.prepared(found)?;
@@ -102,7 +102,7 @@ impl StreamThread {
             if let Some(live) = self.tasks.live.get_mut(&id) {
                 live.restored = restored;
             }
-            task::blocking_here(|| self.tasks.start(id)).map_err(Fault::Fatal)?;
+            task::blocking_here(|| self.tasks.start(id)).map_err(ThreadError::Fatal)?;
             self.begin_reading(id)?;
             tracing::info!(thread = self.number, task = %id, "the task is running");
         }
@@ -125,7 +125,7 @@ impl StreamThread {
     }
 
     /// Restores the stores of new tasks.
-    pub(super) fn prepared(&mut self, found: Found) -> Result<(), Fault> {
+    pub(super) fn prepared(&mut self, found: Found) -> Result<(), ThreadError> {
         for id in found.tasks {
             let is_stale = |tp| found.ends.get(tp).is_some_and(|end| self.changelogs.is_stale(tp, *end));
             if self.changelogs.partitions_of(id).any(is_stale) {
@@ -156,7 +156,7 @@ impl StreamThread {
     }
 
     /// Reads the sources of a task from the committed offsets on.
-    fn begin_reading(&mut self, id: TaskId) -> Result<(), Fault> {
+    fn begin_reading(&mut self, id: TaskId) -> Result<(), ThreadError> {
         self.consumer.assign(self.tasks.running_partitions());
         let Some(live) = self.tasks.live.get(&id) else { return Ok(()) };
         let resets = self.application.subtopologies.get(&id.subtopology).map(|found| &found.offset_resets);
@@ -170,7 +170,7 @@ impl StreamThread {
             };
             match offset.or(planned) {
                 Some(offset) => self.consumer.seek(tp, offset)?,
-                None => seek_to_reset(&mut self.consumer, tp, reset).map_err(Fault::Fatal)?,
+                None => seek_to_reset(&mut self.consumer, tp, reset).map_err(ThreadError::Fatal)?,
             }
             if offset.is_none() {
                 self.consumer.recall_topic(tp);
@@ -185,7 +185,7 @@ impl StreamThread {
     }
 
     /// Reads changelogs.
-    pub(super) async fn restore(&mut self, timeout: Duration) -> Result<bool, Fault> {
+    pub(super) async fn restore(&mut self, timeout: Duration) -> Result<bool, ThreadError> {
         if self.changelogs.is_empty() {
             return Ok(false);
         }
@@ -195,7 +195,7 @@ impl StreamThread {
         Ok(is_busy)
     }
 
-    pub(super) fn apply_restored(&mut self, records: Vec<ConsumerRecord>) -> Result<(), Fault> {
+    pub(super) fn apply_restored(&mut self, records: Vec<ConsumerRecord>) -> Result<(), ThreadError> {
         if records.is_empty() {
             return Ok(());
         }
@@ -217,7 +217,7 @@ impl StreamThread {
             }
             tasks.count_memory()
         };
-        task::blocking_here(apply).map_err(Fault::Fatal)?;
+        task::blocking_here(apply).map_err(ThreadError::Fatal)?;
         partitions.iter().for_each(|tp| self.changelogs.tell(tp));
         Ok(())
     }
