@@ -163,6 +163,26 @@ fn tasks_wait_for_internal_topics() {
 }
 
 #[test]
+fn a_member_can_fix_the_partition_count_that_a_repartition_topic_has() {
+    let fixed = |partitions| {
+        let mut topology = counting();
+        topology.subtopologies[1].repartition_source_topics[0].partitions = partitions;
+        topology
+    };
+    let mut driver = prompt(&Topics::new(&[("in", 3), ("r", 2), ("c", 2)]));
+    assert_eq!(codes(&driver.streams_heartbeat(joining("a", counting()))), [StatusCode::IncorrectlyPartitionedTopics]);
+    for (member, partitions, error) in [
+        ("b", 3, ErrorCode::InvalidRequest),
+        ("c", 2, ErrorCode::None),
+        ("d", 0, ErrorCode::None),
+        ("e", 3, ErrorCode::InvalidRequest),
+    ] {
+        let joined = driver.streams_heartbeat(joining(member, fixed(partitions)));
+        assert_eq!((joined.error, codes(&joined)), (error, Vec::new()), "{member}");
+    }
+}
+
+#[test]
 fn copartitioned_topics_have_equal_numbers_of_partitions() {
     let join = |fixed: i32| {
         let mut topology = counting();

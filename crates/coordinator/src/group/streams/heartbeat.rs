@@ -53,7 +53,7 @@ impl StreamsGroup {
         }
         let before = self.state.latest().members.get(&id).cloned().unwrap_or_default();
         let member_changed = self.update_member(&id, request, changes);
-        if self.state.latest().topology.is_none() {
+        if !self.has_topology(&topology) {
             self.state.change(Change::Topology(Some(Arc::clone(&topology))), changes);
         }
         self.store_offsets(&id, request, &topics);
@@ -84,13 +84,24 @@ impl StreamsGroup {
         Ok(StreamsHeartbeatResponse { status, missing_topics, ..self.response(&id, &before, request, image, cx) })
     }
 
+    fn has_topology(&self, topology: &Arc<Topology>) -> bool {
+        self.state.latest().topology.as_ref().is_some_and(|known| Arc::ptr_eq(known, topology))
+    }
+
     /// Checks the member, its topology and the tasks that it owns.
     fn check(&self, request: &StreamsHeartbeatRequest, image: &MetadataImage, max: usize) -> Result<Plan, Refusal> {
         let replaced = self.check_member(request, max)?;
         let topology = match (&self.state.latest().topology, &request.topology) {
             (None, Some(new)) => Arc::clone(new),
             (Some(known), Some(new)) if known.epoch <= new.epoch && !known.is_same(new) => {
-                return Err(Refusal::new(ErrorCode::InvalidRequest, "Topology updates are not supported yet."));
+                // Apache Kafka refuses these two differences as well. They move no task and no record.
+                if new.keeps_partitions_of(known, image) {
+                    Arc::clone(new)
+                } else if known.keeps_partitions_of(new, image) {
+                    Arc::clone(known)
+                } else {
+                    return Err(Refusal::new(ErrorCode::InvalidRequest, "Topology updates are not supported yet."));
+                }
             }
             (Some(known), _) => Arc::clone(known),
             (None, None) => {
@@ -100,7 +111,7 @@ impl StreamsGroup {
             }
         };
         let topics = match &self.topics {
-            Some((offset, topics)) if *offset == image.offset => Arc::clone(topics),
+            Some((offset, topics)) if *offset == image.offset && self.has_topology(&topology) => Arc::clone(topics),
             _ => Arc::new(topics::resolve(&topology, image)?),
         };
         if topics.are_ready() {

@@ -116,6 +116,19 @@ impl Topology {
         };
         self.epoch == other.epoch && by_id(self) == by_id(other)
     }
+
+    /// Whether this is `other` with fixed partition counts for repartition topics that exist with these counts.
+    pub(crate) fn keeps_partitions_of(&self, other: &Self, image: &MetadataImage) -> bool {
+        let own = self.subtopologies.iter().flat_map(|subtopology| &subtopology.repartition_source_topics);
+        let existing = own.filter(|topic| partitions(image, &topic.name) == Some(topic.partitions));
+        let counts: BTreeMap<&str, i32> = existing.map(|topic| (topic.name.as_str(), topic.partitions)).collect();
+        let mut fixed = other.clone();
+        let topics = fixed.subtopologies.iter_mut().flat_map(|subtopology| &mut subtopology.repartition_source_topics);
+        for topic in topics.filter(|topic| topic.partitions == 0) {
+            topic.partitions = counts.get(topic.name.as_str()).copied().unwrap_or(0);
+        }
+        self.is_same(&fixed)
+    }
 }
 
 /// Reads the topics of a topology from the metadata image.
