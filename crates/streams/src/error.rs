@@ -1,10 +1,23 @@
 //! What can go wrong while a topology is built or runs.
 
+use ottla_env::error_class::{ClassifiedError, ErrorClass};
+
 use crate::TaskId;
+use crate::serde::SerdeFailure;
 use crate::store::StateFull;
 
 /// The error of a serde, a store, a processor, or a function that an application gives to the DSL.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The class of an error, if the code that raised it has classified it.
+pub(crate) fn class_of(cause: &BoxError) -> Option<ErrorClass> {
+    cause.downcast_ref::<ClassifiedError>().map(|error| error.class)
+}
+
+/// Whether the record may be valid, so that no exception handler may skip it.
+pub(crate) fn forbids_skipping(cause: &BoxError) -> bool {
+    cause.is::<SerdeFailure>() || class_of(cause).is_some_and(|class| class != ErrorClass::InvalidRecord)
+}
 
 /// A topology that cannot be built.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -79,6 +79,8 @@ pub(crate) struct EventTime {
     /// Whether `Task::advance` must run before the next record.
     pub(crate) is_pending: bool,
     pub(crate) watermark_ms: i64,
+    /// Final results are due up to this time, even if their node has seen no later record.
+    pub(crate) final_ms: i64,
     /// Whether the task continues without a watermark once this one has passed all nodes.
     pub(crate) is_last: bool,
     pub(crate) output_ms: i64,
@@ -94,6 +96,7 @@ impl Default for EventTime {
             emits_in_batches: false,
             is_pending: false,
             watermark_ms: UNLIMITED,
+            final_ms: -1,
             is_last: false,
             output_ms: UNLIMITED,
             counts: RecordCounts::default(),

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::config::{ErrorAction, ErrorContext, TaskConfig};
-use crate::error::ProcessingError;
+use crate::error::{ProcessingError, forbids_skipping};
 use crate::event_time::EventTime;
 use crate::global::GlobalStores;
 use crate::processor::{AnyProcessor, Punctuation, PunctuationId, PunctuationType};
 use crate::record::AnyRecord;
-use crate::serde::SerdeFailure;
 use crate::store::{RecordCache, StateFull, StateStore, StoreAccess, StoreFailure, Unsent};
 use crate::{BoxError, Header, InputRecord, OutputRecord, RecordMetadata, TaskId};
 
@@ -197,8 +196,7 @@ impl TaskState {
         if cause.is::<ProcessingError>() || cause.is::<StateFull>() || cause.is::<StoreFailure>() {
             return Err(cause);
         }
-        // The record may be valid, so it must not be skipped.
-        if cause.is::<SerdeFailure>() {
+        if forbids_skipping(&cause) {
             return Err(cause);
         }
         let config = self.config.clone();

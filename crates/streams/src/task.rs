@@ -8,12 +8,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::config::{ErrorAction, ErrorContext, TaskConfig};
-use crate::error::{ProcessingError, StreamsError, TopologyError};
+use crate::error::{ProcessingError, StreamsError, TopologyError, forbids_skipping};
 use crate::event_time::{EventTime, UNLIMITED};
 use crate::global::GlobalStores;
 use crate::inputs::Inputs;
 use crate::processor::{Punctuation, PunctuationType};
-use crate::serde::SerdeFailure;
 use crate::state::{CurrentRecord, TaskNode, TaskState};
 use crate::store::{RecordCache, StateStore, StoreKind, StoreSpec, Unsent};
 use crate::topology::{AnySource, Node, NodeKind, ReadError, Topics, changelog_name};
@@ -277,7 +276,7 @@ impl Task {
     /// Asks the deserialization exception handler.
     fn unreadable(&mut self, record: &InputRecord, cause: BoxError) -> Result<(), StreamsError> {
         let (topic, partition, offset) = (record.topic.to_string(), record.partition, record.offset);
-        if self.is_transient(&cause) || cause.is::<SerdeFailure>() {
+        if self.is_transient(&cause) || forbids_skipping(&cause) {
             return Err(StreamsError::Deserialization { topic, partition, offset, cause });
         }
         let config = self.state.config.clone();

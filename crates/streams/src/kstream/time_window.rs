@@ -8,7 +8,7 @@ use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation, Punctuation
 use crate::record::AnyRecord;
 use crate::serde::window_key;
 use crate::state::TaskState;
-use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
+use crate::store::{BATCH_BYTES, StoreKind, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, Window, Windowed, Windows};
 
 /// The rows of a table by window.
@@ -92,13 +92,18 @@ pub(super) struct Due {
 impl Due {
     /// Returns `None` if no window is due. A window closes `wait_ms` milliseconds after its end.
     pub(super) fn of(
-        state: &TaskState,
+        state: &mut TaskState,
         node: usize,
         emit: EmitStrategy,
         store: &str,
         watermark_ms: i64,
         wait_ms: i64,
     ) -> Option<Self> {
+        // A window that `suppress` emits must be closed here too, or a late update would emit it again.
+        let is_suppressed = state.stores.iter().any(|store| store.spec.kind == StoreKind::TimeOrdered);
+        if emit == EmitStrategy::OnWindowClose || is_suppressed {
+            state.observe_final_time(node, watermark_ms);
+        }
         let closed = (state.emitted_ms.get(store).copied(), state.clock_at(node, watermark_ms).saturating_sub(wait_ms));
         let is_due = emit == EmitStrategy::OnWindowClose && closed.0 < Some(closed.1);
         is_due.then_some(Self { closed, watermark_ms, wait_ms })

@@ -258,7 +258,10 @@ impl<K: Clone + 'static, V: 'static, A: 'static> Windowing<K, V, A> {
         let SessionWindows { gap_ms, grace_ms } = windows;
         let min_retention_ms = gap_ms.saturating_add(grace_ms);
         Self {
-            kind: StoreKind::Session { retention_ms: retention(materialized, min_retention_ms) },
+            kind: StoreKind::Session {
+                retention_ms: retention(materialized, min_retention_ms),
+                emits_on_close: emit == EmitStrategy::OnWindowClose,
+            },
             min_retention_ms,
             grace_ms: grace_ms.saturating_add(gap_ms),
             serde: session_windowed,

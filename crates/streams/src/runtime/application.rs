@@ -16,6 +16,7 @@ use super::config::StreamsConfig;
 use super::failure::Failure;
 use super::group::group_task;
 use super::handlers::BeforeRestart;
+use super::start_offsets::StartOffsets;
 use super::state::{State, StateKeeper};
 use super::tasks::TaskPhase;
 use super::watermark::Watermarks;
@@ -54,6 +55,7 @@ pub(crate) struct Application {
     pub(crate) window_changelogs: Arc<Mutex<WindowChangelogs>>,
     /// See [`KafkaStreams::expect_complete`](super::KafkaStreams::expect_complete).
     pub(crate) complete_topics: Mutex<BTreeSet<String>>,
+    pub(crate) start_offsets: Mutex<StartOffsets>,
     pub(crate) failure: Mutex<Failure>,
     pub(crate) log_limit: LogLimit,
 }

@@ -10,6 +10,7 @@ use ottla_config::typed::{millis, optional};
 use ottla_config::{ConfigError, Unserved, properties};
 use ottla_env::memory::scaled;
 
+use super::start_offsets::InitialTopic;
 use crate::event_time::TimeSettings;
 use crate::store::StateBudget;
 
@@ -140,6 +141,15 @@ properties! {
         /// Whether `KafkaStreams::event_time` is updated even without `watermark.enable`.
         #[doc(hidden)]
         pub reports_event_time: bool = false,
+        /// The source topics at the time of `latest_offsets`.
+        #[doc(hidden)]
+        pub initial_topics: BTreeMap<String, InitialTopic> = BTreeMap::new(),
+        /// Whether repartition topics keep their partition counts when those of the sources change.
+        #[doc(hidden)]
+        pub keeps_internal_partitions: bool = false,
+        /// An output topic whose `retention.ms` counts from the time of the write, even for old timestamps.
+        #[doc(hidden)]
+        pub retained_output: Option<String> = None,
         overrides: Vec<(Client, String, String)> = Vec::new(),
     }
     "application.id": String = none, High => application_id: String,
@@ -415,6 +425,8 @@ impl StreamsConfig {
         let mut config = ConsumerConfig {
             client: self.client.clone(),
             enable_auto_commit: false,
+            // A deleted source must not come back empty, with the default partition count.
+            allow_auto_create_topics: false,
             max_poll_records: 1000,
             auto_offset_reset: OffsetReset::Earliest,
             ..ConsumerConfig::default()

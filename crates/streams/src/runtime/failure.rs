@@ -26,6 +26,11 @@ impl Failure {
         self.offsets.extend(offsets);
     }
 
+    /// Forgets the offsets of a deleted topic, because they mean nothing in its successor.
+    pub(crate) fn forget(&mut self, topic: &str) {
+        self.offsets.retain(|tp, _| *tp.topic != *topic);
+    }
+
     /// To be called while all threads run. `committed` has the offsets of the partitions that still have records.
     pub(crate) fn check(&mut self, now_ms: i64, commit_ms: i64, committed: impl Fn(&TopicPartition) -> Option<i64>) {
         let running_ms = now_ms - *self.running_since_ms.get_or_insert(now_ms);
@@ -136,6 +141,17 @@ mod tests {
             series.record(100, []);
             series.commit(5_000, has_records, |_| position);
             assert_eq!(series.record(5_030, []), expected_ms, "{has_records} at {position:?}");
+        }
+    }
+
+    #[test]
+    fn a_failure_does_not_wait_for_the_offsets_of_a_deleted_topic() {
+        for (deleted, is_failing) in [("t", false), ("other", true)] {
+            let mut failure = Failure::default();
+            failure.record(RuntimeError::Panicked(String::new()), [(TopicPartition::new("t", 0), 7)]);
+            failure.forget(deleted);
+            [0, EMIT_MS].into_iter().for_each(|now_ms| failure.check(now_ms, 0, |_| Some(1)));
+            assert_eq!(failure.error.is_some(), is_failing, "{deleted}");
         }
     }
 

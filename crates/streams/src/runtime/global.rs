@@ -60,9 +60,24 @@ impl GlobalFeeder {
     /// Reads new records until the application stops.
     pub(crate) async fn follow(mut self) -> Result<(), RuntimeError> {
         while !self.application.orders().stops {
+            self.add_partitions()?;
             self.read().await?;
         }
         Ok(())
+    }
+
+    /// Reads the partitions that were added to the topics from their beginning.
+    fn add_partitions(&mut self) -> Result<(), RuntimeError> {
+        let (view, assigned) = (self.application.cluster.view(), self.consumer.assignment());
+        let topics = self.application.topology.global_topics().into_iter().filter_map(|topic| view.topic(topic));
+        let all = topics.flat_map(|topic| {
+            topic.partitions.iter().map(|partition| TopicPartition::new(Arc::clone(&topic.name), partition.partition))
+        });
+        let added = Vec::from_iter(all.filter(|tp| !assigned.contains(tp)));
+        if !added.is_empty() {
+            self.consumer.assign(assigned.iter().chain(&added).cloned());
+        }
+        Ok(added.iter().try_for_each(|tp| self.consumer.seek_to_beginning(tp))?)
     }
 
     async fn read(&mut self) -> Result<(), RuntimeError> {

@@ -12,14 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::config::IsolationLevel;
+use ottla_client::cluster::Topics;
+use ottla_client::config::{IsolationLevel, OffsetReset};
 use ottla_client::{Admin, Cluster, Consumer, TopicPartition};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
+use parking_lot::Mutex;
 
 use super::config::StreamsConfig;
 use super::error::RuntimeError;
 use super::handlers::Handlers;
+use super::partitions::REFRESH_INTERVAL;
 use super::relay::Relay;
 use super::sources::{Sources, report_reset, seek_to_reset};
 use super::streams::task_config;
@@ -38,13 +41,18 @@ pub struct LocalStreams {
     cluster: Cluster,
     consumer: Consumer,
     relay: Relay,
-    commit_interval: Duration,
     committed_at: Instant,
-    application_id: String,
     watermarks: Watermarks,
     /// The positions up to which the output of each task has been relayed.
     relayed: Positions,
     raised_at: Instant,
+    topology: Topology,
+    config: StreamsConfig,
+    task_config: Arc<TaskConfig>,
+    /// The partition counts of the source and repartition topics.
+    partitions: BTreeMap<String, i32>,
+    /// The latest partition counts of the sources, and the task that fetches them.
+    observed: (Arc<Mutex<BTreeMap<String, i32>>>, task::AbortOnDrop),
 }
 
 impl std::fmt::Debug for LocalStreams {
@@ -69,8 +77,12 @@ impl LocalStreams {
         if !topology.global_topics().is_empty() || subtopologies.iter().any(|found| !found.source_patterns.is_empty()) {
             return Err(TopologyError::new("global tables and topic patterns require a group").into());
         }
+        let sources = Vec::from_iter(subtopologies.iter().flat_map(|found| &found.source_topics).cloned());
+        // With outdated metadata, an existing partition would count as an added one.
+        sources.iter().for_each(|topic| cluster.use_topic(topic));
+        cluster.refresh(Topics::Used, false).await?;
         let mut partitions = BTreeMap::new();
-        for topic in subtopologies.iter().flat_map(|found| &found.source_topics) {
+        for topic in &sources {
             let view = cluster.topic(topic, false, cluster.config().default_api_timeout).await?;
             partitions.insert(topic.clone(), i32::try_from(view.partitions.len()).unwrap_or(i32::MAX));
         }
@@ -78,30 +90,97 @@ impl LocalStreams {
         let mut tasks = task_config(config, handlers, cluster);
         let (known, others) = (partitions.clone(), Arc::clone(&tasks.partitions_of));
         tasks.partitions_of = Arc::new(move |topic| known.get(topic).copied().unwrap_or_else(|| others(topic)));
-        let mut tasks = task::blocking_here(|| start(topology, config, tasks, &subtopologies, &partitions))?;
-        let mut watermarks = Watermarks::new(topology, config);
-        watermarks.set_partitions(partitions);
-        tasks.live.values_mut().for_each(|live| live.task.configure(config.time_settings(watermarks.has_windows())));
-        tasks.raise_watermarks(&watermarks, |_| None);
         let mut consumer = config.main_consumer()?;
         consumer.isolation_level = IsolationLevel::ReadCommitted;
-        let mut consumer =
-            Consumer::with_cluster(consumer, cluster.clone()).with_fetch_memory(config.state_budget.input());
-        consumer.assign(tasks.running_partitions().into_iter().filter(|tp| !relay.has(&tp.topic)));
-        begin(&mut consumer, &subtopologies, cluster).await?;
-        let commit_interval = config.commit_interval();
-        Ok(Self {
-            tasks,
+        let observed = Arc::default();
+        let watcher = task::spawn("streams-partitions", watch(cluster.clone(), sources, Arc::clone(&observed)));
+        let mut streams = Self {
+            tasks: Tasks::new(config.statestore_cache_max_bytes, &config.state_budget),
             cluster: cluster.clone(),
-            consumer,
+            consumer: Consumer::with_cluster(consumer, cluster.clone()).with_fetch_memory(config.state_budget.input()),
             relay,
-            commit_interval,
             committed_at: Instant::now(),
-            application_id: config.application_id.clone(),
-            watermarks,
+            watermarks: Watermarks::new(topology, config),
             relayed: Positions::new(),
             raised_at: Instant::now(),
-        })
+            topology: topology.clone(),
+            config: config.clone(),
+            task_config: Arc::new(tasks),
+            partitions,
+            observed: (observed, watcher.abort_on_drop()),
+        };
+        task::blocking_here(|| streams.start_tasks(&subtopologies))?;
+        streams.tasks.raise_watermarks(&streams.watermarks, |_| None);
+        begin(&mut streams.consumer, &subtopologies, cluster).await?;
+        Ok(streams)
+    }
+
+    /// Gives every partition to its task, which starts if it is new, and to the consumer.
+    fn start_tasks(&mut self, subtopologies: &[Subtopology]) -> Result<(), RuntimeError> {
+        self.watermarks.set_partitions(self.partitions.clone());
+        for found in subtopologies {
+            let internal = found.repartition_source_topics.iter().map(|topic| &topic.name);
+            for tp in found.source_topics.iter().chain(internal).flat_map(|topic| self.watermarks.partitions_of(topic))
+            {
+                let id = TaskId { subtopology: found.id, partition: tp.partition };
+                if !self.tasks.live.contains_key(&id) {
+                    let (config, now_ms) = (Arc::clone(&self.task_config), time::wall_clock_ms());
+                    let mut task = Task::new(&self.topology, id, config, Arc::default(), now_ms)?;
+                    task.configure(self.config.time_settings(self.watermarks.has_windows()));
+                    let (phase, sources) = (TaskPhase::Created, Sources::new([], self.config.max_task_idle));
+                    self.tasks.live.insert(id, LiveTask { task, phase, sources, restored: BTreeMap::new() });
+                    self.tasks.start(id)?;
+                }
+                if let Some(live) = self.tasks.live.get_mut(&id).filter(|live| !live.sources.has(&tp)) {
+                    live.sources.add(tp, None);
+                }
+            }
+        }
+        self.consumer.assign(self.tasks.running_partitions().into_iter().filter(|tp| !self.relay.has(&tp.topic)));
+        Ok(())
+    }
+
+    /// Reads the partitions that were added to the sources from their beginning.
+    fn add_partitions(&mut self) -> Result<(), RuntimeError> {
+        let mut changed = std::mem::take(&mut *self.observed.0.lock());
+        changed.retain(|topic, count| self.partitions.get(topic) != Some(count));
+        if changed.is_empty() {
+            return Ok(());
+        }
+        for (topic, count) in &changed {
+            if self.tasks.live.values().any(|live| live.task.reads(topic) && !live.task.stores().is_empty()) {
+                return Err(RuntimeError::Topics(format!(
+                    "{topic} now has {count} partitions, and existing state cannot follow keys to other partitions. \
+                     Start the query again"
+                )));
+            }
+        }
+        self.partitions.extend(changed);
+        let (before, subtopologies) = (self.partitions(), self.topology.subtopologies(&self.config.application_id));
+        task::blocking_here(|| self.start_tasks(&subtopologies))?;
+        self.partitions().difference(&before).try_for_each(|tp| self.seek_to_first(tp))
+    }
+
+    fn seek_to_first(&mut self, tp: &TopicPartition) -> Result<(), RuntimeError> {
+        Ok(match self.config.main_consumer()?.auto_offset_reset {
+            // If this offset was deleted, the consumer reports that and continues at the log start.
+            OffsetReset::Earliest => self.consumer.seek(tp, 0),
+            OffsetReset::Latest | OffsetReset::None => self.consumer.seek_to_beginning(tp),
+        }?)
+    }
+
+    /// As [`KafkaStreams::expect_complete`](super::KafkaStreams::expect_complete). To be called before the first poll.
+    ///
+    /// # Errors
+    /// When a consumer property is invalid.
+    #[doc(hidden)]
+    pub fn expect_complete(&mut self, topics: &BTreeSet<String>) -> Result<(), RuntimeError> {
+        let subtopologies = self.topology.subtopologies(&self.config.application_id);
+        let is_expected = |tp: &&TopicPartition| {
+            let reset = subtopologies.iter().find_map(|found| found.offset_resets.get(&*tp.topic));
+            topics.contains(&*tp.topic) && reset == Some(&AutoOffsetReset::Earliest)
+        };
+        self.partitions().iter().filter(is_expected).try_for_each(|tp| self.seek_to_first(tp))
     }
 
     /// The partitions of its source topics.
@@ -127,8 +206,9 @@ impl LocalStreams {
     /// Reads records of partitions of which none wait. Returns as soon as there are some, or after `timeout`.
     ///
     /// # Errors
-    /// When a partition cannot be read.
+    /// When a partition cannot be read, or the partition count has changed for a source whose tasks have stores.
     pub async fn poll(&mut self, timeout: Duration) -> Result<(), RuntimeError> {
+        self.add_partitions()?;
         let queued: Vec<(TopicPartition, usize)> = self.queued().map(|(tp, count)| (tp.clone(), count)).collect();
         for (tp, count) in &queued {
             if *count > 0 { self.consumer.pause(tp) } else { self.consumer.resume(tp) }
@@ -152,7 +232,7 @@ impl LocalStreams {
         let lag = |tp: &TopicPartition| if relay.has(&tp.topic) { Some(0) } else { lag(consumer, tp) };
         task::blocking_here(|| tasks.work(&mut work, lag))?;
         relay.hand_on(work.output, tasks);
-        if tasks.is_dirty && self.committed_at.elapsed() >= self.commit_interval {
+        if tasks.is_dirty && self.committed_at.elapsed() >= self.config.commit_interval() {
             let output = task::blocking_here(|| tasks.prepare_commit())?;
             relay.hand_on(output, tasks);
             (tasks.is_dirty, self.committed_at) = (false, Instant::now());
@@ -179,7 +259,7 @@ impl LocalStreams {
         let end = |tp: &TopicPartition| Some((tp.clone(), relay.end(tp).or_else(|| online_end(tp))?));
         let ends = self.tasks.running_partitions().iter().filter_map(end).collect();
         self.watermarks.update(
-            [(self.application_id.clone(), self.relayed.clone())].into(),
+            [(self.config.application_id.clone(), self.relayed.clone())].into(),
             &ends,
             time::monotonic_ms(),
         );
@@ -202,32 +282,15 @@ impl LocalStreams {
     }
 }
 
-/// A task for each partition of each sub-topology.
-fn start(
-    topology: &Topology,
-    config: &StreamsConfig,
-    of_tasks: TaskConfig,
-    subtopologies: &[Subtopology],
-    partitions: &BTreeMap<String, i32>,
-) -> Result<Tasks, RuntimeError> {
-    let (of_tasks, now_ms) = (Arc::new(of_tasks), time::wall_clock_ms());
-    let mut tasks = Tasks::new(config.statestore_cache_max_bytes, &config.state_budget);
-    for found in subtopologies {
-        let internal = found.repartition_source_topics.iter().map(|topic| &topic.name);
-        let topics = found.source_topics.iter().chain(internal);
-        let topics: Vec<(Arc<str>, i32)> =
-            topics.filter_map(|topic| Some((topic.as_str().into(), *partitions.get(topic)?))).collect();
-        for partition in 0..topics.iter().map(|(_, count)| *count).max().unwrap_or(0) {
-            let id = TaskId { subtopology: found.id, partition };
-            let read = topics.iter().filter(|(_, count)| partition < *count);
-            let read = read.map(|(topic, _)| TopicPartition { topic: Arc::clone(topic), partition });
-            let sources = Sources::new(read, config.max_task_idle);
-            let task = Task::new(topology, id, Arc::clone(&of_tasks), Arc::default(), now_ms)?;
-            tasks.live.insert(id, LiveTask { task, phase: TaskPhase::Created, sources, restored: BTreeMap::new() });
-            tasks.start(id)?;
+/// Keeps fetching the partition counts of topics. The consumer reports an unreachable cluster or a missing permission.
+async fn watch(cluster: Cluster, topics: Vec<String>, counts: Arc<Mutex<BTreeMap<String, i32>>>) {
+    loop {
+        time::sleep(REFRESH_INTERVAL).await;
+        let described = cluster.describe(&topics).await.unwrap_or_default();
+        for topic in described.iter().filter(|topic| !topic.partitions.is_empty()) {
+            counts.lock().insert(topic.name.to_string(), i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));
         }
     }
-    Ok(tasks)
 }
 
 /// Moves the consumer to where the sources begin.

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_client::cluster::ClusterView;
 use ottla_client::{Consumer, Error, OffsetAndMetadata, TopicPartition};
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::time;
@@ -37,6 +38,16 @@ struct Source {
     is_confirmed: bool,
     /// The last committed offset.
     committed: Option<i64>,
+    /// The number of partitions that the topic had at the first start of the application, if that matters.
+    initial_partitions: Option<i32>,
+}
+
+impl Source {
+    fn begin(&mut self, committed: Option<&OffsetAndMetadata>) {
+        self.next = committed.map(|at| at.offset);
+        self.committed = self.next;
+        (self.initial, self.is_confirmed) = (committed.cloned(), false);
+    }
 }
 
 /// The source partitions of a task, with the records that wait and the offsets that are committed.
@@ -76,10 +87,21 @@ impl Sources {
     /// Sets the offsets at which the task begins.
     pub(crate) fn begin(&mut self, committed: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
         for (tp, source) in &mut self.partitions {
-            source.next = committed.get(tp).map(|at| at.offset);
-            source.committed = source.next;
-            (source.initial, source.is_confirmed) = (committed.get(tp).cloned(), false);
+            source.begin(committed.get(tp));
         }
+    }
+
+    /// Adds a partition with its committed offset.
+    pub(crate) fn add(&mut self, tp: TopicPartition, committed: Option<&OffsetAndMetadata>) {
+        self.partitions.entry(tp).or_default().begin(committed);
+    }
+
+    pub(crate) fn initial_partitions(&self, tp: &TopicPartition) -> Option<i32> {
+        self.partitions.get(tp)?.initial_partitions
+    }
+
+    pub(crate) fn set_initial_partitions(&mut self, tp: &TopicPartition, count: Option<i32>) {
+        self.partitions.get_mut(tp).into_iter().for_each(|source| source.initial_partitions = count);
     }
 
     pub(crate) fn record_commit(&mut self, offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
@@ -130,8 +152,22 @@ impl Sources {
             let Some((cluster_id, topic_id)) = identity(tp).filter(is_new) else { continue };
             if source.identity.replace((cluster_id.to_owned(), topic_id)).is_some_and(|(old, _)| old == cluster_id) {
                 (source.next, source.outdated) = (Some(0), source.queued);
+                source.initial_partitions = source.initial_partitions.map(|_| 0);
             }
         }
+    }
+
+    /// Applies the topic IDs in metadata that was read before the committed offsets.
+    pub(crate) fn identify_by(&mut self, view: &ClusterView) {
+        let id = |tp: &TopicPartition| view.topic(&tp.topic).map(|topic| topic.id).filter(|id| !id.is_zero());
+        for (tp, source) in self.partitions.iter_mut().filter(|(_, source)| source.identity.is_none()) {
+            source.identity = view.cluster_id.clone().zip(id(tp));
+        }
+    }
+
+    /// The cluster ID and the topic ID to which the position in a partition belongs.
+    pub(crate) fn identity(&self, tp: &TopicPartition) -> Option<&(String, Uuid)> {
+        self.partitions.get(tp)?.identity.as_ref()
     }
 
     /// Records were put into a queue.

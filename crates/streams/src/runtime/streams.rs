@@ -116,6 +116,7 @@ impl KafkaStreams {
             event_time: Mutex::default(),
             complete_topics: Mutex::default(),
             window_changelogs: Arc::new(WindowChangelogs::new(&topology, &config.application_id).into()),
+            start_offsets: Mutex::default(),
             failure: Mutex::default(),
             log_limit: LogLimit::new(),
             subtopologies: subtopologies.into_iter().map(|found| (found.id, found)).collect(),

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::streams_group::{Member, MemberOptions};
+use ottla_client::ErrorCode;
+use ottla_client::streams_group::{Member, MemberOptions, Topology};
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::{self, JoinError};
 use ottla_env::{random, time};
@@ -25,7 +26,7 @@ use super::global::GlobalFeeder;
 use super::handlers::{UncaughtExceptionHandler, UncaughtExceptionResponse};
 use super::state::State;
 use super::thread::{MAX_QUERIES, Query, StreamThread};
-use super::{retention, watermark, window_changelogs, work_memory};
+use super::{group, partitions, retention, watermark, window_changelogs, work_memory};
 use crate::GlobalTask;
 
 /// How long a member waits until the coordinator has heard that all members shall stop.
@@ -77,10 +78,10 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
             let follow = follow.map(|follow| spawn_in_scope("streams-global", follow));
             let clean = task::spawn("streams-cleaner", cleaner::run(Arc::clone(&application)));
             let keep = task::spawn("streams-retention", retention::run(Arc::clone(&application)));
-            let windows = task::spawn("streams-windows", maintain_windows(Arc::clone(&application)));
+            let watch = task::spawn("streams-watch", watch_cluster(Arc::clone(&application)));
             let threads = (1..=application.config.num_stream_threads)
                 .map(|number| spawn_in_scope("streams-supervisor", supervise(Arc::clone(&supervised), number)));
-            for running in threads.collect::<Vec<_>>().into_iter().chain(follow).chain([clean, keep, windows]) {
+            for running in threads.collect::<Vec<_>>().into_iter().chain(follow).chain([clean, keep, watch]) {
                 if let Err(error) = running.await {
                     supervised.fail(RuntimeError::Panicked(error.to_string()));
                 }
@@ -107,12 +108,13 @@ pub(crate) async fn run(supervised: Arc<Supervised>, global: GlobalTask) {
     }
 }
 
-/// Runs the background work for windows until the application stops.
-async fn maintain_windows(application: Arc<Application>) {
+/// Follows the partitions, the watermarks and the changelogs of windows until the application stops.
+async fn watch_cluster(application: Arc<Application>) {
     let mut orders = application.orders.subscribe();
     tokio::select! {
         biased;
         _ = orders.wait_for(|orders| orders.stops) => {}
+        () = partitions::watch(&application) => {}
         () = watermark::poll::run(&application), if application.has_windows => {}
         () = window_changelogs::run(&application), if application.has_windows => {}
     }
@@ -142,8 +144,9 @@ async fn supervise(supervised: Arc<Supervised>, number: usize) {
     let application = &supervised.application;
     let mut backoff = application.cluster.backoff();
     while !application.orders().stops {
-        let member = match join(application, number) {
-            Ok(member) => Arc::new(member),
+        let member = match Box::pin(join_group(application, number)).await {
+            Ok(Some(member)) => Arc::new(member),
+            Ok(None) => return,
             Err(error) => return supervised.fail(error),
         };
         let (sender, queries) = mpsc::channel(MAX_QUERIES);
@@ -190,13 +193,36 @@ async fn run_thread(
     Caller::Tasks.scope(application, thread.run()).await
 }
 
-fn join(application: &Application, thread: usize) -> Result<Member, RuntimeError> {
+/// Joins the group. Returns `None` if the application stops first.
+async fn join_group(application: &Application, thread: usize) -> Result<Option<Member>, RuntimeError> {
+    let (mut orders, declared) = (application.orders.subscribe(), Arc::clone(&application.group_topology));
+    let fixed = tokio::select! {
+        biased;
+        _ = orders.wait_for(|orders| orders.stops) => return Ok(None),
+        fixed = group::with_fixed_partitions(application) => fixed,
+    };
+    if fixed != *declared {
+        let member = join(application, thread, Arc::new(fixed))?;
+        tokio::select! {
+            biased;
+            _ = orders.wait_for(|orders| orders.stops) => {}
+            () = member.changed() => {}
+        }
+        // Apache Kafka refuses fixed counts in a group that was created without them.
+        if !member.group_metadata().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest)) {
+            return Ok(Some(member));
+        }
+    }
+    join(application, thread, declared).map(Some)
+}
+
+fn join(application: &Application, thread: usize, topology: Arc<Topology>) -> Result<Member, RuntimeError> {
     let config = &application.config;
     let options = MemberOptions {
         group_id: config.application_id.clone(),
         instance_id: config.group_instance_id.as_ref().map(|instance| format!("{instance}-{thread}")),
         process_id: application.process_id.clone(),
-        topology: Arc::clone(&application.group_topology),
+        topology,
         endpoint: config.application_server.clone(),
         client_tags: config.client_tags.clone(),
         max_poll_interval: config.max_poll_interval()?,

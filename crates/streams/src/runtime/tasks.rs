@@ -15,6 +15,7 @@ use super::error::RuntimeError;
 use super::metadata::OffsetTimes;
 use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
+use super::start_offsets::INITIAL_PARTITIONS;
 use super::watermark::{Position, Watermarks};
 use crate::event_time::CommittedTime;
 use crate::store::{StateBudget, Taken, Unsent};
@@ -87,6 +88,17 @@ impl LiveTask {
         })
     }
 
+    /// Passes the watermark to a running task.
+    pub(crate) fn raise_watermark(
+        &mut self,
+        watermarks: &Watermarks,
+        position: impl Fn(&TopicPartition) -> Option<i64>,
+    ) {
+        let id = self.task.id();
+        self.task.raise_watermark(watermarks.of_task(id, self.positions(&position)));
+        self.task.raise_final_time(watermarks.final_time(id, self.positions(&position)));
+    }
+
     /// The offsets to commit, each with the times of the task.
     pub(crate) fn offsets(
         &self,
@@ -96,7 +108,10 @@ impl LiveTask {
         self.sources.offsets(position).map(move |(tp, offset)| {
             let partition_ms = self.task.partition_time_ms(&tp.topic, tp.partition);
             let timed_offset = self.task.timed_offset(&tp.topic, tp.partition);
-            let metadata = OffsetTimes { partition_ms, processors: processors.clone(), timed_offset, task }.encode();
+            let mut processors = processors.clone();
+            processors
+                .extend(self.sources.initial_partitions(tp).map(|count| (INITIAL_PARTITIONS.into(), count.into())));
+            let metadata = OffsetTimes { partition_ms, processors, timed_offset, task }.encode();
             (tp.clone(), OffsetAndMetadata { metadata, ..OffsetAndMetadata::new(offset) })
         })
     }
@@ -221,10 +236,10 @@ impl Tasks {
         watermarks: &Watermarks,
         position: impl Fn(&TopicPartition) -> Option<i64>,
     ) {
-        self.needs_alignment = watermarks.is_needed();
-        for (id, live) in &mut self.live {
+        self.needs_alignment = watermarks.limits_windows();
+        for live in self.live.values_mut() {
             match live.phase {
-                TaskPhase::Running => live.task.raise_watermark(watermarks.of_task(*id, live.positions(&position))),
+                TaskPhase::Running => live.raise_watermark(watermarks, &position),
                 TaskPhase::Standby => live.task.follow_active(watermarks.of_standby(live.sources.partitions())),
                 TaskPhase::Created | TaskPhase::Restoring => {}
             }

@@ -94,6 +94,8 @@ pub(crate) struct Watermarks {
     marks: BTreeMap<TopicPartition, VecDeque<Mark>>,
     /// The lowest time among the writers of each intermediate topic.
     written: BTreeMap<String, Held>,
+    /// For each sub-topology with final results, the highest timestamp among the topics that feed them.
+    highest: BTreeMap<i32, i64>,
 }
 
 impl Watermarks {
@@ -181,13 +183,18 @@ impl Watermarks {
 
     /// The inputs of a sub-topology, unless the stream time of its tasks is as good as a watermark.
     fn limited(&self, subtopology: i32) -> Option<&BTreeSet<String>> {
-        let WindowInputs { topics, has_outer_join } = self.windows.get(&subtopology).filter(|_| self.is_enabled)?;
+        let WindowInputs { topics, has_outer_join, .. } = self.windows.get(&subtopology).filter(|_| self.is_enabled)?;
         (*has_outer_join || self.ignores_future || !self.is_ordered(topics)).then_some(topics)
     }
 
-    /// Whether any task needs a watermark.
-    pub(crate) fn is_needed(&self) -> bool {
+    /// Whether any task keeps windows open until its watermark has passed them.
+    pub(crate) fn limits_windows(&self) -> bool {
         self.windows.keys().any(|subtopology| self.limited(*subtopology).is_some())
+    }
+
+    /// Whether any task needs a watermark, either as a limit or to emit final results.
+    pub(crate) fn is_needed(&self) -> bool {
+        self.limits_windows() || self.is_enabled && self.windows.values().any(|inputs| !inputs.finals.is_empty())
     }
 
     /// Whether a watermark waits for an offline partition.
@@ -204,6 +211,8 @@ impl Watermarks {
         monotonic_ms: i64,
     ) {
         self.committed = committed;
+        let highest = |inputs: &WindowInputs| inputs.finals.iter().map(|topics| self.highest_time(topics)).min();
+        self.highest = self.windows.iter().filter_map(|(id, inputs)| Some((*id, highest(inputs)?))).collect();
         let readers = self.readers();
         let mut partitions = readers.iter().flat_map(|(_, topic)| self.partitions_of(topic));
         self.offline = partitions.find(|tp| !ends.contains_key(tp));
@@ -305,10 +314,46 @@ impl Watermarks {
         id: TaskId,
         positions: impl Iterator<Item = (&'p TopicPartition, Position)>,
     ) -> i64 {
-        let Some(topics) = self.limited(id.subtopology) else { return UNLIMITED };
+        self.limited(id.subtopology).and_then(|topics| self.lowest_time(topics, positions)).unwrap_or(UNLIMITED)
+    }
+
+    /// The time up to which a task emits final results even if it has no later record itself, or -1.
+    ///
+    /// An idle partition adopts the time of any input. Only the topics that feed the windows may close them.
+    pub(crate) fn final_time<'p>(
+        &self,
+        id: TaskId,
+        positions: impl Iterator<Item = (&'p TopicPartition, Position)>,
+    ) -> i64 {
+        let Some(inputs) = self.windows.get(&id.subtopology).filter(|_| self.is_enabled) else { return -1 };
+        let Some(highest_ms) = self.highest.get(&id.subtopology) else { return -1 };
+        self.lowest_time(&inputs.topics, positions).map_or(-1, |time_ms| time_ms.min(*highest_ms))
+    }
+
+    /// The highest committed timestamp in some topics and in all that precede them.
+    fn highest_time(&self, topics: &BTreeSet<String>) -> i64 {
+        let (mut highest_ms, mut visited) = (-1, BTreeSet::new());
+        let mut pending = Vec::from_iter(topics.iter().map(|topic| (self.group.as_str(), topic)));
+        while let Some((group, topic)) = pending.pop() {
+            if visited.insert((group, topic)) {
+                let times = self.partitions_of(topic).map(|tp| self.position(group, &tp).partition_ms);
+                highest_ms = times.fold(highest_ms, i64::max);
+                let flows = self.writers(topic).into_iter().flatten();
+                pending.extend(flows.flat_map(|flow| flow.inputs.iter().map(|input| (flow.group.as_str(), input))));
+            }
+        }
+        highest_ms
+    }
+
+    /// The lowest time that a task has reached in some topics.
+    fn lowest_time<'p>(
+        &self,
+        topics: &BTreeSet<String>,
+        positions: impl Iterator<Item = (&'p TopicPartition, Position)>,
+    ) -> Option<i64> {
         let inputs = positions.filter(|(tp, _)| topics.contains(&*tp.topic));
         let times = inputs.map(|(tp, position)| self.time_at(&self.group, tp, position).time_ms);
-        times.min().map_or(UNLIMITED, |time_ms| time_ms.min(UNLIMITED - 1))
+        times.min().map(|time_ms| time_ms.min(UNLIMITED - 1))
     }
 
     /// The watermark by which the stores of an active task have expired their rows, as of its last commit.

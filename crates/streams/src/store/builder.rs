@@ -57,7 +57,7 @@ impl<K: 'static, V: 'static> StoreBuilder<K, V> {
     /// A value for each key and session.
     #[must_use]
     pub fn session(name: impl Into<String>, retention: Duration) -> Self {
-        Self::of(name, StoreKind::Session { retention_ms: millis(retention) })
+        Self::of(name, StoreKind::Session { retention_ms: millis(retention), emits_on_close: false })
     }
 
     pub(crate) fn of(name: impl Into<String>, kind: StoreKind) -> Self {
@@ -150,6 +150,7 @@ pub(crate) enum StoreKind {
     },
     Session {
         retention_ms: i64,
+        emits_on_close: bool,
     },
     /// Lists of values of a left or outer join that have found no partner yet.
     JoinBuffer,
@@ -167,9 +168,9 @@ impl StoreKind {
     /// How long windows, sessions or versions are kept; 0 for other stores.
     pub(crate) fn retention_ms(self) -> i64 {
         match self {
-            Self::Versioned { retention_ms } | Self::Window { retention_ms, .. } | Self::Session { retention_ms } => {
-                retention_ms
-            }
+            Self::Versioned { retention_ms }
+            | Self::Window { retention_ms, .. }
+            | Self::Session { retention_ms, .. } => retention_ms,
             Self::KeyValue { .. } | Self::JoinBuffer | Self::TimeOrdered | Self::GracePeriod => 0,
         }
     }

@@ -27,6 +27,14 @@ impl StoreKind {
         matches!(self, Self::Window { .. } | Self::Session { .. })
     }
 
+    /// Whether the store holds results back until their time has passed.
+    pub(crate) fn has_final_results(self) -> bool {
+        matches!(
+            self,
+            Self::Window { time_ordered: true, .. } | Self::Session { emits_on_close: true, .. } | Self::TimeOrdered
+        )
+    }
+
     pub(crate) fn follows_watermark(self) -> bool {
         self.has_windows() || matches!(self, Self::JoinBuffer | Self::TimeOrdered)
     }

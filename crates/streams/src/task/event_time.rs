@@ -3,6 +3,7 @@
 //! An operator closes windows, and a store expires rows, by the lower of two times: the highest timestamp that it has
 //! seen, and its watermark. The runtime raises the watermark of the task, and [`Task::advance`] passes it from node to
 //! node. A node passes it on only after it has emitted the results that are due, so these are never late downstream.
+//! For final results, a timestamp in any partition of the input counts as seen once the watermark has reached it.
 
 use super::Task;
 use crate::event_time::{CommittedTime, EventTime, RecordCounts, TimeSettings, UNLIMITED};
@@ -60,6 +61,14 @@ impl Task {
         }
         if watermark_ms > state.time.watermark_ms {
             (state.time.watermark_ms, state.time.is_pending) = (watermark_ms, true);
+        }
+    }
+
+    /// Raises the time up to which final results are due without a later record in this task.
+    pub(crate) fn raise_final_time(&mut self, final_ms: i64) {
+        let time = &mut self.state.time;
+        if final_ms > time.final_ms {
+            (time.final_ms, time.is_pending) = (final_ms, true);
         }
     }
 
@@ -135,8 +144,9 @@ impl TaskState {
         let (mut reached_ms, mut delay_ms) = (before_ms, 0);
         self.run(index, |processor, state| {
             delay_ms = processor.delay_ms();
-            reached_ms = processor.advance(state, index, input_ms)?.max(before_ms);
-            state.time.is_pending |= reached_ms < input_ms;
+            let emitted_ms = processor.advance(state, index, input_ms)?;
+            state.time.is_pending |= emitted_ms < input_ms;
+            reached_ms = emitted_ms.max(before_ms);
             Ok(())
         })?;
         self.nodes.get_mut(index).into_iter().for_each(|node| node.watermark_ms = reached_ms);
@@ -146,6 +156,18 @@ impl TaskState {
     /// The time by which a node would close windows under a watermark.
     pub(crate) fn clock_at(&self, node: usize, watermark_ms: i64) -> i64 {
         self.nodes.get(node).map_or(-1, |node| node.observed_ms.min(watermark_ms))
+    }
+
+    /// Advances the clock of a node with final results as if it had seen the records of all partitions.
+    pub(crate) fn observe_final_time(&mut self, node: usize, watermark_ms: i64) {
+        // An earlier node has more results, which must not be late here.
+        if self.time.is_pending {
+            return;
+        }
+        let EventTime { final_ms, settings, .. } = self.time;
+        // One record from a wrong clock must not close the current windows of all other partitions.
+        let is_future = final_ms > self.wall_clock_ms.saturating_add(settings.future_ms);
+        self.observe(node, watermark_ms.min(if is_future { self.wall_clock_ms } else { final_ms }));
     }
 
     /// Counts the current record as late, once even if it misses several windows.

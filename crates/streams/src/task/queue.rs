@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use ottla_env::error_class::ErrorClass;
+
 use super::Task;
+use crate::error::class_of;
 use crate::serde::SerdeFailure;
 use crate::topology::ReadError;
 use crate::{BoxError, InputRecord, StreamsError};
@@ -118,7 +121,9 @@ impl Task {
     }
 
     pub(super) fn is_transient(&self, cause: &BoxError) -> bool {
-        SerdeFailure::is_transient(cause) || self.is_transient.is_some_and(|is_transient| is_transient(cause))
+        SerdeFailure::is_transient(cause)
+            || class_of(cause) == Some(ErrorClass::Retriable)
+            || self.is_transient.is_some_and(|is_transient| is_transient(cause))
     }
 }
 
@@ -127,10 +132,11 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use bytes::Bytes;
+    use ottla_env::error_class::ClassifiedError;
 
     use super::*;
     use crate::serde::{Serde, StringSerde};
-    use crate::{Consumed, GlobalStores, Header, StreamsBuilder, TaskConfig, TaskId};
+    use crate::{Consumed, GlobalStores, HandlerResponse, Header, Produced, StreamsBuilder, TaskConfig, TaskId};
 
     /// Each call consumes the lowest bit, and fails if it is set.
     struct Unreliable(Arc<AtomicU32>);
@@ -147,6 +153,56 @@ mod tests {
                 return Err(SerdeFailure::transient("the registry is unavailable".into()).into());
             }
             Ok(Some(String::from_utf8(bytes.to_vec())?))
+        }
+    }
+
+    /// Fails with a class, when it reads or when it writes.
+    struct Classified(ErrorClass);
+
+    impl Serde<String> for Classified {
+        fn serialize(&self, _: &str, _: &mut Vec<Header>, _: &String) -> Result<Option<Bytes>, BoxError> {
+            Err(ClassifiedError::new(self.0, "cause").into())
+        }
+
+        fn deserialize(&self, _: &str, _: &[Header], _: &[u8]) -> Result<Option<String>, BoxError> {
+            Err(ClassifiedError::new(self.0, "cause").into())
+        }
+    }
+
+    #[test]
+    fn a_handler_can_skip_no_class_but_an_invalid_record() {
+        for (class, expected) in [
+            (ErrorClass::InvalidRecord, ["skips", "skips"]),
+            (ErrorClass::Retriable, ["waits", "fails"]),
+            (ErrorClass::NeedsOperator, ["fails", "fails"]),
+        ] {
+            let builder = StreamsBuilder::new();
+            builder.stream_with("read", Consumed::<String, String>::with(StringSerde, Classified(class))).to("out");
+            builder.stream::<String, String>("write").to_with("out", Produced::with(StringSerde, Classified(class)));
+            let (topology, mut config) = (builder.build().unwrap(), TaskConfig::new("app"));
+            config.deserialization_exception_handler = Arc::new(|_, _| HandlerResponse::resume());
+            config.processing_exception_handler = Arc::new(|_, _| HandlerResponse::resume());
+            let config = Arc::new(config);
+            let outcomes = [(0, "read"), (1, "write")].map(|(subtopology, topic)| {
+                let id = TaskId { subtopology, partition: 0 };
+                let mut task = Task::new(&topology, id, Arc::clone(&config), Arc::default(), 0).unwrap();
+                let (topic, value, headers) = (topic.into(), Some(Bytes::from_static(b"v")), Vec::new());
+                task.enqueue(InputRecord {
+                    topic,
+                    partition: 0,
+                    offset: 0,
+                    timestamp_ms: 0,
+                    key: None,
+                    value,
+                    headers,
+                });
+                match task.process_first(0) {
+                    Ok(Progress::Blocked(_)) => "waits",
+                    Ok(_) => "skips",
+                    Err(_) => "fails",
+                }
+            });
+            assert_eq!(outcomes, expected, "{class:?}");
         }
     }
 

@@ -25,6 +25,8 @@ pub struct Flow {
 pub(crate) struct WindowInputs {
     pub(crate) topics: BTreeSet<String>,
     pub(crate) has_outer_join: bool,
+    /// For each node that emits final results, the topics whose records reach it.
+    pub(crate) finals: Vec<BTreeSet<String>>,
 }
 
 impl Topology {
@@ -58,10 +60,13 @@ impl Topology {
     pub(crate) fn window_inputs(&self, application_id: &str) -> BTreeMap<i32, WindowInputs> {
         let windowed = self.users(StoreKind::follows_watermark);
         let outer_joins = self.users(|kind| kind == StoreKind::JoinBuffer);
+        let finals = self.users(StoreKind::has_final_results);
         let inputs = self.groups().into_iter().filter(|group| !group.is_global).filter_map(|group| {
             let path = self.with_ancestors(&BTreeSet::from_iter(group.nodes) & &windowed);
             let (topics, has_outer_join) = (self.topics_of(&path, application_id), !path.is_disjoint(&outer_joins));
-            (!topics.is_empty()).then_some((group.id, WindowInputs { topics, has_outer_join }))
+            let finals = path.intersection(&finals).map(|node| self.with_ancestors([*node].into()));
+            let finals = finals.map(|path| self.topics_of(&path, application_id)).collect();
+            (!topics.is_empty()).then_some((group.id, WindowInputs { topics, has_outer_join, finals }))
         });
         inputs.collect()
     }

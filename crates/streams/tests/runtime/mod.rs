@@ -6,5 +6,6 @@ mod disk;
 mod failover;
 mod lifecycle;
 mod offline;
+mod partitions;
 mod producer_memory;
 mod stores;

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use ottla_client::cluster::Topics;
+use ottla_client::cluster::{ClusterView, Topics};
+use ottla_client::config::ConfigError;
 use ottla_client::streams_group::StatusCode;
-use ottla_client::{Error, ErrorCode, TopicPartition};
+use ottla_client::{Consumer, Error, ErrorCode, TopicPartition};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 
@@ -13,11 +15,20 @@ use super::StreamThread;
 use crate::runtime::application::Application;
 use crate::runtime::error::{RuntimeError, ThreadError};
 use crate::runtime::group::task_ids;
+use crate::runtime::metadata::OffsetTimes;
 use crate::runtime::sources::Sources;
 use crate::runtime::stale::{self, SyncState};
+use crate::runtime::start_offsets;
 use crate::runtime::tasks::{LiveTask, TaskPhase};
 use crate::store::StoreFailure;
 use crate::{StreamsError, Task, TaskId};
+
+/// How often running tasks are compared with the partitions in the cached metadata.
+const PARTITIONS_INTERVAL: Duration = Duration::from_millis(500);
+/// Follows the coordinator's description of partition counts that do not match.
+const REPARTITION_REMEDY: &str = "Joined topics need equal partition counts, and existing state cannot follow keys to other \
+    partitions. Rebuild the state with auto.offset.reset=earliest: in SQL, terminate the query and create it again; in a \
+    Streams application, use a new application.id";
 
 impl StreamThread {
     pub(super) async fn follow_group(&mut self) -> Result<(), ThreadError> {
@@ -33,6 +44,38 @@ impl StreamThread {
         if !self.is_reconciled {
             self.reconcile().await?;
         }
+        if self.partitions_at.elapsed() >= PARTITIONS_INTERVAL {
+            self.partitions_at = Instant::now();
+            Box::pin(self.add_partitions()).await?;
+        }
+        Ok(())
+    }
+
+    /// Gives running tasks the partitions that were added to their topics. The coordinator does not announce a
+    /// partition whose task already exists.
+    async fn add_partitions(&mut self) -> Result<(), ThreadError> {
+        let (view, mut added) = (self.application.cluster.view(), BTreeMap::new());
+        for (id, live) in self.tasks.in_phase(TaskPhase::Running) {
+            let partitions = partitions_in(&view, &self.application, id).into_iter();
+            added.extend(partitions.filter(|tp| !live.sources.has(tp)).map(|tp| (tp, id)));
+        }
+        if added.is_empty() {
+            return Ok(());
+        }
+        let partitions = Vec::from_iter(added.keys().cloned());
+        let committed = self.member.committed(&partitions).await?;
+        start_offsets::prepare(&self.application, &partitions, &committed).await?;
+        for (tp, id) in added {
+            let Some(live) = self.tasks.live.get_mut(&id) else { continue };
+            tracing::info!(task = %id, partition = %tp, "the task reads an added partition");
+            if let Some(at) = committed.get(&tp) {
+                let partition_ms = OffsetTimes::decode(&at.metadata).partition_ms;
+                live.task.resume(&tp.topic, tp.partition, partition_ms, BTreeMap::new());
+            }
+            live.sources.add(tp.clone(), committed.get(&tp));
+            live.sources.identify_by(&view);
+            self.begin_reading(id, |source| *source == tp)?;
+        }
         Ok(())
     }
 
@@ -45,7 +88,11 @@ impl StreamThread {
                 StatusCode::ShutdownApplication => {
                     return Err(ThreadError::Fatal(RuntimeError::ShutdownRequested(status.detail.clone())));
                 }
-                StatusCode::IncorrectlyPartitionedTopics | StatusCode::PolicyViolation => {
+                StatusCode::IncorrectlyPartitionedTopics => {
+                    let cause = format!("{}. {REPARTITION_REMEDY}", status.detail.trim_end_matches('.'));
+                    return Err(ThreadError::Fatal(RuntimeError::Topics(cause)));
+                }
+                StatusCode::PolicyViolation => {
                     return Err(ThreadError::Fatal(RuntimeError::Topics(status.detail.clone())));
                 }
                 StatusCode::MissingSourceTopics | StatusCode::MissingInternalTopics => missing = Some(&status.detail),
@@ -99,9 +146,21 @@ impl StreamThread {
                 self.create(*id, phase).await?;
             }
         }
-        self.consumer.assign(self.tasks.running_partitions());
+        self.assign_consumer()?;
         self.member.acknowledge(assigned);
         self.is_reconciled = true;
+        Ok(())
+    }
+
+    /// Limits the consumer to the partitions of running tasks, and replaces it once it has none left. Its fetch
+    /// sessions would omit idle partitions that return, whose tasks would then wait to learn their lag.
+    pub(super) fn assign_consumer(&mut self) -> Result<(), ConfigError> {
+        let (partitions, config) = (self.tasks.running_partitions(), &self.application.config);
+        if partitions.is_empty() && !self.consumer.assignment().is_empty() {
+            let consumer = Consumer::with_cluster(config.main_consumer()?, self.application.cluster.clone());
+            self.consumer = consumer.with_fetch_memory(config.state_budget.input());
+        }
+        self.consumer.assign(partitions);
         Ok(())
     }
 
@@ -167,12 +226,29 @@ async fn identify_sources(application: &Application, id: TaskId) -> Result<(), T
     Ok(())
 }
 
+/// The source and repartition topics that a task reads.
+fn input_topics(application: &Application, id: TaskId) -> impl Iterator<Item = &String> {
+    application.subtopologies.get(&id.subtopology).into_iter().flat_map(|found| {
+        found.source_topics.iter().chain(found.repartition_source_topics.iter().map(|topic| &topic.name))
+    })
+}
+
 /// The source partitions of a task. Topics that are not joined may have fewer partitions than there are tasks.
+fn partitions_in(view: &ClusterView, application: &Application, id: TaskId) -> Vec<TopicPartition> {
+    let topics = input_topics(application, id).filter_map(|topic| view.topic(topic));
+    let topics = topics.filter(|topic| topic.partition(id.partition).is_some());
+    topics.map(|topic| TopicPartition::new(Arc::clone(&topic.name), id.partition)).collect()
+}
+
+/// The source partitions of a new task.
 async fn source_partitions(application: &Application, id: TaskId) -> Result<Vec<TopicPartition>, ThreadError> {
-    let Some(found) = application.subtopologies.get(&id.subtopology) else { return Ok(Vec::new()) };
-    let repartition = found.repartition_source_topics.iter().map(|topic| &topic.name);
     let (cluster, mut partitions) = (&application.cluster, Vec::new());
-    for topic in found.source_topics.iter().chain(repartition) {
+    // The coordinator can know an added partition before this instance does.
+    if partitions_in(&cluster.view(), application, id).is_empty() {
+        input_topics(application, id).for_each(|topic| cluster.use_topic(topic));
+        cluster.refresh(Topics::Used, false).await?;
+    }
+    for topic in input_topics(application, id) {
         let view = cluster.topic(topic, false, cluster.config().default_api_timeout).await?;
         if view.partition(id.partition).is_some() {
             partitions.push(TopicPartition::new(Arc::clone(&view.name), id.partition));

@@ -38,6 +38,7 @@ use super::collector::Collector;
 use super::error::{RuntimeError, ThreadError};
 use super::failure::FailureSeries;
 use super::group::group_task;
+use super::retention_marker::RetentionMarker;
 use super::sources::{Readiness, report_reset};
 use super::stale::SyncTimes;
 use super::tasks::{MAX_OUTPUT, TaskPhase, Tasks, Work};
@@ -61,6 +62,7 @@ pub(crate) struct StreamThread {
     member: Arc<Member>,
     consumer: Consumer,
     collector: Collector,
+    marker: Option<RetentionMarker>,
     changelogs: Changelogs,
     tasks: Tasks,
     synced: SyncTimes,
@@ -79,6 +81,8 @@ pub(crate) struct StreamThread {
     /// The last check for progress without records.
     progress_at: Instant,
     raised_at: Instant,
+    /// The last check for added partitions.
+    partitions_at: Instant,
     checkpointed_at: Instant,
     purged_at: Instant,
     reported_at: Instant,
@@ -107,6 +111,10 @@ impl StreamThread {
             consumer: consumer(config.main_consumer()?),
             collector: connect_collector(&application, number, &member, || began.elapsed() < config.task_timeout)
                 .await?,
+            marker: config.retained_output.clone().map(|topic| {
+                let id = format!("{}-{}-{number}-retention", config.application_id, application.process_id);
+                RetentionMarker::new(cluster.clone(), topic, id)
+            }),
             member,
             changelogs: Changelogs::new(restore, application.on_restore.clone()),
             tasks: Tasks::new(
@@ -125,6 +133,7 @@ impl StreamThread {
             committed_at: Instant::now(),
             progress_at: Instant::now(),
             raised_at: Instant::now(),
+            partitions_at: Instant::now(),
             checkpointed_at: Instant::now(),
             purged_at: Instant::now(),
             reported_at: Instant::now(),
@@ -289,6 +298,9 @@ impl StreamThread {
     }
 
     async fn write(&mut self, records: &mut Vec<OutputRecord>) -> Result<(), Error> {
+        if let Some(marker) = &mut self.marker {
+            marker.precede(records).await;
+        }
         let (mut waiter, collector) = self.waiter();
         waiter.wait(pin!(collector.write(records))).await
     }
@@ -340,7 +352,7 @@ impl StreamThread {
         let (endpoints, restorations) = (self.member.endpoints(), self.changelogs.progress());
         let sources = || self.tasks.in_phase(TaskPhase::Running).map(|(_, live)| &live.sources);
         let unfinished = sources().flat_map(|sources| sources.unfinished(|tp| lag(&self.consumer, tp))).collect();
-        let blocked = sources().find_map(|sources| Some(sources.blocked.clone()?.0));
+        let blocked = sources().find_map(|sources| Some(sources.blocked.clone()?.0)).or_else(|| self.missing_sources());
         self.application.report(
             self.number,
             ThreadReport {
@@ -360,6 +372,12 @@ impl StreamThread {
             offsets.ends.insert(group_task(id), end);
         }
         self.member.report_offsets(offsets);
+    }
+
+    /// The coordinator's description of the source topics that do not exist.
+    fn missing_sources(&self) -> Option<String> {
+        let status = self.member.status();
+        status.iter().find(|status| status.code == StatusCode::MissingSourceTopics).map(|status| status.detail.clone())
     }
 
     /// Whether the thread has the tasks that the coordinator wants it to have. There can be none, but not because they

@@ -43,6 +43,7 @@ impl StreamThread {
         tracing::warn!(thread = self.number, %error, rejoins, "restarting active tasks from their committed offsets");
         self.application.metrics.retries.add(1);
         self.drop_tasks(rejoins || is_corrupt);
+        self.assign_consumer()?;
         let (mut waiter, collector) = self.waiter();
         let drain = async {
             collector.drain().await;
@@ -85,6 +86,7 @@ impl StreamThread {
         // Otherwise, the report of another thread could end the failure before these tasks have restarted.
         self.application.threads.lock().entry(self.number).or_default().is_running = false;
         let positions = self.tasks.in_phase(TaskPhase::Running).flat_map(|(_, live)| live.sources.positions());
+        let positions = positions.filter(|(tp, _)| !self.consumer.seems_recreated(tp));
         let offsets = positions.map(|(tp, next)| (tp.clone(), next.unwrap_or(-1)));
         self.application.failure.lock().record(error.clone(), offsets);
     }
@@ -109,7 +111,6 @@ impl StreamThread {
         let dropped: BTreeSet<TaskId> = dropped.map(|(id, _)| *id).collect();
         task::blocking_here(|| self.tasks.close(&dropped));
         self.changelogs.remove(&dropped);
-        self.consumer.assign([]);
         (self.preparation, self.tasks.is_dirty, self.is_reconciled) = (None, false, false);
         self.tasks.has_advanced = false;
     }

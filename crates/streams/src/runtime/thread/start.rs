@@ -12,23 +12,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::cluster::Topics;
-use ottla_client::config::OffsetReset;
+use ottla_client::cluster::{ClusterView, Topics};
 use ottla_client::streams_group::Member;
 use ottla_client::{Admin, ConsumerRecord, Error, OffsetAndMetadata, TopicPartition, state_topic};
 use ottla_env::task;
 
 use super::{StreamThread, abandoned};
+use crate::TaskId;
 use crate::runtime::application::Application;
 use crate::runtime::error::ThreadError;
-use crate::runtime::sources::seek_to_reset;
 use crate::runtime::tasks::TaskPhase;
-use crate::runtime::{watermark, window_changelogs};
-use crate::{AutoOffsetReset, TaskId};
+use crate::runtime::{start_offsets, watermark, window_changelogs};
 
 /// What the cluster knows about new tasks.
 pub(super) struct Found {
     tasks: BTreeSet<TaskId>,
+    /// The topics to which the offsets belong.
+    view: Arc<ClusterView>,
     committed: BTreeMap<TopicPartition, OffsetAndMetadata>,
     /// Ends of changelogs.
     ends: BTreeMap<TopicPartition, i64>,
@@ -63,10 +63,13 @@ async fn find(
         // After a failure, which the periodic poll reports, tasks assume that they need a watermark.
         let _ = Box::pin(watermark::poll::count_partitions(&application, &admin)).await;
     }
+    sources.iter().for_each(|tp| application.cluster.use_topic(&tp.topic));
+    let view = Box::pin(application.cluster.refresh(Topics::Used, false)).await?;
     let committed = match sources.is_empty() {
         true => BTreeMap::new(),
         false => member.committed(&sources).await?,
     };
+    Box::pin(start_offsets::prepare(&application, &sources, &committed)).await?;
     state_topic::await_confirmed_leaders(&admin, &changelogs).await?;
     // Not only up to the last stable offset: records of a transaction that is being committed count.
     let wanted = changelogs.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
@@ -78,7 +81,7 @@ async fn find(
         let view = Box::pin(application.cluster.refresh(Topics::Used, false)).await?;
         application.window_changelogs.lock().begin(&changelogs, &view);
     }
-    Ok(Found { tasks, committed, ends })
+    Ok(Found { tasks, view, committed, ends })
 }
 
 impl StreamThread {
@@ -103,7 +106,7 @@ impl StreamThread {
                 live.restored = restored;
             }
             task::blocking_here(|| self.tasks.start(id)).map_err(ThreadError::Fatal)?;
-            self.begin_reading(id)?;
+            self.begin_reading(id, |_| true)?;
             tracing::info!(thread = self.number, task = %id, "the task is running");
         }
         Ok(any)
@@ -136,6 +139,7 @@ impl StreamThread {
                 continue;
             };
             live.begin(&found.committed);
+            live.sources.identify_by(&found.view);
             live.phase = TaskPhase::Restoring;
             for tp in self.changelogs.partitions_of(id).cloned().collect::<Vec<_>>() {
                 self.collector.forget_written(&tp);
@@ -155,33 +159,27 @@ impl StreamThread {
         Ok(())
     }
 
-    /// Reads the sources of a task from the committed offsets on.
-    fn begin_reading(&mut self, id: TaskId) -> Result<(), ThreadError> {
+    /// Reads the new sources of a task from their committed offsets on.
+    pub(super) fn begin_reading(
+        &mut self,
+        id: TaskId,
+        is_new: impl Fn(&TopicPartition) -> bool,
+    ) -> Result<(), ThreadError> {
         self.consumer.assign(self.tasks.running_partitions());
-        let Some(live) = self.tasks.live.get(&id) else { return Ok(()) };
-        let resets = self.application.subtopologies.get(&id.subtopology).map(|found| &found.offset_resets);
-        for (tp, offset) in live.sources.positions() {
-            let reset = resets.and_then(|resets| resets.get(&*tp.topic));
-            let planned = match reset {
-                Some(AutoOffsetReset::Latest) => self.application.config.latest_offsets.get(tp).copied(),
-                // If this offset was deleted, the consumer reports that and continues at the log start.
-                Some(AutoOffsetReset::Earliest) if self.expects_complete(&tp.topic) => Some(0),
-                _ => None,
-            };
-            match offset.or(planned) {
-                Some(offset) => self.consumer.seek(tp, offset)?,
-                None => seek_to_reset(&mut self.consumer, tp, reset).map_err(ThreadError::Fatal)?,
+        let Some(live) = self.tasks.live.get_mut(&id) else { return Ok(()) };
+        let positions = live.sources.positions().filter(|(tp, _)| is_new(tp));
+        for (tp, offset) in Vec::from_iter(positions.map(|(tp, offset)| (tp.clone(), offset))) {
+            live.sources.set_initial_partitions(&tp, start_offsets::initial_partitions(&self.application, &tp.topic));
+            match offset {
+                Some(offset) => self.consumer.seek(&tp, offset)?,
+                None => start_offsets::seek(&self.application, &mut self.consumer, &tp).map_err(ThreadError::Fatal)?,
             }
-            if offset.is_none() {
-                self.consumer.recall_topic(tp);
+            // The topic can be recreated before the first fetch, for example during a restoration or a pause.
+            if let Some((cluster_id, topic_id)) = live.sources.identity(&tp) {
+                self.consumer.expect_topic(&tp, cluster_id, *topic_id);
             }
         }
         Ok(())
-    }
-
-    fn expects_complete(&self, topic: &str) -> bool {
-        self.application.complete_topics.lock().contains(topic)
-            && self.application.config.main_consumer().is_ok_and(|own| own.auto_offset_reset == OffsetReset::Earliest)
     }
 
     /// Reads changelogs.

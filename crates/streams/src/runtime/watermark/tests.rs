@@ -1,7 +1,7 @@
 mod model;
 
 use super::*;
-use crate::{StreamsBuilder, TimeWindows};
+use crate::{EmitStrategy, StreamsBuilder, TimeWindows};
 
 fn flow(inputs: &[&str], output: &str) -> Flow {
     let inputs = inputs.iter().map(|topic| (*topic).to_owned()).collect();
@@ -143,5 +143,29 @@ fn the_time_of_an_outage_does_not_count_as_idle() {
             update(&mut watermarks, now_ms, sources, 0);
             assert_eq!(at(&watermarks, 0), expected);
         }
+    }
+}
+
+#[test]
+fn final_results_follow_the_other_partitions_of_their_topic_but_no_other_topic() {
+    let builder = StreamsBuilder::new();
+    for topic in ["slow", "fast"] {
+        let groups = builder.stream::<String, String>(topic).group_by_key();
+        let windows = groups.windowed_by(TimeWindows::of_size(std::time::Duration::from_secs(1)));
+        windows.emit_strategy(EmitStrategy::OnWindowClose).count();
+    }
+    let mut config = StreamsConfig::new("app");
+    config.watermark_enable = true;
+    let mut watermarks = Watermarks::new(&builder.build().unwrap(), &config);
+    watermarks.set_partitions([("slow".to_owned(), 2), ("fast".to_owned(), 1)].into());
+    let committed =
+        Positions::from([("slow", 0, 5), ("slow", 1, 70), ("fast", 0, 900)].map(|(topic, partition, time)| {
+            (TopicPartition::new(topic, partition), Position { offset: 1, partition_ms: time, ..Position::default() })
+        }));
+    let ends = committed.keys().map(|tp| (tp.clone(), 1)).collect();
+    for (now_ms, expected) in [(0, 5), (30_000, 70)] {
+        watermarks.update([("app".to_owned(), committed.clone())].into(), &ends, now_ms);
+        let (id, tp) = (TaskId { subtopology: 0, partition: 0 }, TopicPartition::new("slow", 0));
+        assert_eq!(watermarks.final_time(id, [(&tp, committed[&tp])].into_iter()), expected);
     }
 }

@@ -21,7 +21,7 @@ const PARTITIONS: i32 = 3;
 const KEYS: i64 = 3;
 /// The size of a window, the gap of a session, the reach of a join, and their grace period.
 const MINUTE: i64 = 60_000;
-/// The time of the records that close all other windows.
+/// The time of the one record of each topic that closes all other windows, whatever their partitions are.
 const END: i64 = 1_000 * MINUTE;
 
 #[derive(Debug, Clone, Copy)]
@@ -96,7 +96,7 @@ impl Model {
                 time_ms += self.below(step) * MINUTE / 2;
                 rows.push((time_ms - self.below(3) * MINUTE / 2, self.below(KEYS)));
             }
-            rows.extend((0..KEYS).map(|key| (END, key)).filter(|_| partition == 0));
+            rows.extend((partition == 0).then(|| (END, self.below(KEYS))));
             for (timestamp_ms, value) in rows {
                 let (topic, value) = (topic.into(), Some(value.to_be_bytes().to_vec().into()));
                 self.append(InputRecord {
@@ -171,7 +171,7 @@ impl Model {
     }
 
     fn raise(&self, live: &mut LiveTask) {
-        live.task.raise_watermark(self.watermarks.of_task(live.task.id(), live.positions(|_| None)));
+        live.raise_watermark(&self.watermarks, |_| None);
     }
 
     /// Returns the number of late records.
