@@ -8,6 +8,7 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::{Admin, TopicPartition};
 use ottla_env::diagnostic::Diagnostic;
 use ottla_env::time;
+use ottla_streams::runtime::InitialTopic;
 use serde::{Deserialize, Serialize};
 
 use super::metastore::Metastore;
@@ -30,6 +31,9 @@ struct Begin {
     /// The topics with offline partitions. Servers of 0.3.0 ignore them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     partial_ends: BTreeMap<String, Vec<Option<i64>>>,
+    /// The IDs of the topics, which reveal that one was recreated. Statements of 0.4.0 and earlier have none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    topic_ids: BTreeMap<String, String>,
 }
 
 impl Begin {
@@ -39,7 +43,7 @@ impl Begin {
         partitions.for_each(|(topic, end)| partial_ends.entry(topic.to_owned()).or_default().push(end));
         let complete = partial_ends.extract_if(.., |_, ends| ends.iter().all(Option::is_some));
         let ends = complete.map(|(topic, ends)| (topic, ends.into_iter().flatten().collect())).collect();
-        Self { at_ms, ends, partial_ends }
+        Self { at_ms, ends, partial_ends, topic_ids: BTreeMap::new() }
     }
 
     fn of(settings: &Settings) -> Option<Self> {
@@ -69,8 +73,12 @@ pub(super) async fn ends(admin: &Admin, query: &QueryPlan, topics: &Topics) -> O
     match found {
         Ok(found) => {
             let end = |tp: &TopicPartition| Some(found.get(tp)?.as_ref().ok()?.offset);
-            serde_json::to_string(&Begin::new(time::wall_clock_ms(), wanted.keys().map(|tp| (&*tp.topic, end(tp)))))
-                .ok()
+            let mut begin = Begin::new(time::wall_clock_ms(), wanted.keys().map(|tp| (&*tp.topic, end(tp))));
+            let view = admin.cluster().view();
+            let known = query.topics().into_iter().filter_map(|topic| Some((view.topic(&topic)?.id, topic)));
+            begin.topic_ids =
+                known.filter(|(id, _)| !id.is_zero()).map(|(id, topic)| (topic, id.to_string())).collect();
+            serde_json::to_string(&begin).ok()
         }
         Err(error) => {
             tracing::warn!(%error, "the new query will read from the end offsets of its topics at the time it starts");
@@ -128,6 +136,18 @@ pub(super) fn is_recent(settings: &Settings) -> bool {
 pub(super) fn read(settings: &Settings, now_ms: i64) -> BTreeMap<TopicPartition, i64> {
     let begin = Begin::of(settings).filter(|begin| now_ms.saturating_sub(begin.at_ms) < MAX_AGE_MS);
     begin.into_iter().flat_map(Begin::offsets).collect()
+}
+
+/// The source topics as they were when the statement was answered.
+pub(super) fn topics(settings: &Settings) -> BTreeMap<String, InitialTopic> {
+    let Some(Begin { ends, partial_ends, topic_ids, .. }) = Begin::of(settings) else { return BTreeMap::new() };
+    let complete = ends.into_iter().map(|(topic, ends)| (topic, ends.len()));
+    let counts = complete.chain(partial_ends.into_iter().map(|(topic, ends)| (topic, ends.len())));
+    let initial = counts.map(|(topic, count)| {
+        let id = topic_ids.get(&topic).and_then(|id| id.parse().ok());
+        (topic, InitialTopic { id, partitions: i32::try_from(count).unwrap_or(i32::MAX) })
+    });
+    initial.collect()
 }
 
 #[cfg(test)]

@@ -18,11 +18,16 @@ fn writes(plan: &QueryPlan, name: &str) -> bool {
     matches!(&plan.steps.operation, Operation::Sink { topic, .. } if topic.name == name)
 }
 
-/// The topics of the streams that a query reads from other queries. Their records keep their event timestamps, so
-/// retention can delete them as soon as they are written.
-pub(super) fn intermediate_topics(state: &Metastore, query: &PersistentQuery) -> BTreeSet<String> {
+/// The topic of the stream that a query writes.
+pub(super) fn output_stream(plan: &QueryPlan) -> Option<String> {
+    let Operation::Sink { topic, .. } = &plan.steps.operation else { return None };
+    (plan.steps.kind == SourceKind::Stream).then(|| topic.name.clone())
+}
+
+/// The topics of the streams that a query reads from other queries.
+pub(super) fn intermediate_topics(state: &Metastore, plan: &QueryPlan) -> BTreeSet<String> {
     let is_written = |name: &str| state.queries.values().any(|writer| writes(&writer.plan, name));
-    let sources = streams_read(&query.plan).filter(|source| source.is_query_result || is_written(&source.topic.name));
+    let sources = streams_read(plan).filter(|source| source.is_query_result || is_written(&source.topic.name));
     sources.map(|source| source.topic.name.clone()).collect()
 }
 

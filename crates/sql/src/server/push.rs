@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::access;
+use super::chains::intermediate_topics;
 use super::engine::{Engine, Session};
 use super::fault::Fault;
 use super::log::{ResultLog, ServerLog};
@@ -155,10 +156,11 @@ impl Engine {
         let of_others = join_all(requests).await;
         // The client sees all rows that come after the header of the response.
         let streams = LocalStreams::open(&topology, &config, &handlers, self.admin.cluster()).await;
-        let streams = streams.map_err(|error| match error {
+        let mut streams = streams.map_err(|error| match error {
             RuntimeError::Client(error) => error.into(),
             error => Fault::server(error),
         })?;
+        streams.expect_complete(&intermediate_topics(&self.journal.state(), &plan)).map_err(Fault::server)?;
         let stopped = self.pushes.register(&plan.id, &parsed.text, actor);
         let (sender, items) = mpsc::channel(MAX_WAITING);
         let (actor, topics) = (actor.clone(), plan.topics());

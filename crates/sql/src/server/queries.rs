@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_client::{Admin, ClientConfig};
 use ottla_connect_api::SchemaStore;
+use ottla_env::error_class::ClassifiedError;
 use ottla_env::{fs, task, time};
 use ottla_registry_client::Registry as RegistryClient;
 use ottla_streams::runtime::{Handlers, KafkaStreams, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse};
@@ -16,7 +17,7 @@ use ottla_streams::{Flow, HandlerResponse, StreamsError, Subtopology, Topology};
 use parking_lot::Mutex;
 
 use super::begin;
-use super::chains::{intermediate_topics, upstream_flows};
+use super::chains::{intermediate_topics, output_stream, upstream_flows};
 use super::clean_up::{clean_up, clean_up_all};
 use super::command::STREAMS;
 use super::config::SqlConfig;
@@ -109,12 +110,11 @@ impl Queries {
         }
     }
 
-    /// The error handlers of a query. `processing.exception.handler` cannot skip a row that an aggregate fails on, or
-    /// one that cannot be read or written because of the schema registry.
+    /// The error handlers of a query. `processing.exception.handler` skips only a row that does not fit its output.
     pub(super) fn handlers(&self, config: &StreamsConfig) -> Handlers {
         let skips = config.skips_failing_records;
         self.handlers.clone().on_processing_exception(move |_, cause| {
-            let may_skip = !cause.is::<AggregateError>() && !super::running::is_registry_failure(cause);
+            let may_skip = cause.downcast_ref().is_some_and(ClassifiedError::is_invalid_record);
             if skips && may_skip { HandlerResponse::resume() } else { HandlerResponse::fail() }
         })
     }
@@ -206,7 +206,7 @@ impl Queries {
             has_watermarks.then(|| known.unwrap_or_else(unknown))
         };
         if let Ok(streams) = &running.streams {
-            streams.expect_complete(intermediate_topics(metastore, &running.query));
+            streams.expect_complete(intermediate_topics(metastore, &running.query.plan));
             streams.set_upstream(|| upstream_flows(metastore, &running.query, flows_of));
         }
     }
@@ -384,6 +384,9 @@ impl Queries {
         config.application_server.clone_from(&self.address);
         config.state_budget = self.state.budget.clone();
         config.latest_offsets = begin::read(settings, time::wall_clock_ms());
+        config.initial_topics = begin::topics(settings);
+        config.keeps_internal_partitions = true;
+        config.retained_output = output_stream(&query.plan);
         if let Some(threads) = threads.filter(|_| !needs_single_thread(&query.plan, &topology)) {
             config.num_stream_threads = threads;
         }

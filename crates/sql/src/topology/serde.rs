@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_connect_api::framing::Side;
+use ottla_env::error_class::ClassifiedError;
 use ottla_streams::{BoxError, Header, Serde};
 
 use super::log::{Logger, Outcome};
@@ -39,11 +40,10 @@ impl Serde<Row> for LoggedSerde {
         }
         match self.serde.serialize(topic, row) {
             Ok(bytes) => Ok(bytes.map(Bytes::from)),
+            Err(error) if error.is_registry_failure() => Err(error.into()),
             Err(error) => {
-                if !error.is_registry_failure() {
-                    self.logger.serialization(topic, row, &error.to_string());
-                }
-                Err(error.into())
+                self.logger.serialization(topic, row, &error.to_string());
+                Err(ClassifiedError::invalid_record(error).into())
             }
         }
     }

@@ -22,6 +22,7 @@ mod scan_limits;
 mod scan_schemas;
 mod scans;
 mod secured;
+mod source_changes;
 mod standard_sql;
 mod statements;
 mod subqueries;
