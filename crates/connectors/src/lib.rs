@@ -59,6 +59,7 @@ pub mod object_storage;
 pub mod public_files;
 pub mod redis;
 mod renamed;
+mod retry;
 mod selection;
 mod sink_task;
 mod warnings;

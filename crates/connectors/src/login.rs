@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_connect_api::connector::Guard;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 use ottla_env::time;
-
-use crate::database::DatabaseError;
 
 /// The longest wait for an answer.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
@@ -22,33 +20,33 @@ impl Guard for NamedOnly {
     }
 }
 
-/// Waits for the outcome of a login. No answer in time is an error that passes.
-pub(crate) async fn tried<T>(login: impl Future<Output = Result<T, DatabaseError>>) -> Option<DatabaseError> {
+/// Waits for the outcome of a login. A timeout is a retriable error.
+pub(crate) async fn tried<T>(login: impl Future<Output = Result<T, ClassifiedError>>) -> Option<ClassifiedError> {
     let outcome = time::timeout(PATIENCE, login).await;
-    outcome.unwrap_or_else(|_| Err(DatabaseError::passing(format!("no response within {PATIENCE:?}")))).err()
+    outcome.unwrap_or_else(|_| Err(ClassifiedError::retriable(format!("no response within {PATIENCE:?}")))).err()
 }
 
 /// A failure to connect or to log in.
 #[derive(Debug)]
 pub(crate) struct LoginError {
-    pub(crate) cause: DatabaseError,
+    pub(crate) cause: ClassifiedError,
     /// Whether the server rejected the credentials, or requires some.
     pub(crate) is_authentication: bool,
 }
 
-impl From<DatabaseError> for LoginError {
-    fn from(cause: DatabaseError) -> Self {
+impl From<ClassifiedError> for LoginError {
+    fn from(cause: ClassifiedError) -> Self {
         Self { cause, is_authentication: false }
     }
 }
 
 impl From<std::io::Error> for LoginError {
     fn from(error: std::io::Error) -> Self {
-        DatabaseError::from(error).into()
+        ClassifiedError::from(error).into()
     }
 }
 
-impl From<LoginError> for DatabaseError {
+impl From<LoginError> for ClassifiedError {
     fn from(error: LoginError) -> Self {
         error.cause
     }
@@ -61,7 +59,7 @@ pub(crate) async fn refusals<T>(
     login: impl Future<Output = Result<T, LoginError>>,
 ) -> Vec<InvalidConfig> {
     match time::timeout(PATIENCE, login).await {
-        Ok(Err(LoginError { cause, is_authentication })) if !cause.is_passing => {
+        Ok(Err(LoginError { cause, is_authentication })) if !cause.is_retriable() => {
             vec![refused(config, if is_authentication { &password } else { &address }, cause)]
         }
         _ => Vec::new(),
@@ -83,9 +81,9 @@ mod tests {
     fn a_system_that_is_silent_refuses_nothing_for_good() {
         Runtime::new(1).unwrap().block_on(async {
             assert_eq!(tried(async { Ok(()) }).await, None);
-            let wrong = DatabaseError::lasting("wrong password");
+            let wrong = ClassifiedError::needs_operator("wrong password");
             assert_eq!(tried::<()>(async { Err(wrong.clone()) }).await, Some(wrong.clone()));
-            assert!(tried(std::future::pending::<Result<(), _>>()).await.unwrap().is_passing);
+            assert!(tried(std::future::pending::<Result<(), _>>()).await.unwrap().is_retriable());
         });
     }
 }

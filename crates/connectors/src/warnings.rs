@@ -80,6 +80,11 @@ pub(crate) const SECONDARY_INDEX: Warning = Warning {
     message: "an upsert that conflicts in a secondary unique index overwrites that row",
     remedy: "set allow.lossy.conversions=false to reject such records",
 };
+pub(crate) const ROW_OVERWRITTEN: Warning = Warning {
+    code: "row_overwritten",
+    message: "an upsert overwrote the row of a different key, and did not add its own key",
+    remedy: "drop the table's other unique indexes and copy the rows again, or reject such records with allow.lossy.conversions=false",
+};
 pub(crate) const KEY_UNCHECKED: Warning = Warning {
     code: "key_not_checked",
     message: "an upsert can overwrite a row with a different key",
@@ -108,6 +113,21 @@ pub(crate) const VERSION_CONFLICT: Warning = Warning {
     code: "version_conflict",
     message: "discarded a record after a version conflict, which is harmless after a redelivery",
     remedy: "if another partition or topic writes the same documents, use a new index or upserts",
+};
+pub(crate) const UPDATE_UNMATCHED: Warning = Warning {
+    code: "update_unmatched",
+    message: "an update matched no row or document, so its record was not stored",
+    remedy: "use upserts, or copy the missing rows or documents first",
+};
+pub(crate) const FAILURE_STORE: Warning = Warning {
+    code: "failure_store_used",
+    message: "the server wrote a document to the failure store instead of the data stream",
+    remedy: "search the failure store for the cause, or disable it so that the server rejects such documents",
+};
+pub(crate) const SAMPLE_DISCARDED: Warning = Warning {
+    code: "sample_discarded",
+    message: "discarded a sample whose timestamp exists in its series, which is harmless after a redelivery",
+    remedy: "if different samples can have the same timestamp, set the DUPLICATE_POLICY of the series",
 };
 pub(crate) const OVERWRITES_UNCHECKED: Warning = Warning {
     code: "overwrites_not_checked",

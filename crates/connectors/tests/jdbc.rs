@@ -2,6 +2,8 @@
 
 mod keys;
 mod multi_row;
+mod queries;
+mod rejections;
 pub(crate) mod sink;
 mod source;
 

@@ -59,3 +59,38 @@ fn a_broker_without_mqtt_5_gets_the_older_protocol() {
         }
     });
 }
+
+#[test]
+fn a_tolerant_task_skips_only_the_messages_that_are_too_large_or_invalid() {
+    let read = async |stream: &TcpStream| {
+        let mut head = [0; 2];
+        stream.read_exact(&mut head).await.unwrap();
+        let mut body = vec![0; head[1].into()];
+        stream.read_exact(&mut body).await.unwrap();
+        body
+    };
+    Runtime::new(2).unwrap().block_on(async {
+        let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let uri = format!("tcp://{}", listener.local_addr().unwrap());
+        let properties = [("mqtt.server.uri", &*uri), ("mqtt.qos", "1"), ("errors.tolerance", "all")];
+        let mut records = records(&["t"], 0..4);
+        for (record, text) in records.iter_mut().zip(["a", &"b".repeat(60), "c", "d"]) {
+            record.record.value.value = Value::String(text.to_owned());
+        }
+        let broker = async {
+            let (stream, _) = listener.accept().await.unwrap();
+            read(&stream).await;
+            // CONNACK with a maximum packet size of 50.
+            stream.write_all(&[0x20, 8, 0, 0, 5, 0x27, 0, 0, 0, 50]).await.unwrap();
+            for (payload, code) in [(b'a', 0), (b'c', 0x99), (b'd', 0)] {
+                let body = read(&stream).await;
+                assert_eq!(body.last(), Some(&payload));
+                stream.write_all(&[0x40, 3, body[3], body[4], code]).await.unwrap();
+            }
+            stream
+        };
+        let mut task = MqttSink.sink_task(Config(config(&properties))).unwrap();
+        tokio::join!(task.put(records), broker).0.unwrap();
+        assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2]);
+    });
+}

@@ -150,7 +150,11 @@ impl Service {
                 return Ok(response.map(|_| body.into()));
             }
             attempts += 1;
-            let Some(backoff) = retries.backoff(attempts, began.elapsed()) else {
+            let requested = ottla_http::retry_after(response.headers()).unwrap_or_default();
+            let Some(backoff) = retries.backoff(attempts, began.elapsed(), requested) else {
+                if attempts < retries.max_attempts {
+                    time::sleep(requested.min(retries.timeout.saturating_sub(began.elapsed()))).await;
+                }
                 // The caller does not retry this kind. It would report status 409 as an object that already exists.
                 let cause = format!("status {} after {attempts} attempts: {body}", response.status());
                 return Err(HttpError::new(HttpErrorKind::Unknown, io::Error::other(cause)));

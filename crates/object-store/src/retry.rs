@@ -43,11 +43,13 @@ impl RetryPolicy {
         RetryConfig { max_retries, retry_timeout: self.timeout, ..RetryConfig::default() }
     }
 
-    /// The delay after so many failed attempts, with full jitter. `None` if no attempt is left.
-    pub(crate) fn backoff(self, attempts: u32, elapsed: Duration) -> Option<Duration> {
-        let left = self.timeout.checked_sub(elapsed).filter(|left| !left.is_zero() && attempts < self.max_attempts)?;
+    /// The delay after so many failed attempts, with full jitter. It is at least the one that the store has
+    /// `requested` with `Retry-After`. `None` if no attempt is left in time.
+    pub(crate) fn backoff(self, attempts: u32, elapsed: Duration, requested: Duration) -> Option<Duration> {
+        let left =
+            self.timeout.checked_sub(elapsed).filter(|left| requested < *left && attempts < self.max_attempts)?;
         let longest_ms = backoff::doubled_ms(FIRST_BACKOFF_MS, attempts.saturating_sub(1), MAX_BACKOFF_MS);
-        Some(Duration::from_millis(1 + random::below(longest_ms.unsigned_abs())).min(left))
+        Some(Duration::from_millis(1 + random::below(longest_ms.unsigned_abs())).clamp(requested, left))
     }
 }
 
@@ -64,8 +66,15 @@ mod tests {
     #[test]
     fn only_the_time_limits_retries_by_default() {
         let policy = RetryPolicy::new(&HttpOptions::default());
-        assert!(policy.backoff(1_000, Duration::ZERO).unwrap() <= Duration::from_secs(20));
-        assert!(policy.backoff(1_000, Duration::from_secs(179)).unwrap() <= Duration::from_secs(1));
-        assert_eq!(policy.backoff(1, Duration::from_secs(180)), None);
+        assert!(policy.backoff(1_000, Duration::ZERO, Duration::ZERO).unwrap() <= Duration::from_secs(20));
+        assert!(policy.backoff(1_000, Duration::from_secs(179), Duration::ZERO).unwrap() <= Duration::from_secs(1));
+        assert_eq!(policy.backoff(1, Duration::from_secs(180), Duration::ZERO), None);
+    }
+
+    #[test]
+    fn no_request_precedes_the_end_of_retry_after() {
+        let (policy, requested) = (RetryPolicy::new(&HttpOptions::default()), Duration::from_secs(30));
+        assert_eq!(policy.backoff(1, Duration::ZERO, requested), Some(requested));
+        assert_eq!(policy.backoff(1, Duration::from_secs(160), requested), None);
     }
 }

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_connect_api::DataError;
+use ottla_connect_api::{ClassifiedError, Health};
 use ottla_env::backoff::Backoff;
-use ottla_env::time;
-use ottla_http::{Method, Request, path_segment};
+
+use ottla_http::{FullResponse, Method, Request, path_segment};
 use serde_json::Value as Json;
 
 use super::settings::{Settings, TableName};
-use crate::database::DatabaseError;
+use crate::database::server_error;
+use crate::login::LoginError;
+use crate::retry;
 
 /// Most characters of an answer that an error shows.
 const SHOWN: usize = 500;
@@ -19,12 +21,16 @@ const SHOWN: usize = 500;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(10));
 /// Codes of errors after which the same request may succeed: the server is busy, lacks memory, a replica or Keeper, or
 /// does not know whether an insert has succeeded.
-const PASSING: [u32; 15] = [3, 159, 164, 202, 203, 209, 210, 225, 241, 242, 252, 285, 319, 425, 999];
+const RETRIABLE: [u32; 20] =
+    [3, 159, 164, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 279, 285, 286, 319, 425, 439, 999];
 /// Codes of errors that a value causes.
-const OF_ROWS: [u32; 22] =
-    [6, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 131, 190, 321, 349, 407, 441, 469, 675, 676, 691];
-/// The code for a table that does not exist.
-const NO_TABLE: u32 = 60;
+const OF_ROWS: [u32; 27] = [
+    6, 25, 26, 27, 32, 33, 38, 41, 69, 72, 117, 130, 131, 153, 190, 321, 349, 376, 395, 407, 441, 467, 469, 563, 675,
+    676, 691,
+];
+/// Codes for a type that does not match, or cannot be converted.
+const OF_TYPES: [u32; 2] = [53, 70];
+const BAD_ARGUMENTS: u32 = 36;
 /// Codes for an unknown user, and for a wrong or missing password.
 const OF_LOGIN: [u32; 4] = [192, 193, 194, 516];
 /// The setting that identifies an insert. Servers before version 22.2 lack it.
@@ -39,49 +45,36 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("input_format_parallel_parsing", "0"),
 ];
 
-/// Why a request was not successful.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Failure {
-    /// A row does not fit the table.
-    OfRow(String),
-    /// There is no such table.
-    NoTable(String),
-    /// The server rejects the user or the password.
-    Login(String),
-    /// Everything else. The server may recover.
-    General(DatabaseError),
-}
-
-impl From<Failure> for DataError {
-    fn from(failure: Failure) -> Self {
-        match failure {
-            Failure::OfRow(cause) | Failure::NoTable(cause) | Failure::Login(cause) => Self(cause),
-            Failure::General(error) => error.into(),
-        }
-    }
-}
-
-/// Reads the error that a server has answered with, such as `Code: 27. DB::Exception: …`.
-pub(super) fn failure(status: u16, answer: &[u8]) -> Failure {
+/// Classifies an error such as `Code: 27. DB::Exception: …`. `has_rows` tells whether the request was an insert.
+fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
     // Some versions write the error in the output format of the query.
-    let json: Json = serde_json::from_slice(answer).unwrap_or_default();
-    let answer = json.get("exception").and_then(Json::as_str).map_or(answer, str::as_bytes);
-    let text: String = String::from_utf8_lossy(answer).trim().chars().take(SHOWN).collect();
+    let json: Json = serde_json::from_slice(&response.body).unwrap_or_default();
+    let text =
+        String::from_utf8_lossy(json.get("exception").and_then(Json::as_str).map_or(&response.body, str::as_bytes));
+    let (text, status) = (text.trim(), response.status);
     let code = text.strip_prefix("Code: ").and_then(|rest| rest.split(['.', ',']).next()?.parse().ok());
-    match code {
-        Some(code) if OF_ROWS.contains(&code) => Failure::OfRow(text),
-        Some(code) if OF_LOGIN.contains(&code) => Failure::Login(text),
-        Some(NO_TABLE) => Failure::NoTable(text),
-        Some(code) => Failure::General(DatabaseError { is_passing: PASSING.contains(&code), message: text }),
+    let cause = match code {
+        // The text is not shortened, because the number of the row can be at its end.
+        Some(code) if has_rows && is_of_row(code, text) => ClassifiedError::invalid_record(text),
+        Some(code) => server_error(RETRIABLE.contains(&code), shortened(text)).with_retry_after(response.retry_after),
         // Something between the connector and the server has answered.
-        None => {
-            let message = format!("ClickHouse returned status {status}: {text}");
-            match status {
-                401 => Failure::Login(message),
-                _ => Failure::General(DatabaseError { message, is_passing: matches!(status, 408 | 429 | 500..) }),
-            }
-        }
+        None => retry::http_error(response, format!("ClickHouse returned status {status}: {}", shortened(text))),
+    };
+    LoginError { cause, is_authentication: code.map_or(status == 401, |code| OF_LOGIN.contains(&code)) }
+}
+
+fn is_of_row(code: u32, text: &str) -> bool {
+    // Without the number of a row, these codes can also concern a setting or the definition of a view.
+    match code {
+        BAD_ARGUMENTS => text.contains("(at row "),
+        _ if OF_TYPES.contains(&code) => !text.contains("while pushing to view"),
+        _ => OF_ROWS.contains(&code),
     }
+}
+
+/// The part of a server's message that an error shows.
+pub(super) fn shortened(text: &str) -> String {
+    text.chars().take(SHOWN).collect()
 }
 
 /// A name in a query.
@@ -107,11 +100,12 @@ pub(super) struct Client {
     settings: Settings,
     /// The result of [`Self::insert_settings`].
     of_inserts: Option<BTreeMap<String, String>>,
+    pub(super) health: Health,
 }
 
 impl Client {
     pub(super) fn new(settings: Settings) -> Self {
-        Self { settings, of_inserts: None }
+        Self { settings, of_inserts: None, health: Health::default() }
     }
 
     /// Sends a request once.
@@ -121,21 +115,22 @@ impl Client {
         settings: &BTreeMap<String, String>,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<FullResponse, LoginError> {
+        let has_rows = !body.is_empty();
         let mut target = format!("/?query={}", path_segment(query));
         for (name, value) in settings {
             target.extend(["&", &path_segment(name), "=", &path_segment(value)]);
         }
         let request = Request::builder().method(Method::POST).uri(target).body(body);
-        let request = request.map_err(|error| Failure::General(DatabaseError::lasting(error)))?;
-        match self.settings.http.request(request, timeout).await {
-            Ok((200, answer)) => Ok(answer),
-            Ok((status, answer)) => Err(failure(status, &answer)),
-            Err(error) => Err(Failure::General(DatabaseError {
-                message: format!("ClickHouse cannot be reached: {error}"),
-                ..error.into()
-            })),
+        let request = request.map_err(ClassifiedError::needs_operator)?;
+        let response = self.settings.http.request_full(request, timeout).await;
+        let response =
+            response.map_err(|error| ClassifiedError::from(error).context("ClickHouse cannot be reached"))?;
+        // An insert has no result. A body is an error that followed the status, or the page of a proxy.
+        if response.status != 200 || has_rows && !response.body.trim_ascii().is_empty() {
+            return Err(classify(&response, has_rows));
         }
+        Ok(response)
     }
 
     /// Sends a request, again while the server is busy or out of reach.
@@ -145,32 +140,36 @@ impl Client {
         settings: &BTreeMap<String, String>,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<Vec<u8>, Failure> {
-        let (mut retries, mut pause) = (0..self.settings.retries, BACKOFF);
-        loop {
+    ) -> Result<FullResponse, ClassifiedError> {
+        let mut backoff = BACKOFF;
+        let mut backoffs = (0..self.settings.retries).map(|_| backoff.advance());
+        let outcome = loop {
             match self.send(query, settings, body.clone(), timeout).await {
-                Err(Failure::General(error)) if error.is_passing && retries.next().is_some() => {
-                    tracing::warn!(%error, "retrying the ClickHouse request in {} ms", pause.delay().as_millis());
-                    time::sleep(pause.advance()).await;
+                Ok(response) => break Ok(response),
+                Err(error) => {
+                    if let Err(error) = retry::wait(&self.health, error.cause, &mut backoffs).await {
+                        break Err(error);
+                    }
                 }
-                outcome => return outcome,
             }
-        }
+        };
+        self.health.working();
+        outcome
     }
 
     /// Runs a query whose rows are lists in JSON.
-    pub(super) async fn rows(&self, query: &str) -> Result<Vec<Vec<Json>>, Failure> {
+    pub(super) async fn rows(&self, query: &str) -> Result<Vec<Vec<Json>>, ClassifiedError> {
         let query = format!("{query} FORMAT JSONCompact");
         let answer = self.ask(&query, &BTreeMap::new(), Bytes::new(), self.settings.timeout).await?;
-        let mut result: Json = serde_json::from_slice(&answer).unwrap_or_default();
+        let mut result: Json = serde_json::from_slice(&answer.body).unwrap_or_default();
         // A query can fail after status 200 has been sent.
         let is_complete = result.get("exception").is_none();
         let rows = result.get_mut("data").and_then(|rows| serde_json::from_value(rows.take()).ok());
-        rows.filter(|_| is_complete).ok_or_else(|| failure(200, &answer))
+        rows.filter(|_| is_complete).ok_or_else(|| classify(&answer, false).cause)
     }
 
     /// The settings for inserts that this server supports. Fails if `exactlyOnce` needs one that it lacks.
-    pub(super) async fn insert_settings(&mut self) -> Result<BTreeMap<String, String>, Failure> {
+    pub(super) async fn insert_settings(&mut self) -> Result<BTreeMap<String, String>, ClassifiedError> {
         if let Some(settings) = &self.of_inserts {
             return Ok(settings.clone());
         }
@@ -182,7 +181,7 @@ impl Client {
         if !wanted.contains_key(TOKEN) {
             if self.settings.state.is_some() {
                 let cause = format!("exactlyOnce is not supported with this ClickHouse version, which lacks {TOKEN}");
-                return Err(Failure::General(DatabaseError::lasting(cause)));
+                return Err(ClassifiedError::needs_operator(cause));
             }
             // Without a token, a replicated table would discard different records that have the same content.
             wanted.insert("insert_deduplicate", "0");
@@ -193,18 +192,18 @@ impl Client {
     }
 
     /// Runs a statement without a result.
-    pub(super) async fn run(&self, statement: &str) -> Result<(), Failure> {
+    pub(super) async fn run(&self, statement: &str) -> Result<(), ClassifiedError> {
         self.ask(statement, &BTreeMap::new(), Bytes::new(), self.settings.timeout).await.map(drop)
     }
 
     /// Inserts a row that may be too long for a URL.
-    pub(super) async fn insert_values(&self, table: &TableName, row: String) -> Result<(), Failure> {
+    pub(super) async fn insert_values(&self, table: &TableName, row: String) -> Result<(), ClassifiedError> {
         let query = format!("INSERT INTO {} VALUES", table.quoted());
         self.ask(&query, &BTreeMap::new(), row.into(), self.settings.timeout).await.map(drop)
     }
 
     /// Inserts rows of JSON. The server drops them if it has had an insert with this token already.
-    pub(super) async fn insert(&mut self, table: &TableName, token: &str, rows: Bytes) -> Result<(), Failure> {
+    pub(super) async fn insert(&mut self, table: &TableName, token: &str, rows: Bytes) -> Result<(), ClassifiedError> {
         let mut settings = self.insert_settings().await?;
         settings.entry(TOKEN.to_owned()).and_modify(|value| token.clone_into(value));
         let query = format!("INSERT INTO {} FORMAT JSONEachRow", table.quoted());
@@ -212,7 +211,7 @@ impl Client {
     }
 
     /// Tries the login once.
-    pub(super) async fn log_in(&self) -> Result<(), Failure> {
+    pub(super) async fn log_in(&self) -> Result<(), LoginError> {
         self.send("SELECT 1", &BTreeMap::new(), Bytes::new(), self.settings.timeout).await.map(drop)
     }
 }
@@ -231,19 +230,29 @@ mod tests {
 
     #[test]
     fn errors_are_classified_in_the_formats_of_all_versions() {
-        let kind = |status, answer: &str| match failure(status, answer.as_bytes()) {
-            Failure::Login(_) => "login",
-            Failure::OfRow(_) => "row",
-            Failure::NoTable(_) => "table",
-            Failure::General(error) if error.is_passing => "retriable",
-            Failure::General(_) => "other",
-        };
-        assert_eq!(kind(403, "Code: 516. DB::Exception: Authentication failed"), "login");
-        assert_eq!(kind(401, "Code: 193, e.displayText() = DB::Exception: Wrong password"), "login");
-        assert_eq!(kind(411, "Code: 381, e.displayText() = DB::Exception"), "other");
-        assert_eq!(kind(404, "<html>"), "other");
-        assert_eq!(kind(500, "Code: 407. DB::Exception: Decimal math overflow"), "row");
-        assert_eq!(kind(200, r#"{"data": [], "exception": "Code: 999. Session expired"}"#), "retriable");
+        use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator, Retriable};
+        let response = |status, body: &str| FullResponse { status, retry_after: None, body: body.into() };
+        for (status, body, class, is_authentication) in [
+            (403, "Code: 516. DB::Exception: Authentication failed", NeedsOperator, true),
+            (401, "Code: 193, e.displayText() = DB::Exception: Wrong password", NeedsOperator, true),
+            (411, "Code: 381, e.displayText() = DB::Exception", NeedsOperator, false),
+            (404, "<html>", NeedsOperator, false),
+            (200, "<html>", NeedsOperator, false),
+            (500, "Code: 53. DB::Exception: Type mismatch: while pushing to view v", NeedsOperator, false),
+            (400, "Code: 36. DB::Exception: Unexpected value of a setting", NeedsOperator, false),
+            (400, "Code: 36. DB::Exception: Unknown element (at row 1)", InvalidRecord, false),
+            (400, "Code: 376. DB::Exception: Cannot parse uuid", InvalidRecord, false),
+            (500, "Code: 407. DB::Exception: Decimal math overflow", InvalidRecord, false),
+            (500, "Code: 243. DB::Exception: Cannot reserve 1 MiB", Retriable, false),
+            (429, "", Retriable, false),
+            (200, r#"{"data": [], "exception": "Code: 999. Session expired"}"#, Retriable, false),
+        ] {
+            let error = classify(&response(status, body), true);
+            assert_eq!((error.cause.class, error.is_authentication), (class, is_authentication), "{body}");
+            assert!(!classify(&response(status, body), false).cause.is_invalid_record(), "{body}");
+        }
+        let long = format!("Code: 27. {} (at row 123)", "x".repeat(SHOWN));
+        assert_eq!(classify(&response(400, &long), true).cause.message, long);
     }
 
     /// A server whose version can change.
@@ -259,6 +268,9 @@ mod tests {
             self.last_uri.lock().clone_from(&uri);
             if !has_token && uri.contains(&format!("&{TOKEN}=")) {
                 return text(StatusCode::NOT_FOUND, format!("Code: 115. DB::Exception: Unknown setting {TOKEN}"));
+            }
+            if uri.contains("INSERT") {
+                return text(StatusCode::OK, "");
             }
             text(StatusCode::OK, serde_json::json!({ "data": [[has_token.then_some(TOKEN)]] }).to_string())
         }
@@ -283,7 +295,7 @@ mod tests {
                 *mock.has_token.lock() = has_token;
                 let outcome = match clients[client].insert(&settings.table("t"), "x", Bytes::new()).await {
                     Ok(()) => mock.last_uri.lock().clone(),
-                    Err(Failure::General(error)) if !error.is_passing => error.message,
+                    Err(error) if !error.is_retriable() => error.message,
                     Err(other) => panic!("{other:?}"),
                 };
                 assert!(outcome.contains(expected), "{outcome}");

@@ -25,7 +25,7 @@ use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use crate::login;
-use client::{Client, Failure};
+use client::Client;
 use settings::Settings;
 use sink::ClickHouseTask;
 
@@ -62,9 +62,11 @@ impl Plugin for ClickHouseSink {
         Box::pin(async {
             let Ok(settings) = Settings::new(config) else { return Vec::new() };
             match time::timeout(login::PATIENCE, Client::new(settings).log_in()).await {
-                Ok(Err(Failure::Login(cause))) => vec![login::refused(config, &properties::PASSWORD, cause)],
-                Ok(Err(Failure::General(error))) if !error.is_passing => {
-                    vec![config.invalid(&properties::HOST, error.message)]
+                Ok(Err(error)) if error.is_authentication => {
+                    vec![login::refused(config, &properties::PASSWORD, error.cause)]
+                }
+                Ok(Err(error)) if !error.cause.is_retriable() => {
+                    vec![config.invalid(&properties::HOST, error.cause.message)]
                 }
                 _ => Vec::new(),
             }

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ottla_connect_api::connector::{Errant, Offsets, SinkRecord};
-use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkError, SinkResult};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use super::catalog;
-use super::client::{Client, Failure};
+use super::client::{Client, shortened};
 use super::column::Columns;
 use super::keys::KeyCheck;
 use super::rejections::Rejections;
@@ -314,10 +314,10 @@ impl ClickHouseTask {
                     self.remember(place, |state| state.is_done = true).await?;
                     continue;
                 }
-                Err(Failure::OfRow(cause)) => cause,
-                Err(failure) => {
+                Err(error) if error.is_invalid_record() => error.message,
+                Err(error) => {
                     self.columns.remove(table);
-                    return Err(failure.into());
+                    return Err(error.into());
                 }
             };
             // Others may have changed the table.
@@ -326,7 +326,7 @@ impl ClickHouseTask {
             match bad_row(&cause, count).or((count == 1).then_some(0)) {
                 Some(bad) => {
                     let remedy = "change the column with ALTER TABLE, or the field with a transformation";
-                    let cause = format!("table {}.{}: {cause}: {remedy}", table.database, table.table);
+                    let cause = format!("table {}.{}: {}: {remedy}", table.database, table.table, shortened(&cause));
                     let Row { number, offset, .. } = batch.rows.remove(bad);
                     self.errant.push((number, DataError(cause)));
                     if let Some(partition) = self.partitions.get_mut(place) {
@@ -386,6 +386,10 @@ impl ClickHouseTask {
 }
 
 impl Sink for ClickHouseTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.client.health = context.health.clone();
+    }
+
     fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
         let SinkBatch { records, group_offsets, .. } = batch;
         Box::pin(async move {

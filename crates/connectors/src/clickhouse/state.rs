@@ -8,12 +8,12 @@
 //! | rejections | `rejected/` and the key of the own row | token prefix and ranges of offsets |
 //! | legacy: from the Java connector or an earlier release; only read | `TOPIC-PARTITION` | phase |
 
-use ottla_connect_api::DataError;
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::random;
 use serde_json::Value as Json;
 use uuid::Uuid;
 
-use super::client::{Client, Failure, literal, quoted};
+use super::client::{Client, literal, quoted};
 use super::rejections::Rejections;
 use super::settings::{StateTable, TableName};
 
@@ -92,7 +92,7 @@ impl States {
     }
 
     /// Creates the table if it is missing.
-    pub(super) async fn prepare(&mut self, client: &mut Client) -> Result<(), Failure> {
+    pub(super) async fn prepare(&mut self, client: &mut Client) -> Result<(), ClassifiedError> {
         if self.exists {
             return Ok(());
         }
@@ -195,7 +195,7 @@ impl States {
         (place, target): (&Place, &TableName),
         state: &State,
         rejections: &Rejections,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ClassifiedError> {
         let key = self.rejections_key(place, target);
         let text = literal(&format!("{}{}", state.token_prefix, rejections.text()));
         client.insert_values(&self.table.name, format!("({key}, -1, -1, {text})")).await
@@ -211,7 +211,7 @@ impl States {
         client: &Client,
         (place, target): (&Place, &TableName),
         state: &State,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ClassifiedError> {
         let State { range: Range { first, last }, is_done, committed, token_prefix } = state;
         let phase = if *is_done { AFTER } else { BEFORE };
         let statement = format!(

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 
 use ottla_connect_api::data::Data;
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 use serde_json::Value as Json;
 
 use super::catalog::{self, texts};
-use super::client::{Client, Failure, literal};
+use super::client::{Client, literal};
 use super::column::{Form, split};
 use super::expressions::key_columns;
 use super::keys::field;
@@ -78,8 +78,8 @@ struct Search<'c> {
 }
 
 impl Search<'_> {
-    fn observe<T>(&mut self, result: Result<T, Failure>) -> Option<T> {
-        self.is_retriable |= matches!(&result, Err(Failure::General(error)) if error.is_passing);
+    fn observe<T>(&mut self, result: Result<T, ClassifiedError>) -> Option<T> {
+        self.is_retriable |= result.as_ref().is_err_and(ClassifiedError::is_retriable);
         result.ok()
     }
 

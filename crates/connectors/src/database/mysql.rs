@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder, SslOpts};
+use ottla_connect_api::ClassifiedError;
 use ottla_env::{fs, time};
 use ottla_security::ssl::anchors;
-
-use super::DatabaseError;
 
 /// The port of both.
 pub(crate) const PORT: u16 = 3306;
@@ -24,7 +23,7 @@ const SESSION: &str = "SET time_zone = '+00:00', sql_mode = CONCAT(@@sql_mode, '
 /// Errors after which the same request may succeed: too many connections, shutdown, lost packets, a lock, a deadlock, a
 /// read-only server after a failover, a table that has changed since a transaction began, a node that is not ready, a
 /// full disk.
-const PASSING: [u16; 20] = [
+const RETRIABLE: [u16; 20] = [
     1021, 1040, 1047, 1053, 1158, 1159, 1160, 1161, 1203, 1205, 1213, 1290, 1317, 1412, 1792, 1836, 1927, 3032, 3100,
     3101,
 ];
@@ -95,6 +94,8 @@ impl Login {
             .pass(self.password.as_ref())
             .db_name(self.database.as_ref())
             .prefer_socket(false)
+            // An UPDATE then counts the rows that it matches, including those that it does not change.
+            .client_found_rows(true)
             .tcp_keepalive(Some(KEEPALIVE))
             .stmt_cache_size(MAX_PREPARED)
             .max_allowed_packet(self.max_packet)
@@ -179,19 +180,18 @@ pub(crate) fn cause(error: &Error) -> String {
 }
 
 /// Whether the same request may succeed later: the server is out of reach or busy.
-pub(crate) fn is_passing(error: &Error) -> bool {
+pub(crate) fn is_retriable(error: &Error) -> bool {
     match error {
-        Error::Server(error) => PASSING.contains(&error.code) || error.state.starts_with("08"),
+        Error::Server(error) => RETRIABLE.contains(&error.code) || error.state.starts_with("08"),
         Error::Io(IoError::Io(error)) => !matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::InvalidData),
         Error::Driver(DriverError::ConnectionClosed | DriverError::PacketOutOfOrder) => true,
         _ => false,
     }
 }
 
-impl From<Error> for DatabaseError {
-    fn from(error: Error) -> Self {
-        Self { message: cause(&error), is_passing: is_passing(&error) }
-    }
+/// Classifies an error that is not about one record.
+pub(crate) fn classify(error: Error) -> ClassifiedError {
+    super::server_error(is_retriable(&error), cause(&error))
 }
 
 /// A connection in use. One that is dropped here is closed at once; the driver alone would read the rest of a result
@@ -227,13 +227,13 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_passes_and_a_missing_table_lasts() {
+    fn a_deadlock_is_retriable_and_a_missing_table_is_not() {
         let error =
             |code, state: &str| Error::Server(ServerError { code, message: "no".to_owned(), state: state.to_owned() });
-        assert!(is_passing(&error(1213, "40001")));
-        assert!(!is_passing(&error(1146, "42S02")));
+        assert!(is_retriable(&error(1213, "40001")));
+        assert!(!is_retriable(&error(1146, "42S02")));
         assert_eq!(cause(&error(1146, "42S02")), "no (error 1146, SQLSTATE 42S02)");
-        assert!(is_passing(&io::Error::from(ErrorKind::ConnectionRefused).into()));
+        assert!(is_retriable(&io::Error::from(ErrorKind::ConnectionRefused).into()));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! [`Retries`]: when the capture of changes begins again after a failure.
 
-use ottla_connect_api::DataError;
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 
 use super::settings::Common;
@@ -11,22 +11,20 @@ use super::task::Output;
 pub(crate) struct Retries(u32);
 
 impl Retries {
-    /// Waits before the next attempt. `cause` is the error of the last one, and whether it may pass. Returns false if
-    /// the worker wants no more records.
+    /// Waits before the next attempt. Returns false if the worker wants no more records.
     ///
     /// # Errors
-    /// With the cause if it does not pass, or if too many attempts have failed since one got on.
+    /// If the error is not retriable, or if too many attempts have failed since one got on.
     pub(crate) async fn wait(
         &mut self,
-        cause: (DataError, bool),
+        error: ClassifiedError,
         got_on: bool,
         common: &Common,
         output: &Output,
     ) -> Result<bool, DataError> {
-        let (error, is_passing) = cause;
         self.0 = if got_on { 1 } else { self.0 + 1 };
-        if !is_passing || common.max_retries.is_some_and(|most| self.0 > most) {
-            return Err(error);
+        if !error.is_retriable() || common.max_retries.is_some_and(|most| self.0 > most) {
+            return Err(error.into());
         }
         output.health.blocked(&error);
         tracing::warn!(%error, retries = self.0, "change capture will restart after a delay");
@@ -57,10 +55,13 @@ mod tests {
                 Box::pin(async move {
                     let mut retries = Retries::default();
                     for got_on in [false, false, true, false] {
-                        let cause = (DataError::new("too early"), true);
+                        let cause = ClassifiedError::retriable("too early");
                         assert!(retries.wait(cause, got_on, &common, &output).await?);
                     }
-                    retries.wait((DataError::new("the third in a row"), true), false, &common, &output).await.map(drop)
+                    retries
+                        .wait(ClassifiedError::retriable("the third in a row"), false, &common, &output)
+                        .await
+                        .map(drop)
                 })
             });
             assert_eq!(task.poll().await.unwrap_err().0, "the third in a row");

@@ -7,14 +7,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, InvalidConfig};
+use ottla_connect_api::{ClassifiedError, DataError, Health};
 use ottla_env::backoff::Backoff;
-use ottla_env::{random, time};
+use ottla_env::random;
+use ottla_env::time::{self, Instant};
 use ottla_http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
-use ottla_http::{Call, HttpClient, Method, Request, SslConfig, Uri, basic_authorization};
+use ottla_http::{Call, FullResponse, HttpClient, Method, Request, SslConfig, Uri, basic_authorization};
+use parking_lot::Mutex;
 
 use super::properties as keys;
+use crate::retry;
 
 /// Most characters of a response that an error shows.
 const SHOWN: usize = 500;
@@ -39,6 +42,9 @@ pub(super) struct Access {
 pub(super) struct Client {
     access: Access,
     next: AtomicUsize,
+    pub(super) health: Health,
+    /// The end of the last `Retry-After`, which also applies to the other requests of the task.
+    not_before: Mutex<Instant>,
 }
 
 /// The waits before the repetitions of a request.
@@ -115,8 +121,8 @@ fn failed(error: impl std::fmt::Display) -> DataError {
 }
 
 impl Client {
-    pub(super) fn new(access: Access) -> Self {
-        Self { access, next: AtomicUsize::new(0) }
+    pub(super) fn new(access: Access, health: Health) -> Self {
+        Self { access, next: AtomicUsize::new(0), health, not_before: Mutex::new(Instant::now()) }
     }
 
     pub(super) fn pauses(&self) -> Pauses {
@@ -147,16 +153,25 @@ impl Client {
         };
         let (mut pauses, mut patience) = (self.pauses(), Backoff::new(self.access.timeout, MAX_PATIENCE));
         loop {
-            let cause = match self.send(&request, path, patience.delay()).await? {
-                Ok((status, body)) if status >= 500 || [408, 429].contains(&status) => {
-                    format!("the node returned status {status}: {}", shown(&body))
+            let not_before = *self.not_before.lock();
+            if not_before > Instant::now() {
+                time::sleep_until(not_before).await;
+            }
+            let error = match self.send(&request, path, patience.delay()).await? {
+                Ok(response) => {
+                    let error = retry::http_error(&response, format!("the node returned status {}", response.status));
+                    if !error.is_retriable() {
+                        self.health.working();
+                        return Ok((response.status, response.body));
+                    }
+                    ClassifiedError { message: format!("{error}: {}", shown(&response.body)), ..error }
                 }
-                Ok(answer) => return Ok(answer),
-                Err(error) => format!("the node cannot be reached: {error}"),
+                Err(error) => ClassifiedError::retriable(format!("the node cannot be reached: {error}")),
             };
-            let Some(pause) = pauses.next() else { return Err(DataError::new(cause)) };
-            tracing::warn!("retrying a request in {} ms: {cause}", pause.as_millis());
-            time::sleep(pause).await;
+            if let Some(delay) = error.retry_after {
+                *self.not_before.lock() = Instant::now() + delay;
+            }
+            retry::wait(&self.health, error, &mut pauses).await?;
             // Nodes that are overloaded would never answer otherwise.
             patience.advance();
         }
@@ -168,13 +183,13 @@ impl Client {
         request: &Request<Bytes>,
         path: &str,
         patience: Duration,
-    ) -> Result<std::io::Result<(u16, Vec<u8>)>, DataError> {
+    ) -> Result<std::io::Result<FullResponse>, DataError> {
         let nodes = &self.access.nodes;
         let place = self.next.fetch_add(1, Ordering::Relaxed) % nodes.len().max(1);
         let node = nodes.get(place).ok_or_else(|| DataError::new("connection.url does not specify a node"))?;
         let mut request = request.clone();
         *request.uri_mut() = format!("{}{path}", node.base().trim_end_matches('/')).parse::<Uri>().map_err(failed)?;
-        Ok(node.request(request, patience).await)
+        Ok(node.request_full(request, patience).await)
     }
 
     /// As [`Self::ask`], for a request that must succeed.

@@ -1,11 +1,11 @@
-//! [`write()`]: a batch of operations as bulk requests, until each operation has a lasting verdict.
+//! [`write()`]: a batch of operations as bulk requests, until each operation has a final verdict.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ottla_connect_api::DataError;
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::log_limit::LogLimit;
-use ottla_env::time;
+
 use ottla_http::Method;
 use serde_json::Value as Json;
 
@@ -14,11 +14,14 @@ use super::generations::check_conflict;
 use super::operation::Operation;
 use super::settings::{OnRefusal, Settings};
 use super::verdict::{Verdict, verdicts};
-use crate::warnings;
+use crate::{retry, warnings};
 
 /// Asks only for what [`verdicts`] reads.
-const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error";
+const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error,items.*.failure_store";
 const MEDIA_TYPE: &str = "application/x-ndjson";
+/// The types of errors with which one operation fails a whole request.
+const INVALID_OPERATION: [&str; 3] =
+    ["action_request_validation_exception", "x_content_parse_exception", "json_parse_exception"];
 
 static LOG_LIMIT: LogLimit = LogLimit::new();
 
@@ -49,7 +52,9 @@ pub(super) async fn write(
                 batches.push_front(batch);
                 continue;
             }
-            400 | 413 if is_refused(status, &answer) => vec![Verdict::Malformed(text(status, &answer))],
+            400 | 413 if is_refused(status, &answer) => {
+                vec![Verdict::Failed(ClassifiedError::invalid_record(text(status, &answer)))]
+            }
             _ => return Err(DataError::new(text(status, &answer))),
         };
         let mut again = Vec::new();
@@ -69,8 +74,12 @@ pub(super) async fn write(
             }
             let (on_refusal, cause) = match verdict {
                 Verdict::Written => continue,
-                Verdict::Passing(cause) => {
-                    again.push(((number, operation), cause));
+                Verdict::FailureStore => {
+                    warnings::FAILURE_STORE.report("");
+                    continue;
+                }
+                Verdict::Failed(error) if error.is_retriable() => {
+                    again.push(((number, operation), error.message));
                     continue;
                 }
                 // Others have changed the document in the meantime. The next attempt sees their changes.
@@ -90,15 +99,13 @@ pub(super) async fn write(
                     continue;
                 }
                 Verdict::Conflict(cause) => (settings.on_conflict, cause),
-                Verdict::Malformed(cause) => (settings.on_malformed, cause),
-                Verdict::Failed(cause) => return Err(DataError::new(cause)),
+                Verdict::Failed(error) if error.is_invalid_record() => (settings.on_malformed, error.message),
+                Verdict::Failed(error) => return Err(error.into()),
             };
             refused.extend(refuse(on_refusal, cause).map(|cause| (number, cause)));
         }
         if let Some((_, cause)) = again.first() {
-            let Some(pause) = pauses.next() else { return Err(DataError::new(cause.clone())) };
-            tracing::warn!("retrying {} documents in {} ms: {cause}", again.len(), pause.as_millis());
-            time::sleep(pause).await;
+            retry::wait(&client.health, ClassifiedError::retriable(cause), &mut pauses).await?;
             batches.push_front(again.into_iter().map(|(operation, _)| operation).collect());
         }
     }
@@ -121,7 +128,8 @@ pub(super) fn refuse(on_refusal: OnRefusal, cause: String) -> Option<DataError> 
 /// Whether the nodes have refused the content of a request. Something between can answer with the same status.
 fn is_refused(status: u16, answer: &[u8]) -> bool {
     let answer: Json = serde_json::from_slice(answer).unwrap_or_default();
-    status == 413 || answer.pointer("/error/type").is_some()
+    let kind = answer.pointer("/error/type").and_then(Json::as_str).unwrap_or_default();
+    status == 413 || INVALID_OPERATION.contains(&kind)
 }
 
 fn text(status: u16, answer: &[u8]) -> String {

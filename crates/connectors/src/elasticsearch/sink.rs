@@ -12,9 +12,9 @@ use std::time::Duration;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Origin, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
-use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkError, SinkResult};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::warnings::diagnostics;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::task::{self, AbortOnDrop};
 use ottla_env::time::{self, Instant};
 
@@ -66,7 +66,7 @@ impl ElasticsearchTask {
     pub(super) fn new(settings: Settings) -> Result<Self, DataError> {
         let json = Config([("schemas.enable".to_owned(), "false".to_owned())].into());
         Ok(Self {
-            client: Arc::new(Client::new(settings.access.clone())),
+            client: Arc::new(Client::new(settings.access.clone(), Health::default())),
             settings: Arc::new(settings),
             json: JsonConverter::new(&json)?,
             indexes: Indexes::default(),
@@ -191,6 +191,10 @@ impl ElasticsearchTask {
 }
 
 impl Sink for ElasticsearchTask {
+    fn open(&mut self, context: &mut SinkContext) {
+        self.client = Arc::new(Client::new(self.settings.access.clone(), context.health.clone()));
+    }
+
     fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
         let SinkBatch { records, origins: runs, .. } = batch;
         Box::pin(async move {

@@ -297,3 +297,12 @@ fn contradictions_are_found_before_the_start() {
     }
     assert_eq!(Elasticsearch.check(&Config::default()), []);
 }
+
+#[test]
+fn an_error_about_the_whole_request_rejects_no_record() {
+    let unknown = r#"{"error":{"type":"illegal_argument_exception","reason":"unrecognized parameter"}}"#;
+    for answer in [(400, unknown), (400, "<html>"), (401, ""), (404, "")] {
+        let outcome = put(Elasticsearch, &[answer], &[("linger.ms", "60000")], numbers(2));
+        assert_eq!((outcome.errant.is_err(), outcome.bulks.len()), (true, 1), "{answer:?}");
+    }
+}

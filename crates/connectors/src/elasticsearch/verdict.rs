@@ -1,29 +1,41 @@
 //! [`Verdict`]: what the nodes answer to one operation of a bulk request.
 
-use ottla_connect_api::DataError;
+use ottla_connect_api::{ClassifiedError, DataError};
 use serde_json::Value as Json;
 
 /// What the nodes answer to one operation of a bulk request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
     Written,
-    /// The nodes are busy, or a shard is out of reach.
-    Passing(String),
+    /// The document is invalid, and the nodes have written it to the failure store of its data stream.
+    FailureStore,
     /// The nodes have a newer version of the document.
     Conflict(String),
-    /// The document itself is refused.
-    Malformed(String),
-    /// Something else went wrong, which concerns other documents too.
-    Failed(String),
+    Failed(ClassifiedError),
 }
 
 /// The types of errors that a document causes.
-const MALFORMED: [&str; 5] = [
+const INVALID_DOCUMENT: [&str; 5] = [
     "strict_dynamic_mapping_exception",
     "mapper_parsing_exception",
     "document_parsing_exception",
-    "illegal_argument_exception",
+    "document_missing_exception",
     "action_request_validation_exception",
+];
+/// Parts of the reasons of an `illegal_argument_exception` that a document causes. The nodes also use that type for an
+/// alias without a write index, a missing pipeline and their limit of shards.
+const INVALID_ARGUMENT: [&str; 11] = [
+    "immense term",
+    "is too large, must be <=",
+    "Limit of total fields",
+    "Limit of mapping depth",
+    "Limit of nested fields",
+    "cannot be changed from type",
+    "of different type",
+    "non object mapping",
+    "document timestamp",
+    "data stream timestamp field",
+    "failed to parse",
 ];
 const CONFLICT: &str = "version_conflict_engine_exception";
 
@@ -44,16 +56,20 @@ pub(super) fn verdicts(answer: &[u8], operations: usize) -> Result<Vec<Verdict>,
         return Err(DataError::new(cause));
     }
     // Each item is an object whose only member has the name of the action.
-    let only = |item: &Json| item.as_object().and_then(|item| item.values().next()).map(verdict);
+    let only = |item: &Json| item.as_object().and_then(|item| item.iter().next()).map(verdict);
     items.iter().map(only).collect::<Option<_>>().ok_or_else(|| DataError::new("an item in the bulk response is empty"))
 }
 
-fn verdict(item: &Json) -> Verdict {
+fn verdict((action, item): (&String, &Json)) -> Verdict {
     let status = item.get("status").and_then(Json::as_u64).unwrap_or_default();
     let Some(error) = item.get("error") else {
-        // A document that is missing needs no deletion.
-        let is_fine = (200..300).contains(&status) || status == 404;
-        return if is_fine { Verdict::Written } else { Verdict::Failed(format!("status {status}")) };
+        return match status {
+            200..300 if item["failure_store"] == "used" => Verdict::FailureStore,
+            200..300 => Verdict::Written,
+            // A document that is missing needs no deletion.
+            404 if action == "delete" => Verdict::Written,
+            _ => Verdict::Failed(ClassifiedError::needs_operator(format!("status {status}"))),
+        };
     };
     let (mut types, mut reasons, mut cause) = (Vec::new(), Vec::new(), Some(error));
     while let Some(error) = cause {
@@ -62,11 +78,16 @@ fn verdict(item: &Json) -> Verdict {
         cause = error.get("caused_by");
     }
     let text = format!("{}: {}", types.first().unwrap_or(&"error"), reasons.join(": "));
+    let is_argument = |reason: &&str| INVALID_ARGUMENT.iter().any(|part| reason.contains(part));
+    let is_invalid = types.iter().any(|name| INVALID_DOCUMENT.contains(name))
+    || types.contains(&"illegal_argument_exception") && reasons.iter().any(is_argument)
+    // The header shows that a processor of an ingest pipeline has failed on the document.
+    || status == 400 && error.pointer("/header/processor_type").is_some();
     match status {
-        429 | 502..=504 => Verdict::Passing(text),
+        429 | 502..=504 => Verdict::Failed(ClassifiedError::retriable(text)),
         _ if types.contains(&CONFLICT) => Verdict::Conflict(text),
-        _ if types.iter().any(|name| MALFORMED.contains(name)) => Verdict::Malformed(text),
-        _ => Verdict::Failed(text),
+        _ if is_invalid => Verdict::Failed(ClassifiedError::invalid_record(text)),
+        _ => Verdict::Failed(ClassifiedError::needs_operator(text)),
     }
 }
 
@@ -90,9 +111,9 @@ mod tests {
             Verdict::Written,
             Verdict::Written,
             Verdict::Conflict("version_conflict_engine_exception: [3]: newer".to_owned()),
-            Verdict::Malformed(malformed.to_owned()),
-            Verdict::Passing("es_rejected_execution_exception: queue is full".to_owned()),
-            Verdict::Failed("index_not_found_exception: no such index [a]".to_owned()),
+            Verdict::Failed(ClassifiedError::invalid_record(malformed)),
+            Verdict::Failed(ClassifiedError::retriable("es_rejected_execution_exception: queue is full")),
+            Verdict::Failed(ClassifiedError::needs_operator("index_not_found_exception: no such index [a]")),
         ];
         assert_eq!(verdicts(answer, 6).unwrap(), expected);
         assert_eq!(verdicts(br#"{"errors": false}"#, 2).unwrap(), [Verdict::Written, Verdict::Written]);
@@ -103,5 +124,34 @@ mod tests {
         for answer in ["", "[]", "{}", "<html>", r#"{"errors":false,"items":[{}]}"#, r#"{"errors":true,"items":[]}"#] {
             assert!(verdicts(answer.as_bytes(), 1).is_err(), "{answer}");
         }
+    }
+
+    #[test]
+    fn only_an_error_about_the_document_rejects_it() {
+        use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator, Retriable};
+        use serde_json::json;
+        let of = |item: Json| verdict((&"index".to_owned(), &item));
+        let argument = "illegal_argument_exception";
+        for (status, kind, reason, class) in [
+            (400, "document_parsing_exception", "", InvalidRecord),
+            (404, "document_missing_exception", "", InvalidRecord),
+            (400, argument, "Document contains at least one immense term in field", InvalidRecord),
+            (400, argument, "Limit of total fields [1000] has been exceeded", InvalidRecord),
+            (400, argument, "no write index is defined for alias [a]", NeedsOperator),
+            (400, argument, "pipeline with id [p] does not exist", NeedsOperator),
+            (400, argument, "only write ops with an op_type of create are allowed in data streams", NeedsOperator),
+            (403, "security_exception", "", NeedsOperator),
+            (400, "unknown_exception", "", NeedsOperator),
+            (429, "cluster_block_exception", "", Retriable),
+            (503, "unavailable_shards_exception", "", Retriable),
+        ] {
+            let found = of(json!({ "status": status, "error": { "type": kind, "reason": reason } }));
+            assert!(matches!(&found, Verdict::Failed(error) if error.class == class), "{found:?}");
+        }
+        let ingest =
+            of(json!({ "status": 400, "error": { "type": argument, "header": { "processor_type": "grok" } } }));
+        assert!(matches!(ingest, Verdict::Failed(error) if error.is_invalid_record()));
+        assert!(matches!(of(json!({ "status": 404 })), Verdict::Failed(error) if error.class == NeedsOperator));
+        assert_eq!(of(json!({ "status": 201, "failure_store": "used" })), Verdict::FailureStore);
     }
 }

@@ -1,6 +1,6 @@
 //! [`FileSink`]: the task that writes lines.
 
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::sync::Arc;
 
 use ottla_connect_api::data::{Data, Value, append_java_text};
@@ -74,6 +74,15 @@ impl Sink for FileSink {
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {
-        Box::pin(async { Ok(Progress::default()) })
+        Box::pin(async {
+            let Some(file) = self.file.clone() else { return Ok(Progress::default()) };
+            match task::blocking("connect-file-sync", move || file.sync_data()).await {
+                // Devices such as /dev/null cannot be synchronized.
+                Err(error) if !matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {
+                    Err(error.into())
+                }
+                _ => Ok(Progress::default()),
+            }
+        })
     }
 }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use ottla_connect_api::ClassifiedError;
 use ottla_connect_api::config::{Config, InvalidConfig};
 use ottla_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ottla_http::{HttpClient, Method, Request, basic_authorization, path_segment};
 
 use super::properties;
-use super::sink::{Failure, judge, target};
+use super::sink::{success, target};
 
 /// How the connector logs in at the server.
 #[derive(Debug)]
@@ -54,7 +55,7 @@ impl Authorization {
     }
 
     /// The header of the next request.
-    pub(super) async fn header(&mut self, timeout: Duration) -> Result<Option<HeaderValue>, Failure> {
+    pub(super) async fn header(&mut self, timeout: Duration) -> Result<Option<HeaderValue>, ClassifiedError> {
         match self {
             Self::None => Ok(None),
             Self::Static(header) => Ok(Some(header.clone())),
@@ -96,21 +97,24 @@ impl Tokens {
         Ok(Self { client, form, property: config.string(&properties::TOKEN_PROPERTY)?, current: None })
     }
 
-    async fn header(&mut self, timeout: Duration) -> Result<HeaderValue, Failure> {
+    async fn header(&mut self, timeout: Duration) -> Result<HeaderValue, ClassifiedError> {
         if let Some(current) = &self.current {
             return Ok(current.clone());
         }
         let mut request = Request::new(self.form.clone().into());
         *request.method_mut() = Method::POST;
-        *request.uri_mut() = target(&self.client).map_err(|error| Failure::Lasting(error.to_string()))?;
+        *request.uri_mut() = target(&self.client).map_err(ClassifiedError::needs_operator)?;
         let form = HeaderValue::from_static("application/x-www-form-urlencoded");
         request.headers_mut().insert(CONTENT_TYPE, form);
-        let answer = judge("the token endpoint", self.client.request(request, timeout).await)?;
+        let answer = success("the token endpoint", self.client.request_full(request, timeout).await, &[])?;
         let answer: serde_json::Value = serde_json::from_slice(&answer).unwrap_or_default();
         let token = answer.get(&self.property).and_then(serde_json::Value::as_str);
         let header = token.and_then(|token| secret(&format!("Bearer {token}")));
         let header = header.ok_or_else(|| {
-            Failure::Lasting(format!("the token endpoint returned no {} for the {AUTHORIZATION} header", self.property))
+            ClassifiedError::needs_operator(format!(
+                "the token endpoint returned no {} for the {AUTHORIZATION} header",
+                self.property
+            ))
         })?;
         self.current = Some(header.clone());
         Ok(header)

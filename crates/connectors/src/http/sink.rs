@@ -8,18 +8,21 @@ use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
-use ottla_connect_api::{Converter as _, DataError, Health, Work};
-use ottla_env::time;
+use ottla_connect_api::{ClassifiedError, Converter as _, DataError, Health, Work};
+
 use ottla_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use ottla_http::{HttpClient, Method, Request, Uri};
+use ottla_http::{FullResponse, HttpClient, Method, Request, Uri};
 
 use super::authorization::Authorization;
 use super::properties;
+use crate::retry;
 
 /// The property of all connectors that says whether records may fail.
 const TOLERANCE: &str = "errors.tolerance";
 /// Most characters of a response that an error shows.
 const SHOWN: usize = 500;
+/// The statuses that concern the body of a request: bad request, conflict, too large and unprocessable.
+const INVALID_RECORD: [u16; 4] = [400, 409, 413, 422];
 
 /// The task that sends records.
 #[derive(Debug)]
@@ -50,31 +53,24 @@ struct Batch {
     suffix: String,
 }
 
-/// Why a request was not successful.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
-    /// The server or the network may recover.
-    Passing(String),
-    /// The server refuses the request.
-    Lasting(String),
-}
-
-/// The body of a successful response.
-pub(super) fn judge(server: &str, answer: io::Result<(u16, Vec<u8>)>) -> Result<Vec<u8>, Failure> {
-    match answer {
-        Ok((200..=299, body)) => Ok(body),
-        Ok((status, body)) => {
-            let shown: String = String::from_utf8_lossy(&body).chars().take(SHOWN).collect();
-            let cause = format!("{server} returned status {status}: {shown}");
-            // 408 is a timeout, 429 asks for fewer requests.
-            Err(if status >= 500 || [408, 429].contains(&status) {
-                Failure::Passing(cause)
-            } else {
-                Failure::Lasting(cause)
-            })
-        }
-        Err(error) => Err(Failure::Passing(format!("{server} cannot be reached: {error}"))),
+/// The body of a successful response. `invalid` has the statuses with which this server rejects a record.
+pub(super) fn success(
+    server: &str,
+    response: io::Result<FullResponse>,
+    invalid: &[u16],
+) -> Result<Vec<u8>, ClassifiedError> {
+    let response =
+        response.map_err(|error| ClassifiedError::retriable(format!("{server} cannot be reached: {error}")))?;
+    if (200..300).contains(&response.status) {
+        return Ok(response.body);
     }
+    let shown: String = String::from_utf8_lossy(&response.body).chars().take(SHOWN).collect();
+    let error = retry::http_error(&response, format!("{server} returned status {}: {shown}", response.status));
+    Err(if invalid.contains(&response.status) && !error.is_retriable() {
+        ClassifiedError::invalid_record(error)
+    } else {
+        error
+    })
 }
 
 /// The path of a client's address, with its query.
@@ -192,36 +188,32 @@ impl HttpTask {
     }
 
     /// Sends a body, again while the server or the network fails.
-    async fn send(&mut self, body: Vec<u8>) -> Result<(), Failure> {
+    async fn send(&mut self, body: Vec<u8>) -> Result<(), ClassifiedError> {
         let mut request = Request::new(body.into());
         *request.method_mut() = Method::POST;
         *request.uri_mut() = self.target.clone();
         *request.headers_mut() = self.headers.clone();
-        let mut retries = 0..self.max_retries;
+        let backoff = self.backoff;
+        let mut backoffs = (0..self.max_retries).map(|_| backoff);
         let mut may_renew = true;
         loop {
             let answer = match self.authorization.header(self.timeout).await {
                 Ok(header) => {
                     let mut request = request.clone();
                     request.headers_mut().extend(header.map(|header| (AUTHORIZATION, header)));
-                    let answer = self.client.request(request, self.timeout).await;
+                    let answer = self.client.request_full(request, self.timeout).await;
                     // A token has ended.
-                    if may_renew && matches!(answer, Ok((401, _))) && self.authorization.renew() {
+                    if may_renew && matches!(answer, Ok(FullResponse { status: 401, .. })) && self.authorization.renew()
+                    {
                         may_renew = false;
                         continue;
                     }
-                    judge("the server", answer)
+                    success("the server", answer, &INVALID_RECORD)
                 }
-                Err(failure) => Err(failure),
+                Err(error) => Err(error),
             };
-            match answer {
-                Err(Failure::Passing(cause)) if retries.next().is_some() => {
-                    self.health.blocked(&cause);
-                    tracing::warn!("retrying a request in {} ms: {cause}", self.backoff.as_millis());
-                    time::sleep(self.backoff).await;
-                }
-                outcome => return outcome.map(drop),
-            }
+            let Err(error) = answer else { return Ok(()) };
+            retry::wait(&self.health, error, &mut backoffs).await?;
         }
     }
 }
@@ -243,18 +235,17 @@ impl Sink for HttpTask {
             for (index, records) in records.chunks(size).enumerate() {
                 let outcome = match self.body(records).await {
                     Ok(body) => self.send(body).await,
-                    Err(error) => Err(Failure::Lasting(error.0)),
+                    Err(error) => Err(ClassifiedError::invalid_record(error)),
                 };
                 self.health.working();
                 let from = records.first().map(place).unwrap_or_default();
                 match outcome {
                     Ok(()) => {}
-                    Err(Failure::Lasting(cause)) if self.skips => {
-                        self.errant.push(Errant { place: index, cause: DataError(cause) });
+                    Err(error) if error.is_invalid_record() && self.skips => {
+                        self.errant.push(Errant { place: index, cause: error.into() });
                     }
-                    Err(Failure::Lasting(cause) | Failure::Passing(cause)) => {
-                        return Err(SinkError::Retriable(DataError(format!("{from}: {cause}"))));
-                    }
+                    // The worker restarts the task, so it continues when the server accepts its requests again.
+                    Err(error) => return Err(SinkError::Retriable(error.context(from).into())),
                 }
             }
             Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))

@@ -14,6 +14,9 @@ use parking_lot::Mutex;
 
 use super::HttpSink;
 
+/// The status that the server sends with `Retry-After: 1`.
+const THROTTLED: u16 = 509;
+
 /// Notes requests, and answers with these statuses, then with 200.
 #[derive(Default)]
 struct Target {
@@ -36,7 +39,11 @@ impl Handler for Target {
             return text(StatusCode::OK, format!("{{\"access_token\":\"t{token}\"}}"));
         }
         let status = self.statuses.lock().pop_front().unwrap_or(200);
-        text(StatusCode::from_u16(status).unwrap(), "the cause")
+        let mut reply = text(StatusCode::from_u16(status).unwrap(), "the cause");
+        if status == THROTTLED {
+            reply.headers_mut().insert("retry-after", 1.into());
+        }
+        reply
     }
 }
 
@@ -177,4 +184,42 @@ fn contradictions_are_found_before_the_start() {
         assert!(errors.len() == 1 && errors[0].cause.contains(cause), "{property:?}: {errors:?}");
     }
     assert_eq!(HttpSink.check(&Config::default()), []);
+}
+
+#[test]
+fn only_a_status_about_the_body_rejects_a_record() {
+    let properties = [("errors.tolerance", "all"), ("max.retries", "1")];
+    // The statuses, whether the record is rejected, and the number of requests.
+    for (statuses, is_rejected, requests) in [
+        (&[400, 409, 413, 422][..], true, 1),
+        (&[301, 302, 307, 401, 403, 404, 405, 407, 410, 415, 499], false, 1),
+        (&[408, 425, 429, 500, 503], false, 2),
+    ] {
+        for status in statuses {
+            let (outcome, seen) = put("", &[*status; 2], &properties, &strings(["a"]));
+            let rejected = outcome.ok().map(|rejected| rejected.len());
+            assert_eq!((rejected, seen.len()), (is_rejected.then_some(1), requests), "{status}");
+        }
+    }
+}
+
+#[test]
+fn an_error_of_the_token_endpoint_rejects_no_record() {
+    let properties = [
+        ("errors.tolerance", "all"),
+        ("http.authorization.type", "oauth2"),
+        ("oauth2.access.token.url", "{url}other"),
+        ("oauth2.client.id", "me"),
+        ("oauth2.client.secret", "wrong"),
+    ];
+    for status in [200, 400, 401] {
+        assert!(put("/", &[status], &properties, &strings(["a"])).0.unwrap_err().0.contains("token endpoint"));
+    }
+}
+
+#[test]
+fn retry_after_extends_the_backoff() {
+    let began = ottla_env::time::Instant::now();
+    assert_eq!(put("", &[THROTTLED], &[], &strings(["a"])).0, Ok(vec![]));
+    assert!(began.elapsed().as_secs() >= 1);
 }

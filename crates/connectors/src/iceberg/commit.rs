@@ -8,15 +8,15 @@
 
 use std::time::Duration;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::Offsets;
+use ottla_connect_api::{DataError, Health};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::Instant;
 use ottla_env::{random, time};
 use uuid::Uuid;
 
 use super::catalog::{Catalog, CatalogError, Table};
-use super::failure::Failure;
+use super::error::TableError;
 use super::format::manifest::manifest;
 use super::format::manifest_list::{ManifestList, NewManifest};
 use super::format::snapshot::Append;
@@ -58,23 +58,33 @@ fn metadata_directory(table: &Table) -> String {
 impl TableSink {
     /// Adds the files of a task to their table, in one snapshot with the offsets of their records. Returns when the
     /// table has all records, or after the time for a commit.
-    pub(super) async fn commit(&mut self, catalog: &mut Catalog, settings: &Settings) -> Result<(), Failure> {
+    pub(super) async fn commit(
+        &mut self,
+        catalog: &mut Catalog,
+        settings: &Settings,
+        health: &Health,
+    ) -> Result<(), TableError> {
         let until = Instant::now() + settings.timeout;
         while self.is_dirty() {
             if self.pending.is_none() {
                 let (groups, moved) = self.take().await.map_err(|failure| match failure {
-                    Failure::Passing(cause) => Failure::RowsLost(cause),
+                    TableError::Failed(error) if error.is_retriable() => TableError::RowsLost(error),
                     failure => failure,
                 })?;
                 self.pending = Some(Pending::new(groups, moved));
             }
             let mut backoff = BACKOFF;
             while let Err(failure) = self.attempt(catalog, settings).await {
-                let Failure::Passing(cause) = &failure else { return Err(failure) };
+                let cause = match failure {
+                    TableError::Failed(error) if error.is_retriable() => {
+                        crate::retry::obey_retry_after(health, error).await
+                    }
+                    failure => return Err(failure),
+                };
                 tracing::debug!("retrying a commit to {}: {cause}", self.name);
                 let wait = backoff.advance();
                 if Instant::now() + wait >= until {
-                    return Err(failure);
+                    return Err(cause.into());
                 }
                 // Several tasks do not meet again at once.
                 let jitter = Duration::from_millis(random::below(u64::try_from(wait.as_millis()).unwrap_or(1).max(1)));
@@ -85,7 +95,7 @@ impl TableSink {
     }
 
     /// Tries the pending commit once, on the newest state of the table.
-    async fn attempt(&mut self, catalog: &mut Catalog, settings: &Settings) -> Result<(), Failure> {
+    async fn attempt(&mut self, catalog: &mut Catalog, settings: &Settings) -> Result<(), TableError> {
         let table = catalog.load(&self.name).await?;
         // The pending commit leaves its place when the table has it.
         let Some(mut pending) = self.pending.take() else { return Ok(()) };
@@ -115,7 +125,7 @@ impl TableSink {
         settings: &Settings,
         table: &Table,
         pending: &mut Pending,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), TableError> {
         self.check(settings, table, &pending.moved)?;
         write_manifests(table, pending).await?;
         let list = manifest_list(table, &self.branch, pending).await?;
@@ -137,17 +147,17 @@ impl TableSink {
     }
 
     /// Whether the records are still new to the table.
-    fn check(&self, settings: &Settings, table: &Table, moved: &Offsets) -> Result<(), Failure> {
+    fn check(&self, settings: &Settings, table: &Table, moved: &Offsets) -> Result<(), TableError> {
         if table.metadata.uuid != self.table.metadata.uuid {
-            return Err(Failure::Overtaken("the table was replaced by another table with the same name".to_owned()));
+            return Err(TableError::Overtaken("the table was replaced by another table with the same name".to_owned()));
         }
         if table.metadata.is_tag(&self.branch) {
-            return Err(Failure::Lasting(DataError::new(format!("{} is a tag, not a branch", self.branch))));
+            return Err(DataError::new(format!("{} is a tag, not a branch", self.branch)).into());
         }
         let offsets = settings.ledger.read(&table.metadata, &self.branch)?;
         for id in moved.keys() {
             if offsets.get(id).copied() != self.known.get(id).copied().flatten() {
-                return Err(Failure::Overtaken(format!("another task has written records of {}-{}", id.0, id.1)));
+                return Err(TableError::Overtaken(format!("another task has written records of {}-{}", id.0, id.1)));
             }
         }
         Ok(())
@@ -155,7 +165,7 @@ impl TableSink {
 }
 
 /// Writes the manifests that are missing. They fit every attempt.
-async fn write_manifests(table: &Table, pending: &mut Pending) -> Result<(), Failure> {
+async fn write_manifests(table: &Table, pending: &mut Pending) -> Result<(), TableError> {
     for group in pending.groups.iter().skip(pending.manifests.len()) {
         let version = table.metadata.version;
         let bytes = manifest(version, &group.schema, &group.spec, pending.snapshot_id, &group.files)?;
@@ -168,7 +178,7 @@ async fn write_manifests(table: &Table, pending: &mut Pending) -> Result<(), Fai
 }
 
 /// Writes the list of the table's manifests and the new ones. Returns its location.
-async fn manifest_list(table: &Table, branch: &str, pending: &Pending) -> Result<String, Failure> {
+async fn manifest_list(table: &Table, branch: &str, pending: &Pending) -> Result<String, TableError> {
     let metadata = &table.metadata;
     let parent = metadata.parent(branch);
     let mut list = match parent.and_then(|id| metadata.snapshot(id)) {

@@ -12,7 +12,7 @@
 mod catalog;
 mod commit;
 mod data;
-mod failure;
+mod error;
 mod files;
 mod format;
 mod offsets;

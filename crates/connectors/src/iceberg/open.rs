@@ -5,7 +5,7 @@ use ottla_connect_api::data::Data;
 
 use super::catalog::{Catalog, CatalogError, NewTable, Table, TableName};
 use super::data::infer;
-use super::failure::Failure;
+use super::error::TableError;
 use super::format::schema::Schema;
 use super::format::spec::Spec;
 use super::format::types::{Field, Type};
@@ -18,15 +18,18 @@ pub(super) async fn open(
     settings: &Settings,
     name: &TableName,
     data: &Data,
-) -> Result<Option<Table>, Failure> {
+) -> Result<Option<Table>, TableError> {
     if let Some(cause) = settings.refuses(name) {
-        return Err(Failure::Record(DataError::new(cause)));
+        return Err(TableError::invalid_record(DataError::new(cause)));
     }
     match (catalog.load(name).await, &settings.creates) {
         (Ok(table), _) => Ok(Some(table)),
         (Err(CatalogError::Missing), Some(properties)) => {
-            let schema = Schema::new(columns(settings, data)?, &settings.id_columns(name)).map_err(Failure::Record)?;
-            let spec = Spec::new(&schema, &settings.partition_by(name)).map_err(Failure::Record)?;
+            // A record without a schema may lack a column that others have. A schema shows that the properties are wrong.
+            let mismatch =
+                |cause: DataError| if data.schema.is_some() { cause.into() } else { TableError::invalid_record(cause) };
+            let schema = Schema::new(columns(settings, data)?, &settings.id_columns(name)).map_err(mismatch)?;
+            let spec = Spec::new(&schema, &settings.partition_by(name)).map_err(mismatch)?;
             let created = catalog.create(name, &NewTable { schema: &schema, spec: &spec, properties }).await;
             match created {
                 Err(CatalogError::Exists) => Ok(Some(catalog.load(name).await?)),
@@ -36,14 +39,14 @@ pub(super) async fn open(
         (Err(CatalogError::Missing), None) if settings.routes.skips_missing() => Ok(None),
         (Err(CatalogError::Missing), None) => {
             let cause = "the table does not exist; iceberg.tables.auto-create-enabled=true creates it";
-            Err(Failure::Lasting(DataError::new(cause)))
+            Err(DataError::new(cause).into())
         }
         (Err(error), _) => Err(error.into()),
     }
 }
 
 /// The columns of a new table.
-fn columns(settings: &Settings, data: &Data) -> Result<Vec<Field>, Failure> {
+fn columns(settings: &Settings, data: &Data) -> Result<Vec<Field>, TableError> {
     let columns = match &data.schema {
         Some(schema) => infer::fields(schema, settings.forces_optional),
         None => match infer::of_value(&data.value) {
@@ -52,7 +55,7 @@ fn columns(settings: &Settings, data: &Data) -> Result<Vec<Field>, Failure> {
         },
     };
     if columns.is_empty() {
-        return Err(Failure::Record(DataError::new("cannot create a table from a record without fields")));
+        return Err(TableError::invalid_record(DataError::new("cannot create a table from a record without fields")));
     }
     Ok(columns)
 }

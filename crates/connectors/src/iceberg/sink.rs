@@ -10,12 +10,12 @@ use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time::{self, Instant};
 
 use super::catalog::{Catalog, TableName};
-use super::failure::Failure;
+use super::error::TableError;
 use super::offsets::Reading;
 use super::open::open;
 use super::settings::Settings;
 use super::table_sink::TableSink;
-use crate::warnings;
+use crate::{retry, warnings};
 
 /// How often the task looks whether a commit is due.
 const LOOK: Duration = Duration::from_secs(1);
@@ -79,7 +79,7 @@ impl IcebergTask {
     }
 
     /// Writes a record into a table.
-    async fn write(&mut self, name: &TableName, record: &SinkRecord, reading: Reading<'_>) -> Result<(), Failure> {
+    async fn write(&mut self, name: &TableName, record: &SinkRecord, reading: Reading<'_>) -> Result<(), TableError> {
         if !self.tables.contains_key(name) {
             let table = Box::pin(open(&mut self.catalog, &self.settings, name, &record.record.value)).await?;
             let sink = table.map(|table| TableSink::new(&self.settings, name.clone(), table)).transpose()?;
@@ -107,7 +107,7 @@ impl IcebergTask {
         for name in names {
             match self.write(&name, record, reading).await.map_err(|failure| failure.of(&name)) {
                 Ok(()) => {}
-                Err(Failure::Record(cause)) => refused = refused.or(Some(cause)),
+                Err(TableError::Failed(error)) if error.is_invalid_record() => refused = refused.or(Some(error.into())),
                 Err(failure) => {
                     self.recover(failure).await?;
                     return Ok(None);
@@ -143,12 +143,20 @@ impl IcebergTask {
         }
     }
 
-    /// Goes back to what the tables have after a failure that may pass.
-    async fn recover(&mut self, failure: Failure) -> Result<(), DataError> {
+    /// Goes back to what the tables have after a retriable error.
+    async fn recover(&mut self, failure: TableError) -> Result<(), DataError> {
         let (cause, pause) = match failure {
-            Failure::Record(cause) | Failure::Lasting(cause) => return Err(cause),
-            Failure::Passing(cause) | Failure::RowsLost(cause) => (cause, PAUSE),
-            Failure::Overtaken(cause) => (cause, Duration::ZERO),
+            TableError::Failed(error) if !error.is_retriable() => {
+                return Err(retry::obey_retry_after(&self.health, error).await.into());
+            }
+            TableError::Failed(error) | TableError::RowsLost(error) => {
+                let error = retry::obey_retry_after(&self.health, error).await;
+                if !self.has_failed {
+                    self.health.working();
+                }
+                (error.message, PAUSE)
+            }
+            TableError::Overtaken(cause) => (cause, Duration::ZERO),
         };
         self.note_failure(&cause);
         tracing::warn!("rereading the records since the last commit: {cause}");
@@ -170,13 +178,13 @@ impl IcebergTask {
     async fn commit(&mut self) -> Result<(), DataError> {
         let mut failed = None;
         for sink in self.tables.values_mut().flatten() {
-            match Box::pin(sink.commit(&mut self.catalog, &self.settings))
+            match Box::pin(sink.commit(&mut self.catalog, &self.settings, &self.health))
                 .await
                 .map_err(|failure| failure.of(&sink.name))
             {
                 Ok(()) => {}
                 // The files stay for the next commit.
-                Err(Failure::Passing(cause)) => failed = Some(cause),
+                Err(TableError::Failed(error)) if error.is_retriable() => failed = Some(error.message),
                 Err(failure) => return self.recover(failure).await,
             }
         }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{Offsets, SinkRecord};
 use ottla_connect_api::data::{Data, Value};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::random;
 use ottla_env::time::Instant;
 use uuid::Uuid;
@@ -15,7 +15,7 @@ use super::catalog::{Catalog, CatalogError, Table, TableName};
 use super::commit::Pending;
 use super::data::convert::{Converted, Converter};
 use super::data::file::OpenFile;
-use super::failure::Failure;
+use super::error::TableError;
 use super::format::edit::Edit;
 use super::format::manifest::DataFile;
 use super::format::name_mapping;
@@ -66,7 +66,7 @@ pub(super) struct TableSink {
     pub(super) pending: Option<Pending>,
 }
 
-fn converter(settings: &Settings, name: &TableName, table: &Table) -> Result<Converter, Failure> {
+fn converter(settings: &Settings, name: &TableName, table: &Table) -> Result<Converter, TableError> {
     let evolves = settings.evolves.then_some(settings.forces_optional);
     Ok(Converter::new(name.to_string(), &table.metadata, settings.ignores_case, evolves, settings.conversions.clone())?)
 }
@@ -89,7 +89,7 @@ fn is_duplicate(
 }
 
 impl TableSink {
-    pub(super) fn new(settings: &Settings, name: TableName, table: Table) -> Result<Self, Failure> {
+    pub(super) fn new(settings: &Settings, name: TableName, table: Table) -> Result<Self, TableError> {
         let (schema, spec) = (Arc::new(table.metadata.schema.clone()), Arc::new(table.metadata.spec.clone()));
         Ok(Self {
             branch: settings.branch(&name),
@@ -117,9 +117,9 @@ impl TableSink {
     }
 
     /// Takes a newer state of the table. Files of another schema end.
-    pub(super) async fn adopt(&mut self, settings: &Settings, table: Table) -> Result<(), Failure> {
+    pub(super) async fn adopt(&mut self, settings: &Settings, table: Table) -> Result<(), TableError> {
         if table.metadata.uuid != self.table.metadata.uuid {
-            return Err(Failure::Overtaken("the table was replaced by another table with the same name".to_owned()));
+            return Err(TableError::Overtaken("the table was replaced by another table with the same name".to_owned()));
         }
         (self.read_at, self.is_current) = (Instant::now(), true);
         let is_remapped =
@@ -143,7 +143,7 @@ impl TableSink {
         id: &(String, i32),
         record: &SinkRecord,
         reading: Reading<'_>,
-    ) -> Result<Option<i64>, Failure> {
+    ) -> Result<Option<i64>, TableError> {
         if let Some(known) = self.known.get(id) {
             return Ok(*known);
         }
@@ -183,7 +183,7 @@ impl TableSink {
         settings: &Settings,
         record: &SinkRecord,
         reading: Reading<'_>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), TableError> {
         let id = (record.record.topic.clone(), record.partition);
         if let Some(known) = self.known(catalog, settings, &id, record, reading).await?
             && record.offset < known
@@ -213,7 +213,11 @@ impl TableSink {
                 self.open.remove(&partition);
             }
             let remedy = "make the column optional with ALTER TABLE, or create tables with iceberg.tables.schema-force-optional=true";
-            return Err(Failure::Record(DataError(if is_null { format!("{cause}: {remedy}") } else { cause })));
+            return Err(TableError::invalid_record(DataError(if is_null {
+                format!("{cause}: {remedy}")
+            } else {
+                cause
+            })));
         }
         let timestamp_ms = record.record.timestamp_ms.unwrap_or(-1);
         if let Some((_, latest_ms)) =
@@ -231,7 +235,7 @@ impl TableSink {
         Ok(())
     }
 
-    async fn row(&mut self, catalog: &mut Catalog, settings: &Settings, data: &Data) -> Result<Value, Failure> {
+    async fn row(&mut self, catalog: &mut Catalog, settings: &Settings, data: &Data) -> Result<Value, TableError> {
         loop {
             let converted = self.converter.convert(data);
             // Another writer may have added or replaced the column.
@@ -240,7 +244,7 @@ impl TableSink {
                 self.adopt(settings, table).await?;
                 continue;
             }
-            match converted.map_err(Failure::Record)? {
+            match converted.map_err(TableError::invalid_record)? {
                 Converted::Row(row) => {
                     self.converter.ignore_unmatched();
                     return Ok(row);
@@ -251,7 +255,7 @@ impl TableSink {
     }
 
     /// Changes the schema of the table.
-    async fn edit(&mut self, catalog: &mut Catalog, settings: &Settings, edits: Vec<Edit>) -> Result<(), Failure> {
+    async fn edit(&mut self, catalog: &mut Catalog, settings: &Settings, edits: Vec<Edit>) -> Result<(), TableError> {
         let mut cause = None;
         for _ in 0..ATTEMPTS {
             let table = catalog.load(&self.name).await?;
@@ -275,10 +279,10 @@ impl TableSink {
                 Err(error) => return Err(error.into()),
             }
         }
-        Err(Failure::Passing(cause.unwrap_or_else(|| "the table did not retain the schema change".to_owned())))
+        Err(ClassifiedError::retriable(cause.as_deref().unwrap_or("the table did not retain the schema change")).into())
     }
 
-    fn begin(&self, settings: &Settings, partition: &Partition) -> Result<OpenFile, Failure> {
+    fn begin(&self, settings: &Settings, partition: &Partition) -> Result<OpenFile, TableError> {
         let table = &self.table.metadata;
         let data = table.property("write.data.path").map(|path| path.trim_end_matches('/').to_owned());
         let data = data.unwrap_or_else(|| format!("{}/data", table.location));
@@ -288,7 +292,7 @@ impl TableSink {
         Ok(OpenFile::new(location, partition.clone(), &self.schema, settings.write.file(table), writer)?)
     }
 
-    async fn end_file(&mut self, partition: &Partition) -> Result<(), Failure> {
+    async fn end_file(&mut self, partition: &Partition) -> Result<(), TableError> {
         let Some(file) = self.open.remove(partition) else { return Ok(()) };
         let file = file.finish().await?;
         match self.finished.last_mut() {
@@ -303,7 +307,7 @@ impl TableSink {
         Ok(())
     }
 
-    async fn end_files(&mut self) -> Result<(), Failure> {
+    async fn end_files(&mut self) -> Result<(), TableError> {
         let partitions: Vec<Partition> = self.open.keys().cloned().collect();
         for partition in partitions {
             self.end_file(&partition).await?;
@@ -322,7 +326,7 @@ impl TableSink {
     }
 
     /// Ends the open file that takes most memory.
-    pub(super) async fn end_largest(&mut self) -> Result<(), Failure> {
+    pub(super) async fn end_largest(&mut self) -> Result<(), TableError> {
         let largest = self.largest().map(|(_, partition)| partition.clone());
         match largest {
             Some(partition) => self.end_file(&partition).await,
@@ -331,7 +335,7 @@ impl TableSink {
     }
 
     /// Ends all files, and takes them for a commit with the offsets after their records.
-    pub(super) async fn take(&mut self) -> Result<(Vec<Group>, Offsets), Failure> {
+    pub(super) async fn take(&mut self) -> Result<(Vec<Group>, Offsets), TableError> {
         self.end_files().await?;
         Ok((std::mem::take(&mut self.finished), std::mem::take(&mut self.next)))
     }

@@ -9,6 +9,9 @@ use super::value::Cell;
 /// An expression that fails with error 1242 when it is evaluated. MySQL has no function that raises an error.
 pub(super) const MYSQL_FAIL: &str = "(SELECT 1 UNION ALL SELECT 2)";
 
+/// The session variable in which MySQL upserts count the rows of other keys that they overwrite.
+pub(super) const MYSQL_OVERWRITES: &str = "@ottla_overwrites";
+
 /// The databases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {

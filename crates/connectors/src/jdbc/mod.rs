@@ -58,7 +58,7 @@ async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
         return Vec::new();
     }
     let failed = login::tried(Database::connect(&access.url, &access.credentials)).await;
-    let refused = failed.filter(|error| !error.is_passing);
+    let refused = failed.filter(|error| !error.is_retriable());
     refused.map(|error| login::refused(config, &URL, error.message)).into_iter().collect()
 }
 

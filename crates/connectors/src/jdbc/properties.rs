@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::ConfigType::{Boolean, Int, List, Long, Password, String as Text};
 use ottla_connect_api::config::Importance::{High, Low, Medium};
 use ottla_connect_api::config::Valid::{Any, AtLeast, Between, OneOf};
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig, key};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 
 use super::clock::Clock;
-use super::database::{Credentials, Database, DatabaseError};
+use super::database::{Credentials, Database};
 use super::parameters;
 use super::url::DatabaseUrl;
 use crate::database::conversions::{ALLOW_KEY_LOSS, ALLOW_LOSS, REPLACE_NULL};
@@ -260,12 +260,18 @@ pub(super) const QUERY: ConfigKey = key(
     Some(""),
     Any,
     Medium,
-    "A query to run instead of reading tables. The connector appends a WHERE clause unless the mode is bulk.",
+    "A query to run instead of reading tables. Unless the mode is bulk, the connector adds a condition and an order for new rows.",
 );
 pub(super) const MASKED_QUERY: ConfigKey =
     key("query.masked", Password, Some(""), Any, Medium, "The same as query, but hidden in logs and error messages.");
-pub(super) const QUERY_SUFFIX: ConfigKey =
-    key("query.suffix", Text, Some(""), Any, Low, "A suffix appended to each query, such as LIMIT 1000.");
+pub(super) const QUERY_SUFFIX: ConfigKey = key(
+    "query.suffix",
+    Text,
+    Some(""),
+    Any,
+    Low,
+    "A suffix appended to each query, such as LIMIT 1000. Rows with the same position as the last one can exceed a limit.",
+);
 pub(super) const POLL_INTERVAL: ConfigKey =
     key("poll.interval.ms", Int, Some("5000"), AtLeast(0), High, "The polling interval for each table.");
 pub(super) const BATCH_MAX_ROWS: ConfigKey =
@@ -359,12 +365,12 @@ impl Access {
     }
 
     /// Connects, with further attempts while the database is out of reach.
-    pub(super) async fn connect(&self) -> Result<Database, DatabaseError> {
+    pub(super) async fn connect(&self) -> Result<Database, ClassifiedError> {
         let mut left = self.attempts;
         loop {
             left = left.saturating_sub(1);
             match Database::connect(&self.url, &self.credentials).await {
-                Err(error) if error.is_passing && left > 0 => {
+                Err(error) if error.is_retriable() && left > 0 => {
                     tracing::warn!(%error, left, "retrying the database connection");
                     time::sleep(self.backoff).await;
                 }

@@ -18,7 +18,6 @@ use ottla_connect_api::connector::{Connector, Direction, OffsetReader, Plugin, S
 use ottla_connect_api::sink::Sink;
 use ottla_connect_api::{DataError, Work};
 
-use crate::database::DatabaseError;
 use crate::login;
 use crate::renamed::Stored;
 use client::{Access, Client};
@@ -44,7 +43,7 @@ async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
     client.guard = Some(Arc::new(login::NamedOnly));
     let login = async {
         let answer = client.limits().await;
-        answer.map_err(|failure| DatabaseError { is_passing: failure.is_passing, message: failure.message }.into())
+        answer.map_err(|error| error.cause.into())
     };
     login::refusals(config, (properties::URI, properties::URI), login).await
 }

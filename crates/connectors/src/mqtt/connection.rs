@@ -3,13 +3,14 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
+use ottla_connect_api::ClassifiedError;
 use ottla_env::time::{self, Instant};
 use ottla_security::Secret;
 
 use super::packet::{self, DISCONNECT, Login, PINGREQ, Packet, Version, take};
 use super::settings::{Access, Server};
 use super::v5::{self, Limits};
-use crate::database::DatabaseError;
+use crate::database::server_error;
 use crate::database::socket::connect_with;
 use crate::database::wire::Wire;
 use crate::login::LoginError;
@@ -35,13 +36,13 @@ pub(super) struct Connection {
 /// Why a broker refuses a login.
 fn refusal(code: u8) -> LoginError {
     let cause = match code {
-        1 => DatabaseError::lasting("the broker does not support MQTT 3.1.1"),
-        2 | 0x85 => DatabaseError::lasting("the broker rejected the client ID"),
-        3 => DatabaseError::passing("the broker is not available"),
-        4 | 0x86 => DatabaseError::lasting("the broker rejected the username or password"),
-        5 | 0x87 => DatabaseError::lasting("the user is not authorized by the broker"),
+        1 => ClassifiedError::needs_operator("the broker does not support MQTT 3.1.1"),
+        2 | 0x85 => ClassifiedError::needs_operator("the broker rejected the client ID"),
+        3 => ClassifiedError::retriable("the broker is not available"),
+        4 | 0x86 => ClassifiedError::needs_operator("the broker rejected the username or password"),
+        5 | 0x87 => ClassifiedError::needs_operator("the user is not authorized by the broker"),
         v5::FIRST_ERROR.. => v5::error("rejected the connection", code),
-        _ => DatabaseError::lasting(format!("the broker rejected the connection with code {code}")),
+        _ => ClassifiedError::needs_operator(format!("the broker rejected the connection with code {code}")),
     };
     LoginError { cause, is_authentication: matches!(code, 4 | 5 | 0x86 | 0x87) }
 }
@@ -53,7 +54,7 @@ impl Connection {
     }
 
     /// As [`Self::open`], with a clean session. Uses MQTT 5 if the broker supports it.
-    pub(super) async fn for_publishing(access: &Access, client_id: &str) -> Result<Self, DatabaseError> {
+    pub(super) async fn for_publishing(access: &Access, client_id: &str) -> Result<Self, ClassifiedError> {
         Ok(Self::open_with(access, client_id, true, Version::V5).await?.0)
     }
 
@@ -63,21 +64,21 @@ impl Connection {
         is_clean: bool,
         version: Version,
     ) -> Result<(Self, bool), LoginError> {
-        let (mut causes, mut is_passing, mut is_authentication) = (Vec::new(), false, false);
+        let (mut causes, mut is_retriable, mut is_authentication) = (Vec::new(), false, false);
         for server in &access.servers {
             let opened =
                 time::timeout(access.connect_timeout, Self::log_in(access, server, client_id, is_clean, version)).await;
-            match opened.unwrap_or_else(|_| Err(DatabaseError::passing("no response").into())) {
+            match opened.unwrap_or_else(|_| Err(ClassifiedError::retriable("no response").into())) {
                 Ok(opened) => return Ok(opened),
                 Err(error) => {
-                    is_passing |= error.cause.is_passing;
+                    is_retriable |= error.cause.is_retriable();
                     is_authentication |= error.is_authentication;
                     causes.push(format!("{}:{}: {}", server.host, server.port, error.cause));
                 }
             }
         }
         let message = format!("cannot connect to an MQTT broker at {}", causes.join("; "));
-        Err(LoginError { cause: DatabaseError { message, is_passing }, is_authentication })
+        Err(LoginError { cause: server_error(is_retriable, message), is_authentication })
     }
 
     async fn log_in(
@@ -109,7 +110,9 @@ impl Connection {
                     version = Version::V311
                 }
                 Ok(Packet::Connected { code, .. }) => return Err(refusal(code)),
-                Ok(_) => return Err(DatabaseError::lasting("the broker did not acknowledge the connection").into()),
+                Ok(_) => {
+                    return Err(ClassifiedError::needs_operator("the broker did not acknowledge the connection").into());
+                }
                 Err(error) => return Err(error.into()),
             }
         }
@@ -122,7 +125,7 @@ impl Connection {
         client_id: &str,
         is_clean: bool,
         version: Version,
-    ) -> Result<Self, DatabaseError> {
+    ) -> Result<Self, ClassifiedError> {
         let tls = access.tls.as_ref().filter(|_| server.is_encrypted);
         let wire = Wire::new(connect_with(&server.host, server.port, tls).await?);
         let (keepalive, patience) = (access.keepalive, access.connect_timeout);
@@ -199,7 +202,7 @@ impl Connection {
     }
 
     /// Waits until the broker has read all that was sent.
-    pub(super) async fn settle(&mut self) -> Result<(), DatabaseError> {
+    pub(super) async fn settle(&mut self) -> Result<(), ClassifiedError> {
         self.send(PINGREQ).await?;
         loop {
             match self.wire.next(take).await? {

@@ -43,7 +43,7 @@ pub struct MqttSink;
 /// What a broker says to the user and the password. One that is out of reach may come back.
 async fn refused_login(config: &Config) -> Vec<InvalidConfig> {
     let Ok(access) = Access::new(config) else { return Vec::new() };
-    let name = settings::passing_name("ottla");
+    let name = settings::temporary_name("ottla");
     login::refusals(config, (properties::SERVERS, properties::PASSWORD), Connection::open(&access, &name, true)).await
 }
 

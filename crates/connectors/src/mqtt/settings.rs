@@ -99,7 +99,7 @@ impl Access {
 }
 
 /// A name for a client that the broker forgets when it leaves. No other client has it.
-pub(super) fn passing_name(begin: &str) -> String {
+pub(super) fn temporary_name(begin: &str) -> String {
     format!("{begin}-{:016x}", random::next_u64())
 }
 
@@ -147,7 +147,7 @@ impl SourceSettings {
             qos: qos(config, &keys::SOURCE_QOS)?,
             is_clean,
             // A broker ends a connection when another one has its name.
-            client_id: if is_clean { passing_name(name) } else { name.to_owned() },
+            client_id: if is_clean { temporary_name(name) } else { name.to_owned() },
         })
     }
 }
@@ -184,7 +184,7 @@ impl SinkSettings {
             qos: qos(config, &keys::SINK_QOS)?,
             is_retained: config.boolean(&keys::RETAINED)?,
             is_tolerant: config.0.get(TOLERANCE).is_some_and(|all| all.trim().eq_ignore_ascii_case("all")),
-            client_id: passing_name("ottla"),
+            client_id: temporary_name("ottla"),
         })
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_connect_api::connector::Errant;
 use ottla_connect_api::data::{Record, Value};
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
-use ottla_connect_api::{DataError, Health, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 
@@ -15,7 +15,6 @@ use super::connection::Connection;
 use super::packet::{self, MAX_BODY, MAX_TEXT, Message, Packet, Version};
 use super::settings::SinkSettings;
 use super::v5;
-use crate::database::DatabaseError;
 
 /// Messages that a broker has not acknowledged. Some take no more of a client.
 const WINDOW: usize = 100;
@@ -45,6 +44,9 @@ struct Flight {
     /// Places of messages by their ids.
     waiting: BTreeMap<u16, usize>,
     is_rejected: bool,
+    is_tolerant: bool,
+    /// The invalid messages that a tolerant task has skipped, by their places.
+    skipped: BTreeMap<usize, ClassifiedError>,
 }
 
 impl Flight {
@@ -52,10 +54,39 @@ impl Flight {
     fn first(&self) -> usize {
         self.waiting.values().min().copied().unwrap_or(self.next)
     }
+
+    /// Skips a message if it is invalid and the task tolerates errors. Otherwise returns the error.
+    fn reject(&mut self, place: usize, error: ClassifiedError) -> Result<(), ClassifiedError> {
+        if !(self.is_tolerant && error.is_invalid_record()) {
+            self.is_rejected = true;
+            return Err(error);
+        }
+        self.skipped.insert(place, error);
+        Ok(())
+    }
+
+    /// Appends the packet of a message. Returns false if the message is skipped because of its size.
+    fn encode(
+        &mut self,
+        out: &mut Vec<u8>,
+        place: usize,
+        message: &Message,
+        connection: &Connection,
+    ) -> Result<bool, ClassifiedError> {
+        let start = out.len();
+        packet::publish(out, message, connection.version);
+        let size = out.len() - start;
+        let Some(limit) = connection.limits.maximum_packet_size.filter(|limit| size > *limit as usize) else {
+            return Ok(true);
+        };
+        out.truncate(start);
+        let cause = format!("the message needs a packet of {size} bytes, but the broker's limit is {limit}");
+        self.reject(place, ClassifiedError::invalid_record(cause)).map(|()| false)
+    }
 }
 
-fn late(_: time::Elapsed) -> DatabaseError {
-    DatabaseError::passing("the broker is not acknowledging messages")
+fn late(_: time::Elapsed) -> ClassifiedError {
+    ClassifiedError::retriable("the broker is not acknowledging messages")
 }
 
 impl MqttSinkTask {
@@ -89,13 +120,17 @@ impl MqttSinkTask {
         Ok(Message { topic, payload, qos, is_retained, is_duplicate: false, id: 0 })
     }
 
-    /// Publishes all messages, again while no broker is there.
-    async fn publish(&mut self, messages: &mut [Message]) -> Result<(), SinkError> {
+    /// Publishes all messages, again while no broker is there. `places` has the place of each one's record.
+    async fn publish(&mut self, messages: &mut [Message], places: &[usize]) -> Result<(), SinkError> {
         let (mut done, mut began, mut pause) = (0, Instant::now(), BACKOFF);
         while let Some(rest) = messages.get_mut(done..).filter(|rest| !rest.is_empty()) {
-            let mut flight = Flight::default();
+            let mut flight = Flight { is_tolerant: self.settings.is_tolerant, ..Flight::default() };
             let outcome = self.attempt(rest, &mut flight).await;
             let published = flight.first();
+            // Later messages are sent again.
+            for (index, error) in flight.skipped.into_iter().filter(|(index, _)| *index < published) {
+                self.errant.extend(places.get(done + index).map(|place| Errant { place: *place, cause: error.into() }));
+            }
             done += published;
             if published > 0 {
                 self.health.working();
@@ -105,9 +140,9 @@ impl MqttSinkTask {
             if published > 0 {
                 (began, pause) = (Instant::now(), BACKOFF);
             }
-            if !error.is_passing || began.elapsed() > self.settings.access.retry_time {
+            if !error.is_retriable() || began.elapsed() > self.settings.access.retry_time {
                 // After a rejection, each automatic restart would repeat the messages before it.
-                let is_permanent = flight.is_rejected && !error.is_passing;
+                let is_permanent = flight.is_rejected && !error.is_retriable();
                 let cause = DataError::from(error);
                 return Err(if is_permanent { SinkError::Permanent(cause) } else { SinkError::Retriable(cause) });
             }
@@ -118,7 +153,7 @@ impl MqttSinkTask {
         Ok(())
     }
 
-    async fn attempt(&mut self, messages: &mut [Message], flight: &mut Flight) -> Result<(), DatabaseError> {
+    async fn attempt(&mut self, messages: &mut [Message], flight: &mut Flight) -> Result<(), ClassifiedError> {
         let settings = &self.settings;
         let connection = match &mut self.connection {
             Some(connection) => connection,
@@ -127,9 +162,11 @@ impl MqttSinkTask {
         if settings.qos > 0 {
             return acknowledged(connection, messages, flight).await;
         }
-        for messages in messages.chunks(WINDOW) {
+        for (messages, first) in messages.chunks(WINDOW).zip((0..).step_by(WINDOW)) {
             let mut out = Vec::new();
-            messages.iter().for_each(|message| packet::publish(&mut out, message, connection.version));
+            for (message, place) in messages.iter().zip(first..) {
+                flight.encode(&mut out, place, message, connection)?;
+            }
             connection.send(&out).await?;
         }
         // The broker acknowledges no message of QoS 0. It has read them when it answers.
@@ -139,7 +176,7 @@ impl MqttSinkTask {
     }
 }
 
-async fn connect(settings: &SinkSettings) -> Result<Connection, DatabaseError> {
+async fn connect(settings: &SinkSettings) -> Result<Connection, ClassifiedError> {
     let connection = Connection::for_publishing(&settings.access, &settings.client_id).await?;
     if settings.qos == 0 || connection.version != Version::V5 {
         tracing::warn!(
@@ -158,7 +195,7 @@ async fn acknowledged(
     connection: &mut Connection,
     messages: &mut [Message],
     flight: &mut Flight,
-) -> Result<(), DatabaseError> {
+) -> Result<(), ClassifiedError> {
     let window = if messages.first().is_some_and(|message| message.qos == 2) { WINDOW_QOS_2 } else { WINDOW };
     let window = window.min(connection.limits.receive_maximum.unwrap_or(u16::MAX).into());
     loop {
@@ -169,8 +206,9 @@ async fn acknowledged(
         {
             // Ids come again after more messages than are under way.
             message.id = (flight.next % usize::from(u16::MAX)) as u16 + 1;
-            packet::publish(&mut out, message, connection.version);
-            flight.waiting.insert(message.id, flight.next);
+            if flight.encode(&mut out, flight.next, message, connection)? {
+                flight.waiting.insert(message.id, flight.next);
+            }
             flight.next += 1;
         }
         connection.send(&out).await?;
@@ -180,10 +218,10 @@ async fn acknowledged(
         match time::timeout(PATIENCE, connection.next()).await.map_err(late)?? {
             Packet::Acknowledged(id) | Packet::Completed(id) => _ = flight.waiting.remove(&id),
             Packet::Rejected { id, code } => {
-                flight.is_rejected = true;
-                let message = flight.waiting.get(&id).and_then(|place| messages.get(*place));
-                let topic = message.map_or("", |message| &message.topic);
-                return Err(v5::error(&format!("rejected a message for topic {topic}"), code));
+                let Some(&place) = flight.waiting.get(&id) else { continue };
+                let topic = messages.get(place).map_or("", |message| &message.topic);
+                flight.reject(place, v5::rejection(topic, code))?;
+                flight.waiting.remove(&id);
             }
             Packet::Disconnected(code) => return Err(v5::error("closed the connection", code)),
             Packet::Received(id) => {
@@ -215,10 +253,13 @@ impl Sink for MqttSinkTask {
                 }
                 return Ok(Progress::default());
             }
-            let mut messages = Vec::with_capacity(records.len());
+            let (mut messages, mut places) = (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()));
             for (place, record) in records.into_iter().enumerate() {
                 match self.message(record.record) {
-                    Ok(message) => messages.push(message),
+                    Ok(message) => {
+                        messages.push(message);
+                        places.push(place);
+                    }
                     Err(cause) => {
                         self.errant.push(Errant { place, cause });
                         // The task fails, and reads this record again.
@@ -228,7 +269,8 @@ impl Sink for MqttSinkTask {
                     }
                 }
             }
-            self.publish(&mut messages).await?;
+            self.publish(&mut messages, &places).await?;
+            self.errant.sort_by_key(|errant| errant.place);
             Ok(Progress::default().with_rejected(std::mem::take(&mut self.errant)))
         })
     }

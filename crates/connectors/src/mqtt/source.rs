@@ -10,9 +10,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 use ottla_schemas::json::Json;
@@ -21,7 +21,6 @@ use super::connection::Connection;
 use super::packet::{self, Message, PINGREQ, Packet};
 use super::settings::SourceSettings;
 use crate::capture_task::{Closed, Output};
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// The member of positions with the number of a message. The next run does not need it: the broker knows what is not
@@ -77,11 +76,11 @@ struct Reader {
 /// Why a session has ended.
 enum End {
     Closed,
-    Failed(DatabaseError),
+    Failed(ClassifiedError),
 }
 
-impl From<DatabaseError> for End {
-    fn from(error: DatabaseError) -> Self {
+impl From<ClassifiedError> for End {
+    fn from(error: ClassifiedError) -> Self {
         Self::Failed(error)
     }
 }
@@ -134,7 +133,7 @@ pub(super) async fn run(
         if reader.connected.saturating_duration_since(began) > LONGEST_PAUSE {
             pause = BACKOFF;
         }
-        if !error.is_passing || reader.connected.elapsed() > reader.settings.access.retry_time {
+        if !error.is_retriable() || reader.connected.elapsed() > reader.settings.access.retry_time {
             return Err(error.into());
         }
         tracing::warn!(%error, "reconnecting to the MQTT broker in {} ms", pause.delay().as_millis());
@@ -205,7 +204,7 @@ impl Reader {
                 }
                 // The backlog of a session may precede SUBACK, so each message restarts the timeout.
                 () = time::sleep(self.settings.access.connect_timeout), if !self.is_subscribed => {
-                    return Err(DatabaseError::lasting(NO_SUBACK).into());
+                    return Err(ClassifiedError::needs_operator(NO_SUBACK).into());
                 }
             }
         }
@@ -232,10 +231,12 @@ impl Reader {
     }
 
     /// Checks the answers to the subscriptions.
-    fn check(&self, answers: &[u8]) -> Result<(), DatabaseError> {
+    fn check(&self, answers: &[u8]) -> Result<(), ClassifiedError> {
         for (filter, answer) in self.settings.filters.iter().zip(answers) {
             if *answer == REFUSED {
-                return Err(DatabaseError::lasting(format!("the broker rejected the subscription to {filter}")));
+                return Err(ClassifiedError::needs_operator(format!(
+                    "the broker rejected the subscription to {filter}"
+                )));
             }
             if *answer < self.settings.qos {
                 tracing::warn!(topic = filter, qos = answer, "the broker granted a lower QoS than mqtt.qos");

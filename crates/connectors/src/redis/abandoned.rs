@@ -1,10 +1,11 @@
 //! [`adopt`]: entries of a stream that tasks have read and not acknowledged, and that no task reads again because the
 //! connector has fewer tasks now.
 
+use ottla_connect_api::ClassifiedError;
+
 use super::connection::Reply;
 use super::nodes::Nodes;
 use super::settings::StreamSettings;
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// Entries that change their consumer at a time.
@@ -29,7 +30,7 @@ fn names(reply: Reply) -> Vec<String> {
 }
 
 /// Gives the entries of consumers without a task to this task.
-pub(super) async fn adopt(nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), DatabaseError> {
+pub(super) async fn adopt(nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), ClassifiedError> {
     let StreamSettings { stream, group, consumer, .. } = settings;
     let known = nodes.run(stream, &["XINFO", "CONSUMERS", stream, group].map(str::as_bytes)).await?;
     for name in names(known).iter().filter(|name| settings.is_abandoned(name)) {

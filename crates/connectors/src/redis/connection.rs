@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use ottla_connect_api::ClassifiedError;
 use ottla_connect_api::connector::Guard;
 use ottla_env::{task, time};
 use ottla_security::Transport;
@@ -17,7 +18,7 @@ use tokio::io::{AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::sync::mpsc;
 
 use super::access::{Access, Server};
-use crate::database::DatabaseError;
+use crate::database::server_error;
 use crate::database::socket::{PIECE, carry, connect_with};
 use crate::login::LoginError;
 
@@ -28,9 +29,10 @@ const MAX_NOTIFICATIONS: usize = 10_000;
 
 /// Begin errors after which the same command may succeed: the server is busy or starting, its disk or its memory is
 /// full, or it is a replica since a failover.
-const PASSING: [&str; 11] = [
+const RETRIABLE: [&str; 12] = [
     "BUSY ",
     "CLUSTERDOWN",
+    "ERR max number of clients",
     "LOADING",
     "MASTERDOWN",
     "MISCONF",
@@ -41,28 +43,20 @@ const PASSING: [&str; 11] = [
     "TRYAGAIN",
     "UNBLOCKED",
 ];
-/// Begin errors that every command would get.
-const GENERAL: [&str; 9] =
-    ["ASK ", "CROSSSLOT", "DENIED", "ERR unknown command", "EXECABORT", "MOVED", "NOAUTH", "NOPERM", "WRONGPASS"];
 
 /// The idle time before a PING, which keeps a connection open and detects a dead one.
 pub(super) const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// Whether the same command may succeed later.
-pub(super) fn is_passing(error: &str) -> bool {
-    PASSING.iter().any(|begin| error.starts_with(begin))
-}
-
-/// Whether an error has nothing to do with the data of the command.
-pub(super) fn is_general(error: &str) -> bool {
-    GENERAL.iter().any(|begin| error.starts_with(begin))
+fn is_retriable(error: &str) -> bool {
+    RETRIABLE.iter().any(|begin| error.starts_with(begin))
 }
 
 /// The error of a server.
-pub(super) fn refusal(message: String) -> DatabaseError {
+pub(super) fn refusal(message: String) -> ClassifiedError {
     let is_of_cluster = ["ASK ", "CROSSSLOT", "MOVED"].iter().any(|begin| message.starts_with(begin));
     let advice = if is_of_cluster { ": the server is a Redis Cluster node, so set redis.cluster=true" } else { "" };
-    DatabaseError { is_passing: is_passing(&message), message: format!("{message}{advice}") }
+    server_error(is_retriable(&message), format!("{message}{advice}"))
 }
 
 /// The text of an error reply.
@@ -71,10 +65,10 @@ pub(super) fn error(reply: &Reply) -> Option<String> {
     Some(format!("{} {}", error.code(), error.details().unwrap_or_default()))
 }
 
-fn failure(error: RedisError) -> DatabaseError {
+fn failure(error: RedisError) -> ClassifiedError {
     match error.code() {
         Some(code) => refusal(format!("{code} {}", error.detail().unwrap_or_default())),
-        None => DatabaseError { is_passing: error.is_io_error(), message: error.to_string() },
+        None => server_error(error.is_io_error(), error),
     }
 }
 
@@ -90,13 +84,13 @@ fn no_setup() -> RedisConnectionInfo {
     RedisConnectionInfo::default().set_skip_set_lib_name()
 }
 
-async fn within<T, E: From<DatabaseError>>(
+async fn within<T, E: From<ClassifiedError>>(
     timeout: Duration,
     work: impl Future<Output = Result<T, E>>,
 ) -> Result<T, E> {
     time::timeout(timeout, work)
         .await
-        .unwrap_or_else(|_| Err(DatabaseError::passing("the server is not responding").into()))
+        .unwrap_or_else(|_| Err(ClassifiedError::retriable("the server is not responding").into()))
 }
 
 /// Copies bytes until an error occurs. The end of the connection is passed to the driver, after the last replies.
@@ -105,7 +99,7 @@ async fn transfer(
     pipe: &mut DuplexStream,
     budget: &AtomicUsize,
     is_closed: &mut bool,
-) -> DatabaseError {
+) -> ClassifiedError {
     match carry(server, pipe, Some(budget)).await {
         Ok(by_server) => *is_closed |= by_server,
         Err(error) => return error.into(),
@@ -123,7 +117,7 @@ pub(super) async fn open(
 ) -> Result<Connection, LoginError> {
     // The worker has checked a configured server, but only the first address of a list of Sentinels.
     if let Some(guard) = guard.filter(|_| access.master.is_some() || !access.servers.contains(server)) {
-        guard.check(&server.0, server.1).await.map_err(|refused| DatabaseError::lasting(refused.0))?;
+        guard.check(&server.0, server.1).await.map_err(|refused| ClassifiedError::needs_operator(refused.0))?;
     }
     Connection::open(access, server).await
 }
@@ -190,7 +184,7 @@ impl Connection {
     }
 
     /// Sends commands in a pipeline, and returns a reply for each. Nothing is retried.
-    pub(super) async fn ask(&mut self, commands: Vec<Cmd>) -> Result<Vec<Reply>, DatabaseError> {
+    pub(super) async fn ask(&mut self, commands: Vec<Cmd>) -> Result<Vec<Reply>, ClassifiedError> {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
@@ -205,19 +199,19 @@ impl Connection {
             };
             // The driver reports both as a broken pipe.
             let cause = if self.is_closed { "closed the connection" } else { "sent an invalid Redis reply" };
-            replies.map_err(|_| DatabaseError { message: format!("the server {cause}"), is_passing: self.is_closed })
+            replies.map_err(|_| server_error(self.is_closed, format!("the server {cause}")))
         };
         within(self.timeout, asking).await
     }
 
     /// Runs a command. An error of the server is returned as one.
-    pub(super) async fn run(&mut self, words: &[&[u8]]) -> Result<Reply, DatabaseError> {
+    pub(super) async fn run(&mut self, words: &[&[u8]]) -> Result<Reply, ClassifiedError> {
         let reply = self.ask(vec![command(words)]).await?.pop().unwrap_or(Reply::Nil);
         error(&reply).map_or(Ok(reply), |error| Err(refusal(error)))
     }
 
     /// Subscribes to channels. The receiver closes when the connection is lost.
-    pub(super) async fn subscribe(self, pattern: &str) -> Result<mpsc::Receiver<Msg>, DatabaseError> {
+    pub(super) async fn subscribe(self, pattern: &str) -> Result<mpsc::Receiver<Msg>, ClassifiedError> {
         let Self { transport, timeout, mut is_closed, .. } = self;
         let (mut pipe, other) = duplex(PIECE);
         let (mut requests, mut messages) = PubSub::new(&no_setup(), other).await.map_err(failure)?.split();

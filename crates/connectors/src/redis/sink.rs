@@ -11,17 +11,17 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Errant;
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
-use ottla_connect_api::{DataError, Health, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
 use ottla_env::backoff::Backoff;
 use ottla_env::time::{self, Instant};
 use redis::{Arg, Cmd};
 use serde_json::json;
 
-use super::connection::{Reply, command, error, is_general, is_passing, refusal};
+use super::connection::{Reply, command, error, refusal};
 use super::nodes::Nodes;
-use super::settings::SinkSettings;
+use super::settings::{Kind, SinkSettings};
 use super::write::{Commands, commands};
-use crate::database::DatabaseError;
+use crate::warnings;
 
 /// Bytes of a pipeline. One with a single record may be longer.
 const PIPELINE: usize = 1 << 20;
@@ -70,7 +70,7 @@ impl RedisSinkTask {
             let Some(error) = error else { continue };
             // The next connection may lead to another server.
             self.nodes.forget();
-            if !error.is_passing || began.elapsed() > PATIENCE {
+            if !error.is_retriable() || began.elapsed() > PATIENCE {
                 return Err(error.into());
             }
             self.health.blocked(&error);
@@ -82,7 +82,7 @@ impl RedisSinkTask {
 
     /// Sends the commands of the first records that have the same server. Returns the places of those that are done,
     /// and why others are not.
-    async fn attempt(&mut self, records: &[&Placed]) -> (Vec<usize>, Option<DatabaseError>) {
+    async fn attempt(&mut self, records: &[&Placed]) -> (Vec<usize>, Option<ClassifiedError>) {
         if let Err(error) = self.nodes.learn().await {
             return (Vec::new(), Some(error));
         }
@@ -100,17 +100,19 @@ impl RedisSinkTask {
                 _ if failed.contains(&commands.slot) => continue,
                 None => {}
                 Some(error) if error.contains(KNOWN_TIME) => known += 1,
-                Some(error) if is_passing(&error) || is_general(&error) => {
+                Some(error) if is_invalid_record(self.settings.target.kind, &error) => {
+                    self.errant.push(Errant { place: *place, cause: DataError(error) });
+                }
+                Some(error) => {
                     failed.insert(commands.slot);
                     failure.get_or_insert_with(|| self.nodes.refusal(error));
                     continue;
                 }
-                Some(error) => self.errant.push(Errant { place: *place, cause: DataError(error) }),
             }
             done.push(index);
         }
         if known > 0 {
-            tracing::warn!("skipped {known} samples whose timestamps already exist in their series");
+            warnings::SAMPLE_DISCARDED.report_many("", known);
         }
         (done, failure)
     }
@@ -132,7 +134,7 @@ impl RedisSinkTask {
     }
 
     /// Sends the commands of a batch to a server, and returns a reply for each.
-    async fn send(&mut self, node: usize, batch: &[&Placed]) -> Result<Vec<Reply>, DatabaseError> {
+    async fn send(&mut self, node: usize, batch: &[&Placed]) -> Result<Vec<Reply>, ClassifiedError> {
         let (multi, exec) = (command(&[b"MULTI"]), command(&[b"EXEC"]));
         let mut commands: Vec<&Cmd> = batch.iter().flat_map(|(_, commands)| &commands.list).collect();
         if self.settings.is_transactional {
@@ -149,13 +151,27 @@ impl RedisSinkTask {
     }
 }
 
+/// Whether an error reply is evidence about the record. Redis has no codes for most of these errors.
+fn is_invalid_record(kind: Kind, error: &str) -> bool {
+    let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+    // All records of a collection have the same key.
+    has(&["WRONGTYPE", "wrong Redis type"]) && !kind.is_collection()
+        || has(&["invalid expire time", "exceeds maximum allowed size"])
+        || match kind {
+            Kind::Json => has(&[" at line ", "JSON lexer error", "SYNTAXERR"]) || error.starts_with("LIMIT "),
+            Kind::SortedSet => has(&["not a valid float"]),
+            Kind::TimeSeries => has(&["TSDB: invalid", "TSDB: Timestamp"]),
+            _ => false,
+        }
+}
+
 /// The replies to the commands between MULTI and EXEC.
-fn executed(mut replies: Vec<Reply>) -> Result<Vec<Reply>, DatabaseError> {
+fn executed(mut replies: Vec<Reply>) -> Result<Vec<Reply>, ClassifiedError> {
     // A command that is refused before EXEC says more than EXEC itself.
     match (replies.iter().find_map(error), replies.pop()) {
         (Some(error), _) => Err(refusal(error)),
         (None, Some(Reply::Array(replies))) => Ok(replies),
-        _ => Err(DatabaseError::passing("the server did not execute the transaction")),
+        _ => Err(ClassifiedError::retriable("the server did not execute the transaction")),
     }
 }
 
@@ -204,7 +220,7 @@ impl Sink for RedisSinkTask {
                 // Nobody needs it but Redis's own connector, and the user may lack the permission.
                 if let Err(error) = self.nodes.run(&key, &[b"SET", key.as_bytes(), value.as_bytes()]).await {
                     tracing::debug!(%error, topic, partition, "failed to store the connector's offset in Redis");
-                    if error.is_passing {
+                    if error.is_retriable() {
                         self.nodes.forget();
                         break;
                     }
@@ -212,5 +228,32 @@ impl Sink for RedisSinkTask {
             }
             Ok(Progress::default())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator, Retriable};
+
+    use super::*;
+
+    #[test]
+    fn only_a_reply_about_the_record_rejects_it() {
+        for (kind, reply, class) in [
+            (Kind::Hash, "WRONGTYPE Operation against a key holding the wrong kind of value", InvalidRecord),
+            (Kind::Json, "expected value at line 1 column 1", InvalidRecord),
+            (Kind::SortedSet, "ERR value is not a valid float", InvalidRecord),
+            (Kind::TimeSeries, "ERR TSDB: Timestamp is older than retention", InvalidRecord),
+            (Kind::Text, "ERR invalid expire time in 'expire' command", InvalidRecord),
+            (Kind::Stream, "WRONGTYPE Operation against a key holding the wrong kind of value", NeedsOperator),
+            (Kind::Json, "ERR unknown command 'JSON.SET'", NeedsOperator),
+            (Kind::Text, "NOPERM this user has no permissions", NeedsOperator),
+            (Kind::Text, "ERR daily quota exceeded", NeedsOperator),
+            (Kind::Text, "ERR max number of clients reached", Retriable),
+            (Kind::Text, "OOM command not allowed", Retriable),
+        ] {
+            let found = if is_invalid_record(kind, reply) { InvalidRecord } else { refusal(reply.to_owned()).class };
+            assert_eq!(found, class, "{reply}");
+        }
     }
 }

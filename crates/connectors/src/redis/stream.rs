@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
@@ -23,7 +23,6 @@ use super::settings::StreamSettings;
 use super::text::{is_text, refuse_binary};
 use super::trimming::Trimming;
 use crate::capture_task::Output;
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// The member of stored positions with the id of an entry.
@@ -100,7 +99,7 @@ impl Session for Reader {
             if self.settings.is_first()
                 && let Err(error) = adopt(&mut self.nodes, &self.settings).await
             {
-                if error.is_passing {
+                if error.is_retriable() {
                     return Err(error.into());
                 }
                 tracing::warn!(%error, "cannot list the pending entries of earlier tasks");
@@ -127,7 +126,7 @@ impl Session for Reader {
 }
 
 impl Reader {
-    async fn create_group(&mut self) -> Result<(), DatabaseError> {
+    async fn create_group(&mut self) -> Result<(), ClassifiedError> {
         let StreamSettings { stream, group, start, .. } = &self.settings;
         let words = ["XGROUP", "CREATE", stream, group, start, "MKSTREAM"].map(str::as_bytes);
         match self.nodes.reply(stream, &words).await? {
@@ -147,8 +146,8 @@ impl Reader {
         words.extend(["STREAMS", &settings.stream, after]);
         let reply =
             self.nodes.run(&self.settings.stream, &words.into_iter().map(str::as_bytes).collect::<Vec<_>>()).await?;
-        let entries =
-            entries(reply).ok_or_else(|| DatabaseError::lasting("the server's reply contains no entry list"))?;
+        let entries = entries(reply)
+            .ok_or_else(|| ClassifiedError::needs_operator("the server's reply contains no entry list"))?;
         let last = entries.last().map(|entry| entry.id.clone());
         for entry in entries.into_iter().filter(|entry| !known.contains(&entry.id)) {
             self.push(entry).await?;
@@ -195,7 +194,7 @@ impl Reader {
     }
 
     /// Acknowledges the entries that are in their topic or were skipped.
-    async fn acknowledge(&mut self) -> Result<(), DatabaseError> {
+    async fn acknowledge(&mut self) -> Result<(), ClassifiedError> {
         let settled = match self.output.settled().borrow().as_ref().and_then(|position| position.get(OFFSET)) {
             Some(Json::String(id)) if *id != self.acknowledged => id.clone(),
             _ => return Ok(()),

@@ -224,7 +224,7 @@ fn a_node_that_the_worker_does_not_allow_is_not_used() {
         let (opened, _) = tokio::join!(nodes.open(first), serve(&named, &["+OK\r\n"]));
         assert!(opened.is_ok(), "the configuration names it");
         let refused = nodes.open(last).await.unwrap_err();
-        assert!(refused.message.contains("127.0.0.1:1 is not allowed") && !refused.is_passing, "{refused:?}");
+        assert!(refused.message.contains("127.0.0.1:1 is not allowed") && !refused.is_retriable(), "{refused:?}");
     });
 }
 
@@ -259,7 +259,7 @@ fn malformed_replies_and_refused_redirections_are_errors() {
             let server =
                 async { (serve(&listener, &["+OK\r\n", &slots]).await, serve(&listener, &["+OK\r\n", reply]).await) };
             let (answer, _connections) = tokio::join!(nodes.run("k", &[b"GET", b"k"]), server);
-            assert!(answer.as_ref().is_err_and(|error| !error.is_passing), "{reply:.20}: {answer:?}");
+            assert!(answer.as_ref().is_err_and(|error| !error.is_retriable()), "{reply:.20}: {answer:?}");
         }
     });
 }

@@ -1,7 +1,8 @@
 //! Redis stores bytes, and the records of its sources have strings. Data that is not UTF-8 is skipped or refused.
 
+use ottla_connect_api::ClassifiedError;
+
 use super::connection::Reply;
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// Whether all strings of a reply are UTF-8.
@@ -20,12 +21,12 @@ pub(super) fn log_binary(item: &str) {
 }
 
 /// Fails for a stream entry that is not UTF-8. With `errors.tolerance=all` it logs that the caller skips it.
-pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), DatabaseError> {
+pub(super) fn refuse_binary(item: &str, is_tolerant: bool) -> Result<(), ClassifiedError> {
     if is_tolerant {
         log_binary(item);
         return Ok(());
     }
-    Err(DatabaseError::lasting(format!(
+    Err(ClassifiedError::needs_operator(format!(
         "{item} has data that is not valid UTF-8, which a record cannot hold. With errors.tolerance=all it is skipped, \
          and is lost to the topic"
     )))

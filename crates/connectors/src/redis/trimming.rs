@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
+use ottla_connect_api::ClassifiedError;
 use ottla_env::time::Instant;
 
 use super::abandoned::text;
 use super::connection::Reply;
 use super::nodes::Nodes;
 use super::settings::StreamSettings;
-use crate::database::DatabaseError;
 use crate::warnings;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ impl Trimming {
         Self { check_at: Some(Instant::now()), reported: None }
     }
 
-    pub(super) async fn check(&mut self, nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), DatabaseError> {
+    pub(super) async fn check(&mut self, nodes: &mut Nodes, settings: &StreamSettings) -> Result<(), ClassifiedError> {
         if self.check_at.is_none_or(|at| Instant::now() < at) {
             return Ok(());
         }

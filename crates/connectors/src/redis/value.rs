@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use ottla_connect_api::ClassifiedError;
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_env::time;
 
 use super::connection::{Connection, Reply, command, error, refusal};
 use super::text::{is_text, log_binary};
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// A key in Redis.
@@ -53,7 +53,7 @@ fn pairs(elements: &[Reply]) -> impl Iterator<Item = (String, String)> {
 
 /// Fails with the first error that says nothing about a key, as that of a server that starts. A key that has another
 /// type by now is read again.
-fn check(replies: &[Reply]) -> Result<(), DatabaseError> {
+fn check(replies: &[Reply]) -> Result<(), ClassifiedError> {
     let error = replies.iter().filter_map(error).find(|error| !error.starts_with("WRONGTYPE"));
     error.map_or(Ok(()), |error| Err(refusal(error)))
 }
@@ -98,7 +98,7 @@ impl Values {
         &self,
         connection: &mut Connection,
         keys: &[Key],
-    ) -> Result<Vec<Record>, DatabaseError> {
+    ) -> Result<Vec<Record>, ClassifiedError> {
         let commands = keys.iter().flat_map(|key| [command(&[b"PTTL", key]), command(&[b"TYPE", key])]).collect();
         let heads = connection.ask(commands).await?;
         check(&heads)?;

@@ -14,7 +14,7 @@ use super::super::settings::SnapshotMode;
 use super::super::signals::Channels;
 use super::super::task::Output;
 use super::changes::Changes;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::known::Known;
 use super::place::Place;
 use super::position::{Position, partition};
@@ -22,7 +22,7 @@ use super::server::Server;
 use super::settings::Settings;
 use super::tracker::Tracker;
 use super::{cascades, restore, snapshot};
-use crate::database::mysql::is_passing;
+use crate::database::mysql::is_retriable;
 use crate::warnings;
 
 /// The server does not send the log: it has removed a part, or another replica has the same number.
@@ -38,7 +38,7 @@ struct Progress {
     channels: Option<Channels>,
 }
 
-/// Captures changes until the worker wants no more records, or an error that does not pass.
+/// Captures changes until the worker wants no more records, or an error that is not retriable.
 pub(super) async fn run(settings: Settings, offsets: Arc<dyn OffsetReader>, output: Output) -> Result<(), DataError> {
     let stored = offsets.offset(&partition(&settings.common.names.prefix)).await?;
     let stored = stored.as_ref().map(Position::load).transpose()?;
@@ -60,8 +60,8 @@ pub(super) async fn run(settings: Settings, offsets: Arc<dyn OffsetReader>, outp
     let mut retries = Retries::default();
     loop {
         let before = progress.position.clone();
-        let Err(halt) = attempt(&settings, &mut records, &mut progress).await else { return Ok(()) };
-        let Some(cause) = halt.cause() else { return Ok(()) };
+        let Err(error) = attempt(&settings, &mut records, &mut progress).await else { return Ok(()) };
+        let Some(cause) = error.classify() else { return Ok(()) };
         let got_on = progress.position != before;
         if !retries.wait(cause, got_on, &settings.common, &records.output).await? {
             return Ok(());
@@ -69,16 +69,16 @@ pub(super) async fn run(settings: Settings, offsets: Arc<dyn OffsetReader>, outp
     }
 }
 
-async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Progress) -> Result<(), Halt> {
+async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Progress) -> Result<(), CaptureError> {
     let starting = records.output.health.wait("the snapshot is slow, delayed, or waiting for a lock");
     let server = Server::new(settings).await?;
     if progress.wants_snapshot {
         let begun = snapshot::start(&server, settings).await?;
         if settings.snapshot != SnapshotMode::InitialOnly {
             match catch_up(&server, settings, records, progress, &begun.position).await {
-                Err(Halt::Server(error)) if !is_passing(&error) => missed_deletes(&error.to_string()),
-                Err(Halt::Data(error)) => missed_deletes(&error.0),
-                Err(Halt::Log(cause)) => missed_deletes(&cause),
+                Err(CaptureError::Server(error)) if !is_retriable(&error) => missed_deletes(&error.to_string()),
+                Err(CaptureError::Data(error)) => missed_deletes(&error.0),
+
                 outcome => outcome?,
             }
             progress.known.open_snapshot = Some(begun.position.clone());
@@ -99,10 +99,10 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
             let cause = format!("the server was restored or replaced: {evidence}. Empty the copies first");
             return Err(lost_position(cause, settings, &records.output, progress));
         }
-        Err(halt) => return Err(judged(halt, settings, &records.output, progress)),
+        Err(error) => return Err(judged(error, settings, &records.output, progress)),
     }
-    if let Err(halt) = progress.known.recover(&server, &position).await {
-        return Err(judged(halt, settings, &records.output, progress));
+    if let Err(error) = progress.known.recover(&server, &position).await {
+        return Err(judged(error, settings, &records.output, progress));
     }
     cascades::check_tables(&server, settings).await?;
     let mut log = server.log(&position).await?;
@@ -113,7 +113,7 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
     let outcome = changes.follow(&mut log).await;
     // What the output has taken is on its way.
     progress.position = Some(tracker.position());
-    outcome.map_err(|halt| judged(halt, settings, &records.output, progress))
+    outcome.map_err(|error| judged(error, settings, &records.output, progress))
 }
 
 /// Emits the deletes between an interrupted snapshot, which may have emitted their rows, and the next one.
@@ -123,7 +123,7 @@ async fn catch_up(
     records: &mut Records,
     progress: &mut Progress,
     until: &Position,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let Some(from) = progress.known.open_snapshot.clone() else { return Ok(()) };
     let mut known = progress.known.rewound(server, &from).await?;
     let mut tracker = Tracker::new(from.clone(), server.is_mariadb)?;
@@ -135,28 +135,30 @@ async fn catch_up(
 }
 
 /// Says what to do if the server does not send the log from the position on.
-fn judged(halt: Halt, settings: &Settings, output: &Output, progress: &mut Progress) -> Halt {
-    let cause = match &halt {
-        Halt::Server(Error::Server(error)) if error.code == NOT_SENT => error.message.trim_end_matches('.'),
-        _ => return halt,
+fn judged(error: CaptureError, settings: &Settings, output: &Output, progress: &mut Progress) -> CaptureError {
+    let cause = match &error {
+        CaptureError::Server(Error::Server(error)) if error.code == NOT_SENT => error.message.trim_end_matches('.'),
+        _ => return error,
     };
     if cause.contains("server_id") || cause.contains("server_uuid") {
-        return Halt::data(format!("{cause}. Set a different database.server.id"));
+        return CaptureError::data(format!("{cause}. Set a different database.server.id"));
     }
     let cause = format!("the server cannot send the binary log from the stored offset: {cause}");
     lost_position(cause, settings, output, progress)
 }
 
 /// Schedules a snapshot if the configuration allows it, and otherwise fails the task.
-fn lost_position(cause: String, settings: &Settings, output: &Output, progress: &mut Progress) -> Halt {
+fn lost_position(cause: String, settings: &Settings, output: &Output, progress: &mut Progress) -> CaptureError {
     if settings.snapshot != SnapshotMode::WhenNeeded {
         output.need_user();
-        return Halt::data(format!("{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}"));
+        return CaptureError::data(format!(
+            "{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}"
+        ));
     }
     tracing::warn!("{cause}; taking a new snapshot; {SNAPSHOT_LOSS}");
     warnings::CHANGES_LOST.report("");
     progress.wants_snapshot = true;
-    Halt::Server(std::io::Error::new(std::io::ErrorKind::NotFound, cause).into())
+    CaptureError::Server(std::io::Error::new(std::io::ErrorKind::NotFound, cause).into())
 }
 
 #[cfg(test)]
@@ -184,8 +186,8 @@ mod tests {
             Box::pin(async move {
                 let known = Known::new("shop", None);
                 let mut progress = Progress { position: None, wants_snapshot: false, known, channels: None };
-                let halt = judged(Halt::Server(Error::Server(error)), &settings, &output, &mut progress);
-                let (cause, _) = halt.cause().unwrap();
+                let error = judged(CaptureError::Server(Error::Server(error)), &settings, &output, &mut progress);
+                let cause = error.classify().unwrap();
                 Err(DataError::new(format!("{}{cause}", if progress.wants_snapshot { "snapshot: " } else { "" })))
             })
         });

@@ -7,17 +7,17 @@ use super::super::names::TableId;
 use super::catalog::{quoted_table, text};
 use super::ddl::Dialect;
 use super::ddl::tokens::{Cursor, Token, leading_tokens};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::server::Server;
 use super::settings::Settings;
-use crate::database::mysql::is_passing;
+use crate::database::mysql::is_retriable;
 use crate::selection::try_filter;
 use crate::warnings;
 
 const ACTIONS: [&str; 4] = ["ON DELETE CASCADE", "ON DELETE SET NULL", "ON UPDATE CASCADE", "ON UPDATE SET NULL"];
 
 /// Checks the captured tables that exist now.
-pub(super) async fn check_tables(server: &Server, settings: &Settings) -> Result<(), Halt> {
+pub(super) async fn check_tables(server: &Server, settings: &Settings) -> Result<(), CaptureError> {
     let mut connection = server.connect().await?;
     // Unlike referential_constraints, this view needs only the SELECT privilege on all servers.
     let sql = "SELECT DISTINCT table_schema, table_name FROM information_schema.key_column_usage \
@@ -27,7 +27,7 @@ pub(super) async fn check_tables(server: &Server, settings: &Settings) -> Result
         rows.iter().filter_map(|row| Some(TableId { schema: text(row, 0)?, table: text(row, 1)? })).collect();
     for id in try_filter(ids, |id| settings.captures(id))? {
         match connection.query_first::<Row, _>(format!("SHOW CREATE TABLE {}", quoted_table(&id))).await {
-            Err(error) if !is_passing(&error) => {
+            Err(error) if !is_retriable(&error) => {
                 tracing::warn!(table = %id, %error, "cannot check for cascading foreign keys");
                 warnings::DEFINITION_UNKNOWN.report(&id.to_string());
             }

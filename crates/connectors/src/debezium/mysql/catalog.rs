@@ -12,7 +12,7 @@ use super::ddl::{Ddl, Dialect};
 use super::defaults::DefaultValue;
 use super::settings::SYSTEM;
 use super::tables::{Column, Key, Layout, Tables};
-use crate::database::mysql::is_passing;
+use crate::database::mysql::is_retriable;
 use crate::warnings;
 
 /// A name in SQL.
@@ -78,7 +78,7 @@ pub(super) async fn read_options(connection: &mut Conn, id: &TableId, layout: &m
             places.join(" UNION ALL ")
         );
         let rows: Vec<Row> = match connection.query(sql).await {
-            Err(error) if !is_passing(&error) => {
+            Err(error) if !is_retriable(&error) => {
                 tracing::warn!(table = %id, column = column.name, %error, "options may show emoji as ?; set binlog_row_metadata=FULL");
                 warnings::DEFINITION_UNKNOWN.report(&id.to_string());
                 continue;
@@ -201,7 +201,7 @@ async fn read_timestamp_defaults(
         return Ok(());
     }
     let row: Option<Row> = match connection.query_first(format!("SHOW CREATE TABLE {}", quoted_table(id))).await {
-        Err(error) if !is_passing(&error) => None,
+        Err(error) if !is_retriable(&error) => None,
         row => row?,
     };
     let ddl = row.and_then(|row| text(&row, 1)).map(|sql| Ddl::read(&sql, &id.schema, dialect));

@@ -21,7 +21,7 @@ use super::super::signals::{Channels, Snapshots};
 use super::charset::Charsets;
 use super::chunks::Last;
 use super::declaration::{Declaration, names};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::json;
 use super::known::Known;
 use super::lookahead::{Delayed, Lookahead};
@@ -120,7 +120,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Reads events until the worker wants no more records, or the connection fails.
-    pub(super) async fn follow(&mut self, log: &mut BinlogStream) -> Result<(), Halt> {
+    pub(super) async fn follow(&mut self, log: &mut BinlogStream) -> Result<(), CaptureError> {
         let (mut silent_at, mut lookahead) = (None, Lookahead::new());
         let mut stored = self.records.output.stored();
         loop {
@@ -152,7 +152,7 @@ impl<'c> Changes<'c> {
                             continue;
                         }
                         Ok(()) = stored.changed(), if self.known.open_snapshot.is_some() => { stored.mark_changed(); continue }
-                        () = self.records.output.closed() => return Err(Halt::Closed),
+                        () = self.records.output.closed() => return Err(CaptureError::Closed),
                         () = self.snapshots.due(), if self.tracker.is_between_transactions() => continue,
                         () = time::sleep(CAUGHT_UP), if is_recovering => { self.records.output.health.working(); continue }
                         () = time::sleep_until(until) => return Err(silent()),
@@ -171,7 +171,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Reads the transactions before a position.
-    pub(super) async fn catch_up(&mut self, until: &Position) -> Result<(), Halt> {
+    pub(super) async fn catch_up(&mut self, until: &Position) -> Result<(), CaptureError> {
         self.schema_topic = None;
         let (mut log, mut lookahead) =
             (self.server.read(&self.tracker.position(), true, false).await?, Lookahead::new());
@@ -187,7 +187,7 @@ impl<'c> Changes<'c> {
     }
 
     /// What an event means for the boundaries of a transaction.
-    fn boundary(&self, event: &Event) -> Result<Statement, Halt> {
+    fn boundary(&self, event: &Event) -> Result<Statement, CaptureError> {
         Ok(match event.header().event_type() {
             Ok(EventType::QUERY_EVENT) => {
                 Statement::read(&event.read_event::<QueryEvent<'_>>()?.query(), "", self.server.dialect)
@@ -204,19 +204,19 @@ impl<'c> Changes<'c> {
         })
     }
 
-    async fn beat(&mut self) -> Result<(), Halt> {
+    async fn beat(&mut self) -> Result<(), CaptureError> {
         if self.settings.common.heartbeat.is_some()
             && self.records.beat(&self.tracker.position()).await?
             && let Some(query) = &self.settings.common.heartbeat_query
-            && let Err(halt) = self.server.execute(query).await
-            && let Some((error, _)) = halt.cause()
+            && let Err(error) = self.server.execute(query).await
+            && let Some(error) = error.classify()
         {
             tracing::warn!(%error, "heartbeat.action.query failed");
         }
         Ok(())
     }
 
-    async fn event(&mut self, log: &BinlogStream, next: &Delayed<Event>) -> Result<(), Halt> {
+    async fn event(&mut self, log: &BinlogStream, next: &Delayed<Event>) -> Result<(), CaptureError> {
         let event = &next.event;
         let (header, raw) = (event.header(), event.header().event_type_raw());
         let kind = header.event_type().ok();
@@ -275,7 +275,7 @@ impl<'c> Changes<'c> {
             ) => self.rows(log, next).await?,
             None if raw == MARIADB_GTID => self.name_of_mariadb(event).await?,
             None => {
-                return Err(Halt::data(format!(
+                return Err(CaptureError::data(format!(
                     "the binary log is compressed: set log_bin_compress=OFF on the server, and take a new snapshot; \
                      {SNAPSHOT_LOSS}"
                 )));
@@ -287,7 +287,7 @@ impl<'c> Changes<'c> {
     }
 
     /// The GTID of MySQL, whose transaction begins with a statement.
-    fn name(&mut self, gtid: &mysql_async::binlog::events::GtidEvent) -> Result<(), Halt> {
+    fn name(&mut self, gtid: &mysql_async::binlog::events::GtidEvent) -> Result<(), CaptureError> {
         let server = uuid::Uuid::from_bytes(gtid.sid());
         let tag = gtid.tag().map(|tag| format!("{tag}:")).unwrap_or_default();
         self.time_us = i64::try_from(gtid.original_commit_timestamp()).ok().filter(|time| *time != 0);
@@ -295,8 +295,8 @@ impl<'c> Changes<'c> {
     }
 
     /// The GTID of MariaDB, which begins a transaction: number and domain. The server is that of the event.
-    async fn name_of_mariadb(&mut self, event: &Event) -> Result<(), Halt> {
-        let short = || Halt::Log("a GTID event is too short".to_owned());
+    async fn name_of_mariadb(&mut self, event: &Event) -> Result<(), CaptureError> {
+        let short = || CaptureError::data("a GTID event is too short");
         let (number, rest) = event.data().split_first_chunk::<8>().ok_or_else(short)?;
         let (domain, rest) = rest.split_first_chunk::<4>().ok_or_else(short)?;
         let flags = rest.first().ok_or_else(short)?;
@@ -307,7 +307,7 @@ impl<'c> Changes<'c> {
         if flags & STANDALONE == 0 { self.begin(None).await } else { Ok(()) }
     }
 
-    async fn begin(&mut self, thread: Option<u32>) -> Result<(), Halt> {
+    async fn begin(&mut self, thread: Option<u32>) -> Result<(), CaptureError> {
         self.tracker.begin();
         (self.last.xa.has_changes, self.emitted) = (false, None);
         self.thread = thread;
@@ -319,7 +319,7 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn end(&mut self) -> Result<(), Halt> {
+    async fn end(&mut self) -> Result<(), CaptureError> {
         if self.settings.common.has_transactions {
             let mut position = self.tracker.position();
             self.records.end(&mut position).await?;
@@ -343,7 +343,7 @@ impl<'c> Changes<'c> {
         }
     }
 
-    async fn rows(&mut self, log: &BinlogStream, next: &Delayed<Event>) -> Result<(), Halt> {
+    async fn rows(&mut self, log: &BinlogStream, next: &Delayed<Event>) -> Result<(), CaptureError> {
         if next.is_rolled_back {
             return Ok(());
         }
@@ -352,7 +352,7 @@ impl<'c> Changes<'c> {
         };
         let map = log.get_tme(rows.table_id());
         let map =
-            map.ok_or_else(|| Halt::Log("the binary log contains row events without a table map event".to_owned()))?;
+            map.ok_or_else(|| CaptureError::data("the binary log contains row events without a table map event"))?;
         let Some(table) = self.table(&rows, map).await? else { return Ok(()) };
         self.last.xa.has_changes = true;
         self.emitted = Some((next.number, Arc::clone(&table)));
@@ -362,7 +362,7 @@ impl<'c> Changes<'c> {
         for (row, number) in rows.rows(map).zip(0_u64..) {
             let (before, after) = row?;
             if before.iter().chain(&after).any(|row| row.len() as u64 != map.columns_count()) {
-                return Err(Halt::data(format!(
+                return Err(CaptureError::data(format!(
                     "a row of table {} is missing columns: it was written by a session without binlog_row_image=FULL. \
                      To continue, set binlog_row_image=FULL for all sessions, and reset the connector's offsets so \
                      that it takes a new snapshot; {SNAPSHOT_LOSS}",
@@ -373,7 +373,7 @@ impl<'c> Changes<'c> {
                 continue;
             }
             let present = |row: Option<BinlogRow>| {
-                Ok::<_, Halt>(row.map(values).transpose()?.filter(|row| table.is_present(row)))
+                Ok::<_, CaptureError>(row.map(values).transpose()?.filter(|row| table.is_present(row)))
             };
             let (before, after) = (present(before)?, present(after)?);
             let bytes = before.iter().chain(&after).flatten().map(size).sum();
@@ -404,7 +404,11 @@ impl<'c> Changes<'c> {
     }
 
     /// The table of rows, if it is captured.
-    async fn table(&mut self, rows: &RowsEventData<'_>, map: &TableMapEvent<'_>) -> Result<Option<Arc<Table>>, Halt> {
+    async fn table(
+        &mut self,
+        rows: &RowsEventData<'_>,
+        map: &TableMapEvent<'_>,
+    ) -> Result<Option<Arc<Table>>, CaptureError> {
         if let Some(known) = self.tables.get(&rows.table_id()) {
             return Ok(known.clone());
         }
@@ -425,20 +429,20 @@ impl<'c> Changes<'c> {
     }
 
     /// Fails if the driver cannot decode a column, and therefore none of the rows.
-    fn check_types(&self, id: &TableId, map: &TableMapEvent<'_>) -> Result<(), Halt> {
+    fn check_types(&self, id: &TableId, map: &TableMapEvent<'_>) -> Result<(), CaptureError> {
         let count = usize::try_from(map.columns_count()).unwrap_or_default();
         let Some(place) = (0..count).find(|place| map.get_raw_column_type(*place).is_err()) else { return Ok(()) };
         let column = self.known.layout(id).and_then(|layout| layout.columns.get(place));
         let column = column.map_or_else(|| (place + 1).to_string(), |column| column.name.clone());
         self.records.need_user();
-        Err(Halt::data(format!(
+        Err(CaptureError::data(format!(
             "column {column} of table {id} is COMPRESSED or has another unsupported format in the binary log. \
              Exclude the table, or remove the attribute and reset the connector's offsets; {SNAPSHOT_LOSS}"
         )))
     }
 
     /// The columns with which the log was written.
-    async fn declaration(&mut self, id: &TableId, map: &TableMapEvent<'_>) -> Result<Declaration, Halt> {
+    async fn declaration(&mut self, id: &TableId, map: &TableMapEvent<'_>) -> Result<Declaration, CaptureError> {
         self.check_types(id, map)?;
         let is_mariadb = self.server.is_mariadb;
         let hashes = |layout: &Layout| {
@@ -469,7 +473,7 @@ impl<'c> Changes<'c> {
                 return now.of_log(self.server, id, map, &mut self.charsets).await;
             }
             self.records.need_user();
-            return Err(Halt::data(format!(
+            return Err(CaptureError::data(format!(
                 "table {id} has changed since the binary log was written, and neither the log nor the schema \
                  history contains its columns at that time. To continue, set snapshot.mode=when_needed and reset \
                  the connector's offsets so that it reads the tables again; {SNAPSHOT_LOSS}"
@@ -480,18 +484,18 @@ impl<'c> Changes<'c> {
     }
 }
 
-fn silent() -> Halt {
+fn silent() -> CaptureError {
     let cause =
         std::io::Error::new(std::io::ErrorKind::TimedOut, "the server closed the binary log stream or is unresponsive");
-    Halt::Server(cause.into())
+    CaptureError::Server(cause.into())
 }
 
 /// The values of a row as a query would return them.
-fn values(row: BinlogRow) -> Result<Vec<Raw>, Halt> {
+fn values(row: BinlogRow) -> Result<Vec<Raw>, CaptureError> {
     let value = |value| match value {
         BinlogValue::Value(value) => Ok(value),
         BinlogValue::Jsonb(document) => Ok(Raw::Bytes(json::text(document)?.into_bytes())),
-        BinlogValue::JsonDiff(_) => Err(Halt::data(
+        BinlogValue::JsonDiff(_) => Err(CaptureError::data(
             "the binary log contains partial JSON updates: unset binlog_row_value_options on the server",
         )),
     };

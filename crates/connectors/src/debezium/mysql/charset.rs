@@ -7,7 +7,7 @@ use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Row};
 
 use super::catalog::text;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::server::Server;
 
 /// Letters that are asked for at a time.
@@ -82,7 +82,7 @@ pub(super) struct Charsets {
 
 impl Charsets {
     /// The character set with a name. The server tells the letters of most.
-    pub(super) async fn get(&mut self, server: &Server, name: &str) -> Result<Charset, Halt> {
+    pub(super) async fn get(&mut self, server: &Server, name: &str) -> Result<Charset, CaptureError> {
         if let Some(known) = self.known.get(name) {
             return Ok(known.clone());
         }
@@ -98,7 +98,7 @@ impl Charsets {
     }
 
     /// The character set of a collation, which the log has as a number.
-    pub(super) async fn of_collation(&mut self, server: &Server, collation: u16) -> Result<Charset, Halt> {
+    pub(super) async fn of_collation(&mut self, server: &Server, collation: u16) -> Result<Charset, CaptureError> {
         let name = match self.collations.get(&collation) {
             Some(name) => name.clone(),
             None => {
@@ -111,7 +111,7 @@ impl Charsets {
                     name = ask(&mut connection, &sql("collation_character_set_applicability")).await?;
                 }
                 let name =
-                    name.ok_or_else(|| Halt::data(format!("the server has no collation with ID {collation}")))?;
+                    name.ok_or_else(|| CaptureError::data(format!("the server has no collation with ID {collation}")))?;
                 self.collations.entry(collation).or_insert(name).clone()
             }
         };
@@ -120,11 +120,11 @@ impl Charsets {
 }
 
 /// Asks the server for the letters of all codes, so that changes have the same text as a snapshot.
-async fn learn(connection: &mut Conn, name: &str) -> Result<Charset, Halt> {
+async fn learn(connection: &mut Conn, name: &str) -> Result<Charset, CaptureError> {
     let longest = "SELECT maxlen FROM information_schema.character_sets WHERE character_set_name = ?";
     let longest: Option<u32> = connection.exec_first(longest, (name,)).await?;
     let Some(longest) = longest.filter(|_| name.bytes().all(|letter| letter.is_ascii_alphanumeric())) else {
-        return Err(Halt::data(format!("the server has no character set {name}")));
+        return Err(CaptureError::data(format!("the server has no character set {name}")));
     };
     let mut letters = Vec::new();
     for codes in codes(longest).chunks(AT_ONCE) {
@@ -135,7 +135,9 @@ async fn learn(connection: &mut Conn, name: &str) -> Result<Charset, Halt> {
         };
         let found: Vec<&str> = found.split(BETWEEN).collect();
         if found.len() != codes.len() {
-            return Err(Halt::data(format!("the server did not return the characters of character set {name}")));
+            return Err(CaptureError::data(format!(
+                "the server did not return the characters of character set {name}"
+            )));
         }
         for (code, text) in codes.iter().zip(found) {
             let mut text = text.chars();
@@ -152,7 +154,7 @@ async fn learn(connection: &mut Conn, name: &str) -> Result<Charset, Halt> {
     Ok(Charset::Codes(letters.into()))
 }
 
-async fn ask(connection: &mut Conn, sql: &str) -> Result<Option<String>, Halt> {
+async fn ask(connection: &mut Conn, sql: &str) -> Result<Option<String>, CaptureError> {
     let row: Option<Row> = connection.query_first(sql).await?;
     Ok(row.and_then(|row| text(&row, 0)))
 }

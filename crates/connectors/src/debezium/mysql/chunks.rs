@@ -13,7 +13,7 @@ use super::super::signals::{ChunkRow, Described, Dialect, KeyColumn, Part, Table
 use super::catalog::{quoted, quoted_table};
 use super::charset::Charsets;
 use super::declaration::Declaration;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::kind::Kind;
 use super::server::Server;
 use super::settings::Settings;
@@ -53,11 +53,11 @@ pub(super) struct Chunks<'c> {
 }
 
 impl Chunks<'_> {
-    pub(super) async fn connection(&mut self) -> Result<&mut Conn, Halt> {
+    pub(super) async fn connection(&mut self) -> Result<&mut Conn, CaptureError> {
         if self.last.connection.0.is_none() {
             self.last.connection = InUse(Some(self.server.connect().await?));
         }
-        self.last.connection.0.as_mut().ok_or(Halt::Closed)
+        self.last.connection.0.as_mut().ok_or(CaptureError::Closed)
     }
 }
 
@@ -84,14 +84,18 @@ impl Dialect for Chunks<'_> {
 
 impl Tables for Chunks<'_> {
     type Table = Table;
-    type Halt = Halt;
+    type Error = CaptureError;
 
-    async fn captured(&mut self) -> Result<Vec<TableId>, Halt> {
+    async fn captured(&mut self) -> Result<Vec<TableId>, CaptureError> {
         let settings = self.settings;
         captured(self.connection().await?, settings).await
     }
 
-    async fn describe(&mut self, id: &TableId, surrogate: Option<&str>) -> Result<Option<Described<Table>>, Halt> {
+    async fn describe(
+        &mut self,
+        id: &TableId,
+        surrogate: Option<&str>,
+    ) -> Result<Option<Described<Table>>, CaptureError> {
         let mut charsets = std::mem::take(&mut self.last.charsets);
         let (server, known) = (self.server, self.known.get(id));
         let declaration = Declaration::read(self.connection().await?, id, known, &mut charsets, server).await?;
@@ -118,12 +122,12 @@ impl Tables for Chunks<'_> {
         Ok(Some(described))
     }
 
-    async fn sees_stream(&mut self) -> Result<bool, Halt> {
+    async fn sees_stream(&mut self) -> Result<bool, CaptureError> {
         let (server, tracker) = (self.server, self.tracker);
         Ok(watermark::sees_stream(self.connection().await?, server, tracker).await?)
     }
 
-    async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, Halt> {
+    async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, CaptureError> {
         self.last.xa.snapshots += 1;
         let rows: Vec<Row> = self.connection().await?.exec(sql, ()).await?;
         let Some((declaration, _)) = &self.last.table else { return Ok(Vec::new()) };
@@ -141,7 +145,7 @@ impl Tables for Chunks<'_> {
         rows.into_iter().map(row).collect()
     }
 
-    async fn execute(&mut self, sql: &str) -> Result<(), Halt> {
+    async fn execute(&mut self, sql: &str) -> Result<(), CaptureError> {
         Ok(self.connection().await?.query_drop(sql).await?)
     }
 
@@ -153,9 +157,9 @@ impl Tables for Chunks<'_> {
         &table.shape
     }
 
-    fn refusal(halt: &Halt) -> Option<String> {
-        match halt {
-            Halt::Server(error) if !mysql::is_passing(error) => Some(mysql::cause(error)),
+    fn refusal(error: &CaptureError) -> Option<String> {
+        match error {
+            CaptureError::Server(error) if !mysql::is_retriable(error) => Some(mysql::cause(error)),
             _ => None,
         }
     }

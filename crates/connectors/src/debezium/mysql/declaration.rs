@@ -10,7 +10,7 @@ use super::super::names::TableId;
 use super::catalog;
 use super::charset::{Charset, Charsets};
 use super::defaults::DefaultValue;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::kind::Kind;
 use super::server::Server;
 use super::tables::Layout;
@@ -46,7 +46,7 @@ pub(super) struct Declaration {
 
 impl Declaration {
     /// The columns of a table, with the letters of their character sets.
-    pub(super) async fn new(layout: &Layout, charsets: &mut Charsets, server: &Server) -> Result<Self, Halt> {
+    pub(super) async fn new(layout: &Layout, charsets: &mut Charsets, server: &Server) -> Result<Self, CaptureError> {
         let mut columns = Vec::with_capacity(layout.columns.len());
         for column in &layout.columns {
             let (kind, origin) = Kind::parse(&column.kind);
@@ -70,7 +70,7 @@ impl Declaration {
         streamed: Option<&Layout>,
         charsets: &mut Charsets,
         server: &Server,
-    ) -> Result<Self, Halt> {
+    ) -> Result<Self, CaptureError> {
         let layout = catalog::layout(connection, id, server.dialect).await?;
         let mut declaration = Self::new(&layout.unwrap_or_default(), charsets, server).await?;
         for known in streamed.iter().flat_map(|layout| &layout.columns) {
@@ -97,7 +97,7 @@ impl Declaration {
     }
 
     /// Whether the log was written with these columns, followed by at most `hashes` hidden hash columns.
-    pub(super) fn fits(&self, map: &TableMapEvent<'_>, hashes: usize) -> Result<bool, Halt> {
+    pub(super) fn fits(&self, map: &TableMapEvent<'_>, hashes: usize) -> Result<bool, CaptureError> {
         let names = names(map)?;
         let hidden: &[&str] = if self.is_versioned { &VALIDITY } else { &[] };
         let own = self.columns.iter().map(|column| column.name.as_str()).chain(hidden.iter().copied());
@@ -122,7 +122,7 @@ impl Declaration {
         map: &TableMapEvent<'_>,
         charsets: &mut Charsets,
         server: &Server,
-    ) -> Result<Self, Halt> {
+    ) -> Result<Self, CaptureError> {
         let mut collations = Described::read(map)?.collations.into_iter();
         let mut options = options(map, charsets, server).await?.into_iter();
         for (place, column) in self.columns.iter_mut().enumerate() {
@@ -153,7 +153,7 @@ impl Declaration {
         id: &TableId,
         map: &TableMapEvent<'_>,
         charsets: &mut Charsets,
-    ) -> Result<Self, Halt> {
+    ) -> Result<Self, CaptureError> {
         let Described { mut names, signs, collations, key } = Described::read(map)?;
         let is_hash = |name: &String| name.starts_with(HASH) && self.columns.iter().all(|column| column.name != *name);
         while server.is_mariadb && names.last().is_some_and(is_hash) {
@@ -169,7 +169,9 @@ impl Declaration {
         let mut columns = Vec::with_capacity(names.len());
         for (place, name) in names.into_iter().enumerate() {
             let Some(column) = map.get_column_type(place).ok().flatten() else {
-                return Err(Halt::data(format!("column {name} of table {id} has an unknown type; exclude the table")));
+                return Err(CaptureError::data(format!(
+                    "column {name} of table {id} has an unknown type; exclude the table"
+                )));
             };
             let bytes = map.get_column_metadata(place).unwrap_or_default();
             let is_unsigned = column.is_numeric_type() && signs.next().unwrap_or_default();
@@ -210,7 +212,7 @@ struct Described {
 }
 
 impl Described {
-    fn read(map: &TableMapEvent<'_>) -> Result<Self, Halt> {
+    fn read(map: &TableMapEvent<'_>) -> Result<Self, CaptureError> {
         let about = OptionalMetaExtractor::new(map.iter_optional_meta())?;
         let count = usize::try_from(map.columns_count()).unwrap_or_default();
         let key =
@@ -226,7 +228,7 @@ impl Described {
 }
 
 /// The names of columns; none if the log has none.
-pub(super) fn names(map: &TableMapEvent<'_>) -> Result<Vec<String>, Halt> {
+pub(super) fn names(map: &TableMapEvent<'_>) -> Result<Vec<String>, CaptureError> {
     for about in map.iter_optional_meta() {
         if let OptionalMetadataField::ColumnName(names) = about? {
             return Ok(names.iter_names().map(|name| Ok(name?.name().into_owned())).collect::<std::io::Result<_>>()?);
@@ -236,7 +238,7 @@ pub(super) fn names(map: &TableMapEvent<'_>) -> Result<Vec<String>, Halt> {
 }
 
 /// The types of the columns with options, in their order.
-async fn options(map: &TableMapEvent<'_>, charsets: &mut Charsets, server: &Server) -> Result<Vec<Kind>, Halt> {
+async fn options(map: &TableMapEvent<'_>, charsets: &mut Charsets, server: &Server) -> Result<Vec<Kind>, CaptureError> {
     let (mut enums, mut sets) = (Vec::new(), Vec::new());
     for about in map.iter_optional_meta() {
         match about? {

@@ -5,7 +5,7 @@ use ottla_connect_api::{DataError, History};
 
 use super::super::names::TableId;
 use super::ddl::Ddl;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::history::{record, replay, snapshot, track_snapshot};
 use super::position::Position;
 use super::schema_topic::Told;
@@ -42,7 +42,7 @@ impl Known {
     }
 
     /// Finds out how the tables were at a position: from the history, or else from the server.
-    pub(super) async fn recover(&mut self, server: &Server, position: &Position) -> Result<(), Halt> {
+    pub(super) async fn recover(&mut self, server: &Server, position: &Position) -> Result<(), CaptureError> {
         if self.is_certain {
             return Ok(());
         }
@@ -79,21 +79,21 @@ impl Known {
     }
 
     /// The tables at an earlier position. Changes to the result are not stored.
-    pub(super) async fn rewound(&mut self, server: &Server, position: &Position) -> Result<Self, Halt> {
+    pub(super) async fn rewound(&mut self, server: &Server, position: &Position) -> Result<Self, CaptureError> {
         self.is_certain = false;
         self.recover(server, position).await?;
         Ok(Self { tables: self.tables.clone(), is_certain: true, ..Self::new(&self.prefix, None) })
     }
 
     /// Takes over the tables as they were at a position.
-    pub(super) async fn learn(&mut self, tables: Tables, position: &Position) -> Result<(), Halt> {
+    pub(super) async fn learn(&mut self, tables: Tables, position: &Position) -> Result<(), CaptureError> {
         self.store(snapshot(&self.prefix, position, &tables)).await?;
         (self.tables, self.is_certain) = (tables, true);
         Ok(())
     }
 
     /// Takes over a table that was not known.
-    pub(super) async fn add(&mut self, id: &TableId, layout: Layout, position: &Position) -> Result<(), Halt> {
+    pub(super) async fn add(&mut self, id: &TableId, layout: Layout, position: &Position) -> Result<(), CaptureError> {
         self.tables.insert(id.clone(), layout);
         let change = Change::Created(id.clone());
         self.write(position, (&id.schema, ""), &[change]).await
@@ -105,7 +105,7 @@ impl Known {
         ddl: Ddl,
         (database, sql): (&str, &str),
         after: &Position,
-    ) -> Result<Vec<Told>, Halt> {
+    ) -> Result<Vec<Told>, CaptureError> {
         let changed_database = match &ddl {
             Ddl::Database { name, .. } | Ddl::DropDatabase(name) => Some(name.clone()),
             _ => None,
@@ -127,7 +127,7 @@ impl Known {
         })
     }
 
-    async fn write(&mut self, position: &Position, ddl: (&str, &str), changes: &[Change]) -> Result<(), Halt> {
+    async fn write(&mut self, position: &Position, ddl: (&str, &str), changes: &[Change]) -> Result<(), CaptureError> {
         // If the history cannot have the statement, the next try begins before it.
         self.is_certain = false;
         self.store(vec![record(&self.prefix, position, ddl, changes, &self.tables)]).await?;
@@ -135,7 +135,7 @@ impl Known {
         Ok(())
     }
 
-    async fn store(&mut self, records: Vec<String>) -> Result<(), Halt> {
+    async fn store(&mut self, records: Vec<String>) -> Result<(), CaptureError> {
         match &mut self.history {
             Some(history) => Ok(history.add(records).await?),
             None => Ok(()),

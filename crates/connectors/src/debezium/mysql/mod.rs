@@ -28,8 +28,8 @@ mod column_json;
 mod ddl;
 mod declaration;
 mod defaults;
+mod error;
 mod gtids;
-mod halt;
 mod history;
 mod json;
 mod kind;
@@ -125,7 +125,9 @@ impl Plugin for MysqlSource {
     fn login<'a>(&'a self, config: &'a Config) -> Work<'a, Vec<InvalidConfig>> {
         Box::pin(async {
             let Ok(settings) = Settings::new(config, self.name) else { return Vec::new() };
-            let connecting = async { Ok(settings.login.connect(&settings.host, settings.port).await?) };
+            let connecting = async {
+                settings.login.connect(&settings.host, settings.port).await.map_err(crate::database::mysql::classify)
+            };
             let failed = login::tried(connecting).await;
             failed.map(|error| config.invalid(&properties::HOST, error.message)).into_iter().collect()
         })

@@ -7,7 +7,7 @@ use super::super::signals::{Signal, Step, Tables as _};
 use super::super::source::Marker;
 use super::changes::Changes;
 use super::chunks::Chunks;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::place::Place;
 use super::snapshot;
 use super::watermark::Watermark;
@@ -15,7 +15,7 @@ use crate::warnings;
 
 impl Changes<'_> {
     /// Does what a signal says.
-    pub(super) async fn obey(&mut self, signal: &Signal) -> Result<(), Halt> {
+    pub(super) async fn obey(&mut self, signal: &Signal) -> Result<(), CaptureError> {
         let (server, settings, source) = (self.server, self.settings, &self.records.source);
         let mut tables = Chunks {
             server,
@@ -35,8 +35,8 @@ impl Changes<'_> {
                 let read =
                     snapshot::read_alone(server, self.known.tables(), &ids, &request, self.records, position, settings)
                         .await;
-                if let Err(halt) = read {
-                    let cause = Chunks::refusal(&halt).ok_or(halt)?;
+                if let Err(error) = read {
+                    let cause = Chunks::refusal(&error).ok_or(error)?;
                     tracing::error!(cause, "blocking snapshot ended early");
                     warnings::SNAPSHOT_INCOMPLETE.report("");
                 }
@@ -62,7 +62,7 @@ impl Changes<'_> {
     }
 
     /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
-    pub(super) async fn continue_snapshot(&mut self) -> Result<(), Halt> {
+    pub(super) async fn continue_snapshot(&mut self) -> Result<(), CaptureError> {
         if self.settings.common.signals.is_read_only && !self.tracker.is_between_transactions() {
             return Ok(());
         }
@@ -79,7 +79,7 @@ impl Changes<'_> {
     }
 
     /// Reads the next chunk of a table.
-    async fn read_chunk(&mut self) -> Result<(), Halt> {
+    async fn read_chunk(&mut self) -> Result<(), CaptureError> {
         let _wait = self.records.output.health.wait("a query of an incremental snapshot has not returned");
         let (server, settings, source) = (self.server, self.settings, &self.records.source);
         let mut tables = Chunks {
@@ -99,7 +99,7 @@ impl Changes<'_> {
     }
 
     /// Passes on the rows of a chunk. The last one has the position after them.
-    async fn emit(&mut self) -> Result<(), Halt> {
+    async fn emit(&mut self) -> Result<(), CaptureError> {
         let Some((table, rows)) = self.snapshots.take() else { return Ok(()) };
         let time_us = time::wall_clock_ms() * 1_000;
         let place = Place { marker: Some(Marker::Incremental), query: None, time_us, ..self.place(0) };

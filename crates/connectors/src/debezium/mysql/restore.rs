@@ -6,15 +6,15 @@ use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Error, Row};
 
 use super::catalog::text;
+use super::error::CaptureError;
 use super::gtids::Gtids;
-use super::halt::Halt;
 use super::position::Position;
 use super::server::Server;
-use crate::database::mysql::is_passing;
+use crate::database::mysql::is_retriable;
 use crate::warnings;
 
 /// Returns the evidence that the server's log is not the one from which a position was read.
-pub(super) async fn evidence(server: &Server, position: &Position) -> Result<Option<String>, Halt> {
+pub(super) async fn evidence(server: &Server, position: &Position) -> Result<Option<String>, CaptureError> {
     let found = server.first_file(position).await?;
     let stored = position.file_id.as_deref().filter(|stored| stored.name == position.file);
     if stored == Some(&found) {
@@ -59,7 +59,7 @@ pub(super) async fn evidence(server: &Server, position: &Position) -> Result<Opt
     // A secondary of a replication group, or a stopped replica, may still catch up.
     if !is_newer && permitted(&mut connection, "SELECT 1 FROM DUAL WHERE @@read_only").await?.is_some() {
         let cause = format!("the read-only server lags or was restored: it does not contain the GTIDs {gtids}");
-        return Err(Halt::Server(std::io::Error::other(cause).into()));
+        return Err(CaptureError::Server(std::io::Error::other(cause).into()));
     }
     Ok(Some(format!("it does not contain all transactions that were read (GTIDs {gtids})")))
 }
@@ -76,7 +76,7 @@ async fn is_replicating(connection: &mut Conn) -> Result<bool, Error> {
 /// The first row of a query that the server's version or the user's privileges may not allow.
 async fn permitted(connection: &mut Conn, sql: &str) -> Result<Option<Row>, Error> {
     match connection.query_first(sql).await {
-        Err(error) if !is_passing(&error) => Ok(None),
+        Err(error) if !is_retriable(&error) => Ok(None),
         row => row,
     }
 }

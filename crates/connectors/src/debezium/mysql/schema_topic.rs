@@ -16,7 +16,7 @@ use super::super::records::Records;
 use super::super::schemas::{field, optional, structure};
 use super::super::source::Marker;
 use super::catalog::{quoted, quoted_table, text};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::history::of_change;
 use super::place::Place;
 use super::position::Position;
@@ -108,7 +108,7 @@ impl SchemaTopic {
         place: Place,
         records: &mut Records,
         (before, after): (&Position, &Position),
-    ) -> Result<(), Halt> {
+    ) -> Result<(), CaptureError> {
         let mut changes = self.changes(settings, told, place, after)?;
         let last = changes.pop();
         for (record, bytes) in changes {
@@ -155,7 +155,7 @@ impl SchemaTopic {
         (settings, tables): (&Settings, &Tables),
         records: &mut Records,
         position: &Position,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), CaptureError> {
         let place = Place {
             marker: Some(Marker::Within),
             at: position.at,

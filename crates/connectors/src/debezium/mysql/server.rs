@@ -12,8 +12,8 @@ use super::super::names::TableId;
 use super::catalog::{self, text};
 use super::charset::Charsets;
 use super::ddl::{Ddl, Dialect};
+use super::error::CaptureError;
 use super::gtids::Gtids;
-use super::halt::Halt;
 use super::position::{FileId, Position};
 use super::settings::Settings;
 use super::tables::{Layout, Tables};
@@ -43,7 +43,7 @@ pub(super) struct Server {
 
 impl Server {
     /// Connects, and checks that the server logs what is needed.
-    pub(super) async fn new(settings: &Settings) -> Result<Self, Halt> {
+    pub(super) async fn new(settings: &Settings) -> Result<Self, CaptureError> {
         let mut server = Self {
             login: settings.login.clone(),
             host: settings.host.clone(),
@@ -65,7 +65,7 @@ impl Server {
         let variables: BTreeMap<String, String> =
             rows.iter().filter_map(|row| Some((text(row, 0)?.to_ascii_lowercase(), text(row, 1)?))).collect();
         if let Some(cause) = lacks(&variables) {
-            return Err(Halt::data(cause));
+            return Err(CaptureError::data(cause));
         }
         server.is_mariadb =
             variables.get("version").is_some_and(|version| version.to_ascii_lowercase().contains("mariadb"));
@@ -75,13 +75,13 @@ impl Server {
         let mode = variables.get("gtid_mode").map(|mode| mode.to_ascii_uppercase());
         server.has_gtids = server.is_mariadb || mode.is_some_and(|mode| mode == "ON");
         if settings.common.signals.is_read_only && !server.has_gtids {
-            return Err(Halt::data("read.only=true requires gtid_mode=ON on the server"));
+            return Err(CaptureError::data("read.only=true requires gtid_mode=ON on the server"));
         }
         Ok(server)
     }
 
     /// A connection for queries.
-    pub(super) async fn connect(&self) -> Result<Conn, Halt> {
+    pub(super) async fn connect(&self) -> Result<Conn, CaptureError> {
         let mut connection = self.login.connect(&self.host, self.port).await?;
         if let Some(statements) = &self.initial_statements {
             connection.query_drop(statements).await?;
@@ -90,17 +90,17 @@ impl Server {
     }
 
     /// Runs a statement.
-    pub(super) async fn execute(&self, sql: &str) -> Result<(), Halt> {
+    pub(super) async fn execute(&self, sql: &str) -> Result<(), CaptureError> {
         Ok(self.connect().await?.query_drop(sql).await?)
     }
 
     /// A table as it is now. Without columns, it is missing.
-    pub(super) async fn layout(&self, id: &TableId) -> Result<Layout, Halt> {
+    pub(super) async fn layout(&self, id: &TableId) -> Result<Layout, CaptureError> {
         Ok(catalog::layout(&mut self.connect().await?, id, self.dialect).await?.unwrap_or_default())
     }
 
     /// The tables that are now as they were at a position.
-    pub(super) async fn unchanged_tables(&self, position: &Position) -> Result<Tables, Halt> {
+    pub(super) async fn unchanged_tables(&self, position: &Position) -> Result<Tables, CaptureError> {
         let mut tables = catalog::read(&mut self.connect().await?, self.dialect).await?;
         let later = self.statements(position).await?;
         tables.retain(|id| !later.iter().any(|ddl| ddl.touches(id)));
@@ -108,7 +108,7 @@ impl Server {
     }
 
     /// What the log says about tables from a position to its end.
-    pub(super) async fn statements(&self, position: &Position) -> Result<Vec<Ddl>, Halt> {
+    pub(super) async fn statements(&self, position: &Position) -> Result<Vec<Ddl>, CaptureError> {
         let (mut log, mut found) = (self.read(position, true, true).await?, Vec::new());
         let mut charsets = Charsets::default();
         while let Some(event) = log.next().await {
@@ -125,7 +125,7 @@ impl Server {
     }
 
     /// The file in which the server starts to read for a position.
-    pub(super) async fn first_file(&self, position: &Position) -> Result<FileId, Halt> {
+    pub(super) async fn first_file(&self, position: &Position) -> Result<FileId, CaptureError> {
         let (mut log, mut name) = (self.read(position, true, true).await?, String::new());
         while let Some(event) = log.next().await.transpose()? {
             let header = event.header();
@@ -138,16 +138,21 @@ impl Server {
                 _ => {}
             }
         }
-        Err(Halt::Server(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into()))
+        Err(CaptureError::Server(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into()))
     }
 
     /// The binary log from a position on.
-    pub(super) async fn log(&self, position: &Position) -> Result<BinlogStream, Halt> {
+    pub(super) async fn log(&self, position: &Position) -> Result<BinlogStream, CaptureError> {
         self.read(position, false, false).await
     }
 
     /// The binary log from a position on, maybe up to its present end alone. A second stream can run beside the first.
-    pub(super) async fn read(&self, position: &Position, ends: bool, is_second: bool) -> Result<BinlogStream, Halt> {
+    pub(super) async fn read(
+        &self,
+        position: &Position,
+        ends: bool,
+        is_second: bool,
+    ) -> Result<BinlogStream, CaptureError> {
         let login = crate::database::mysql::Login { max_packet: Some(MAX_EVENT), ..self.login.clone() };
         let mut connection = login.connect(&self.host, self.port).await?;
         connection
@@ -159,7 +164,7 @@ impl Server {
         let gtids = position.gtids.as_deref().filter(|_| self.has_gtids);
         let gtids = gtids.map(|gtids| {
             Gtids::parse(gtids, self.is_mariadb)
-                .ok_or_else(|| Halt::data(format!("{gtids} is not a valid GTID set for this server")))
+                .ok_or_else(|| CaptureError::data(format!("{gtids} is not a valid GTID set for this server")))
         });
         let gtids = gtids.transpose()?;
         if self.is_mariadb {
@@ -184,7 +189,8 @@ impl Server {
             }
             Some(gtids) => {
                 tracing::info!(%gtids, "{purpose}");
-                let sids = gtids.sids().ok_or_else(|| Halt::data(format!("{gtids} is not a valid GTID set")))?;
+                let sids =
+                    gtids.sids().ok_or_else(|| CaptureError::data(format!("{gtids} is not a valid GTID set")))?;
                 request.with_gtid().with_gtid_set(sids).with_pos(4)
             }
             None => {

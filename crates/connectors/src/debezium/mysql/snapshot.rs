@@ -13,7 +13,7 @@ use super::super::snapshot::{Marked, Rows, reads, select};
 use super::catalog::{self, quoted, text};
 use super::charset::Charsets;
 use super::declaration::Declaration;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::known::Known;
 use super::place::Place;
 use super::position::Position;
@@ -40,10 +40,10 @@ pub(super) struct Begun {
     before: Tables,
 }
 
-pub(super) async fn start(server: &Server, settings: &Settings) -> Result<Begun, Halt> {
+pub(super) async fn start(server: &Server, settings: &Settings) -> Result<Begun, CaptureError> {
     time::sleep(settings.common.snapshot_delay).await;
     let mut owned = InUse(Some(server.connect().await?));
-    let Some(connection) = &mut owned.0 else { return Err(Halt::Closed) };
+    let Some(connection) = &mut owned.0 else { return Err(CaptureError::Closed) };
     let (position, before) = begin_with_tables(connection, server, settings).await?;
     Ok(Begun { owned, position, before })
 }
@@ -55,9 +55,9 @@ pub(super) async fn take(
     records: &mut Records,
     known: &mut Known,
     settings: &Settings,
-) -> Result<Position, Halt> {
+) -> Result<Position, CaptureError> {
     let Begun { mut owned, mut position, before } = begun;
-    let Some(connection) = &mut owned.0 else { return Err(Halt::Closed) };
+    let Some(connection) = &mut owned.0 else { return Err(CaptureError::Closed) };
     if settings.has_schema_changes {
         let now = match settings.snapshot {
             SnapshotMode::InitialOnly => Some(catalog::read(connection, server.dialect).await?),
@@ -88,9 +88,9 @@ pub(super) async fn read_alone(
     records: &mut Records,
     mut position: Position,
     settings: &Settings,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let mut owned = InUse(Some(server.connect().await?));
-    let Some(connection) = &mut owned.0 else { return Err(Halt::Closed) };
+    let Some(connection) = &mut owned.0 else { return Err(CaptureError::Closed) };
     connection.query_drop("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
     let query =
         |id: &TableId, names: &[&str]| request.query(id).unwrap_or_else(|| select(&settings.common, id, names, quoted));
@@ -103,7 +103,7 @@ async fn begin_with_tables(
     connection: &mut Conn,
     server: &Server,
     settings: &Settings,
-) -> Result<(Position, Tables), Halt> {
+) -> Result<(Position, Tables), CaptureError> {
     for _ in 0..MAX_BEGINNINGS {
         let mut position = begin(connection, server, settings).await?;
         if settings.snapshot == SnapshotMode::InitialOnly {
@@ -126,7 +126,7 @@ async fn begin_with_tables(
         connection.query_drop("UNLOCK TABLES").await?;
     }
     let cause = "cannot start a snapshot because table definitions keep changing";
-    Err(Halt::Server(std::io::Error::new(std::io::ErrorKind::ResourceBusy, cause).into()))
+    Err(CaptureError::Server(std::io::Error::new(std::io::ErrorKind::ResourceBusy, cause).into()))
 }
 
 /// Reads tables, each with its query.
@@ -138,7 +138,7 @@ async fn read(
     position: &mut Position,
     settings: &Settings,
     query: impl Fn(&TableId, &[&str]) -> String,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let (mut charsets, mut tables, mut read) = (Charsets::default(), Vec::new(), Rows::new());
     for id in ids {
         tracing::info!(table = %id, "taking a snapshot of a table");
@@ -160,12 +160,12 @@ async fn read(
 }
 
 /// The position at which the log ends now.
-pub(super) async fn end_of_log(server: &Server) -> Result<Position, Halt> {
+pub(super) async fn end_of_log(server: &Server) -> Result<Position, CaptureError> {
     Ok(current(&mut server.connect().await?, server).await?)
 }
 
 /// Begins the transaction that sees all tables as they are at one position, and returns the position.
-async fn begin(connection: &mut Conn, server: &Server, settings: &Settings) -> Result<Position, Halt> {
+async fn begin(connection: &mut Conn, server: &Server, settings: &Settings) -> Result<Position, CaptureError> {
     let needs_lock = match settings.locking {
         Locking::None => false,
         // MariaDB tells the position of a transaction.
@@ -248,7 +248,7 @@ async fn gtids(connection: &mut Conn, position: &Position) -> Result<Option<Stri
 }
 
 /// The captured tables, in the order of a snapshot.
-pub(super) async fn captured(connection: &mut Conn, settings: &Settings) -> Result<Vec<TableId>, Halt> {
+pub(super) async fn captured(connection: &mut Conn, settings: &Settings) -> Result<Vec<TableId>, CaptureError> {
     let sql = "SELECT table_schema, table_name FROM information_schema.tables \
                WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') ORDER BY 1, 2";
     let rows: Vec<Row> = connection.query(sql).await?;
@@ -282,7 +282,7 @@ async fn emit(
     position: &Position,
     records: &mut Records,
     settings: &Settings,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let Some((number, values, marker)) = row else { return Ok(()) };
     let Some(table) = tables.get(number) else { return Ok(()) };
     let place = Place {

@@ -8,7 +8,7 @@ use super::super::names::TableId;
 use super::charset::Charsets;
 use super::ddl::Dialect;
 use super::ddl::tokens::{Cursor, Token, leading_tokens};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::server::Server;
 
 /// The tokens of an `INSERT` that contain its target. The values after them can take many megabytes.
@@ -134,7 +134,7 @@ pub(super) async fn decode(
     session: &StatusVars<'_>,
     charsets: &mut Charsets,
     server: &Server,
-) -> Result<(String, Dialect), Halt> {
+) -> Result<(String, Dialect), CaptureError> {
     let (mut dialect, mut collation) = (server.dialect, None);
     for variable in session.iter() {
         match variable.get_value() {

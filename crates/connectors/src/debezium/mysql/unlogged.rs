@@ -9,7 +9,7 @@ use super::super::inexact::filled_column;
 use super::super::names::TableId;
 use super::catalog::text;
 use super::ddl::{Alteration, Ddl};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::server::Server;
 use super::settings::{Settings, is_system};
 use super::statement::reached_by;
@@ -41,7 +41,7 @@ impl Unlogged {
         tables: &Tables,
         server: &Server,
         settings: &Settings,
-    ) -> Result<Option<String>, Halt> {
+    ) -> Result<Option<String>, CaptureError> {
         // Hosted services write their heartbeats to system tables as statements.
         if is_system(&target.schema) || self.harmless.contains(target) {
             return Ok(None);
@@ -81,7 +81,7 @@ impl Unlogged {
 }
 
 /// Warns of DDL that changes the rows of a captured table. `tables` is the state before it.
-pub(super) fn warn_of_ddl(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Result<(), Halt> {
+pub(super) fn warn_of_ddl(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Result<(), CaptureError> {
     let replaced: Vec<&TableId> = match ddl {
         Ddl::Rename(pairs) => pairs.iter().map(|(_, new)| new).collect(),
         Ddl::Alter { alterations, .. } => alterations
@@ -120,7 +120,7 @@ pub(super) fn warn_of_ddl(ddl: &Ddl, tables: &Tables, settings: &Settings) -> Re
     Ok(())
 }
 
-fn captures_any(database: &str, tables: &Tables, settings: &Settings) -> Result<bool, Halt> {
+fn captures_any(database: &str, tables: &Tables, settings: &Settings) -> Result<bool, CaptureError> {
     for (id, _) in tables.iter().filter(|(id, _)| id.schema == database) {
         if settings.captures(id)? {
             return Ok(true);

@@ -7,7 +7,7 @@ use mysql_async::prelude::Queryable as _;
 use super::catalog::text;
 use super::ddl::{Alteration, Ddl};
 use super::defaults::DefaultValue;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::server::Server;
 use super::tables::{Column, Layout, Tables};
 
@@ -16,7 +16,7 @@ pub(super) async fn convert_defaults(
     session: &StatusVars<'_>,
     tables: &Tables,
     server: &Server,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let defaults: Vec<&mut DefaultValue> = match ddl {
         Ddl::Create { layout, .. } => layout.columns.iter_mut().filter_map(of_column).collect(),
         Ddl::Alter { id, alterations } => {

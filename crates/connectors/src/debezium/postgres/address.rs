@@ -3,11 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use ottla_connect_api::ClassifiedError;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 use ottla_security::{Secret, Transport};
 
 use super::properties::{DATABASE, HOST, PASSWORD, PORT, SSL_CERT, SSL_KEY, SSL_MODE, SSL_ROOT_CERT, USER};
-use crate::database::DatabaseError;
 use crate::database::socket::Tls;
 
 /// Longest wait for a connection.
@@ -47,8 +47,8 @@ impl Address {
     }
 
     /// The error of a connection with the name of the server.
-    pub(super) fn named(&self, error: DatabaseError) -> DatabaseError {
+    pub(super) fn named(&self, error: ClassifiedError) -> ClassifiedError {
         let message = format!("cannot connect to PostgreSQL at {}:{}: {}", self.host, self.port, error.message);
-        DatabaseError { message, ..error }
+        ClassifiedError { message, ..error }
     }
 }

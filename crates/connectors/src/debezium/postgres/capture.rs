@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 use ottla_schemas::json::Json;
 
@@ -16,8 +16,8 @@ use super::super::settings::SnapshotMode;
 use super::super::signals::Channels;
 use super::super::task::Output;
 use super::changes::Changes;
-use super::feed::{Feed, PATIENCE_WITH_SERVER, SILENT};
-use super::halt::Halt;
+use super::error::CaptureError;
+use super::feed::{Feed, PATIENCE_WITH_SERVER};
 use super::lsn::Lsn;
 use super::place::Place;
 use super::position::{Phase, Position};
@@ -26,7 +26,6 @@ use super::session::Session;
 use super::settings::{Flush, Settings};
 use super::slot::Kept;
 use super::{inventory, partitions, publication, restore, slot, snapshot, watermark};
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// The longest time for which the server may be silent.
@@ -50,7 +49,7 @@ struct Progress {
     channels: Option<Channels>,
 }
 
-/// Captures changes until the worker wants no more records, or an error that does not pass.
+/// Captures changes until the worker wants no more records, or an error that is not retriable.
 pub(super) async fn run(settings: Settings, offsets: Arc<dyn OffsetReader>, output: Output) -> Result<(), DataError> {
     let position = offsets.offset(&partition(&settings)).await?.as_ref().and_then(Position::load);
     let wants_snapshot = settings.snapshot.wants_snapshot(position.is_none());
@@ -60,12 +59,13 @@ pub(super) async fn run(settings: Settings, offsets: Arc<dyn OffsetReader>, outp
     let mut retries = Retries::default();
     loop {
         let before = progress.position.clone();
-        let Err(halt) = attempt(&settings, &mut records, &mut progress).await else { return Ok(()) };
-        let Some(cause) = halt.cause() else { break };
+        let Err(error) = attempt(&settings, &mut records, &mut progress).await else { return Ok(()) };
+        let is_unresponsive = matches!(error, CaptureError::Unresponsive);
+        let Some(cause) = error.classify() else { break };
         let got_on = progress.position != before;
         if got_on {
             progress.patience = PATIENCE_WITH_SERVER;
-        } else if cause.0.0 == SILENT {
+        } else if is_unresponsive {
             progress.patience = (progress.patience * 2).min(MAX_PATIENCE);
         }
         if !retries.wait(cause, got_on, &settings.common, &records.output).await? {
@@ -80,7 +80,7 @@ pub(super) async fn run(settings: Settings, offsets: Arc<dyn OffsetReader>, outp
     Ok(())
 }
 
-async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Progress) -> Result<(), Halt> {
+async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Progress) -> Result<(), CaptureError> {
     let starting =
         records.output.health.wait("the replication slot or the snapshot is slow, delayed, or waiting for a lock");
     let mut session = Session::connect(&settings.address).await?;
@@ -115,7 +115,7 @@ async fn attempt(settings: &Settings, records: &mut Records, progress: &mut Prog
         records.keep(position, Some(stored)).await?;
         tokio::select! {
             _ = is_stored => progress.has_stale_offset = false,
-            () = records.output.closed() => return Err(Halt::Closed),
+            () = records.output.closed() => return Err(CaptureError::Closed),
         }
     }
     let from = position.confirmable().unwrap_or_default();
@@ -139,7 +139,7 @@ async fn check_offset(
     output: &Output,
     progress: &mut Progress,
     kept: Option<Kept>,
-) -> Result<bool, Halt> {
+) -> Result<bool, CaptureError> {
     let mut is_beyond_wal = false;
     if let Some(position) = progress.position.as_ref().filter(|_| !progress.wants_snapshot) {
         let evidence = restore::evidence(session, settings, position, kept).await?;
@@ -170,7 +170,7 @@ async fn prepare(
     records: &mut Records,
     progress: &mut Progress,
     kept: Option<Kept>,
-) -> Result<Lsn, Halt> {
+) -> Result<Lsn, CaptureError> {
     if let Some(kept) = kept.filter(|_| !progress.wants_snapshot) {
         return Ok(kept.confirmed);
     }
@@ -184,8 +184,8 @@ async fn prepare(
     if progress.wants_snapshot {
         if let Some(kept) = kept.filter(|_| progress.position.is_none()) {
             match catch_up(session, settings, records, progress, kept.confirmed..exported.start).await {
-                Err(Halt::Database(error)) if !error.is_passing => missed_deletes(&error.message),
-                Err(Halt::Data(error)) => missed_deletes(&error.0),
+                Err(CaptureError::Database(error)) if !error.is_retriable() => missed_deletes(&error.message),
+                Err(CaptureError::Data(error)) => missed_deletes(&error.0),
                 outcome => outcome?,
             }
         }
@@ -203,10 +203,11 @@ async fn catch_up(
     records: &mut Records,
     progress: &mut Progress,
     range: std::ops::Range<Lsn>,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     // The snapshot occupies a replication connection, and the server may never allow a second one.
-    let replication =
-        Replication::connect(&settings.address).await.map_err(|error| DatabaseError::lasting(error.message))?;
+    let replication = Replication::connect(&settings.address)
+        .await
+        .map_err(|error| ClassifiedError::needs_operator(error.message))?;
     let frames = slot::start(replication, session, settings, range.start).await?;
     let mut feed = Feed::new(frames, settings.status_interval, progress.patience);
     let mut position = Position { lsn: range.start, phase: Phase::Snapshot, ..Position::default() };
@@ -220,7 +221,7 @@ async fn catch_up(
 }
 
 /// Whether a snapshot is needed, as the server has forgotten changes since the stored position.
-fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) -> Result<bool, DatabaseError> {
+fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) -> Result<bool, ClassifiedError> {
     let last = position.confirmable().unwrap_or(position.lsn);
     let slot = &settings.slot;
     let cause = match kept {
@@ -244,7 +245,7 @@ fn misses_changes(settings: &Settings, position: &Position, kept: Option<Kept>) 
 }
 
 /// Whether a snapshot follows a gap in the changes. Fails unless the configuration allows the connector to continue.
-fn after_gap(settings: &Settings, cause: &str) -> Result<bool, DatabaseError> {
+fn after_gap(settings: &Settings, cause: &str) -> Result<bool, ClassifiedError> {
     if settings.snapshot == SnapshotMode::WhenNeeded {
         tracing::warn!("{cause}; taking a new snapshot; {SNAPSHOT_LOSS}");
         warnings::CHANGES_LOST.report("");
@@ -255,7 +256,7 @@ fn after_gap(settings: &Settings, cause: &str) -> Result<bool, DatabaseError> {
         warnings::CHANGES_LOST.report("");
         return Ok(false);
     }
-    Err(DatabaseError::lasting(format!(
+    Err(ClassifiedError::needs_operator(format!(
         "{cause}. Set snapshot.mode=when_needed to read the tables again; {SNAPSHOT_LOSS}. \
          offset.mismatch.strategy=trust_slot continues without a snapshot, and loses all changes in the gap"
     )))
@@ -268,7 +269,7 @@ mod tests {
     use super::super::position::Kind;
     use super::*;
 
-    fn outcome(properties: &[(&str, &str)], kept: Option<(u64, u64)>) -> Result<bool, DatabaseError> {
+    fn outcome(properties: &[(&str, &str)], kept: Option<(u64, u64)>) -> Result<bool, ClassifiedError> {
         let required =
             [("topic.prefix", "s"), ("database.hostname", "h"), ("database.user", "u"), ("database.dbname", "d")];
         let all = required.iter().chain(properties);

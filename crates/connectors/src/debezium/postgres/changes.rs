@@ -15,8 +15,8 @@ use super::super::signals::{Channels, Signal, Snapshots, Step, Tables as _};
 use super::super::source::Marker;
 use super::chunks::{Chunks, Last};
 use super::decode::{Cell, Message, Relation, Tuple};
+use super::error::CaptureError;
 use super::feed::{Feed, Item};
-use super::halt::Halt;
 use super::lsn::Lsn;
 use super::messages::Messages;
 use super::moment::EPOCH_US;
@@ -103,7 +103,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Reads the stream until the worker wants no more records, or an error.
-    pub(super) async fn follow(&mut self, feed: &mut Feed) -> Result<(), Halt> {
+    pub(super) async fn follow(&mut self, feed: &mut Feed) -> Result<(), CaptureError> {
         if self.settings.common.signals.is_read_only {
             self.last.streamed = Streamed::at_start(self.session).await?;
         }
@@ -117,9 +117,9 @@ impl<'c> Changes<'c> {
             }
             tokio::select! {
                 biased;
-                () = self.records.output.closed() => return Err(Halt::Closed),
+                () = self.records.output.closed() => return Err(CaptureError::Closed),
                 changed = stored.changed() => {
-                    changed.map_err(|_| Halt::Closed)?;
+                    changed.map_err(|_| CaptureError::Closed)?;
                     self.confirm(feed);
                 }
                 () = self.records.due() => self.beat().await?,
@@ -140,13 +140,13 @@ impl<'c> Changes<'c> {
     }
 
     /// Returns when the next update is due.
-    async fn update_inventory(&mut self) -> Result<Instant, Halt> {
+    async fn update_inventory(&mut self) -> Result<Instant, CaptureError> {
         inventory::update(self.session, self.settings, self.position).await?;
         Ok(Instant::now() + inventory::INTERVAL)
     }
 
     /// Reads the transactions before a position, without confirming them.
-    pub(super) async fn catch_up(&mut self, feed: &mut Feed, until: Lsn) -> Result<(), Halt> {
+    pub(super) async fn catch_up(&mut self, feed: &mut Feed, until: Lsn) -> Result<(), CaptureError> {
         loop {
             for item in feed.next().await? {
                 let (Item::Change(lsn, _) | Item::Alive(lsn)) = item;
@@ -171,7 +171,7 @@ impl<'c> Changes<'c> {
 
     /// All changes before a position were read. The worker stores it, so that the server may forget the log of other
     /// tables and databases.
-    async fn idle(&mut self, feed: &Feed, lsn: Lsn) -> Result<(), Halt> {
+    async fn idle(&mut self, feed: &Feed, lsn: Lsn) -> Result<(), CaptureError> {
         if self.is_in_transaction {
             return Ok(());
         }
@@ -196,13 +196,13 @@ impl<'c> Changes<'c> {
         position
     }
 
-    async fn beat(&mut self) -> Result<(), Halt> {
+    async fn beat(&mut self) -> Result<(), CaptureError> {
         let position = self.reached();
         if self.records.beat(&position).await?
             && let Some(query) = &self.settings.common.heartbeat_query
             && let Err(error) = self.session.execute(query).await
         {
-            if error.is_passing {
+            if error.is_retriable() {
                 return Err(error.into());
             }
             tracing::error!(%error, "heartbeat.action.query failed");
@@ -210,7 +210,7 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn read(&mut self, lsn: Lsn, bytes: Bytes) -> Result<(), Halt> {
+    async fn read(&mut self, lsn: Lsn, bytes: Bytes) -> Result<(), CaptureError> {
         let length = bytes.len();
         match Message::read(bytes)? {
             Message::Begin { commit, time_us, xid } => self.begin(lsn, commit, time_us, xid.into()).await,
@@ -236,7 +236,7 @@ impl<'c> Changes<'c> {
         }
     }
 
-    async fn begin(&mut self, lsn: Lsn, commit: Lsn, time_us: i64, xid: u64) -> Result<(), Halt> {
+    async fn begin(&mut self, lsn: Lsn, commit: Lsn, time_us: i64, xid: u64) -> Result<(), CaptureError> {
         self.is_in_transaction = true;
         self.unawaited = Some(xid);
         if self.settings.common.signals.is_read_only {
@@ -261,7 +261,7 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn commit(&mut self, lsn: Lsn) -> Result<(), Halt> {
+    async fn commit(&mut self, lsn: Lsn) -> Result<(), CaptureError> {
         self.is_in_transaction = false;
         if !self.is_old {
             self.position.end(lsn);
@@ -274,7 +274,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Notes the columns of a table, with what the catalog knows of them now.
-    async fn relation(&mut self, relation: Relation) -> Result<(), Halt> {
+    async fn relation(&mut self, relation: Relation) -> Result<(), CaptureError> {
         if let Some(xid) = self.unawaited.take() {
             watermark::await_visible(self.session, xid).await?;
         }
@@ -299,7 +299,7 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn table(&mut self, id: TableId, relation: &Relation) -> Result<Captured, Halt> {
+    async fn table(&mut self, id: TableId, relation: &Relation) -> Result<Captured, CaptureError> {
         let ids: Vec<u32> = relation.columns.iter().map(|column| column.type_id).collect();
         self.types.learn(self.session, &ids).await?;
         let mut declaration = Declaration::read_changed(self.session, relation).await?;
@@ -340,7 +340,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Reads the types again if a row has a text that its enumeration has got since.
-    async fn refresh(&mut self, id: u32, row: &[Cell]) -> Result<(), Halt> {
+    async fn refresh(&mut self, id: u32, row: &[Cell]) -> Result<(), CaptureError> {
         let Some(Some(Captured { relation, table, .. })) = self.tables.get(&id) else { return Ok(()) };
         if table.has_new_label(row) {
             let relation = relation.clone();
@@ -350,7 +350,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Makes columns optional if a change has null in them. The server describes the table again at `SET NOT NULL`.
-    async fn allow_nulls(&mut self, id: u32, old: Option<&Tuple>, new: Option<&Tuple>) -> Result<(), Halt> {
+    async fn allow_nulls(&mut self, id: u32, old: Option<&Tuple>, new: Option<&Tuple>) -> Result<(), CaptureError> {
         let Some(Some(Captured { relation, declaration, table, .. })) = self.tables.get_mut(&id) else { return Ok(()) };
         let mut has_changed = false;
         // An old row is complete only with REPLICA IDENTITY FULL, which a partition does not inherit.
@@ -384,7 +384,7 @@ impl<'c> Changes<'c> {
         old: Option<Tuple>,
         new: Option<Tuple>,
         bytes: usize,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), CaptureError> {
         if self.is_old || self.resume.has_change(lsn) {
             return Ok(());
         }
@@ -418,14 +418,14 @@ impl<'c> Changes<'c> {
         (id, kind): (u32, Kind),
         old: Option<&Tuple>,
         new: Option<&Tuple>,
-    ) -> Result<Option<(Arc<Table>, Change)>, Halt> {
+    ) -> Result<Option<(Arc<Table>, Change)>, CaptureError> {
         let unknown = || DataError::new(format!("the server sent a change of relation {id} without its definition"));
         let Some(Captured { table, unlogged_key, .. }) = self.tables.get(&id).ok_or_else(unknown)? else {
             return Ok(None);
         };
         if let (Some(column), Some(_)) = (unlogged_key, old) {
             self.records.need_user();
-            return Err(Halt::Data(DataError::new(format!(
+            return Err(CaptureError::Data(DataError::new(format!(
                 "the replica identity of table {} does not contain key column {column}, so the key of a changed row is \
                  unknown. Set message.key.columns to the columns of the replica identity, or set REPLICA IDENTITY FULL \
                  and take a new snapshot",
@@ -446,7 +446,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Does what a signal says.
-    async fn obey(&mut self, signal: &Signal) -> Result<(), Halt> {
+    async fn obey(&mut self, signal: &Signal) -> Result<(), CaptureError> {
         let (settings, source) = (self.settings, &self.records.source);
         let mut tables = Chunks { session: self.session, settings, source, last: &mut self.last };
         let step = self.snapshots.obey(signal, &mut tables).await?;
@@ -456,8 +456,8 @@ impl<'c> Changes<'c> {
             Step::ReadAlone(ids, request) => {
                 let (session, records) = (&mut *self.session, &mut *self.records);
                 let read = snapshot::read_alone(session, &ids, &request, records, self.position, settings).await;
-                if let Err(halt) = read {
-                    let cause = Chunks::refusal(&halt).ok_or(halt)?;
+                if let Err(error) = read {
+                    let cause = Chunks::refusal(&error).ok_or(error)?;
                     tracing::error!(cause, "blocking snapshot ended early");
                     warnings::SNAPSHOT_INCOMPLETE.report("");
                     self.session.execute("ROLLBACK").await?;
@@ -473,7 +473,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Reads a chunk if one is due, and emits a read-only chunk once the stream has reached its high watermark.
-    async fn continue_snapshot(&mut self) -> Result<(), Halt> {
+    async fn continue_snapshot(&mut self) -> Result<(), CaptureError> {
         if self.settings.common.signals.is_read_only && self.is_in_transaction {
             return Ok(());
         }
@@ -487,7 +487,7 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn read_chunk(&mut self) -> Result<(), Halt> {
+    async fn read_chunk(&mut self) -> Result<(), CaptureError> {
         let _wait = self.records.output.health.wait("a query of an incremental snapshot has not returned");
         let (settings, source) = (self.settings, &self.records.source);
         let mut tables = Chunks { session: self.session, settings, source, last: &mut self.last };
@@ -500,7 +500,7 @@ impl<'c> Changes<'c> {
     }
 
     /// Passes on the rows of a chunk. The last one has the position after them.
-    async fn emit(&mut self) -> Result<(), Halt> {
+    async fn emit(&mut self) -> Result<(), CaptureError> {
         let Some((table, rows)) = self.snapshots.take() else { return Ok(()) };
         let place = Place { settings: self.settings, marker: Some(Marker::Incremental), origin: None };
         let last = rows.len().saturating_sub(1);
@@ -516,7 +516,13 @@ impl<'c> Changes<'c> {
         Ok(())
     }
 
-    async fn text(&mut self, lsn: Lsn, is_transactional: bool, prefix: &str, content: &[u8]) -> Result<(), Halt> {
+    async fn text(
+        &mut self,
+        lsn: Lsn,
+        is_transactional: bool,
+        prefix: &str,
+        content: &[u8],
+    ) -> Result<(), CaptureError> {
         if (is_transactional && self.is_old) || self.resume.has_message(lsn, is_transactional) {
             return Ok(());
         }

@@ -12,7 +12,7 @@ use super::super::names::TableId;
 use super::super::shape::Shape;
 use super::super::signals::{ChunkRow, Described, Dialect, KeyColumn, Part, Tables};
 use super::decode::{Cell, RelationColumn};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::publication::{captured, quoted};
 use super::session::{Row, Session, text};
 use super::settings::Settings;
@@ -62,13 +62,17 @@ impl Dialect for Chunks<'_> {
 
 impl Tables for Chunks<'_> {
     type Table = Table;
-    type Halt = Halt;
+    type Error = CaptureError;
 
-    async fn captured(&mut self) -> Result<Vec<TableId>, Halt> {
+    async fn captured(&mut self) -> Result<Vec<TableId>, CaptureError> {
         Ok(captured(self.session, self.settings).await?)
     }
 
-    async fn describe(&mut self, id: &TableId, surrogate: Option<&str>) -> Result<Option<Described<Table>>, Halt> {
+    async fn describe(
+        &mut self,
+        id: &TableId,
+        surrogate: Option<&str>,
+    ) -> Result<Option<Described<Table>>, CaptureError> {
         let declaration = Declaration::read(self.session, id).await?;
         if declaration.columns.is_empty() {
             return Ok(None);
@@ -98,11 +102,11 @@ impl Tables for Chunks<'_> {
         Ok(Some(Described::new::<Self>(id, table, &columns, &declaration.key, surrogate, escape_identifier)))
     }
 
-    async fn sees_stream(&mut self) -> Result<bool, Halt> {
+    async fn sees_stream(&mut self) -> Result<bool, CaptureError> {
         Ok(self.last.streamed.are_visible(self.session).await?)
     }
 
-    async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, Halt> {
+    async fn rows(&mut self, table: &Described<Table>, sql: &str) -> Result<Vec<ChunkRow>, CaptureError> {
         let Some((declaration, _)) = &self.last.table else { return Ok(Vec::new()) };
         let place = |column: &KeyColumn| {
             let place = declaration.columns.iter().position(|declared| declared.column.name == column.name)?;
@@ -120,7 +124,7 @@ impl Tables for Chunks<'_> {
         self.session.part(sql).await?.iter().map(row).collect()
     }
 
-    async fn execute(&mut self, sql: &str) -> Result<(), Halt> {
+    async fn execute(&mut self, sql: &str) -> Result<(), CaptureError> {
         Ok(self.session.execute(sql).await?)
     }
 
@@ -132,9 +136,9 @@ impl Tables for Chunks<'_> {
         &table.shape
     }
 
-    fn refusal(halt: &Halt) -> Option<String> {
-        match halt {
-            Halt::Database(error) if !error.is_passing => Some(error.message.clone()),
+    fn refusal(error: &CaptureError) -> Option<String> {
+        match error {
+            CaptureError::Database(error) if !error.is_retriable() => Some(error.message.clone()),
             _ => None,
         }
     }

@@ -1,6 +1,7 @@
 //! [`Connection`]: the login, and commands with their rows.
 
 use bytes::{Bytes, BytesMut};
+use ottla_connect_api::ClassifiedError;
 use ottla_env::time;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
@@ -9,8 +10,8 @@ use postgres_protocol::message::{backend, frontend};
 use super::address::{Address, CONNECT_TIMEOUT};
 use super::frames::{Frame, Frames};
 use super::reader::{Malformed, Reader};
-use crate::database::DatabaseError;
-use crate::database::postgres::is_passing;
+use crate::database::postgres::is_retriable;
+use crate::database::server_error;
 
 /// The SQLSTATE of an object that another connection uses.
 const IN_USE: &str = "55006";
@@ -29,21 +30,21 @@ pub(super) fn text(row: &[Option<Bytes>], place: usize) -> Option<&str> {
 #[derive(Debug)]
 pub(super) struct Connection(pub(super) Frames);
 
-impl From<Malformed> for DatabaseError {
+impl From<Malformed> for ClassifiedError {
     fn from(malformed: Malformed) -> Self {
-        Self::lasting(malformed)
+        Self::needs_operator(malformed)
     }
 }
 
 /// The error of a command, with its kind.
 #[derive(Debug)]
 pub(super) struct QueryError {
-    pub(super) error: DatabaseError,
+    pub(super) error: ClassifiedError,
     /// Whether the command has exceeded a resource or time limit of the server.
     pub(super) exceeds_limit: bool,
 }
 
-impl<E: Into<DatabaseError>> From<E> for QueryError {
+impl<E: Into<ClassifiedError>> From<E> for QueryError {
     fn from(error: E) -> Self {
         Self { error: error.into(), exceeds_limit: false }
     }
@@ -51,13 +52,13 @@ impl<E: Into<DatabaseError>> From<E> for QueryError {
 
 impl Connection {
     /// Connects, with the settings that the connection has from its start on.
-    pub(super) async fn open(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, DatabaseError> {
+    pub(super) async fn open(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, ClassifiedError> {
         let opened = time::timeout(CONNECT_TIMEOUT, Self::begin(address, parameters)).await;
-        let outcome = opened.unwrap_or_else(|_| Err(DatabaseError::passing("no response")));
+        let outcome = opened.unwrap_or_else(|_| Err(ClassifiedError::retriable("no response")));
         outcome.map_err(|error| address.named(error))
     }
 
-    async fn begin(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, DatabaseError> {
+    async fn begin(address: &Address, parameters: &[(&str, &str)]) -> Result<Self, ClassifiedError> {
         let mut connection = Self(Frames::new(address.socket().await?));
         let own = [
             ("user", address.user.as_str()),
@@ -74,7 +75,7 @@ impl Connection {
     }
 
     /// Proves the user's password in the way that the server asks for.
-    async fn login(&mut self, address: &Address) -> Result<(), DatabaseError> {
+    async fn login(&mut self, address: &Address) -> Result<(), ClassifiedError> {
         let (user, password) = (address.user.as_bytes(), address.password.reveal().as_bytes());
         let mut scram = None;
         loop {
@@ -102,7 +103,7 @@ impl Connection {
                 }
                 _ => {
                     let cause = "the server requires an authentication method other than SCRAM-SHA-256 or password";
-                    return Err(DatabaseError::lasting(cause));
+                    return Err(ClassifiedError::needs_operator(cause));
                 }
             }
             if !answer.is_empty() {
@@ -112,7 +113,7 @@ impl Connection {
     }
 
     /// The next message that is no notice; an error of the server is returned as one.
-    async fn next(&mut self) -> Result<Frame, DatabaseError> {
+    async fn next(&mut self) -> Result<Frame, ClassifiedError> {
         loop {
             let frame = self.0.next().await?;
             match frame.tag {
@@ -123,13 +124,13 @@ impl Connection {
         }
     }
 
-    pub(super) async fn expect(&mut self, tag: u8) -> Result<bytes::Bytes, DatabaseError> {
+    pub(super) async fn expect(&mut self, tag: u8) -> Result<bytes::Bytes, ClassifiedError> {
         let frame = self.next().await?;
         if frame.tag == tag { Ok(frame.body) } else { Err(Malformed.into()) }
     }
 
     /// Sends a command. [`Self::row`] reads its rows.
-    pub(super) async fn send(&mut self, command: &str) -> Result<(), DatabaseError> {
+    pub(super) async fn send(&mut self, command: &str) -> Result<(), ClassifiedError> {
         let mut message = BytesMut::new();
         frontend::query(command, &mut message)?;
         Ok(self.0.send(&message).await?)
@@ -137,7 +138,7 @@ impl Connection {
 
     /// The next row of a command, or `None` at its end. `columns` are the names of its columns. An error is returned
     /// when the server is ready for the next command.
-    pub(super) async fn row(&mut self, columns: &mut Vec<String>) -> Result<Option<Row>, DatabaseError> {
+    pub(super) async fn row(&mut self, columns: &mut Vec<String>) -> Result<Option<Row>, ClassifiedError> {
         self.next_row(columns).await.map_err(|failed| failed.error)
     }
 
@@ -156,7 +157,7 @@ impl Connection {
     }
 
     /// Runs a command with a small result.
-    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, DatabaseError> {
+    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, ClassifiedError> {
         self.query_classified(command).await.map_err(|failed| failed.error)
     }
 
@@ -207,7 +208,7 @@ fn fields(mut body: Reader) -> Result<Row, Malformed> {
 }
 
 /// An error of the server: texts, each after the letter of its kind.
-pub(super) fn error(body: Reader) -> DatabaseError {
+pub(super) fn error(body: Reader) -> ClassifiedError {
     query_error(body).error
 }
 
@@ -224,8 +225,8 @@ fn query_error(mut body: Reader) -> QueryError {
         }
     }
     // A slot may still be in use by a connection that is ending.
-    let is_passing = is_passing(&code) || code == IN_USE;
-    let error = DatabaseError { message: format!("{message}{detail} (SQLSTATE {code})"), is_passing };
+    let is_retriable = is_retriable(&code) || code == IN_USE;
+    let error = server_error(is_retriable, format!("{message}{detail} (SQLSTATE {code})"));
     QueryError { error, exceeds_limit: LIMITS.iter().any(|prefix| code.starts_with(prefix)) }
 }
 

@@ -9,17 +9,18 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use ottla_connect_api::ClassifiedError;
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 use postgres_protocol::message::{backend, frontend};
 use tokio::sync::{mpsc, watch};
 
 use super::connection::error;
+use super::error::CaptureError;
 use super::frames::{Frame, Frames};
 use super::lsn::Lsn;
 use super::moment::EPOCH_US;
 use super::reader::{Malformed, Reader};
-use crate::database::DatabaseError;
 
 /// Batches that are read ahead.
 const AHEAD: usize = 2;
@@ -30,8 +31,6 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// How long the server may leave a question without an answer.
 pub(super) const PATIENCE_WITH_SERVER: Duration = Duration::from_secs(40);
-/// The error after that time.
-pub(super) const SILENT: &str = "the server is unresponsive";
 
 /// Whether the server answers: each status on time asks it to.
 #[derive(Debug, Default)]
@@ -49,11 +48,11 @@ impl Hearing {
     ///
     /// # Errors
     /// When the server has left an earlier one without an answer for too long.
-    fn ask(&mut self, now: Instant, pending: usize, patience: Duration) -> Result<(), DatabaseError> {
+    fn ask(&mut self, now: Instant, pending: usize, patience: Duration) -> Result<(), CaptureError> {
         let is_quiet = std::mem::take(&mut self.is_listening) && pending == self.pending;
         self.pending = pending;
         match self.asked.filter(|_| is_quiet) {
-            Some(asked) if now >= asked + patience => Err(DatabaseError::passing(SILENT)),
+            Some(asked) if now >= asked + patience => Err(CaptureError::Unresponsive),
             asked => {
                 self.asked = asked.or(Some(now));
                 Ok(())
@@ -71,7 +70,7 @@ pub(super) enum Item {
     Alive(Lsn),
 }
 
-type Batch = Result<Vec<Item>, DatabaseError>;
+type Batch = Result<Vec<Item>, CaptureError>;
 
 /// The stream of a replication slot.
 #[derive(Debug)]
@@ -97,7 +96,7 @@ impl Feed {
 
     /// The next items, at least one. Dropping the future loses none.
     pub(super) async fn next(&mut self) -> Batch {
-        let ended = || Err(DatabaseError::passing("the server closed the stream"));
+        let ended = || Err(ClassifiedError::retriable("the server closed the stream").into());
         self.batches.recv().await.unwrap_or_else(ended)
     }
 
@@ -129,7 +128,7 @@ async fn read_all(
     batches: &mpsc::Sender<Batch>,
     mut flushed: watch::Receiver<Lsn>,
     (interval, patience): (Duration, Duration),
-) -> Result<(), DatabaseError> {
+) -> Result<(), CaptureError> {
     let mut hearing = Hearing::default();
     let (mut received, mut report_at) = (Lsn::default(), Instant::now() + interval);
     loop {
@@ -165,7 +164,7 @@ async fn read(
     batches: &mpsc::Sender<Batch>,
     received: &mut Lsn,
     hearing: &mut Hearing,
-) -> Result<bool, DatabaseError> {
+) -> Result<bool, ClassifiedError> {
     let Ok(place) = batches.reserve().await else { return std::future::pending().await };
     hearing.is_listening = true;
     let mut next = Some(frames.next().await?);
@@ -188,12 +187,12 @@ async fn read(
 }
 
 /// What a message says, and whether the server wants an answer. `None` for a message that matters to nobody.
-fn item(frame: Frame) -> Result<Option<(Item, bool)>, DatabaseError> {
+fn item(frame: Frame) -> Result<Option<(Item, bool)>, ClassifiedError> {
     let mut body = Reader(frame.body);
     match frame.tag {
         backend::COPY_DATA_TAG => {}
         backend::ERROR_RESPONSE_TAG => return Err(error(body)),
-        backend::COPY_DONE_TAG => return Err(DatabaseError::passing("the server is closing the stream")),
+        backend::COPY_DONE_TAG => return Err(ClassifiedError::retriable("the server is closing the stream")),
         _ => return Ok(None),
     }
     let (kind, position) = (body.u8()?, Lsn(body.u64()?));
@@ -227,7 +226,7 @@ fn status(received: Lsn, flushed: Lsn, asks: bool) -> std::io::Result<BytesMut> 
 mod tests {
     use super::*;
 
-    fn read(tag: u8, body: &[u8]) -> Result<Option<(Item, bool)>, DatabaseError> {
+    fn read(tag: u8, body: &[u8]) -> Result<Option<(Item, bool)>, ClassifiedError> {
         item(Frame { tag, body: Bytes::copy_from_slice(body) })
     }
 
@@ -241,7 +240,7 @@ mod tests {
         for message in [change, alive] {
             assert!((0..17).all(|length| read(b'd', &message[..length]).is_err()));
         }
-        assert!(read(b'c', b"").unwrap_err().is_passing);
+        assert!(read(b'c', b"").unwrap_err().is_retriable());
         assert!(read(b'd', &[b'?'; 40]).is_err());
     }
 

@@ -12,7 +12,7 @@ use postgres_protocol::escape::escape_literal;
 use serde_json::json;
 
 use super::super::names::TableId;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::position::Position;
 use super::session::{Session, text};
 use super::settings::Settings;
@@ -92,7 +92,11 @@ impl Inventory {
 
 /// Returns the tables and the highest OID. Unlike `pg_publication_tables`, the query never waits for a table's lock.
 /// Warns of captured tables that were created since `before` and are not published.
-async fn read(session: &mut Session, settings: &Settings, before: Option<&Inventory>) -> Result<(Tables, u32), Halt> {
+async fn read(
+    session: &mut Session,
+    settings: &Settings,
+    before: Option<&Inventory>,
+) -> Result<(Tables, u32), CaptureError> {
     // FOR TABLES IN SCHEMA requires PostgreSQL 15.
     let of_schemas = match session.value("SELECT pg_catalog.to_regclass('pg_catalog.pg_publication_namespace')").await?
     {
@@ -132,7 +136,11 @@ async fn read(session: &mut Session, settings: &Settings, before: Option<&Invent
 }
 
 /// Updates the inventory of a position, and warns of the tables that have changed.
-pub(super) async fn update(session: &mut Session, settings: &Settings, position: &mut Position) -> Result<(), Halt> {
+pub(super) async fn update(
+    session: &mut Session,
+    settings: &Settings,
+    position: &mut Position,
+) -> Result<(), CaptureError> {
     let (tables, newest) = read(session, settings, position.inventory.as_deref()).await?;
     let changes = position.inventory.as_ref().map_or(Some(Vec::new()), |before| before.changes(&tables));
     if changes.is_none() {

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_connect_api::ClassifiedError;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::super::names::TableId;
 use super::super::shape::Operation;
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::publication::captured;
 use super::session::{Row, Session, text};
 use super::settings::Settings;
-use crate::database::DatabaseError;
 use crate::warnings;
 
 fn table(row: &Row, place: usize) -> Option<TableId> {
@@ -18,7 +18,7 @@ fn table(row: &Row, place: usize) -> Option<TableId> {
 }
 
 /// The partitions that match a condition, paired with each of their ancestors.
-async fn ancestors(session: &mut Session, condition: &str) -> Result<Vec<(TableId, TableId)>, DatabaseError> {
+async fn ancestors(session: &mut Session, condition: &str) -> Result<Vec<(TableId, TableId)>, ClassifiedError> {
     let sql = format!(
         "WITH RECURSIVE tree (child, parent) AS (SELECT inhrelid, inhparent FROM pg_catalog.pg_inherits WHERE {condition} \
          UNION ALL SELECT child, inhparent FROM tree JOIN pg_catalog.pg_inherits ON inhrelid = parent) \
@@ -31,7 +31,7 @@ async fn ancestors(session: &mut Session, condition: &str) -> Result<Vec<(TableI
 }
 
 /// Runs [`check`] if a table that is not captured is a partition of one that is. It may have been created recently.
-pub(super) async fn check_ignored(session: &mut Session, settings: &Settings, oid: u32) -> Result<(), Halt> {
+pub(super) async fn check_ignored(session: &mut Session, settings: &Settings, oid: u32) -> Result<(), CaptureError> {
     for (_, parent) in ancestors(session, &format!("inhrelid = {oid}")).await? {
         if settings.captures(&parent)? {
             return check(session, settings).await;
@@ -41,7 +41,7 @@ pub(super) async fn check_ignored(session: &mut Session, settings: &Settings, oi
 }
 
 /// Warns of captured tables whose rows a policy can hide from snapshots.
-pub(super) async fn check_row_security(session: &mut Session, settings: &Settings) -> Result<(), Halt> {
+pub(super) async fn check_row_security(session: &mut Session, settings: &Settings) -> Result<(), CaptureError> {
     let sql = "SELECT nspname, relname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
                WHERE relrowsecurity AND pg_catalog.row_security_active(c.oid)";
     for id in session.rows(sql).await?.iter().filter_map(|row| table(row, 0)) {
@@ -53,7 +53,7 @@ pub(super) async fn check_row_security(session: &mut Session, settings: &Setting
 }
 
 /// Reports the captured tables that would get a snapshot but no changes.
-pub(super) async fn check(session: &mut Session, settings: &Settings) -> Result<(), Halt> {
+pub(super) async fn check(session: &mut Session, settings: &Settings) -> Result<(), CaptureError> {
     let publication = &settings.publication;
     let sql = format!(
         "SELECT schemaname, tablename FROM pg_catalog.pg_publication_tables WHERE pubname = {}",
@@ -105,7 +105,7 @@ pub(super) async fn check(session: &mut Session, settings: &Settings) -> Result<
             && settings.tables.is_explicit()
             && relatives.iter().all(|(other, _)| !captured.contains(other))
         {
-            return Err(DatabaseError::lasting(format!(
+            return Err(ClassifiedError::needs_operator(format!(
                 "changes of table {id} are published under the names of its partitions, such as {other}, which are not \
                  captured. Add them to table.include.list, or run ALTER PUBLICATION {} SET \
                  (publish_via_partition_root = true) and take a snapshot of the table. \

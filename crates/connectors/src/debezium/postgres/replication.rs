@@ -1,9 +1,10 @@
 //! [`Replication`]: a connection in the mode of replication, up to the start of a stream.
 
+use ottla_connect_api::ClassifiedError;
+
 use super::address::Address;
 use super::connection::{Connection, Row};
 use super::frames::Frames;
-use crate::database::DatabaseError;
 
 /// The answer to START_REPLICATION: both sides send data from now on.
 const COPY_BOTH: u8 = b'W';
@@ -23,17 +24,17 @@ const PARAMETERS: [(&str, &str); 7] = [
 pub(super) struct Replication(Connection);
 
 impl Replication {
-    pub(super) async fn connect(address: &Address) -> Result<Self, DatabaseError> {
+    pub(super) async fn connect(address: &Address) -> Result<Self, ClassifiedError> {
         Connection::open(address, &PARAMETERS).await.map(Self)
     }
 
     /// Runs a command with a small result.
-    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, DatabaseError> {
+    pub(super) async fn query(&mut self, command: &str) -> Result<Vec<Row>, ClassifiedError> {
         self.0.query(command).await
     }
 
     /// Runs START_REPLICATION. The messages that follow are the stream's.
-    pub(super) async fn start(mut self, command: &str) -> Result<Frames, DatabaseError> {
+    pub(super) async fn start(mut self, command: &str) -> Result<Frames, ClassifiedError> {
         self.0.send(command).await?;
         self.0.expect(COPY_BOTH).await?;
         Ok(self.0.0)

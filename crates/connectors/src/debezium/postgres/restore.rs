@@ -3,6 +3,7 @@
 //! New writes reuse the positions that were already read. Once the WAL has passed the offset again, only the
 //! transactions between the slot's position and the offset reveal the restore.
 
+use ottla_connect_api::ClassifiedError;
 use ottla_protocol::hex;
 use postgres_protocol::escape::escape_literal;
 
@@ -14,11 +15,10 @@ use super::session::{QueryError, Session, text};
 use super::settings::Settings;
 use super::slot::{self, Kept};
 use super::watermark;
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// A [`LastCommit`] that identifies the server and the settings, but no transaction yet.
-pub(super) async fn origin(session: &mut Session, settings: &Settings) -> Result<LastCommit, DatabaseError> {
+pub(super) async fn origin(session: &mut Session, settings: &Settings) -> Result<LastCommit, ClassifiedError> {
     let started = session.value("SELECT pg_catalog.pg_postmaster_start_time()").await?;
     let started_us = started.and_then(|text| moment(&text, true)).unwrap_or_default();
     let mut options = settings.publication.clone();
@@ -33,7 +33,7 @@ pub(super) async fn evidence(
     settings: &Settings,
     position: &Position,
     kept: Option<Kept>,
-) -> Result<Option<String>, DatabaseError> {
+) -> Result<Option<String>, ClassifiedError> {
     let (stored, end) = (position.confirmable().unwrap_or_default().max(position.lsn), watermark::high(session).await?);
     if stored > end {
         // A standby may not have replayed the position yet.
@@ -55,7 +55,7 @@ pub(super) async fn evidence(
             Ok((found != expected).then(|| format!("its transactions before {until} are not those that were read")))
         }
         // A retry would exceed a limit again.
-        Err(QueryError { error, exceeds_limit: false }) if error.is_passing => Err(error),
+        Err(QueryError { error, exceeds_limit: false }) if error.is_retriable() => Err(error),
         Err(QueryError { error, .. }) => {
             tracing::warn!(%error, "cannot verify that the database was not restored since the stored offset");
             warnings::OFFSET_UNVERIFIED.report("");

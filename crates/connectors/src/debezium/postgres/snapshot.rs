@@ -1,5 +1,6 @@
 //! The snapshot: all rows of the captured tables as they were at one position of the log.
 
+use ottla_connect_api::ClassifiedError;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use super::super::names::TableId;
@@ -7,7 +8,7 @@ use super::super::records::Records;
 use super::super::signals::Request;
 use super::super::snapshot::{Marked, Rows, reads, select};
 use super::decode::{Cell, RelationColumn, Tuple};
-use super::halt::Halt;
+use super::error::CaptureError;
 use super::inventory;
 use super::lsn::Lsn;
 use super::moment::moment;
@@ -20,7 +21,6 @@ use super::settings::Settings;
 use super::slot::Exported;
 use super::table::{Declaration, Table};
 use super::types::Types;
-use crate::database::DatabaseError;
 use crate::selection::try_filter;
 
 /// Reads the tables. Returns the position after them.
@@ -29,7 +29,7 @@ pub(super) async fn take(
     exported: Option<&Exported>,
     records: &mut Records,
     settings: &Settings,
-) -> Result<Position, Halt> {
+) -> Result<Position, CaptureError> {
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
     if let Some(exported) = exported {
         session.execute(&format!("SET TRANSACTION SNAPSHOT {}", escape_literal(&exported.snapshot))).await?;
@@ -63,7 +63,7 @@ pub(super) async fn read_alone(
     records: &mut Records,
     position: &Position,
     settings: &Settings,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
     let mut position = position.clone();
     let query = |id: &TableId, names: &[&str]| {
@@ -81,7 +81,7 @@ async fn read(
     position: &mut Position,
     settings: &Settings,
     query: impl Fn(&TableId, &[&str]) -> String,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let (mut types, mut tables, mut read) = (Types::default(), Vec::new(), Rows::new());
     for id in ids {
         tracing::info!(table = %id, "taking a snapshot of a table");
@@ -110,7 +110,7 @@ async fn read(
 }
 
 /// The position of all rows.
-async fn start(session: &mut Session, exported: Option<&Exported>) -> Result<Position, DatabaseError> {
+async fn start(session: &mut Session, exported: Option<&Exported>) -> Result<Position, ClassifiedError> {
     let sql = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END, \
                CASE WHEN pg_is_in_recovery() THEN NULL ELSE txid_current() END, now()";
     let rows = session.rows(sql).await?;
@@ -132,7 +132,7 @@ async fn emit(
     position: &Position,
     records: &mut Records,
     settings: &Settings,
-) -> Result<(), Halt> {
+) -> Result<(), CaptureError> {
     let Some((number, cells, marker)) = row else { return Ok(()) };
     let Some(table) = tables.get(number) else { return Ok(()) };
     let bytes = cells.iter().map(|cell| if let Cell::Text(text) = cell { text.len() } else { 0 }).sum();

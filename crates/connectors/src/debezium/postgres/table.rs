@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::warnings::Warning;
+use ottla_connect_api::{ClassifiedError, DataError};
 use postgres_protocol::escape::escape_literal;
 
 use super::super::inexact::{EXCLUDE, MICROSECONDS};
@@ -18,7 +18,6 @@ use super::kind::{Kind, Words, kind_of};
 use super::session::{Session, text};
 use super::settings::Settings;
 use super::types::{Make, Type, Types};
-use crate::database::DatabaseError;
 use crate::warnings;
 
 /// A column as the catalog has it now.
@@ -45,7 +44,7 @@ pub(super) struct Declaration {
 
 impl Declaration {
     /// Reads what the catalog has of the table with a name.
-    pub(super) async fn read(session: &mut Session, id: &TableId) -> Result<Self, DatabaseError> {
+    pub(super) async fn read(session: &mut Session, id: &TableId) -> Result<Self, ClassifiedError> {
         let (schema, table) = (escape_literal(&id.schema), escape_literal(&id.table));
         let relation = format!(
             "(SELECT c.oid FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
@@ -55,11 +54,11 @@ impl Declaration {
     }
 
     /// The same for the table of some changes, which may have another name now, or be dropped.
-    pub(super) async fn read_changed(session: &mut Session, relation: &Relation) -> Result<Self, DatabaseError> {
+    pub(super) async fn read_changed(session: &mut Session, relation: &Relation) -> Result<Self, ClassifiedError> {
         Self::of(session, &relation.id.to_string()).await
     }
 
-    async fn of(session: &mut Session, relation: &str) -> Result<Self, DatabaseError> {
+    async fn of(session: &mut Session, relation: &str) -> Result<Self, ClassifiedError> {
         // PostgreSQL 11 has no attgenerated, so the name refers to the outer query there.
         let columns = format!(
             "SELECT attname, atttypid, atttypmod, attnotnull OR (typtype = 'd' AND typnotnull), \
@@ -102,6 +101,9 @@ impl Declaration {
         Ok(Self { columns, is_key_partial, is_key_deferrable, key: of_first.map(str::to_owned).collect() })
     }
 }
+
+const ENUM_ARRAY: &str = "an enum array must have one dimension and no NULL elements; change the column's type to text[], \
+                          or add it to column.exclude.list";
 
 /// A column whose values records have.
 #[derive(Debug)]
@@ -238,6 +240,7 @@ impl Table {
             (_, Cell::Unchanged, _) => warnings::UNAVAILABLE.remedy,
             (.., Kind::Numeric(..) | Kind::AnyNumeric | Kind::Money(_)) => "set decimal.handling.mode=string",
             (.., Kind::Moment(_)) if settings.forms.time == TimeMode::Nanoseconds => MICROSECONDS,
+            (.., Kind::Array(element)) if matches!(**element, Kind::Enum(_)) => ENUM_ARRAY,
             _ => EXCLUDE,
         };
         settings.common.on_failure.value(&self.id, &column.name, remedy)

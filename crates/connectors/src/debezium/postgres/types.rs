@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ottla_connect_api::ClassifiedError;
+
 use super::lists::array;
 use super::session::{Session, text};
-use crate::database::DatabaseError;
 
 /// Types with smaller numbers are PostgreSQL's own, and never change.
 const FIRST_OF_USERS: u32 = 16_384;
@@ -48,7 +49,7 @@ impl Types {
     }
 
     /// Reads types that are not known yet, and those that they are made of.
-    pub(super) async fn learn(&mut self, session: &mut Session, ids: &[u32]) -> Result<(), DatabaseError> {
+    pub(super) async fn learn(&mut self, session: &mut Session, ids: &[u32]) -> Result<(), ClassifiedError> {
         let mut wanted = ids.to_vec();
         for _ in 0..MAX_ROUNDS {
             wanted.retain(|id| !self.0.contains_key(id));

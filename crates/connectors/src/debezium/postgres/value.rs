@@ -70,7 +70,9 @@ impl Kind {
                 Value::Array(numbers.map(number).collect::<Option<_>>()?)
             }
             Self::Array(element) => {
-                let value = |text: Option<String>| text.map_or(Some(Value::Null), |text| element.value(&text, forms));
+                // The schema declares the elements of an enum array as required.
+                let null = (!matches!(**element, Self::Enum(_))).then_some(Value::Null);
+                let value = |text: Option<String>| text.map_or(null.clone(), |text| element.value(&text, forms));
                 Value::Array(array(text)?.into_iter().map(value).collect::<Option<_>>()?)
             }
         })

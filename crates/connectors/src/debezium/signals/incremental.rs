@@ -41,29 +41,29 @@ const VISIBILITY_BACKOFF: Duration = Duration::from_secs(2);
 /// The tables of a database.
 pub(crate) trait Tables: Dialect + Send {
     type Table: Debug + Send + Sync;
-    type Halt: Send;
+    type Error: Send;
 
     /// The captured tables.
-    fn captured(&mut self) -> impl Future<Output = Result<Vec<TableId>, Self::Halt>> + Send;
+    fn captured(&mut self) -> impl Future<Output = Result<Vec<TableId>, Self::Error>> + Send;
 
     /// Describes a table as it is now. A column may take the place of its key. `None` if there is no such table.
     fn describe(
         &mut self,
         id: &TableId,
         surrogate: Option<&str>,
-    ) -> impl Future<Output = Result<Option<Described<Self::Table>>, Self::Halt>> + Send;
+    ) -> impl Future<Output = Result<Option<Described<Self::Table>>, Self::Error>> + Send;
 
     fn rows(
         &mut self,
         table: &Described<Self::Table>,
         sql: &str,
-    ) -> impl Future<Output = Result<Vec<ChunkRow>, Self::Halt>> + Send;
+    ) -> impl Future<Output = Result<Vec<ChunkRow>, Self::Error>> + Send;
 
     /// Whether queries see the transactions that the stream has delivered. A commit is in the log before it is
     /// visible, for a long time if it waits for a synchronous replica. An earlier query would return outdated rows.
-    fn sees_stream(&mut self) -> impl Future<Output = Result<bool, Self::Halt>> + Send;
+    fn sees_stream(&mut self) -> impl Future<Output = Result<bool, Self::Error>> + Send;
 
-    fn execute(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Halt>> + Send;
+    fn execute(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
     /// The name of a table in SQL.
     fn quoted(id: &TableId) -> String;
@@ -71,7 +71,7 @@ pub(crate) trait Tables: Dialect + Send {
     fn shape(table: &Self::Table) -> &Shape;
 
     /// The cause of an error that lies in a statement, and not in the connection.
-    fn refusal(halt: &Self::Halt) -> Option<String>;
+    fn refusal(error: &Self::Error) -> Option<String>;
 }
 
 /// What is left to do after a signal.
@@ -169,7 +169,7 @@ impl<T> Snapshots<T> {
     }
 
     /// Does what a signal says. The rest is up to the caller.
-    pub(crate) async fn obey<D: Tables>(&mut self, signal: &Signal, tables: &mut D) -> Result<Step, D::Halt> {
+    pub(crate) async fn obey<D: Tables>(&mut self, signal: &Signal, tables: &mut D) -> Result<Step, D::Error> {
         let (id, kind) = (&signal.id, &signal.kind);
         let action = match signal.action() {
             Ok(Action::Open) => return Ok(Step::Done),
@@ -262,7 +262,7 @@ impl<T> Snapshots<T> {
     }
 
     /// Reads the next chunk between two watermarks.
-    pub(crate) async fn read<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Halt> {
+    pub(crate) async fn read<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Error> {
         if self.settings.is_read_only {
             return self.read_when_visible(tables).await;
         }
@@ -273,8 +273,8 @@ impl<T> Snapshots<T> {
         let open = format!(
             "INSERT INTO {signals} VALUES ('{chunk}-open', '{OPEN}', '{{\"openWindowTimestamp\": \"{opened}\"}}')"
         );
-        if let Err(halt) = tables.execute(&open).await {
-            let cause = D::refusal(&halt).ok_or(halt)?;
+        if let Err(error) = tables.execute(&open).await {
+            let cause = D::refusal(&error).ok_or(error)?;
             tracing::error!(
                 table = signals,
                 cause,
@@ -297,7 +297,7 @@ impl<T> Snapshots<T> {
         Ok(())
     }
 
-    async fn read_when_visible<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Halt> {
+    async fn read_when_visible<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Error> {
         for _ in 0..VISIBILITY_CHECKS {
             if tables.sees_stream().await? {
                 self.is_due = false;
@@ -311,13 +311,13 @@ impl<T> Snapshots<T> {
     }
 
     /// Fills the window from the first table that has rows left.
-    async fn fill_next<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Halt> {
+    async fn fill_next<D: Tables<Table = T>>(&mut self, tables: &mut D) -> Result<(), D::Error> {
         while let Some(wanted) = self.progress.tables.front().cloned() {
             match self.fill(&wanted, tables).await {
                 Ok(Ok(true)) => break,
                 Ok(Ok(false)) => tracing::info!(table = %wanted.id, "finished the incremental snapshot of a table"),
                 Ok(Err(cause)) => skip(&wanted, &cause),
-                Err(halt) => skip(&wanted, &D::refusal(&halt).ok_or(halt)?),
+                Err(error) => skip(&wanted, &D::refusal(&error).ok_or(error)?),
             }
             Arc::make_mut(&mut self.progress).next();
         }
@@ -341,7 +341,7 @@ impl<T> Snapshots<T> {
         &mut self,
         wanted: &Wanted,
         tables: &mut D,
-    ) -> Result<Result<bool, String>, D::Halt> {
+    ) -> Result<Result<bool, String>, D::Error> {
         let surrogate = wanted.surrogate.as_deref();
         let Some(described) = tables.describe(&wanted.id, surrogate).await? else {
             return Ok(Err("there is no such table".to_owned()));

@@ -71,8 +71,10 @@ impl OAuth2 {
         }
         // The address may have a password.
         let server = self.server.rsplit_once('@').map_or(self.server.as_str(), |(_, server)| server);
-        let failed = |cause: String| CatalogError::Passing(format!("failed to obtain a token from {server}: {cause}"));
-        let client = HttpClient::new(&self.server, None).map_err(|error| CatalogError::Lasting(error.to_string()))?;
+        let failed =
+            |cause: String| CatalogError::retriable(format!("failed to obtain a token from {server}: {cause}"));
+        let client =
+            HttpClient::new(&self.server, None).map_err(|error| CatalogError::needs_operator(error.to_string()))?;
         let (id, secret) = &self.credential;
         let mut form = vec![("grant_type", "client_credentials")];
         form.extend(id.as_deref().map(|id| ("client_id", id)));
@@ -86,15 +88,15 @@ impl OAuth2 {
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(header::ACCEPT, "application/json")
             .body(Bytes::from(form.join("&")))
-            .map_err(|error| CatalogError::Lasting(error.to_string()))?;
-        let (status, body) =
-            Box::pin(client.request(request, TIMEOUT)).await.map_err(|error| failed(error.to_string()))?;
-        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let Some(token) = answer["access_token"].as_str().filter(|_| status == 200) else {
+            .map_err(|error| CatalogError::needs_operator(error.to_string()))?;
+        let response =
+            Box::pin(client.request_full(request, TIMEOUT)).await.map_err(|error| failed(error.to_string()))?;
+        let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let Some(token) = answer["access_token"].as_str().filter(|_| response.status == 200) else {
             let cause = answer["error_description"].as_str().or_else(|| answer["error"].as_str()).unwrap_or_default();
-            let cause = format!("status {status} {cause}");
-            return Err(match status {
-                400..=499 => CatalogError::Lasting(format!("failed to obtain a token from {server}: {cause}")),
+            let cause = format!("status {} {cause}", response.status);
+            return Err(match response.status {
+                400.. => CatalogError::Failed(crate::retry::http_error(&response, failed(cause))),
                 _ => failed(cause),
             });
         };

@@ -46,7 +46,8 @@ impl HadoopCatalog {
             Err(error) => return Err(error.into()),
         };
         let json = serde_json::from_slice(&bytes);
-        let json = json.map_err(|error| CatalogError::Lasting(format!("{}: {error}", self.file(name, version))))?;
+        let json =
+            json.map_err(|error| CatalogError::needs_operator(format!("{}: {error}", self.file(name, version))))?;
         Ok(Some(Table { metadata: Metadata::new(json)?, files: self.files.clone(), version }))
     }
 
@@ -70,7 +71,7 @@ impl HadoopCatalog {
     pub(super) async fn load(&self, name: &TableName) -> Result<Table, CatalogError> {
         let hint = self.hint(name).await?;
         let mut newest = self.read(name, hint).await?.ok_or_else(|| {
-            CatalogError::Lasting(format!(
+            CatalogError::needs_operator(format!(
                 "{} is missing, although version-hint.text refers to it",
                 self.file(name, hint)
             ))
@@ -81,7 +82,7 @@ impl HadoopCatalog {
         // Other writers would give their next file a name that does not conflict with ours.
         if newest.metadata.property("write.metadata.compression-codec").is_some_and(|codec| codec != "none") {
             let cause = "write.metadata.compression-codec of the table must be none in a catalog of type hadoop";
-            return Err(CatalogError::Lasting(cause.to_owned()));
+            return Err(CatalogError::needs_operator(cause.to_owned()));
         }
         Ok(newest)
     }

@@ -7,7 +7,7 @@ pub(super) mod rest;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 
 use self::hadoop::HadoopCatalog;
 use self::rest::RestCatalog;
@@ -69,10 +69,18 @@ pub(super) enum CatalogError {
     Exists,
     /// The table has changed since it was read.
     Conflict(String),
-    /// The catalog cannot be reached, or is busy. It may have done what it was asked for.
-    Passing(String),
-    /// A person must mend the cause.
-    Lasting(String),
+    /// After a retriable error, the catalog may have applied the request.
+    Failed(ClassifiedError),
+}
+
+impl CatalogError {
+    pub(super) fn retriable(cause: impl fmt::Display) -> Self {
+        Self::Failed(ClassifiedError::retriable(cause))
+    }
+
+    pub(super) fn needs_operator(cause: impl fmt::Display) -> Self {
+        Self::Failed(ClassifiedError::needs_operator(cause))
+    }
 }
 
 impl fmt::Display for CatalogError {
@@ -80,14 +88,15 @@ impl fmt::Display for CatalogError {
         match self {
             Self::Missing => f.write_str("the table does not exist"),
             Self::Exists => f.write_str("the table already exists"),
-            Self::Conflict(cause) | Self::Passing(cause) | Self::Lasting(cause) => f.write_str(cause),
+            Self::Conflict(cause) => f.write_str(cause),
+            Self::Failed(error) => error.fmt(f),
         }
     }
 }
 
 impl From<DataError> for CatalogError {
     fn from(DataError(cause): DataError) -> Self {
-        Self::Lasting(cause)
+        Self::needs_operator(cause)
     }
 }
 
@@ -96,8 +105,8 @@ impl From<ottla_object_store::Error> for CatalogError {
     fn from(error: ottla_object_store::Error) -> Self {
         use ottla_object_store::Error::{PermissionDenied, Unauthenticated};
         match error {
-            PermissionDenied { .. } | Unauthenticated { .. } => Self::Lasting(error.to_string()),
-            _ => Self::Passing(error.to_string()),
+            PermissionDenied { .. } | Unauthenticated { .. } => Self::needs_operator(error.to_string()),
+            _ => Self::retriable(error.to_string()),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_http::{HttpClient, Method, Request, header, path_segment};
+use ottla_http::{FullResponse, HttpClient, Method, Request, header, path_segment};
 use serde_json::{Value, json};
 
 use super::access::{Access, TIMEOUT};
@@ -13,6 +13,7 @@ use super::{CatalogError, NewTable, Table, TableName};
 use crate::iceberg::files::{Files, MAX_METADATA};
 use crate::iceberg::format::metadata::Metadata;
 use crate::iceberg::format::update::Update;
+use crate::retry;
 
 /// Between the levels of a namespace, unless the server says otherwise.
 const SEPARATOR: &str = "%1F";
@@ -49,7 +50,7 @@ struct Server {
 }
 
 fn client(uri: &str) -> Result<HttpClient, CatalogError> {
-    let client = HttpClient::new(uri, None).map_err(|error| CatalogError::Lasting(error.to_string()))?;
+    let client = HttpClient::new(uri, None).map_err(|error| CatalogError::needs_operator(error.to_string()))?;
     Ok(client.with_largest_answer(usize::try_from(MAX_METADATA).unwrap_or(usize::MAX)))
 }
 
@@ -76,7 +77,7 @@ impl RestCatalog {
         let path = format!("/v1/config{}", query.unwrap_or_default());
         let answer = self.send(&first, Method::GET, &path, None).await.map_err(|error| match error {
             CatalogError::Missing => {
-                CatalogError::Lasting("no catalog with this name exists at iceberg.catalog.uri".to_owned())
+                CatalogError::needs_operator("no catalog with this name exists at iceberg.catalog.uri".to_owned())
             }
             error => error,
         })?;
@@ -124,18 +125,18 @@ impl RestCatalog {
                 request = request.header(header::CONTENT_TYPE, "application/json");
             }
             let content = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
-            let request = request.body(content).map_err(|error| CatalogError::Lasting(error.to_string()))?;
-            let answer = Box::pin(client.request(request, TIMEOUT)).await;
-            let (status, body) = answer.map_err(|error| match error.kind() {
-                io::ErrorKind::FileTooLarge => {
-                    CatalogError::Lasting(format!("{error}: use a query engine to expire snapshots of the table"))
-                }
-                _ => CatalogError::Passing(error.to_string()),
+            let request = request.body(content).map_err(|error| CatalogError::needs_operator(error.to_string()))?;
+            let answer = Box::pin(client.request_full(request, TIMEOUT)).await;
+            let response = answer.map_err(|error| match error.kind() {
+                io::ErrorKind::FileTooLarge => CatalogError::needs_operator(format!(
+                    "{error}: use a query engine to expire snapshots of the table"
+                )),
+                _ => CatalogError::retriable(error.to_string()),
             })?;
-            if matches!(status, 401 | 419) && std::mem::take(&mut may_renew) && self.options.access.renew() {
+            if matches!(response.status, 401 | 419) && std::mem::take(&mut may_renew) && self.options.access.renew() {
                 continue;
             }
-            return judge(status, &body);
+            return judge(&response);
         }
     }
 
@@ -157,7 +158,7 @@ impl RestCatalog {
         let signs = properties.get("s3.remote-signing-enabled").is_some_and(|value| value == "true");
         if signs && !properties.contains_key("s3.access-key-id") {
             let cause = "the catalog requires remote signing of S3 requests, which this connector does not support";
-            return Err(CatalogError::Lasting(cause.to_owned()));
+            return Err(CatalogError::needs_operator(cause.to_owned()));
         }
         Ok(Table { metadata, files: self.files.with(&BTreeMap::new(), &properties), version: 0 })
     }
@@ -189,7 +190,8 @@ impl RestCatalog {
             let path = format!("/v1{}/namespaces", server.prefix);
             match self.send(&server.client, Method::POST, &path, Some(&namespace)).await {
                 // It exists, or belongs to others, who made it.
-                Ok(_) | Err(CatalogError::Conflict(_) | CatalogError::Lasting(_)) => {}
+                Ok(_) | Err(CatalogError::Conflict(_)) => {}
+                Err(CatalogError::Failed(error)) if !error.is_retriable() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -221,22 +223,50 @@ impl RestCatalog {
 }
 
 /// What a response means.
-fn judge(status: u16, body: &[u8]) -> Result<Value, CatalogError> {
+fn judge(response: &FullResponse) -> Result<Value, CatalogError> {
+    let (status, body) = (response.status, &response.body);
     if (200..300).contains(&status) {
         if body.is_empty() {
             return Ok(Value::Null);
         }
         // Only a server that is another one answers so.
         return serde_json::from_slice(body)
-            .map_err(|error| CatalogError::Lasting(format!("the catalog response is not valid JSON: {error}")));
+            .map_err(|error| CatalogError::needs_operator(format!("the catalog response is not valid JSON: {error}")));
     }
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     let cause = answer["error"]["message"].as_str().unwrap_or_default();
     let cause = format!("the catalog returned status {status}: {cause}");
     Err(match status {
-        404 => CatalogError::Missing,
+        // Catalogs differ in the types of their errors, but a page that is not JSON comes from a proxy.
+        404 if answer.is_object() => CatalogError::Missing,
         409 => CatalogError::Conflict(cause),
-        429 | 500..=599 => CatalogError::Passing(cause),
-        _ => CatalogError::Lasting(cause),
+        _ => CatalogError::Failed(retry::http_error(response, cause)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ottla_connect_api::ErrorClass::{NeedsOperator, Retriable};
+
+    use super::*;
+
+    #[test]
+    fn only_the_catalog_can_report_that_a_table_is_missing() {
+        let retry_after = Some(Duration::from_secs(7));
+        let error = |status, body: &str| judge(&FullResponse { status, retry_after, body: body.into() }).unwrap_err();
+        assert_eq!(error(404, r#"{"error":{"type":"NoSuchTableException"}}"#), CatalogError::Missing);
+        for (status, class) in [
+            (404, NeedsOperator),
+            (400, NeedsOperator),
+            (403, NeedsOperator),
+            (408, Retriable),
+            (429, Retriable),
+            (503, Retriable),
+        ] {
+            let CatalogError::Failed(error) = error(status, "<html>") else { panic!("{status}") };
+            assert_eq!((error.class, error.retry_after), (class, retry_after), "{status}");
+        }
+    }
 }

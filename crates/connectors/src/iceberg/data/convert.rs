@@ -209,7 +209,15 @@ impl Walk<'_> {
             (_, Value::Struct(fields)) if fields.is_empty() => return Ok(()),
             (None, _) if self.evolves => {
                 let Some(kind) = infer::of_value(value) else { return Ok(()) };
-                self.edits.push(Edit::Add { parent: owner, field: Field::new(name, false, kind) });
+                // Several elements of a list can have the new field.
+                let added = self.edits.iter_mut().find_map(|edit| match edit {
+                    Edit::Add { parent, field } if *parent == owner && field.name == name => Some(field),
+                    _ => None,
+                });
+                match added {
+                    Some(field) => field.kind.include(kind),
+                    None => self.edits.push(Edit::Add { parent: owner, field: Field::new(name, false, kind) }),
+                }
             }
             // The columns for a schema were added before its first record, except for types that Iceberg lacks.
             (Some(schema), _) if self.evolves && infer::of_schema(schema, true).is_none() => {

@@ -73,7 +73,11 @@ fn of_value_at(value: &Value, depth: usize) -> Option<Type> {
         Value::Float32(_) | Value::Float64(_) => Type::Double,
         Value::Bytes(_) => Type::Binary,
         Value::Array(elements) => {
-            let element = elements.iter().find_map(|element| of_value_at(element, depth + 1))?;
+            let element =
+                elements.iter().filter_map(|element| of_value_at(element, depth + 1)).reduce(|mut all, next| {
+                    all.include(next);
+                    all
+                })?;
             Type::List(Box::new(Field::new("element", false, element)))
         }
         Value::Map(entries) => {
@@ -87,6 +91,25 @@ fn of_value_at(value: &Value, depth: usize) -> Option<Type> {
 }
 
 impl Type {
+    /// Widens an inferred type, so that it also holds the values of another one.
+    pub(crate) fn include(&mut self, other: Self) {
+        match (self, other) {
+            (Self::Struct(fields), Self::Struct(others)) => {
+                for other in others {
+                    match fields.iter_mut().find(|field| field.name == other.name) {
+                        Some(field) => field.kind.include(other.kind),
+                        None => fields.push(other),
+                    }
+                }
+            }
+            (Self::List(element), Self::List(other)) => element.kind.include(other.kind),
+            (this, other) if *this == other => {}
+            (this @ (Self::Long | Self::Double), Self::Long | Self::Double) => *this = Self::Double,
+            // A string column stores any value.
+            (this, _) => *this = Self::String,
+        }
+    }
+
     /// A struct without fields has no column.
     fn with_fields(self) -> Option<Self> {
         Some(self).filter(|kind| !kind.parts().is_empty())
@@ -136,5 +159,22 @@ mod tests {
         let names: Vec<(&str, String)> = fields.iter().map(|field| (field.name.as_str(), field.kind.name())).collect();
         assert_eq!(names, [("n", "long".to_owned()), ("list", "list".to_owned())]);
         assert_eq!(of_value(&Value::Array(Vec::new())), None);
+    }
+
+    #[test]
+    fn a_list_has_the_type_of_all_its_elements_in_any_order() {
+        let object = |name: &str, value| Value::Map(vec![(Value::String(name.to_owned()), value)]);
+        let list = |kind| Type::List(Box::new(Field::new("element", false, kind)));
+        let (whole, fraction) = (Value::Int64(1), Value::Float64(2.5));
+        for (one, other, expected) in [
+            (whole.clone(), fraction.clone(), Type::Double),
+            (whole.clone(), Value::Boolean(true), Type::String),
+            (Value::Array(vec![whole.clone()]), Value::Array(vec![fraction.clone()]), list(Type::Double)),
+            (object("p", whole), object("p", fraction), Type::Struct(vec![Field::new("p", false, Type::Double)])),
+        ] {
+            for elements in [vec![one.clone(), other.clone()], vec![other, Value::Null, one]] {
+                assert_eq!(of_value(&Value::Array(elements)), Some(list(expected.clone())));
+            }
+        }
     }
 }

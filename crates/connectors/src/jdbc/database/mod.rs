@@ -4,6 +4,7 @@ mod multi_row;
 mod mysql;
 mod numeric;
 mod postgres;
+mod rejection;
 mod sqlite;
 mod violation;
 
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
+use ottla_connect_api::ClassifiedError;
 use ottla_env::time;
 
 use self::mysql::Mysql;
@@ -25,7 +27,6 @@ use super::clock::Clock;
 use super::dialect::Dialect;
 use super::url::DatabaseUrl;
 use super::value::Cell;
-pub(crate) use crate::database::DatabaseError;
 
 /// After so many milliseconds without a statement, a connection is tested before the next one: a firewall may have
 /// forgotten it.
@@ -61,7 +62,7 @@ pub(super) struct Probe {
     /// The query takes this many of the write's first values.
     pub(super) parameters: usize,
     /// The error for such a write, unless it is allowed.
-    pub(super) rejection: Option<DatabaseError>,
+    pub(super) rejection: Option<ClassifiedError>,
     /// The number of such writes in the current transaction.
     pub(super) matches: AtomicU64,
 }
@@ -73,6 +74,15 @@ impl Probe {
     }
 }
 
+/// A successful write, by its place, that may not have stored its record as intended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// The statement has matched no row.
+    NoRow(usize),
+    /// So many upserts from this one on, which have the same SQL, have overwritten the row of another key.
+    OtherRows(usize, u64),
+}
+
 /// Nothing of a transaction is written: one of its statements has failed, or the transaction itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct WriteError {
@@ -81,11 +91,11 @@ pub(super) struct WriteError {
     /// The index of the rejected value in the statement, if it is known.
     pub(super) parameter: Option<usize>,
     pub(super) violation: Option<Violation>,
-    pub(super) cause: DatabaseError,
+    pub(super) cause: ClassifiedError,
 }
 
-impl From<DatabaseError> for WriteError {
-    fn from(cause: DatabaseError) -> Self {
+impl From<ClassifiedError> for WriteError {
+    fn from(cause: ClassifiedError) -> Self {
         Self { place: None, parameter: None, violation: None, cause }
     }
 }
@@ -135,7 +145,7 @@ pub(super) struct Column {
 /// The rows of a query, as they arrive.
 pub(super) struct Selected {
     pub(super) columns: Vec<Column>,
-    pub(super) rows: Pin<Box<dyn Stream<Item = Result<Vec<Cell>, DatabaseError>> + Send>>,
+    pub(super) rows: Pin<Box<dyn Stream<Item = Result<Vec<Cell>, ClassifiedError>> + Send>>,
 }
 
 impl std::fmt::Debug for Selected {
@@ -169,7 +179,7 @@ pub(super) enum Database {
 
 impl Database {
     /// Connects.
-    pub(super) async fn connect(url: &DatabaseUrl, credentials: &Credentials) -> Result<Self, DatabaseError> {
+    pub(super) async fn connect(url: &DatabaseUrl, credentials: &Credentials) -> Result<Self, ClassifiedError> {
         match url {
             DatabaseUrl::Postgres(url) => Postgres::connect(url, credentials).await.map(Self::Postgres),
             DatabaseUrl::Mysql(url) => Mysql::connect(url, credentials, false).await.map(Self::Mysql),
@@ -202,7 +212,7 @@ impl Database {
         writes: &Arc<[Write]>,
         range: Range<usize>,
         probes: Probes,
-    ) -> Result<(), WriteError> {
+    ) -> Result<Vec<Effect>, WriteError> {
         match self {
             Self::Postgres(database) => {
                 database.write(writes.get(range.clone()).unwrap_or_default(), range.start, &probes).await
@@ -236,7 +246,7 @@ impl Database {
     }
 
     /// Runs a statement without a result, such as CREATE TABLE.
-    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), DatabaseError> {
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), ClassifiedError> {
         match self {
             Self::Postgres(database) => database.execute(sql).await,
             Self::Mysql(database) => database.execute(sql).await,
@@ -248,8 +258,17 @@ impl Database {
         }
     }
 
+    /// Like [`Self::execute`], for a statement that is made for a record, which can therefore be at fault.
+    pub(super) async fn execute_for_record(&mut self, sql: &str) -> Result<(), WriteError> {
+        match self {
+            Self::Postgres(database) => database.execute_for_record(sql).await,
+            Self::Mysql(database) => database.execute_for_record(sql).await,
+            Self::Sqlite(_) => Ok(self.execute(sql).await?),
+        }
+    }
+
     /// Runs a query.
-    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, DatabaseError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, ClassifiedError> {
         match self {
             Self::Postgres(database) => database.select(sql, &parameters).await,
             Self::Mysql(database) => database.select(sql, &parameters).await,
@@ -272,9 +291,11 @@ impl Database {
         &mut self,
         sql: &str,
         parameters: Vec<Cell>,
-    ) -> Result<Vec<Vec<String>>, DatabaseError> {
+    ) -> Result<Vec<Vec<String>>, ClassifiedError> {
         match self {
-            Self::Postgres(database) => Ok(database.catalog(sql, &parameters).await?),
+            Self::Postgres(database) => {
+                database.catalog(sql, &parameters).await.map_err(crate::database::postgres::classify)
+            }
             Self::Sqlite(database) => database.catalog(sql, &parameters).await,
             Self::Mysql(_) => self.texts(sql, parameters).await,
         }
@@ -285,7 +306,7 @@ impl Database {
         &mut self,
         sql: &str,
         parameters: Vec<Cell>,
-    ) -> Result<Option<Vec<Vec<String>>>, DatabaseError> {
+    ) -> Result<Option<Vec<Vec<String>>>, ClassifiedError> {
         // In PostgreSQL, an error aborts the transaction, and COMMIT then rolls it back without an error.
         let needs_savepoint = matches!(self, Self::Postgres(database) if database.is_in_transaction());
         if needs_savepoint {
@@ -293,14 +314,18 @@ impl Database {
         }
         match self.catalog(sql, parameters).await {
             Ok(rows) => Ok(Some(rows)),
-            Err(error) if error.is_passing => Err(error),
+            Err(error) if error.is_retriable() => Err(error),
             Err(_) if needs_savepoint => self.execute("ROLLBACK TO optional_catalog").await.map(|()| None),
             Err(_) => Ok(None),
         }
     }
 
     /// Runs a query with a small result, and returns the texts of its rows.
-    pub(super) async fn texts(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Vec<Vec<String>>, DatabaseError> {
+    pub(super) async fn texts(
+        &mut self,
+        sql: &str,
+        parameters: Vec<Cell>,
+    ) -> Result<Vec<Vec<String>>, ClassifiedError> {
         let mut rows = self.select(sql, parameters).await?.rows;
         let mut texts = Vec::new();
         while let Some(row) = rows.next().await {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use ottla_connect_api::ClassifiedError;
 use ottla_env::{task, time};
 use tokio_postgres::types::{Format, FromSql, IsNull, Kind as Group, ToSql, Type, to_sql_checked};
 use tokio_postgres::{Client, Config, Error, NoTls, Row, Statement};
@@ -17,7 +18,9 @@ use super::super::clock::Clock;
 use super::super::url::ServerUrl;
 use super::super::value::Cell;
 use super::numeric::numeric;
-use super::{Column, Credentials, DatabaseError, Kind, Probes, Selected, Violation, Write, WriteError, multi_row};
+use super::{Column, Credentials, Effect, Kind, Probes, Selected, Write, WriteError, multi_row, rejection};
+use crate::database::postgres::classify;
+use crate::database::server_error;
 use crate::database::socket::{Tls, carried};
 
 /// Longest wait for a connection.
@@ -53,11 +56,11 @@ pub(crate) struct Postgres {
 
 impl Postgres {
     /// Connects to the first host that answers.
-    pub(super) async fn connect(url: &ServerUrl, credentials: &Credentials) -> Result<Self, DatabaseError> {
+    pub(super) async fn connect(url: &ServerUrl, credentials: &Credentials) -> Result<Self, ClassifiedError> {
         let tls = Tls::new(&url.parameters)?;
         let config = config(url, credentials);
         let mut causes = Vec::new();
-        let mut is_passing = true;
+        let mut is_retriable = true;
         for (host, port) in &url.hosts {
             let failure = match time::timeout(CONNECT_TIMEOUT, Self::open(&tls, &config, host, *port)).await {
                 Ok(Ok(mut connected)) => {
@@ -65,39 +68,48 @@ impl Postgres {
                     return Ok(connected);
                 }
                 Ok(Err(error)) => error,
-                Err(_) => DatabaseError::passing("no response"),
+                Err(_) => ClassifiedError::retriable("no response"),
             };
-            is_passing &= failure.is_passing;
+            is_retriable &= failure.is_retriable();
             causes.push(format!("{host}:{port}: {failure}"));
         }
-        Err(DatabaseError { message: format!("cannot connect to PostgreSQL at {}", causes.join("; ")), is_passing })
+        Err(server_error(is_retriable, format!("cannot connect to PostgreSQL at {}", causes.join("; "))))
     }
 
-    async fn open(tls: &Tls, config: &Config, host: &str, port: u16) -> Result<Self, DatabaseError> {
+    async fn open(tls: &Tls, config: &Config, host: &str, port: u16) -> Result<Self, ClassifiedError> {
         let (stream, carrying) = carried(tls.connect(host, port).await?);
         let carrying = task::spawn("postgres-socket", carrying);
         let opened = config.connect_raw(stream, NoTls).await;
-        let (client, connection) = opened.inspect_err(|_| carrying.abort())?;
+        let (client, connection) = opened.inspect_err(|_| carrying.abort()).map_err(classify)?;
         let connection = task::spawn("postgres-connection", async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "PostgreSQL connection failed");
             }
         });
         // Moments are read and written as UTC.
-        client.batch_execute("SET TIME ZONE 'UTC'").await?;
+        client.batch_execute("SET TIME ZONE 'UTC'").await.map_err(classify)?;
         let _connection = connection.abort_on_drop();
         let (prepared, multi_row) = (BTreeMap::new(), BTreeMap::new());
         Ok(Self { _connection, client, prepared, multi_row, clock: Clock::default(), is_in_transaction: false })
     }
 
     /// Runs a statement without values.
-    pub(super) async fn execute(&self, sql: &str) -> Result<(), DatabaseError> {
-        Ok(self.client.batch_execute(sql).await?)
+    pub(super) async fn execute(&self, sql: &str) -> Result<(), ClassifiedError> {
+        self.client.batch_execute(sql).await.map_err(classify)
+    }
+
+    pub(super) async fn execute_for_record(&self, sql: &str) -> Result<(), WriteError> {
+        self.client.batch_execute(sql).await.map_err(rejection::of_postgres)
     }
 
     /// Runs statements in one transaction. `first` is the place of the first one.
-    pub(super) async fn write(&mut self, writes: &[Write], first: usize, probes: &Probes) -> Result<(), WriteError> {
-        self.client.batch_execute(BEGIN).await.map_err(write_error)?;
+    pub(super) async fn write(
+        &mut self,
+        writes: &[Write],
+        first: usize,
+        probes: &Probes,
+    ) -> Result<Vec<Effect>, WriteError> {
+        self.execute(BEGIN).await?;
         self.is_in_transaction = true;
         let mut outcome = self.write_all(writes, first, probes, true).await;
         // Single rows show which record is at fault. They may also succeed, as two notations of the same key do.
@@ -110,9 +122,10 @@ impl Postgres {
             outcome = self.write_all(writes, first, probes, false).await;
         }
         if outcome.is_err() {
-            return outcome.and(self.end("ROLLBACK").await);
+            // The error of the write is the cause.
+            let _ = self.end("ROLLBACK").await;
         }
-        Ok(())
+        outcome
     }
 
     pub(super) fn is_in_transaction(&self) -> bool {
@@ -122,7 +135,7 @@ impl Postgres {
     /// Runs COMMIT or ROLLBACK.
     pub(super) async fn end(&mut self, sql: &str) -> Result<(), WriteError> {
         self.is_in_transaction = false;
-        self.client.batch_execute(sql).await.map_err(write_error)
+        self.client.batch_execute(sql).await.map_err(rejection::of_postgres)
     }
 
     /// An error has no place if it is that of a multi-row statement.
@@ -132,9 +145,9 @@ impl Postgres {
         first: usize,
         probes: &Probes,
         combines: bool,
-    ) -> Result<(), WriteError> {
-        let failed = |place, cause: Error| WriteError { place, ..write_error(cause) };
-        let mut next = first;
+    ) -> Result<Vec<Effect>, WriteError> {
+        let failed = |place, cause: Error| WriteError { place, ..rejection::of_postgres(cause) };
+        let (mut next, mut effects) = (first, Vec::new());
         for chunk in writes.chunks(PIPELINE) {
             let groups = if combines { multi_row::groups(chunk) } else { chunk.chunks(1).collect() };
             // Each write holds its statement, because the cache can evict it while the next ones are prepared.
@@ -172,12 +185,14 @@ impl Postgres {
             let outcomes = join_all(sent).await;
             for (outcome, &(_, _, place, probe)) in outcomes.into_iter().zip(&statements) {
                 let count = outcome.map_err(|cause| failed(place, cause))?;
-                if let (1.., Some(probe), Some(place)) = (count, probe, place) {
-                    probe.record_match(place)?;
+                match (count, probe, place) {
+                    (1.., Some(probe), Some(place)) => probe.record_match(place)?,
+                    (0, None, Some(place)) => effects.push(Effect::NoRow(place)),
+                    _ => {}
                 }
             }
         }
-        Ok(())
+        Ok(effects)
     }
 
     async fn prepare_multi_row(&mut self, write: &Write) -> Result<Statement, Error> {
@@ -218,9 +233,9 @@ impl Postgres {
     }
 
     /// Runs a query. Its rows arrive as they are taken.
-    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, DatabaseError> {
-        let statement = self.client.prepare(sql).await?;
-        let declared = self.declared(&statement).await?;
+    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, ClassifiedError> {
+        let statement = self.client.prepare(sql).await.map_err(classify)?;
+        let declared = self.declared(&statement).await.map_err(classify)?;
         let columns: Vec<Column> = statement
             .columns()
             .iter()
@@ -239,9 +254,9 @@ impl Postgres {
             .collect();
         let kinds: Vec<Kind> = columns.iter().map(|column| column.kind.clone()).collect();
         let parameters = self.clock.write(parameters, true);
-        let rows = self.client.query_raw(&statement, parameters.iter()).await?;
+        let rows = self.client.query_raw(&statement, parameters.iter()).await.map_err(classify)?;
         let clock = self.clock.clone();
-        let rows = rows.map_err(DatabaseError::from).map(move |row| cells(&row?, &kinds, &clock));
+        let rows = rows.map_err(classify).map(move |row| cells(&row?, &kinds, &clock));
         Ok(Selected { columns, rows: Box::pin(rows) })
     }
 
@@ -262,17 +277,6 @@ impl Postgres {
         let declared = |row: &Row| Ok(((row.try_get(0)?, row.try_get(1)?), (row.try_get(2)?, row.try_get(3)?)));
         rows.iter().map(declared).collect()
     }
-}
-
-fn write_error(error: Error) -> WriteError {
-    let (parameter, violation) = (rejected_parameter(&error), Violation::of_postgres(&error));
-    WriteError { place: None, parameter, violation, cause: error.into() }
-}
-
-/// The index of the value that the server could not parse, from a context such as `unnamed portal parameter $2`.
-fn rejected_parameter(error: &Error) -> Option<usize> {
-    let (_, rest) = error.as_db_error()?.where_()?.rsplit_once("portal parameter $")?;
-    rest.split(' ').next()?.parse::<usize>().ok()?.checked_sub(1)
 }
 
 /// Whether a parameter of a connection has an effect.
@@ -373,9 +377,9 @@ fn kind(column: &Type, modifier: i32) -> Kind {
     }
 }
 
-fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, DatabaseError> {
+fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, ClassifiedError> {
     let cell = |(place, kind): (usize, &Kind)| {
-        let Raw(Some(raw)) = row.try_get(place)? else { return Ok(Cell::Null) };
+        let Raw(Some(raw)) = row.try_get(place).map_err(classify)? else { return Ok(Cell::Null) };
         let column = row.columns().get(place);
         let base = column.map_or(&Type::TEXT, |column| match column.type_().kind() {
             Group::Domain(inner) => inner,
@@ -385,7 +389,7 @@ fn cells(row: &Row, kinds: &[Kind], clock: &Clock) -> Result<Vec<Cell>, Database
         let found = if *base == Type::TIMESTAMPTZ { found } else { found.map(|cell| clock.read(cell)) };
         found.ok_or_else(|| {
             let name = column.map_or("", |column| column.name());
-            DatabaseError::lasting(format!("cannot convert a value of column {name}"))
+            ClassifiedError::needs_operator(format!("cannot convert a value of column {name}"))
         })
     };
     kinds.iter().enumerate().map(cell).collect()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::poll_fn;
+use ottla_connect_api::ClassifiedError;
 use ottla_connect_api::data::{DAY_MS, Decimal};
 use ottla_env::task;
 use rusqlite::types::{Value, ValueRef};
@@ -13,14 +14,16 @@ use rusqlite::{Connection, ErrorCode, Row, Statement, params_from_iter};
 use tokio::sync::{mpsc, oneshot};
 
 use super::super::value::{Cell, parse_time, parse_timestamp, timestamp_ms, timestamp_us};
-use super::{Column, DatabaseError, Kind, Probes, Selected, Violation, Write, WriteError};
+use super::rejection::of_sqlite as write_error;
+use super::{Column, Effect, Kind, Probes, Selected, Write, WriteError};
+use crate::database::server_error;
 
 /// How long a statement waits for the transaction of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Rows on their way from the thread of a query.
 const MAX_ROWS: usize = if cfg!(test) { 2 } else { 256 };
 
-type Rows = mpsc::Sender<Result<Vec<Cell>, DatabaseError>>;
+type Rows = mpsc::Sender<Result<Vec<Cell>, ClassifiedError>>;
 
 /// An SQLite file.
 #[derive(Debug)]
@@ -30,21 +33,20 @@ pub(crate) struct Sqlite {
     connection: Option<Connection>,
 }
 
-impl From<rusqlite::Error> for DatabaseError {
-    fn from(error: rusqlite::Error) -> Self {
-        let code = error.sqlite_error_code();
-        let is_passing = matches!(
-            code,
-            Some(
-                ErrorCode::DatabaseBusy
-                    | ErrorCode::DatabaseLocked
-                    | ErrorCode::SystemIoFailure
-                    | ErrorCode::DiskFull
-                    | ErrorCode::CannotOpen
-            )
-        );
-        Self { message: error.to_string(), is_passing }
-    }
+/// Classifies an error that is not about one record.
+pub(super) fn classify(error: rusqlite::Error) -> ClassifiedError {
+    let code = error.sqlite_error_code();
+    let is_retriable = matches!(
+        code,
+        Some(
+            ErrorCode::DatabaseBusy
+                | ErrorCode::DatabaseLocked
+                | ErrorCode::SystemIoFailure
+                | ErrorCode::DiskFull
+                | ErrorCode::CannotOpen
+        )
+    );
+    server_error(is_retriable, error)
 }
 
 fn open(path: &Path) -> rusqlite::Result<Connection> {
@@ -58,10 +60,10 @@ fn open(path: &Path) -> rusqlite::Result<Connection> {
 
 impl Sqlite {
     /// Opens the file, or creates it.
-    pub(super) async fn open(path: &str) -> Result<Self, DatabaseError> {
+    pub(super) async fn open(path: &str) -> Result<Self, ClassifiedError> {
         let path = PathBuf::from(path);
         let file = path.clone();
-        let connection = task::blocking("sqlite-open", move || open(&file)).await?;
+        let connection = task::blocking("sqlite-open", move || open(&file)).await.map_err(classify)?;
         Ok(Self { path, connection: Some(connection) })
     }
 
@@ -71,7 +73,7 @@ impl Sqlite {
         writes: Arc<[Write]>,
         range: Range<usize>,
         probes: Probes,
-    ) -> Result<(), WriteError> {
+    ) -> Result<Vec<Effect>, WriteError> {
         let (path, connection) = (self.path.clone(), self.connection.take());
         // Blocking work outlives a canceled future, and would keep the database locked until the end of the batch.
         let (caller, _waiting) = oneshot::channel::<()>();
@@ -87,14 +89,19 @@ impl Sqlite {
 
     /// Runs COMMIT or ROLLBACK. An error closes the connection, which rolls back.
     pub(super) async fn end(&mut self, sql: &'static str) -> Result<(), WriteError> {
-        let connection = self.connection.take().ok_or_else(|| DatabaseError::passing("the connection is closed"))?;
+        let connection =
+            self.connection.take().ok_or_else(|| ClassifiedError::retriable("the connection is closed"))?;
         let ending = task::blocking("sqlite-end", move || connection.execute_batch(sql).map(|()| connection));
         self.connection = Some(ending.await.map_err(write_error)?);
         Ok(())
     }
 
     /// Runs a query for strings on the open connection. A new connection would parse the schema of every table.
-    pub(super) async fn catalog(&mut self, sql: &str, parameters: &[Cell]) -> Result<Vec<Vec<String>>, DatabaseError> {
+    pub(super) async fn catalog(
+        &mut self,
+        sql: &str,
+        parameters: &[Cell],
+    ) -> Result<Vec<Vec<String>>, ClassifiedError> {
         let values = parameters.iter().map(stored).collect::<Result<Vec<Value>, _>>()?;
         let (path, sql, connection) = (self.path.clone(), sql.to_owned(), self.connection.take());
         let reading = task::blocking("sqlite-catalog", move || {
@@ -105,13 +112,13 @@ impl Sqlite {
                 connection.prepare(&sql)?.query_map(params_from_iter(values), texts)?.collect();
             rows.map(|rows| (connection, rows))
         });
-        let (connection, rows) = reading.await?;
+        let (connection, rows) = reading.await.map_err(classify)?;
         self.connection = Some(connection);
         Ok(rows)
     }
 
     /// Runs a query on a thread and a connection of its own. The thread ends with the rows.
-    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, DatabaseError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: Vec<Cell>) -> Result<Selected, ClassifiedError> {
         let (described, columns) = oneshot::channel();
         let (sender, mut receiver) = mpsc::channel(MAX_ROWS);
         let (path, sql) = (self.path.clone(), sql.to_owned());
@@ -122,21 +129,17 @@ impl Sqlite {
                 let _ = failed.blocking_send(Err(error));
             }
         };
-        task::thread("sqlite-select", body).map_err(DatabaseError::passing)?;
+        task::thread("sqlite-select", body).map_err(ClassifiedError::retriable)?;
         match columns.await {
             Ok(columns) => {
                 Ok(Selected { columns, rows: Box::pin(poll_fn(move |context| receiver.poll_recv(context))) })
             }
             Err(_) => Err(match receiver.recv().await {
                 Some(Err(error)) => error,
-                _ => DatabaseError::lasting("the query ended without a result"),
+                _ => ClassifiedError::needs_operator("the query ended without a result"),
             }),
         }
     }
-}
-
-fn write_error(error: rusqlite::Error) -> WriteError {
-    WriteError { place: None, parameter: None, violation: Violation::of_sqlite(&error), cause: error.into() }
 }
 
 fn write(
@@ -145,7 +148,8 @@ fn write(
     range: Range<usize>,
     probes: &Probes,
     is_canceled: impl Fn() -> bool,
-) -> Result<(), WriteError> {
+) -> Result<Vec<Effect>, WriteError> {
+    let mut effects = Vec::new();
     // A later lock could fail while another process waits for ours.
     let mut transaction =
         connection.transaction_with_behavior(rusqlite::TransactionBehavior::Immediate).map_err(write_error)?;
@@ -153,7 +157,7 @@ fn write(
     let mut last_probe: Option<(&Arc<str>, Statement<'_>)> = None;
     for (place, write) in writes.iter().enumerate().take(range.end).skip(range.start) {
         if is_canceled() {
-            return Err(DatabaseError::passing("the write was canceled").into());
+            return Err(ClassifiedError::retriable("the write was canceled").into());
         }
         let failed = |error: WriteError| WriteError { place: Some(place), ..error };
         let mut statement = match last.take() {
@@ -161,7 +165,10 @@ fn write(
             _ => transaction.prepare(&write.sql).map_err(|error| failed(write_error(error)))?,
         };
         let values = write.cells.iter().enumerate().map(|(index, cell)| {
-            stored(cell).map_err(|cause| WriteError { parameter: Some(index), ..failed(cause.into()) })
+            stored(cell).map_err(|cause| WriteError {
+                parameter: Some(index),
+                ..failed(ClassifiedError::invalid_record(cause).into())
+            })
         });
         let values = values.collect::<Result<Vec<Value>, _>>()?;
         if let Some(probe) = probes.get(&place) {
@@ -175,16 +182,21 @@ fn write(
             }
             last_probe = Some((&probe.sql, query));
         }
+        // The total includes the changes by the trigger of a view.
+        let changes = transaction.total_changes();
         statement.execute(params_from_iter(values)).map_err(|error| failed(write_error(error)))?;
+        if transaction.total_changes() == changes {
+            effects.push(Effect::NoRow(place));
+        }
         last = Some((&write.sql, statement));
     }
     drop((last, last_probe));
     transaction.set_drop_behavior(rusqlite::DropBehavior::Ignore);
-    Ok(())
+    Ok(effects)
 }
 
 /// A value as SQLite stores it: moments are milliseconds, as in Java's driver.
-fn stored(cell: &Cell) -> Result<Value, DatabaseError> {
+fn stored(cell: &Cell) -> Result<Value, ClassifiedError> {
     Ok(match cell {
         Cell::Null => Value::Null,
         Cell::Boolean(value) => Value::Integer(i64::from(*value)),
@@ -196,7 +208,7 @@ fn stored(cell: &Cell) -> Result<Value, DatabaseError> {
         Cell::Bytes(value) => Value::Blob(value.to_vec()),
         Cell::Date(days) => Value::Integer(i64::from(*days) * DAY_MS),
         Cell::Time(us) | Cell::Timestamp(us) => Value::Integer(timestamp_ms(*us)),
-        Cell::Array(_) => return Err(DatabaseError::lasting("SQLite does not support arrays")),
+        Cell::Array(_) => return Err(ClassifiedError::needs_operator("SQLite does not support arrays")),
     })
 }
 
@@ -206,22 +218,24 @@ fn select(
     parameters: &[Cell],
     described: oneshot::Sender<Vec<Column>>,
     sender: &Rows,
-) -> Result<(), DatabaseError> {
-    let connection = open(path)?;
-    let mut statement = connection.prepare(sql)?;
+) -> Result<(), ClassifiedError> {
+    let connection = open(path).map_err(classify)?;
+    let mut statement = connection.prepare(sql).map_err(classify)?;
     // ATTACH and VACUUM INTO would open files outside `connector.allowed.paths`.
     if statement.column_count() == 0 {
-        return Err(DatabaseError::lasting("the query does not return any columns"));
+        return Err(ClassifiedError::needs_operator("the query does not return any columns"));
     }
-    let mut columns =
-        (0..statement.column_count()).map(|place| column(&statement, place)).collect::<Result<Vec<_>, _>>()?;
+    let mut columns = (0..statement.column_count())
+        .map(|place| column(&statement, place))
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(classify)?;
     let values = parameters.iter().map(stored).collect::<Result<Vec<Value>, _>>()?;
-    let mut rows = statement.query(params_from_iter(values))?;
-    let mut row = rows.next()?;
+    let mut rows = statement.query(params_from_iter(values)).map_err(classify)?;
+    let mut row = rows.next().map_err(classify)?;
     for (place, column) in columns.iter_mut().enumerate() {
         // An expression has no declared type: its first value tells.
         if let (Kind::Other(_), Some(row)) = (&column.kind, row) {
-            column.kind = kind_of(row.get_ref(place)?);
+            column.kind = kind_of(row.get_ref(place).map_err(classify)?);
         }
     }
     let names: Vec<(String, Kind)> = columns.iter().map(|c| (c.name.clone(), c.kind.clone())).collect();
@@ -232,7 +246,7 @@ fn select(
         if sender.blocking_send(cells(found, &names)).is_err() {
             return Ok(());
         }
-        row = rows.next()?;
+        row = rows.next().map_err(classify)?;
     }
     Ok(())
 }
@@ -291,12 +305,12 @@ fn kind_of(value: ValueRef<'_>) -> Kind {
     }
 }
 
-fn cells(row: &Row<'_>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, DatabaseError> {
+fn cells(row: &Row<'_>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, ClassifiedError> {
     let cell = |(place, (name, kind)): (usize, &(String, Kind))| {
-        let value = row.get_ref(place)?;
+        let value = row.get_ref(place).map_err(classify)?;
         cell(kind, value).ok_or_else(|| {
             let stored = value.data_type();
-            DatabaseError::lasting(format!(
+            ClassifiedError::needs_operator(format!(
                 "column {name} has a value of type {stored} that cannot be converted to {kind:?}"
             ))
         })

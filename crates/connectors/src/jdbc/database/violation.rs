@@ -8,6 +8,8 @@ pub(crate) enum Violation {
     /// A MySQL subquery returned several rows, which is how the sink's comparison of keys fails a statement.
     Cardinality,
     ForeignKey,
+    /// MySQL only: the table does not exist.
+    NoTable,
     /// Another row has the same values in a unique index.
     Duplicate,
     /// A value is invalid, too long or missing.
@@ -30,6 +32,7 @@ impl Violation {
         match error.code {
             1242 => Some(Self::Cardinality),
             1216 | 1217 | 1451 | 1452 => Some(Self::ForeignKey),
+            1146 => Some(Self::NoTable),
             1062 => Some(Self::Duplicate),
             1048 | 1265 | 1364..=1367 => Some(Self::Value),
             _ => error.state.starts_with("22").then_some(Self::Value),

@@ -1,6 +1,8 @@
 //! [`Definition`]: the columns and unique keys of a target table, read from the database's catalog.
 
-use super::super::database::{Database, DatabaseError};
+use ottla_connect_api::ClassifiedError;
+
+use super::super::database::Database;
 use super::super::dialect::{Dialect, Sql};
 use super::super::table::TableName;
 use super::super::value::Cell;
@@ -78,7 +80,7 @@ impl Definition {
         database: &mut Database,
         sql: Sql,
         table: &TableName,
-    ) -> Result<(Self, String), DatabaseError> {
+    ) -> Result<(Self, String), ClassifiedError> {
         let is_postgres = sql.dialect == Dialect::Postgres;
         // The signature is read first, so that the next comparison detects a concurrent change.
         let mut signature =
@@ -167,7 +169,7 @@ pub(super) async fn signatures(
     sql: Sql,
     tables: &[&TableName],
     has_plain: bool,
-) -> Result<Vec<String>, DatabaseError> {
+) -> Result<Vec<String>, ClassifiedError> {
     if tables.is_empty() {
         return Ok(Vec::new());
     }
@@ -181,7 +183,7 @@ pub(super) async fn signatures(
         }
         Database::Mysql(mysql) => match mysql.show_create(&Vec::from_iter(names)).await {
             Ok(statements) => Ok(statements.into_iter().map(mysql_signature).collect()),
-            Err(error) if error.is_passing => Err(error),
+            Err(error) if error.is_retriable() => Err(error),
             // A table is missing, or the user has only column privileges.
             Err(_) => Ok(vec![String::new(); tables.len()]),
         },
@@ -202,7 +204,10 @@ fn mysql_signature(statement: String) -> String {
 }
 
 /// The binary collation for the character set of a new MySQL table, if possible one that compares trailing spaces.
-pub(super) async fn key_collation(database: &mut Database, table: &TableName) -> Result<Option<String>, DatabaseError> {
+pub(super) async fn key_collation(
+    database: &mut Database,
+    table: &TableName,
+) -> Result<Option<String>, ClassifiedError> {
     if database.dialect() != Dialect::Mysql {
         return Ok(None);
     }

@@ -3,8 +3,9 @@
 //! `ON DUPLICATE KEY UPDATE` changes the row that conflicts in any unique index, and the default collations ignore
 //! case. Where the table makes this possible, the statement compares the keys and fails if they differ.
 
-use super::super::database::DatabaseError;
-use super::super::dialect::{Dialect, MYSQL_FAIL, Sql};
+use ottla_connect_api::ClassifiedError;
+
+use super::super::dialect::{Dialect, MYSQL_FAIL, MYSQL_OVERWRITES, Sql};
 use super::catalog::{Column, Definition};
 use super::settings::Settings;
 use crate::database::conversions::Loss;
@@ -30,7 +31,7 @@ impl KeyCheck<'_> {
     }
 
     /// The condition that the conflicting row of an upsert must meet, unless the table's indexes guarantee it.
-    pub(super) fn of_upsert(&self) -> Result<Option<String>, DatabaseError> {
+    pub(super) fn of_upsert(&self) -> Result<Option<String>, ClassifiedError> {
         if self.sql.dialect != Dialect::Mysql {
             return Ok(None);
         }
@@ -49,7 +50,7 @@ impl KeyCheck<'_> {
             self.settings.conversions.column(self.table, &columns.join(", ")).warn(warnings::SECONDARY_INDEX);
         }
         let mut other_row = String::new();
-        let mut conditions = Vec::new();
+        let (mut conditions, mut same_key) = (Vec::new(), Vec::new());
         for key in self.keys {
             let Some(column) = self.definition.column(self.sql, key) else { continue };
             let (name, whole) = (self.sql.name(key), (column.name.clone(), false));
@@ -58,6 +59,12 @@ impl KeyCheck<'_> {
             }
             // A view has no indexes in the catalog.
             let is_in_every_index = !indexes.is_empty() && indexes.iter().all(|index| index.contains(&whole));
+            if column.is_readable
+                && !is_in_every_index
+                && (allows_secondary || self.settings.conversions.allows(Loss::Key))
+            {
+                same_key.push(format!("{name}<=>VALUES({name})"));
+            }
             let condition = match self.compares_bytes(column) {
                 true => format!("CAST({name} AS BINARY)<=>CAST(VALUES({name}) AS BINARY)"),
                 false if is_in_every_index || allows_secondary => continue,
@@ -71,11 +78,15 @@ impl KeyCheck<'_> {
                 self.settings.conversions.column(self.table, key).warn(warnings::KEY_UNREADABLE);
             }
         }
-        Ok((!conditions.is_empty()).then(|| conditions.join(" AND ") + other_row.as_str()))
+        let check = (!conditions.is_empty()).then(|| format!("({}{other_row})", conditions.join(" AND ")));
+        // This term is always true.
+        let count =
+            (!same_key.is_empty()).then(|| format!("IF({},1,{1}:={1}+1)", same_key.join(" AND "), MYSQL_OVERWRITES));
+        Ok(check.into_iter().chain(count).reduce(|check, count| format!("{check} AND {count}")))
     }
 
     /// Without a unique index on the key, an upsert can add a second row for it.
-    fn require_unique_key(&self) -> Result<(), DatabaseError> {
+    fn require_unique_key(&self) -> Result<(), ClassifiedError> {
         let is_key = |(name, _): &(String, bool)| self.keys.iter().any(|key| key.eq_ignore_ascii_case(name));
         let indexes = &self.definition.unique_keys;
         if indexes.iter().any(|index| index.iter().all(is_key)) {
@@ -86,7 +97,7 @@ impl KeyCheck<'_> {
         // partitioned table must include the partitioning columns.
         let may_be_own = self.settings.creates && !self.definition.is_partitioned;
         if may_be_own && !self.settings.conversions.allows(Loss::Key) && !indexes.is_empty() {
-            return Err(DatabaseError::lasting(format!(
+            return Err(ClassifiedError::needs_operator(format!(
                 "table {table} has no unique index on the key columns ({keys}), so an upsert can duplicate a row: \
                  change its primary key with ALTER TABLE, or set auto.create=false if the key differs on purpose"
             )));

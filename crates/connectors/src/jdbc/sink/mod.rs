@@ -25,17 +25,17 @@ use std::time::Duration;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, SinkRecord};
 use ottla_connect_api::data::{Schema, Value};
-use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkResult};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 use ottla_env::time::{self, Instant};
 
-use super::database::{Database, DatabaseError, PAUSE_MS, Violation, Write, WriteError};
+use super::database::{Database, Effect, PAUSE_MS, Violation, Write, WriteError};
 use super::dialect::{Dialect, Sql};
 use crate::warnings;
 use layout::Layout;
 use settings::{InsertMode, KeyMode, Settings};
 use statement::Statement;
-use tables::{Obstacle, Table, Tables};
+use tables::{Table, Tables};
 
 /// The columns and the statement of the last record with a value, or of the last one without, of a topic.
 #[derive(Debug)]
@@ -79,6 +79,8 @@ pub(super) struct JdbcSinkTask {
     put_at: Instant,
     /// For how long a put may retry foreign key violations.
     foreign_key_timeout: Duration,
+    /// Whether the task has inserted rows since the last flush, which a restart would insert again.
+    has_inserted: bool,
 }
 
 impl Sink for JdbcSinkTask {
@@ -103,6 +105,7 @@ impl Sink for JdbcSinkTask {
     }
 
     fn flush(&mut self) -> Work<'_, SinkResult> {
+        self.has_inserted = false;
         Box::pin(async { Ok(Progress::default()) })
     }
 }
@@ -122,14 +125,19 @@ impl JdbcSinkTask {
             retries,
             put_at: Instant::now(),
             foreign_key_timeout: Duration::MAX,
+            has_inserted: false,
         })
     }
 
     /// Waits before the database is asked again, or returns the error after the last retry.
-    async fn wait(&mut self, error: DatabaseError) -> Result<(), DataError> {
-        self.database = None;
-        if !error.is_passing || self.retries <= 0 {
-            return Err(error.into());
+    async fn wait(&mut self, error: ClassifiedError) -> Result<(), SinkError> {
+        let is_of_statement = self.database.take().is_some() && !error.is_retriable();
+        if is_of_statement && self.has_inserted {
+            // Each automatic restart would insert the same rows before it fails again.
+            return Err(SinkError::Permanent(error.into()));
+        }
+        if !error.is_retriable() || self.retries <= 0 {
+            return Err(SinkError::Retriable(error.into()));
         }
         tracing::warn!(%error, retries = self.retries, "retrying the write after a delay");
         self.retries -= 1;
@@ -137,7 +145,7 @@ impl JdbcSinkTask {
         Ok(())
     }
 
-    async fn connected(&mut self) -> Result<&mut Database, DatabaseError> {
+    async fn connected(&mut self) -> Result<&mut Database, ClassifiedError> {
         let now = time::monotonic_ms();
         let has_paused = now - std::mem::replace(&mut self.used_ms, now) > PAUSE_MS;
         if has_paused
@@ -155,11 +163,11 @@ impl JdbcSinkTask {
             }
             self.database = Some(database);
         }
-        self.database.as_mut().ok_or_else(|| DatabaseError { message: "not connected".to_owned(), is_passing: true })
+        self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))
     }
 
     /// Detects changes to the tables whose writes [`Self::transact`] could not roll back.
-    async fn refresh(&mut self, records: &[SinkRecord]) -> Result<(), DatabaseError> {
+    async fn refresh(&mut self, records: &[SinkRecord]) -> Result<(), ClassifiedError> {
         let sql = Sql { dialect: self.connected().await?.dialect(), quotes: self.settings.access.quotes };
         if sql.dialect != Dialect::Mysql {
             return Ok(());
@@ -170,10 +178,10 @@ impl JdbcSinkTask {
             names.extend(known.map(|known| &known.statement.table.name));
         }
         names.retain(|name| self.tables.lacks_transactions(name));
-        let database = self.database.as_mut().ok_or_else(|| DatabaseError::passing("not connected"))?;
+        let database = self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))?;
         let refreshed = self.tables.refresh(database, sql, names).await;
-        if refreshed.as_ref().is_err_and(|error| !error.is_passing) {
-            // Reloading each table attributes the error, such as a revoked privilege, to that table's records.
+        if refreshed.as_ref().is_err_and(|error| !error.is_retriable()) {
+            // Reloading each table shows whether the error, such as a revoked privilege, still occurs.
             self.known.clear();
             return Ok(());
         }
@@ -181,7 +189,7 @@ impl JdbcSinkTask {
     }
 
     /// Writes records. `first` is the place of the first one among all that were put.
-    async fn write(&mut self, records: &[SinkRecord], first: usize) -> Result<(), DataError> {
+    async fn write(&mut self, records: &[SinkRecord], first: usize) -> Result<(), SinkError> {
         let mut next = first;
         while let Some(place) = self.write_until_altered(records.get(next - first..).unwrap_or_default(), next).await? {
             self.errant.retain(|errant| errant.place < place);
@@ -200,11 +208,11 @@ impl JdbcSinkTask {
         range: Range<usize>,
     ) -> Result<bool, WriteError> {
         let sql = Sql { dialect: self.connected().await?.dialect(), quotes: self.settings.access.quotes };
-        let database = self.database.as_mut().ok_or_else(|| DatabaseError::passing("not connected"))?;
+        let database = self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))?;
         let probes = range.clone().filter_map(|place| Some((place, places.get(place)?.1.probe.clone()?))).collect();
         let written = database.write(writes, range.clone(), probes).await;
         let end = match &written {
-            Err(error) if error.cause.is_passing => return Err(error.clone()),
+            Err(error) if error.cause.is_retriable() => return Err(error.clone()),
             Err(WriteError { place: Some(place), .. }) => place + 1,
             _ => range.end,
         };
@@ -212,16 +220,26 @@ impl JdbcSinkTask {
             places.iter().take(end).skip(range.start).map(|(_, statement)| &*statement.table).collect();
         used.dedup_by(|one, other| std::ptr::eq(*one, *other));
         let names = used.iter().map(|table| &table.name).collect();
-        // An error that also failed the write, such as a revoked privilege, is reported for the record.
+        // If the write has failed too, its error says more.
         if let Err(cause) = self.tables.refresh(database, sql, names).await
-            && (written.is_ok() || cause.is_passing)
+            && (written.is_ok() || cause.is_retriable())
         {
             self.database = None;
             return Err(cause.into());
         }
         let is_valid = used.iter().all(|table| self.tables.is_valid(table));
         match written {
-            Ok(()) => database.end(is_valid).await.map(|()| is_valid),
+            Ok(effects) => {
+                database.end(is_valid).await?;
+                self.has_inserted |= is_valid && self.settings.insert_mode == InsertMode::Insert;
+                for effect in effects.into_iter().filter(|_| is_valid) {
+                    let (Effect::NoRow(place) | Effect::OtherRows(place, _)) = effect;
+                    if let Some((_, statement)) = places.get(place) {
+                        statement.report(effect);
+                    }
+                }
+                Ok(is_valid)
+            }
             Err(error) if is_valid => Err(error),
             Err(_) => Ok(false),
         }
@@ -234,7 +252,7 @@ impl JdbcSinkTask {
     }
 
     /// If a table was altered, returns the place from which the records must be converted and written again.
-    async fn write_until_altered(&mut self, records: &[SinkRecord], first: usize) -> Result<Option<usize>, DataError> {
+    async fn write_until_altered(&mut self, records: &[SinkRecord], first: usize) -> Result<Option<usize>, SinkError> {
         self.tables.begin_batch();
         while let Err(error) = self.refresh(records).await {
             self.wait(error).await?;
@@ -248,7 +266,8 @@ impl JdbcSinkTask {
         let mut foreign_key_retries = self.settings.max_retries;
         while next < writes.len() {
             let written = self.transact(&writes, &places, next..end).await;
-            let may_be_committed = written.as_ref().map_or_else(|error| error.cause.is_passing, |is_valid| *is_valid);
+            let may_be_committed =
+                written.as_ref().map_or_else(|error| error.cause.is_retriable(), |is_valid| *is_valid);
             for (_, statement) in places.get(next..end).unwrap_or_default() {
                 statement.end_transaction(may_be_committed);
             }
@@ -262,8 +281,11 @@ impl JdbcSinkTask {
                 }
                 continue;
             };
-            if cause.is_passing || self.database.is_none() {
-                self.wait(cause).await?;
+            if !cause.is_invalid_record() {
+                let explained = place.filter(|_| !cause.is_retriable()).and_then(|place| {
+                    Some(places.get(place)?.1.explain(writes.get(place)?, parameter, violation, &cause))
+                });
+                self.wait(explained.map_or(cause, ClassifiedError::from)).await?;
                 continue;
             }
             // A task that fails or is stopped while it waits reads the batch again, so it must not commit a part of its
@@ -308,7 +330,7 @@ impl JdbcSinkTask {
                     self.errant.push(errant(next));
                     (next, end) = (next + 1, writes.len());
                 }
-                None => return Err(cause.into()),
+                None => return Err(SinkError::Retriable(cause.into())),
             }
         }
         Ok(None)
@@ -319,13 +341,13 @@ impl JdbcSinkTask {
         &mut self,
         records: &[SinkRecord],
         first: usize,
-    ) -> Result<(Arc<[Write]>, Vec<(usize, Arc<Statement>)>), DataError> {
+    ) -> Result<(Arc<[Write]>, Vec<(usize, Arc<Statement>)>), SinkError> {
         let (mut writes, mut places) = (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()));
         for (record, place) in records.iter().zip(first..) {
             let statement = loop {
                 match self.statement(record).await {
-                    Err(Obstacle::Database(error)) => self.wait(error).await?,
-                    Err(Obstacle::Record(cause)) => break Err(cause),
+                    Err(error) if error.is_invalid_record() => break Err(error.into()),
+                    Err(error) => self.wait(error).await?,
                     Ok(statement) => break Ok(statement),
                 }
             };
@@ -347,13 +369,13 @@ impl JdbcSinkTask {
     }
 
     /// The statement for a record. `None` if it would delete a row of a table that is missing.
-    async fn statement(&mut self, record: &SinkRecord) -> Result<Option<(Write, Arc<Statement>)>, Obstacle> {
+    async fn statement(&mut self, record: &SinkRecord) -> Result<Option<(Write, Arc<Statement>)>, ClassifiedError> {
         let is_tombstone = record.record.value.value == Value::Null;
         if is_tombstone && !self.settings.deletes {
             let cause = "it has no value, and delete.enabled is false. Set delete.enabled=true with \
                          pk.mode=record_key to delete its row, or discard such deletes with the Filter \
                          transformation and the RecordIsTombstone predicate";
-            return Err(DataError::new(cause).into());
+            return Err(ClassifiedError::invalid_record(cause));
         }
         let slot = usize::from(is_tombstone);
         // Headers may differ from record to record.
@@ -369,17 +391,16 @@ impl JdbcSinkTask {
         let Some(known) = self.learn(record, is_tombstone).await? else { return Ok(None) };
         let statement = Arc::clone(&known.statement);
         self.known.entry(record.record.topic.clone()).or_default()[slot] = Some(known);
-        Ok(Some((statement.bind(&self.settings, record)?, statement)))
+        Ok(Some((statement.bind(&self.settings, record).map_err(ClassifiedError::invalid_record)?, statement)))
     }
 
     /// Makes the table fit a record, and the statement for it and for others with its schemas.
-    async fn learn(&mut self, record: &SinkRecord, is_tombstone: bool) -> Result<Option<Known>, Obstacle> {
-        let layout = Layout::new(&self.settings, record)?;
+    async fn learn(&mut self, record: &SinkRecord, is_tombstone: bool) -> Result<Option<Known>, ClassifiedError> {
+        let layout = Layout::new(&self.settings, record).map_err(ClassifiedError::invalid_record)?;
         let name = self.settings.table_format.replace("${topic}", &record.record.topic);
         let quotes = self.settings.access.quotes;
-        // No record is at fault if there is no connection, whatever the cause.
-        self.connected().await.map_err(Obstacle::Database)?;
-        let database = self.database.as_mut().ok_or_else(|| DatabaseError::passing("not connected"))?;
+        self.connected().await?;
+        let database = self.database.as_mut().ok_or_else(|| ClassifiedError::retriable("not connected"))?;
         let table = tables::named(database, &name).await?;
         let sql = Sql { dialect: database.dialect(), quotes };
         self.settings.conversions.observe(&name, record.record.value.schema.as_ref().filter(|_| !is_tombstone));
@@ -388,6 +409,7 @@ impl JdbcSinkTask {
             false => self.tables.fit(database, &self.settings, &table, &layout).await?,
         };
         if is_tombstone && !table.exists() {
+            tables::confirm_missing(database, sql, &table.name).await?;
             if !self.settings.creates {
                 warnings::TABLE_MISSING.report(&name);
             }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::{Type, Value};
 use ottla_connect_api::warnings::Warning;
+use ottla_connect_api::{ClassifiedError, DataError};
 
-use super::super::database::{Database, DatabaseError, Probe, Violation, Write};
+use super::super::database::{Database, Effect, Probe, Violation, Write};
 use super::super::dialect::{MYSQL_FAIL, Sql};
 use super::super::value::Cell;
 use super::column::ColumnType;
@@ -16,10 +16,10 @@ use super::keys::KeyCheck;
 use super::layout::{Layout, Target};
 use super::notations;
 use super::settings::{InsertMode, Settings};
-use super::tables::{Obstacle, Table};
+use super::tables::Table;
 use crate::database::collisions::StoredKey;
 use crate::database::conversions::Loss;
-use crate::warnings::KEY_UNCHECKED;
+use crate::warnings::{KEY_UNCHECKED, ROW_OVERWRITTEN, UPDATE_UNMATCHED};
 
 const KEY_MERGED: Warning = Warning {
     code: "key_merged",
@@ -44,6 +44,7 @@ pub(super) struct Statement {
     /// See [`Write::multi_row_key`].
     multi_row_key: Option<usize>,
     pub(super) probe: Option<Arc<Probe>>,
+    is_update: bool,
 }
 
 impl Statement {
@@ -53,11 +54,13 @@ impl Statement {
         table: Arc<Table>,
         layout: Layout,
         deletes: bool,
-    ) -> Result<Self, Obstacle> {
+    ) -> Result<Self, ClassifiedError> {
         let (name, (keys, others)) = (table.name.to_string(), layout.names());
         let kind = |column: &&str| match table.definition.column(sql, column) {
             Some(column) => Ok(column.kind.clone()),
-            None => Err(DataError(format!("table {name} has no column {column}: add or rename it with ALTER TABLE"))),
+            None => Err(ClassifiedError::invalid_record(format!(
+                "table {name} has no column {column}: add or rename it with ALTER TABLE"
+            ))),
         };
         let types = keys.iter().chain(&others).map(kind).collect::<Result<_, _>>()?;
         let check = KeyCheck { settings, sql, table: &name, definition: &table.definition, keys: &keys };
@@ -65,9 +68,7 @@ impl Statement {
             _ if deletes => sql.delete(&table.name, &keys) + &check.of_where(deletes),
             InsertMode::Insert => sql.insert(&table.name, &keys, &others),
             // A mismatch of keys affects every record, so it fails the task regardless of errors.tolerance.
-            InsertMode::Upsert => {
-                sql.upsert(&table.name, &keys, &others, check.of_upsert().map_err(Obstacle::Database)?.as_deref())
-            }
+            InsertMode::Upsert => sql.upsert(&table.name, &keys, &others, check.of_upsert()?.as_deref()),
             InsertMode::Update => sql.update(&table.name, &keys, &others) + &check.of_where(deletes),
         };
         let multi_row_key = match settings.insert_mode {
@@ -76,7 +77,8 @@ impl Statement {
             InsertMode::Upsert => Some(keys.len()),
             InsertMode::Update => None,
         };
-        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe: None })
+        let is_update = !deletes && settings.insert_mode == InsertMode::Update;
+        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe: None, is_update })
     }
 
     /// Adds a probe if the table can treat different strings in the key as equal.
@@ -86,7 +88,7 @@ impl Statement {
         settings: &Settings,
         sql: Sql,
         deletes: bool,
-    ) -> Result<(), DatabaseError> {
+    ) -> Result<(), ClassifiedError> {
         if !deletes && settings.insert_mode == InsertMode::Insert {
             return Ok(());
         }
@@ -104,7 +106,7 @@ impl Statement {
              use a text type with a binary collation, or set allow.lossy.keys=true to change that row",
             keys.join(", ")
         );
-        let rejection = (!settings.conversions.allows(Loss::KeyDetail)).then(|| DatabaseError::lasting(cause));
+        let rejection = (!settings.conversions.allows(Loss::KeyDetail)).then(|| ClassifiedError::invalid_record(cause));
         // The user may lack a privilege that only the probe needs.
         match database.catalog(&query, vec![Cell::Null; keys.len()]).await {
             Ok(_) => {
@@ -113,7 +115,7 @@ impl Statement {
                 self.probe =
                     Some(Arc::new(Probe { sql: query.into(), parameters: keys.len(), rejection, matches: 0.into() }))
             }
-            Err(error) if error.is_passing => return Err(error),
+            Err(error) if error.is_retriable() => return Err(error),
             Err(_) => NOT_COMPARED.report(&self.key_name()),
         }
         Ok(())
@@ -124,6 +126,15 @@ impl Statement {
         let count = self.probe.as_ref().map_or(0, |probe| probe.matches.swap(0, Ordering::Relaxed));
         if count > 0 && may_be_committed {
             KEY_MERGED.report_many(&self.key_name(), count);
+        }
+    }
+
+    /// Reports a committed write that has not stored its record under its key.
+    pub(super) fn report(&self, effect: Effect) {
+        match effect {
+            Effect::NoRow(_) if self.is_update => UPDATE_UNMATCHED.report(&self.name),
+            Effect::NoRow(_) => {}
+            Effect::OtherRows(_, count) => ROW_OVERWRITTEN.report_many(&self.name, count),
         }
     }
 
@@ -219,7 +230,7 @@ impl Statement {
         write: &Write,
         parameter: Option<usize>,
         violation: Option<Violation>,
-        error: &DatabaseError,
+        error: &ClassifiedError,
     ) -> DataError {
         let (table, keys) = (&self.name, self.layout.names().0.join(", "));
         let overflow = || self.types.iter().zip(&write.cells).position(|(kind, cell)| kind.overflows(cell));

@@ -146,9 +146,8 @@ fn records_that_have_no_columns_name_the_cause() {
     let shop = Shop::new();
     let text = |text: &str| Value::String(text.to_owned());
     type Case<'c> = (&'c [(&'c str, &'c str)], Data, Data, &'c str);
-    let cases: [Case<'_>; 6] = [
+    let cases: [Case<'_>; 5] = [
         (&[], Data::NULL, Data::NULL, "delete.enabled is false"),
-        (&[], Data::NULL, order(1, "new"), "auto.create is false"),
         (&[], Data::NULL, Data { schema: None, value: text("{}") }, "schemas.enable=true"),
         (&UPSERT, Data::NULL, order(1, "new"), "no key"),
         (&[("pk.mode", "record_value"), ("pk.fields", "nr")], Data::NULL, order(1, "new"), "pk.fields specifies nr"),
@@ -171,8 +170,8 @@ fn a_name_with_a_database_before_the_schema_is_no_other_table() {
         let own = |format| [("auto.create", "true"), ("table.name.format", format)];
         for name in ["copy.main.${topic}", "copy.shop.main.${topic}"] {
             let mut task = shop.task(&own(name));
-            task.put(vec![record(0, Data::NULL, order(1, "new"))]).await.unwrap();
-            assert!(task.errant()[0].cause.to_string().contains("is not a table in this database"), "{name}");
+            let error = task.put(vec![record(0, Data::NULL, order(1, "new"))]).await.unwrap_err();
+            assert!(error.0.contains("is not a table in this database"), "{name}");
         }
         assert!(shop.rows("SELECT name FROM sqlite_schema").await.is_empty());
         shop.task(&own("main.${topic}")).put(vec![record(0, Data::NULL, order(1, "new"))]).await.unwrap();
@@ -295,5 +294,23 @@ fn assert_orphans_are_rejected(mode: &[(&str, &str)], max_poll_interval: Duratio
         time::timeout(Duration::from_secs(60), put).await.unwrap().unwrap();
         assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2]);
         assert_eq!(shop.rows("SELECT state FROM orders").await, ["new", "new"]);
+    });
+}
+
+#[test]
+fn an_error_about_the_table_rejects_no_record() {
+    let shop = Shop::new();
+    run(async {
+        let tolerant = ("errors.tolerance", "all");
+        let records = || vec![record(0, key(1), order(1, "new"))];
+        let mut task = shop.task(&[tolerant]);
+        assert!(task.put(records()).await.unwrap_err().0.contains("auto.create is false"));
+        assert!(!task.needs_user());
+        task.connected().await.unwrap().execute("CREATE TABLE orders (id INT, state TEXT)").await.unwrap();
+        let error = shop.task(&[&UPSERT[..], &[tolerant]].concat()).put(records()).await.unwrap_err();
+        assert!(error.0.contains("no unique index"), "{error}");
+        task.put(records()).await.unwrap();
+        task.connected().await.unwrap().execute("DROP TABLE orders").await.unwrap();
+        assert!(task.put(records()).await.is_err() && task.needs_user(), "a restart would repeat the first insert");
     });
 }

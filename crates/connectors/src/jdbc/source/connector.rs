@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Connector;
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Work};
 use ottla_env::time;
 
-use super::super::database::DatabaseError;
 use super::super::dialect::Dialect;
 use super::super::properties::{Access, CATALOG_PATTERN, SCHEMA_PATTERN, TABLE_POLL_INTERVAL, TABLE_TYPES, duration};
 use super::super::table::TableName;
@@ -58,7 +57,7 @@ impl JdbcTables {
         Ok(tables)
     }
 
-    async fn all(&self, schemas: &str, types: &[String]) -> Result<Vec<TableName>, DatabaseError> {
+    async fn all(&self, schemas: &str, types: &[String]) -> Result<Vec<TableName>, ClassifiedError> {
         let mut database = self.access.connect().await?;
         let kinds = |names: &[(&str, &str)]| {
             let wanted = names.iter().filter(|(name, _)| types.iter().any(|kind| kind == name));

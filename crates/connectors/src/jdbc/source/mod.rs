@@ -4,8 +4,10 @@ mod choice;
 pub(super) mod connector;
 mod fields;
 mod position;
+mod query;
 mod reader;
 pub(super) mod settings;
+mod tokens;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +17,11 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{OffsetReader, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record};
 use ottla_connect_api::warnings::diagnostics;
-use ottla_connect_api::{DataError, Health, Work};
+use ottla_connect_api::{ClassifiedError, DataError, Health, Work};
 use ottla_env::task::{self, AbortOnDrop};
 use ottla_env::time;
 
-use super::database::{Database, DatabaseError, PAUSE_MS, Selected};
+use super::database::{Database, PAUSE_MS, Selected};
 use super::table::TableName;
 use super::value::Cell;
 use crate::renamed::Stored;
@@ -46,7 +48,7 @@ struct Running {
 struct Started {
     reader: Reader,
     database: Option<Database>,
-    outcome: Result<(Arc<Fields>, Selected), QueryError>,
+    outcome: Result<(Arc<Fields>, Selected), ClassifiedError>,
 }
 
 /// Reads the rows of tables, or of a query, that are new since the last time.
@@ -149,15 +151,14 @@ impl JdbcSourceTask {
                 self.running = Some(Running { reader, fields, selected, held: None });
                 Ok(true)
             }
-            Err(QueryError::Database(error)) => self.postpone(reader, error).map(|()| false),
-            Err(QueryError::Data(error)) => Err(error),
+            Err(error) => self.postpone(reader, error).map(|()| false),
         }
     }
 
     /// Asks a database again later that is out of reach or busy.
-    fn postpone(&mut self, mut reader: Reader, error: DatabaseError) -> Result<(), DataError> {
+    fn postpone(&mut self, mut reader: Reader, error: ClassifiedError) -> Result<(), DataError> {
         self.database = None;
-        if !error.is_passing {
+        if !error.is_retriable() {
             return Err(error.into());
         }
         reader.has_failed = true;
@@ -231,22 +232,20 @@ async fn query(
 }
 
 impl Running {
-    /// Makes a record of the row that was held, and holds the next one. Without numbers, a position is passed only when
-    /// all rows with its timestamp are read.
+    /// Makes a record of the row that was held, and holds the next one. A position is passed only when all its rows are
+    /// read.
     fn take(&mut self, settings: &Settings, row: Option<Vec<Cell>>) -> Result<Option<SourceRecord>, DataError> {
         let next = match row {
             Some(row) => {
                 let position = self.reader.position_of(settings, &self.fields, &row)?;
+                self.reader.check_order(settings, self.held.as_ref().map(|(_, previous)| *previous), position)?;
                 Some((row, position))
             }
             None => None,
         };
         let held = std::mem::replace(&mut self.held, next);
         let Some((row, position)) = held else { return Ok(None) };
-        let is_apart = match &self.held {
-            Some((_, next)) => settings.mode.has_number || next.timestamp != position.timestamp,
-            None => true,
-        };
+        let is_apart = self.held.as_ref().is_none_or(|(_, next)| *next != position);
         let reader = &mut self.reader;
         if is_apart {
             reader.position = Some(position);
@@ -264,25 +263,6 @@ impl Running {
                 headers: Vec::new(),
             },
         }))
-    }
-}
-
-/// Why a query does not run.
-#[derive(Debug)]
-enum QueryError {
-    Database(DatabaseError),
-    Data(DataError),
-}
-
-impl From<DatabaseError> for QueryError {
-    fn from(error: DatabaseError) -> Self {
-        Self::Database(error)
-    }
-}
-
-impl From<DataError> for QueryError {
-    fn from(error: DataError) -> Self {
-        Self::Data(error)
     }
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures_util::StreamExt as _;
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::{OffsetReader, SourceKey};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 
 use super::super::clock::Clock;
@@ -13,9 +13,10 @@ use super::super::dialect::{Dialect, Sql};
 use super::super::table::TableName;
 use super::super::url::DatabaseUrl;
 use super::super::value::{Cell, DAY_US};
-use super::QueryError;
+
 use super::fields::{Fields, whole_number};
 use super::position::{self, Position};
+use super::query::{self, Form, Suffix};
 use super::settings::Settings;
 use crate::renamed::{self, Renamed, Stored};
 
@@ -33,6 +34,8 @@ pub(super) struct Reader {
     /// The columns with the time of the last change.
     timestamps: Vec<String>,
     fields: Option<Arc<Fields>>,
+    /// The form of the query that the database has accepted.
+    form: Option<Form>,
     /// Whether the column with the time of the last change has the time of the server's clock.
     is_local: bool,
     /// Whether the columns with the time of the last change are dates.
@@ -63,6 +66,7 @@ impl Reader {
             partition,
             position: None,
             fields: None,
+            form: None,
             is_local: false,
             has_dates: false,
             due_ms: 0,
@@ -76,7 +80,7 @@ impl Reader {
         database: &mut Database,
         settings: &Settings,
         offsets: &dyn OffsetReader,
-    ) -> Result<(Arc<Fields>, Selected), QueryError> {
+    ) -> Result<(Arc<Fields>, Selected), ClassifiedError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let position = match self.position {
             Some(position) => position,
@@ -86,21 +90,126 @@ impl Reader {
                 *self.position.insert(position)
             }
         };
-        let base = self.base(sql, settings);
-        let until = if settings.mode.has_timestamp {
-            Some(now(database, settings, self.is_local).await? - delay_us(settings))
-        } else {
-            None
+        let mut selected = match settings.mode.is_bulk() {
+            true => {
+                database
+                    .select(&query::whole(&self.base(sql, settings), &settings.suffix, sql.dialect), Vec::new())
+                    .await?
+            }
+            false => self.new_rows(database, settings, position).await?,
         };
-        let (condition, parameters) = self.condition(sql, &settings.access.credentials.clock, position, until);
-        let query = format!("{base}{condition} {}", settings.suffix);
-        let mut selected = database.select(query.trim_end(), parameters).await?;
         self.classify(&selected.columns);
-        if self.table.is_none() {
-            // An outer join has null in columns that are declared without.
-            selected.columns.iter_mut().for_each(|column| column.is_optional = true);
+        Ok((self.fields(settings, &mut selected.columns), selected))
+    }
+
+    /// Selects the rows after a position.
+    async fn new_rows(
+        &mut self,
+        database: &mut Database,
+        settings: &Settings,
+        position: Position,
+    ) -> Result<Selected, ClassifiedError> {
+        let suffix = Suffix::new(&settings.suffix, database.dialect()).map_err(ClassifiedError::needs_operator)?;
+        let until = match settings.mode.has_timestamp {
+            true => Some(now(database, settings, self.is_local).await? - delay_us(settings)),
+            false => None,
+        };
+        let clock = &settings.access.credentials.clock;
+        // A limit could end the result among rows with the same position, and the next query would skip the others. It
+        // therefore only determines the last position.
+        let mut last = None;
+        if let Some(last_row) = &suffix.last_row {
+            let clauses = |reader: &Self, sql| reader.condition(sql, clock, (position, None), until);
+            let mut selected =
+                self.select(database, settings, clauses, &format!("{} {last_row}", suffix.order)).await?;
+            self.classify(&selected.columns);
+            let fields = self.fields(settings, &mut selected.columns);
+            while let Some(row) = selected.rows.next().await {
+                last = Some(self.position_of(settings, &fields, &row?)?);
+            }
         }
-        Ok((self.fields(settings, &selected.columns), selected))
+        let clauses = |reader: &Self, sql| reader.condition(sql, clock, (position, last), until);
+        self.select(database, settings, clauses, &format!("{} {}", suffix.order, suffix.locks)).await
+    }
+
+    /// Runs the first form of the query that the database accepts, with a condition and a suffix.
+    async fn select(
+        &mut self,
+        database: &mut Database,
+        settings: &Settings,
+        condition: impl Fn(&Self, Sql) -> (String, Vec<Cell>),
+        suffix: &str,
+    ) -> Result<Selected, ClassifiedError> {
+        let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
+        let columns: Vec<&str> = self.number.iter().chain(&self.timestamps).map(String::as_str).collect();
+        let is_qualified = columns.iter().any(|column| column.contains('.'));
+        let forms = match &self.form {
+            Some(form) => vec![form.clone()],
+            None => query::forms(&self.base(sql, settings), &columns, sql.dialect),
+        };
+        let mut causes = Vec::new();
+        for form in forms.into_iter().filter(|form| self.table.is_none() || !form.is_subquery).collect::<Vec<_>>() {
+            let (condition, parameters) =
+                condition(self, Sql { quotes: sql.quotes || form.is_subquery && is_qualified, ..sql });
+            let statement = format!("{} {condition} {suffix}", form.prefix);
+            match database.select(&statement, parameters).await {
+                Ok(selected) => {
+                    self.form = Some(form);
+                    return Ok(selected);
+                }
+                Err(error) if error.is_retriable() => return Err(error),
+                Err(error) if settings.is_masked => causes.push(error.message),
+                Err(error) => causes.push(format!("{error} in: {}", statement.trim_end())),
+            }
+        }
+        Err(ClassifiedError::needs_operator(format!(
+            "the query for topic {} failed: {}",
+            self.topic,
+            causes.join("; ")
+        )))
+    }
+
+    /// Fails unless a row is after the position, and not before the `previous` row of its result.
+    pub(super) fn check_order(
+        &self,
+        settings: &Settings,
+        previous: Option<Position>,
+        row: Position,
+    ) -> Result<(), DataError> {
+        let (mode, clock) = (settings.mode, &settings.access.credentials.clock);
+        let mut start = self.position.unwrap_or_default();
+        if self.has_dates {
+            let midnight = |us: i64| clock.moment(clock.shown(us).div_euclid(DAY_US).saturating_mul(DAY_US));
+            start.timestamp = start.timestamp.map(midnight);
+        }
+        let key = |position: Position| {
+            (
+                mode.has_timestamp.then(|| position.timestamp.unwrap_or_default()),
+                mode.has_number.then(|| position.number.unwrap_or(-1)),
+            )
+        };
+        let is_in_order = previous.map_or(key(start) < key(row), |previous| key(previous) <= key(row));
+        // The database can order other times differently: local times when clocks change, and SQLite's rounded ones.
+        let is_uncertain = || {
+            row.timestamp.is_some_and(|us| {
+                let offset = |us: i64| clock.shown(us).saturating_sub(us);
+                let is_rounded = previous
+                    .and_then(|previous| previous.timestamp)
+                    .is_some_and(|previous| previous.abs_diff(us) <= 1_000);
+                offset(us.saturating_sub(DAY_US)) != offset(us.saturating_add(DAY_US))
+                    || is_rounded && matches!(settings.access.url, DatabaseUrl::Sqlite(_))
+            })
+        };
+        if mode.is_bulk() || is_in_order || is_uncertain() {
+            return Ok(());
+        }
+        let columns = self.timestamps.iter().chain(&self.number).map(String::as_str).collect::<Vec<_>>().join(", ");
+        Err(DataError(format!(
+            "the query for topic {} returned a row out of order or a second time, so rows could be lost or repeated: \
+             make sure that its result has exactly one column with each of these names, and that its values do not \
+             change during the query: {columns}",
+            self.topic
+        )))
     }
 
     fn classify(&mut self, columns: &[Column]) {
@@ -118,7 +227,11 @@ impl Reader {
         }
     }
 
-    fn fields(&mut self, settings: &Settings, columns: &[Column]) -> Arc<Fields> {
+    fn fields(&mut self, settings: &Settings, columns: &mut [Column]) -> Arc<Fields> {
+        if self.table.is_none() {
+            // An outer join has null in columns that are declared without.
+            columns.iter_mut().for_each(|column| column.is_optional = true);
+        }
         match &self.fields {
             Some(fields) if fields.are_of(columns) => Arc::clone(fields),
             _ => {
@@ -130,7 +243,7 @@ impl Reader {
     }
 
     /// Finds the column with growing numbers, and checks that the columns of the position are never null.
-    async fn inspect(&mut self, database: &mut Database, sql: Sql, settings: &Settings) -> Result<(), QueryError> {
+    async fn inspect(&mut self, database: &mut Database, sql: Sql, settings: &Settings) -> Result<(), ClassifiedError> {
         if self.table.is_none() || settings.mode.is_bulk() {
             return Ok(());
         }
@@ -196,11 +309,11 @@ impl Reader {
 
     /// The stored position, or that before the first row.
     async fn stored(
-        &self,
+        &mut self,
         database: &mut Database,
         settings: &Settings,
         offsets: &dyn OffsetReader,
-    ) -> Result<Position, QueryError> {
+    ) -> Result<Position, ClassifiedError> {
         for partition in self.partitions(settings) {
             if let Some(stored) = offsets.offset(&partition).await? {
                 let position = Position::read(&stored);
@@ -221,11 +334,11 @@ impl Reader {
     /// A position that Java may have stored. It has the time that MySQL's server shows, so the rows with a time tell
     /// whose it is. If they do not, rows come twice rather than never.
     async fn adopted(
-        &self,
+        &mut self,
         database: &mut Database,
         settings: &Settings,
         position: Position,
-    ) -> Result<Position, QueryError> {
+    ) -> Result<Position, ClassifiedError> {
         let sql = Sql { dialect: database.dialect(), quotes: settings.access.quotes };
         let Some(ours) = position.timestamp else { return Ok(position) };
         if sql.dialect != Dialect::Mysql || !settings.access.credentials.clock.is_utc() {
@@ -238,11 +351,15 @@ impl Reader {
         if javas == ours {
             return Ok(position);
         }
-        let changed = changed(sql, &self.timestamps);
-        let query = format!("{} WHERE {changed} = {} LIMIT 1", self.base(sql, settings), sql.place(1));
         let mut has = [false; 2];
         for (has, us) in has.iter_mut().zip([ours, javas]) {
-            *has = first(database, &query, Cell::Timestamp(us)).await?.is_some();
+            let condition = |reader: &Self, sql: Sql| {
+                (format!("{} = {}", changed(sql, &reader.timestamps), sql.place(1)), vec![Cell::Timestamp(us)])
+            };
+            let mut rows = self.select(database, settings, condition, "LIMIT 1").await?.rows;
+            while rows.next().await.transpose()?.is_some() {
+                *has = true;
+            }
         }
         let timestamp = match has {
             [true, false] => ours,
@@ -259,33 +376,45 @@ impl Reader {
         Ok(Position { timestamp: Some(timestamp), ..position })
     }
 
-    /// The condition for rows after a position, their order, and its values.
-    fn condition(&self, sql: Sql, clock: &Clock, position: Position, until: Option<i64>) -> (String, Vec<Cell>) {
-        let after = Cell::Whole(position.number.unwrap_or(-1));
-        let since = position.timestamp.unwrap_or_default();
-        let since = match i32::try_from(clock.shown(since).div_euclid(DAY_US)) {
-            // A date does not equal the start of its day if daylight saving time skips midnight.
-            Ok(days) if self.has_dates && position.number.is_some() => Cell::Date(days),
-            _ => Cell::Timestamp(since),
-        };
+    /// The condition for the rows after a position and up to a `last` one, their order, and its values.
+    fn condition(
+        &self,
+        sql: Sql,
+        clock: &Clock,
+        (after, last): (Position, Option<Position>),
+        until: Option<i64>,
+    ) -> (String, Vec<Cell>) {
         let number = self.number.as_ref().map(|number| sql.name(number));
-        let timestamp = until.map(|until| (changed(sql, &self.timestamps), Cell::Timestamp(until)));
-        let [one, two, three] = [1, 2, 3].map(|place| sql.place(place));
-        match (number, timestamp) {
-            (None, None) => (String::new(), Vec::new()),
-            (Some(number), None) => (format!(" WHERE {number} > {one} ORDER BY {number} ASC"), vec![after]),
-            (None, Some((changed, until))) => {
-                let condition = format!(" WHERE {changed} > {one} AND {changed} < {two} ORDER BY {changed} ASC");
-                (condition, vec![since, until])
-            }
-            (Some(number), Some((changed, until))) => {
-                let condition = format!(
-                    " WHERE {changed} < {two} AND (({changed} = {one} AND {number} > {three}) OR {changed} > {one}) \
-                     ORDER BY {changed}, {number} ASC"
-                );
-                (condition, vec![since, until, after])
-            }
+        let changed = until.map(|_| changed(sql, &self.timestamps));
+        let (mut terms, mut values) = (Vec::new(), Vec::new());
+        let mut place = |value| {
+            values.push(value);
+            sql.place(values.len())
+        };
+        for (position, strict, operator) in [(Some(after), ">", ">"), (last, "<", "<=")] {
+            let Some(position) = position else { continue };
+            let us = position.timestamp.unwrap_or_default();
+            let time = match i32::try_from(clock.shown(us).div_euclid(DAY_US)) {
+                // A date does not equal the start of its day if daylight saving time skips midnight.
+                Ok(days) if self.has_dates && position.number.is_some() => Cell::Date(days),
+                _ => Cell::Timestamp(us),
+            };
+            let id = Cell::Whole(position.number.unwrap_or(-1));
+            terms.extend(match (&changed, &number) {
+                (None, None) => None,
+                (None, Some(number)) => Some(format!("{number} {operator} {}", place(id))),
+                (Some(changed), None) => Some(format!("{changed} {operator} {}", place(time))),
+                (Some(changed), Some(number)) => {
+                    let (time, id) = (place(time), place(id));
+                    Some(format!("(({changed} = {time} AND {number} {operator} {id}) OR {changed} {strict} {time})"))
+                }
+            });
         }
+        if let (Some(changed), Some(until)) = (&changed, until) {
+            terms.push(format!("{changed} < {}", place(Cell::Timestamp(until))));
+        }
+        let order: Vec<String> = changed.into_iter().chain(number).collect();
+        (format!("{} ORDER BY {} ASC", terms.join(" AND "), order.join(", ")), values)
     }
 
     /// The position of a row.
@@ -351,7 +480,7 @@ fn is_local(timestamps: &[String], columns: &[Column]) -> bool {
 }
 
 /// The first value that a query with one parameter finds.
-async fn first(database: &mut Database, sql: &str, parameter: Cell) -> Result<Option<Cell>, QueryError> {
+async fn first(database: &mut Database, sql: &str, parameter: Cell) -> Result<Option<Cell>, ClassifiedError> {
     let mut rows = database.select(sql, vec![parameter]).await?.rows;
     let mut found = None;
     while let Some(row) = rows.next().await {
@@ -361,7 +490,7 @@ async fn first(database: &mut Database, sql: &str, parameter: Cell) -> Result<Op
 }
 
 /// The present by the clock of the database, in microseconds since 1970: in UTC, or in the time zone of the server.
-async fn now(database: &mut Database, settings: &Settings, is_local: bool) -> Result<i64, QueryError> {
+async fn now(database: &mut Database, settings: &Settings, is_local: bool) -> Result<i64, ClassifiedError> {
     if database.dialect() == Dialect::Mysql && !settings.access.credentials.clock.is_utc() {
         // The clock of the columns, which the connection reads in their time zone.
         if let Some(Cell::Timestamp(now)) =

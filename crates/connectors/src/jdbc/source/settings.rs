@@ -5,6 +5,7 @@ use std::time::Duration;
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::{Config, ConfigKey, InvalidConfig};
 
+use super::super::dialect::Dialect;
 use super::super::properties::{
     Access, BATCH_MAX_ROWS, INCREMENTING_COLUMN, INCREMENTING_MAPPING, MASKED_QUERY, MODE, NUMERIC_MAPPING,
     NUMERIC_PRECISION_MAPPING, POLL_INTERVAL, QUERY, QUERY_SUFFIX, TABLE_BLACKLIST, TABLE_EXCLUDE, TABLE_INCLUDE,
@@ -12,8 +13,10 @@ use super::super::properties::{
     VALIDATE_NON_NULL, duration,
 };
 use super::super::table::TableName;
+use super::super::url::DatabaseUrl;
 use super::choice::{Choice, Mapping};
 use super::fields::NumericMapping;
+use super::query::Suffix;
 
 /// `mode`: the columns by which a query knows the rows that are new.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +51,7 @@ pub(super) struct Settings {
     pub(super) delay: Duration,
     pub(super) validates: bool,
     pub(super) query: Option<String>,
+    pub(super) is_masked: bool,
     pub(super) suffix: String,
     pub(super) poll_interval: Duration,
     pub(super) max_rows: usize,
@@ -72,6 +76,7 @@ impl Settings {
             delay: duration(config, &TIMESTAMP_DELAY)?,
             validates: config.boolean(&VALIDATE_NON_NULL)?,
             query: query(config)?,
+            is_masked: text(&MASKED_QUERY)?.is_some(),
             suffix: config.string(&QUERY_SUFFIX)?,
             poll_interval: duration(config, &POLL_INTERVAL)?,
             max_rows: usize::try_from(config.int(&BATCH_MAX_ROWS)?).unwrap_or(1).max(1),
@@ -163,6 +168,14 @@ pub(in super::super) fn check(config: &Config) -> Vec<InvalidConfig> {
     }
     if mode.has_number && has_query && text(&INCREMENTING_COLUMN).is_empty() {
         invalid.push(config.invalid(&INCREMENTING_COLUMN, "this mode requires the incrementing column of the query"));
+    }
+    let dialect = match Access::new(config).map(|access| access.url) {
+        Ok(DatabaseUrl::Mysql(_) | DatabaseUrl::MariaDb(_)) => Dialect::Mysql,
+        Ok(DatabaseUrl::Sqlite(_)) => Dialect::Sqlite,
+        _ => Dialect::Postgres,
+    };
+    if let (false, Err(cause)) = (mode.is_bulk(), Suffix::new(&text(&QUERY_SUFFIX), dialect)) {
+        invalid.push(config.invalid(&QUERY_SUFFIX, cause));
     }
     if has_query && text(&TOPIC_PREFIX).is_empty() {
         invalid.push(config.invalid(&TOPIC_PREFIX, "required as the topic name for a query"));

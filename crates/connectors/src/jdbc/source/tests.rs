@@ -202,7 +202,7 @@ fn an_outage_lasts_until_the_query_succeeds() {
         let mut task =
             shop.task(&[("mode", "bulk"), ("query", "SELECT id FROM t"), ("connection.backoff.ms", "0")], &[]);
         let reader = task.idle.remove(0);
-        task.postpone(reader, DatabaseError::passing("connection refused")).unwrap();
+        task.postpone(reader, ClassifiedError::retriable("connection refused")).unwrap();
         assert!(task.health().outage().unwrap().1.contains("connection refused"));
         assert_eq!(task.poll().await, Ok(Vec::new()));
         assert_eq!((task.health().outage(), task.health().awaited()), (None, None));
@@ -228,5 +228,17 @@ fn records_follow_columns_that_change_between_queries() {
             assert_eq!(data.schema.unwrap().fields()[1].name, name);
             assert_eq!(data.value, Value::Struct(vec![Value::Int64(id), value]));
         }
+    });
+}
+
+#[test]
+fn a_row_that_is_not_after_the_position_fails_the_task() {
+    run(async {
+        let shop = Shop::new(&[ORDERS, "INSERT INTO orders (state) VALUES ('a'), ('b')"]).await;
+        // The condition refers to the constant, and the position to the first column.
+        let query = ("query", "SELECT id AS \"o.id\" FROM orders o, (SELECT 9 AS \"o.id\")");
+        let mut task = shop.task(&[("mode", "incrementing"), ("incrementing.column.name", "o.id"), query], &[]);
+        assert_eq!(ids(&task.poll().await.unwrap()), [1, 2]);
+        assert!(task.poll().await.unwrap_err().0.contains("a second time"));
     });
 }

@@ -17,7 +17,7 @@ use ottla_security::ssl::SslConfig;
 use ottla_security::{Secret, TlsClientConfig};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use super::Failure;
+use super::MongoError;
 use crate::mongodb::bson::{Bson, Document};
 use crate::mongodb::properties as keys;
 
@@ -134,13 +134,13 @@ impl Access {
     }
 
     /// The TLS of a connection. Reads the files again, since they may have been renewed.
-    pub(super) fn tls(&self) -> Result<Option<Arc<TlsClientConfig>>, Failure> {
+    pub(super) fn tls(&self) -> Result<Option<Arc<TlsClientConfig>>, MongoError> {
         let config = match self.address.tls {
             Tls::Off => return Ok(None),
             Tls::Unchecked => self.ssl.client_of_any_server(),
             Tls::Trusted | Tls::Verified => self.ssl.client(),
         };
-        config.map(Some).map_err(|error| Failure::lasting(error.to_string()))
+        config.map(Some).map_err(|error| MongoError::needs_operator(error.to_string()))
     }
 }
 
@@ -247,7 +247,7 @@ impl Address {
     }
 
     /// The options of the driver. Looks up the SRV and TXT records of `mongodb+srv://`.
-    pub(super) async fn resolve(&self) -> Result<ClientOptions, Failure> {
+    pub(super) async fn resolve(&self) -> Result<ClientOptions, MongoError> {
         let mut options = self.options.clone();
         options.hosts = self.hosts.iter().map(Into::into).collect();
         let mut source = if self.database.is_empty() { "admin".to_owned() } else { self.database.clone() };

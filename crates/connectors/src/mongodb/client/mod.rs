@@ -4,7 +4,7 @@
 //! are retried only once, and its bulk write needs MongoDB 8.0.
 
 mod address;
-mod failure;
+mod error;
 mod relay;
 
 use std::fmt;
@@ -22,7 +22,7 @@ use ottla_connect_api::connector::Guard;
 use ottla_env::time::{self, Instant};
 
 pub(super) use address::Access;
-pub(super) use failure::Failure;
+pub(super) use error::MongoError;
 use relay::Relay;
 
 use super::bson::{Bson, Document};
@@ -79,15 +79,15 @@ async fn wait<T>(
     relay: &Relay,
     timeout: Option<Duration>,
     operation: Work<'_, mongodb::error::Result<T>>,
-) -> Result<T, Failure> {
+) -> Result<T, MongoError> {
     let limit = timeout.unwrap_or_default();
     tokio::select! {
         biased;
         failure = relay.failed() => Err(failure),
-        outcome = operation => outcome.map_err(|error| Failure::of_driver(&error, &relay.causes())),
+        outcome = operation => outcome.map_err(|error| MongoError::of_driver(&error, &relay.causes())),
         () = time::sleep(limit), if timeout.is_some() => {
             relay.disconnect();
-            Err(Failure::passing(format!("the server did not respond within {} ms", limit.as_millis())))
+            Err(MongoError::retriable(format!("the server did not respond within {} ms", limit.as_millis())))
         }
     }
 }
@@ -104,7 +104,7 @@ impl Client {
     }
 
     /// Starts the driver if necessary.
-    async fn driver(&mut self) -> Result<(mongodb::Client, Arc<Relay>), Failure> {
+    async fn driver(&mut self) -> Result<(mongodb::Client, Arc<Relay>), MongoError> {
         if let Some(driver) = &self.driver {
             return Ok(driver.clone());
         }
@@ -114,7 +114,7 @@ impl Client {
     }
 
     /// Selects a server and logs in, so that the timeout of the next command does not include an election.
-    pub(super) async fn limits(&mut self) -> Result<Limits, Failure> {
+    pub(super) async fn limits(&mut self) -> Result<Limits, MongoError> {
         let until = self.deadline();
         loop {
             if let Some(limits) = self.limits {
@@ -127,7 +127,7 @@ impl Client {
         }
     }
 
-    async fn hello(&mut self) -> Result<Limits, Failure> {
+    async fn hello(&mut self) -> Result<Limits, MongoError> {
         let timeout = self.access.address.selection_timeout() + self.access.address.connect_timeout;
         let hello = self.send("admin", rawdoc! { "hello": 1 }, false, Some(timeout)).await?;
         let number = |name: &str| usize::try_from(hello.get(name)?.as_i64()?).ok();
@@ -146,7 +146,7 @@ impl Client {
         mut command: RawDocumentBuf,
         is_numbered: bool,
         timeout: Option<Duration>,
-    ) -> Result<Document, Failure> {
+    ) -> Result<Document, MongoError> {
         let (driver, relay) = self.driver().await?;
         if is_numbered {
             command.append(cstr!("txnNumber"), self.writes);
@@ -164,7 +164,7 @@ impl Client {
     }
 
     /// Runs an idempotent command, with retries after transient errors.
-    pub(super) async fn read(&mut self, database: &str, command: &Document) -> Result<Document, Failure> {
+    pub(super) async fn read(&mut self, database: &str, command: &Document) -> Result<Document, MongoError> {
         let until = self.deadline();
         loop {
             self.limits().await?;
@@ -175,8 +175,13 @@ impl Client {
         }
     }
 
+    /// Whether the server reports the results of writes.
+    pub(super) fn is_acknowledged(&self) -> bool {
+        self.access.address.write_concern.get("w").and_then(Bson::as_i64) != Some(0)
+    }
+
     /// Runs a write command. It is retried only where the server applies it once.
-    pub(super) async fn write(&mut self, database: &str, mut command: RawDocumentBuf) -> Result<Document, Failure> {
+    pub(super) async fn write(&mut self, database: &str, mut command: RawDocumentBuf) -> Result<Document, MongoError> {
         let until = self.deadline();
         self.writes += 1;
         if !self.access.address.write_concern.is_empty() {
@@ -186,7 +191,7 @@ impl Client {
             let repeats = self.limits().await?.has_retryable_writes && self.access.address.retries_writes;
             let answer = self.send(database, command.clone(), repeats, Some(self.access.address.write_timeout())).await;
             // The primary has written, and the other members have not confirmed it.
-            let unconfirmed = |answer: &Document| answer.get("writeConcernError")?.as_document().map(Failure::told);
+            let unconfirmed = |answer: &Document| answer.get("writeConcernError")?.as_document().map(MongoError::told);
             match answer.and_then(|answer| unconfirmed(&answer).map_or(Ok(answer), Err)) {
                 Err(failure) if repeats => self.before_retry(failure, until).await?,
                 answer => return answer,
@@ -202,7 +207,7 @@ impl Client {
         command: &Document,
         batch: i32,
         max_wait: Option<Duration>,
-    ) -> Result<Cursor, Failure> {
+    ) -> Result<Cursor, MongoError> {
         let (until, timeout) = (self.deadline(), self.access.address.socket_timeout);
         let mut options = RunCursorCommandOptions::default();
         options.selection_criteria = Some(self.access.address.preference.clone().into());
@@ -229,13 +234,13 @@ impl Client {
     }
 
     /// Pauses after a transient error, or returns the error.
-    async fn before_retry(&mut self, failure: Failure, until: Instant) -> Result<(), Failure> {
+    async fn before_retry(&mut self, failure: MongoError, until: Instant) -> Result<(), MongoError> {
         self.limits = None;
         // The driver keeps its pool after an error reply, but a proxy may lead to another server by now.
-        if let Some((_, relay)) = self.driver.as_ref().filter(|_| failure.is_passing && failure.code != 0) {
+        if let Some((_, relay)) = self.driver.as_ref().filter(|_| failure.is_retriable() && failure.code != 0) {
             relay.disconnect();
         }
-        if !failure.is_passing || Instant::now() >= until {
+        if !failure.is_retriable() || Instant::now() >= until {
             return Err(failure);
         }
         tracing::warn!(%failure, "retrying a MongoDB command");
@@ -266,14 +271,15 @@ impl Cursor {
     }
 
     /// The next batch; `None` after the last. The cursor must not be used after an error.
-    pub(super) async fn next(&mut self) -> Result<Option<Batch>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Batch>, MongoError> {
         let next = Box::pin(async { self.batches.next().await.transpose() });
         let Some(reply) = wait(&self.relay, self.timeout, next).await? else { return Ok(None) };
         let parse = |document: &mongodb::bson::RawDocument| Document::from_bytes(document.as_bytes());
         let mut documents = Vec::new();
         for document in reply.doc_slices()? {
             let document = document.ok().and_then(|document| document.as_document());
-            documents.push(parse(document.ok_or_else(|| Failure::lasting("the server sent a malformed batch"))?)?);
+            documents
+                .push(parse(document.ok_or_else(|| MongoError::needs_operator("the server sent a malformed batch"))?)?);
         }
         let cursor = reply.as_raw_document().get_document("cursor");
         let token = cursor.and_then(|cursor| cursor.get_document("postBatchResumeToken")).ok();
@@ -324,7 +330,7 @@ mod tests {
         })
     }
 
-    fn failure(options: &str, hello: &str) -> Failure {
+    fn failure(options: &str, hello: &str) -> MongoError {
         with_mock(options, hello, async |mut client, _| client.limits().await.unwrap_err())
     }
 
@@ -347,7 +353,7 @@ mod tests {
     #[test]
     fn a_server_that_does_not_answer_the_login_is_left() {
         let failure = failure("connectTimeoutMS=1000&serverSelectionTimeoutMS=0", "{}");
-        assert!(failure.is_passing, "{failure}");
+        assert!(failure.is_retriable(), "{failure}");
     }
 
     #[test]
@@ -355,6 +361,6 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let hello = format!("{{setName: 'rs', hosts: ['{}/member.sock']}}", directory.path().display());
         let failure = failure("replicaSet=rs", &hello);
-        assert!(failure.message.contains("Unix socket"), "{failure}");
+        assert!(failure.cause.message.contains("Unix socket"), "{failure}");
     }
 }

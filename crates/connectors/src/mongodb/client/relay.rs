@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Mutex, Semaphore, watch};
 
 use super::address::Host;
-use super::{Access, Failure, PAUSE, execute};
+use super::{Access, MongoError, PAUSE, execute};
 use crate::database::socket::{PIECE, connect_with, receive};
 
 /// The most connections, and the most servers whose errors are kept. The driver opens about three for each server.
@@ -39,13 +39,13 @@ const CONNECTED: [u8; 10] = [5, 0, 0, 1, 0, 0, 0, 0, 0, 0];
 /// Connection errors, which SOCKS5 cannot report to the driver.
 #[derive(Debug, Default)]
 struct Failures {
-    of_hosts: BTreeMap<Host, Failure>,
+    of_hosts: BTreeMap<Host, MongoError>,
     /// The driver connects to Unix sockets without the proxy.
     has_unix_socket: bool,
 }
 
 impl Failures {
-    fn add(&mut self, host: Host, failure: Failure) {
+    fn add(&mut self, host: Host, failure: MongoError) {
         if self.of_hosts.len() >= MAX_CONNECTIONS && !self.of_hosts.contains_key(&host) {
             // The driver retries the servers that it still uses, so their errors return.
             self.of_hosts.clear();
@@ -132,16 +132,19 @@ impl Relay {
     }
 
     /// Waits for an error that retries do not resolve, such as untrusted certificates of all configured hosts.
-    pub(super) async fn failed(&self) -> Failure {
+    pub(super) async fn failed(&self) -> MongoError {
         let hosts = &self.access.address.hosts;
         let is_permanent = |failures: &Failures| {
-            let has_failed = |host| failures.of_hosts.get(host).is_some_and(|failure: &Failure| !failure.is_passing);
+            let has_failed =
+                |host| failures.of_hosts.get(host).is_some_and(|failure: &MongoError| !failure.is_retriable());
             failures.has_unix_socket || !hosts.is_empty() && hosts.iter().all(has_failed)
         };
         if self.failures.subscribe().wait_for(is_permanent).await.is_ok_and(|failures| failures.has_unix_socket) {
-            return Failure::lasting("the replica set lists a Unix socket as a member, which is not supported");
+            return MongoError::needs_operator(
+                "the replica set lists a Unix socket as a member, which is not supported",
+            );
         }
-        Failure::lasting(self.causes().trim_end_matches("; "))
+        MongoError::needs_operator(self.causes().trim_end_matches("; "))
     }
 
     async fn listen(self: Arc<Self>, listener: TcpListener) {
@@ -189,10 +192,10 @@ impl Relay {
         Host::parse(&format!("{name}:{}", driver.read_u16().await?)).map_err(io::Error::other)
     }
 
-    async fn forward(&self, driver: &mut TcpStream, host: &Host) -> Result<(), Failure> {
+    async fn forward(&self, driver: &mut TcpStream, host: &Host) -> Result<(), MongoError> {
         let server = tokio::select! {
             server = self.reach(host) => server?,
-            _closed = driver.read_u8() => return Err(Failure::passing("the connection timed out")),
+            _closed = driver.read_u8() => return Err(MongoError::retriable("the connection timed out")),
         };
         self.failures.send_if_modified(|failures| failures.of_hosts.remove(host).is_some());
         driver.write_all(&CONNECTED).await?;
@@ -217,7 +220,7 @@ impl Relay {
 
     /// Connects to a server. A member in the connection string is reached at that address: behind a tunnel or in a
     /// container, the address that it advertises may be unreachable or belong to another server.
-    async fn reach(&self, host: &Host) -> Result<Box<Transport>, Failure> {
+    async fn reach(&self, host: &Host) -> Result<Box<Transport>, MongoError> {
         let address = &self.access.address;
         if address.hosts.contains(host) {
             return self.connect(host).await;
@@ -231,12 +234,12 @@ impl Relay {
             advertised.iter().find(|(_, name)| *name == host).map(|(seed, _)| seed.clone())
         };
         if let (None, Some(guard)) = (&seed, &self.guard) {
-            guard.check(&host.name, host.port).await.map_err(|refused| Failure::lasting(refused.0))?;
+            guard.check(&host.name, host.port).await.map_err(|refused| MongoError::needs_operator(refused.0))?;
         }
         self.connect(seed.as_ref().unwrap_or(host)).await
     }
 
-    async fn connect(&self, host: &Host) -> Result<Box<Transport>, Failure> {
+    async fn connect(&self, host: &Host) -> Result<Box<Transport>, MongoError> {
         Ok(Box::new(Box::pin(connect_with(&host.name, host.port, self.access.tls()?.as_ref())).await?))
     }
 
@@ -311,9 +314,9 @@ mod tests {
         let mut failures = Failures::default();
         for number in 0..=MAX_CONNECTIONS {
             let host = Host::parse(&format!("member{number}:1")).unwrap();
-            failures.add(host.clone(), Failure::passing("timeout"));
-            failures.add(host.clone(), Failure::lasting("untrusted certificate"));
-            assert!(!failures.of_hosts[&host].is_passing && failures.of_hosts.len() <= MAX_CONNECTIONS);
+            failures.add(host.clone(), MongoError::retriable("timeout"));
+            failures.add(host.clone(), MongoError::needs_operator("untrusted certificate"));
+            assert!(!failures.of_hosts[&host].is_retriable() && failures.of_hosts.len() <= MAX_CONNECTIONS);
         }
     }
 }

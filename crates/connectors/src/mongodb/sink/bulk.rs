@@ -7,7 +7,8 @@ use ottla_connect_api::DataError;
 use super::model::Model;
 use super::namespace::Namespace;
 use crate::mongodb::bson::{Bson, BsonError, Document};
-use crate::mongodb::client::{Client, Failure, Limits};
+use crate::mongodb::client::{Client, Limits, MongoError};
+use crate::warnings;
 
 /// The type and the index of a statement in its array, in bytes.
 const ELEMENT_HEADER: usize = 8;
@@ -77,9 +78,16 @@ pub(super) async fn write(
         let mut command = command.with("ordered", is_ordered).to_raw(0)?;
         command.append(first.field, bodies.iter().take(count).collect::<RawArrayBuf>());
         let answer = client.write(&namespace.database, command).await?;
+        let earlier = refused.len();
         let last = note(&answer, heads, &mut refused)?;
         // An ordered command ends with the first document that is refused.
         let done = last.filter(|_| is_ordered).map_or(count, |place| place + 1);
+        // `n` counts the matched and upserted documents.
+        let matched = answer.get("n").and_then(Bson::as_i64).and_then(|count| usize::try_from(count).ok());
+        let unmatched = matched.map_or(0, |matched| done.saturating_sub(refused.len() - earlier + matched));
+        if first.command == "update" && unmatched > 0 && client.is_acknowledged() {
+            warnings::UPDATE_UNMATCHED.report_many(&namespace.to_string(), unmatched as u64);
+        }
         (heads, bodies) = (heads.get(done..).unwrap_or_default(), bodies.get(done..).unwrap_or_default());
     }
     Ok(refused)
@@ -101,9 +109,9 @@ fn note(answer: &Document, heads: &[Head], refused: &mut Vec<(u64, DataError)>) 
     let mut last = None;
     for error in answer.get("writeErrors").and_then(Bson::as_array).unwrap_or_default() {
         let error = error.as_document().cloned().unwrap_or_default();
-        let failure = Failure::told(&error);
+        let failure = MongoError::of_write(&error);
         last = error.get("index").and_then(Bson::as_i64).and_then(|place| usize::try_from(place).ok());
-        let head = last.and_then(|place| heads.get(place)).filter(|_| !failure.is_passing);
+        let head = last.and_then(|place| heads.get(place)).filter(|_| failure.is_invalid_record());
         match head {
             Some(head) => refused.push((head.record, failure.into())),
             None => return Err(failure.into()),

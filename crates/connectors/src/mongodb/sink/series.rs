@@ -6,7 +6,7 @@ use ottla_connect_api::DataError;
 
 use super::namespace::Namespace;
 use crate::mongodb::bson::{Bson, Document};
-use crate::mongodb::client::{Client, Failure};
+use crate::mongodb::client::{Client, MongoError};
 
 /// The error of a collection that exists.
 const EXISTS: i64 = 48;
@@ -37,7 +37,7 @@ impl Series {
         }
         match client.read(&namespace.database, &self.create(&namespace.collection)).await {
             Ok(_) => {}
-            Err(Failure { code: EXISTS, .. }) => self.check(client, namespace).await?,
+            Err(MongoError { code: EXISTS, .. }) => self.check(client, namespace).await?,
             Err(failure) => return Err(DataError(format!("failed to create {namespace}: {failure}"))),
         }
         known.insert(namespace.clone());

@@ -9,8 +9,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::OffsetReader;
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time::{self, Instant};
 
 use super::copy::Copier;
@@ -20,7 +20,7 @@ use super::settings::{Existing, Settings, Start};
 use super::stream::{self, Position};
 use crate::capture_task::{Closed, Output};
 use crate::mongodb::bson::{Bson, Document};
-use crate::mongodb::client::{Client, Cursor, Failure};
+use crate::mongodb::client::{Client, Cursor, MongoError};
 use crate::warnings;
 
 /// The database of a sharded cluster does not exist yet.
@@ -46,27 +46,27 @@ const MAX_TIMEOUT_FACTOR: u32 = 1_024;
 
 /// Why the work ends.
 #[derive(Debug)]
-pub(super) enum Halt {
+pub(super) enum CaptureError {
     /// The worker wants no more records.
     Closed,
-    Failed(Failure),
+    Failed(MongoError),
     /// A record cannot be made.
     Data(DataError),
 }
 
-impl From<Closed> for Halt {
+impl From<Closed> for CaptureError {
     fn from(_: Closed) -> Self {
         Self::Closed
     }
 }
 
-impl From<Failure> for Halt {
-    fn from(failure: Failure) -> Self {
+impl From<MongoError> for CaptureError {
+    fn from(failure: MongoError) -> Self {
         Self::Failed(failure)
     }
 }
 
-impl From<DataError> for Halt {
+impl From<DataError> for CaptureError {
     fn from(error: DataError) -> Self {
         Self::Data(error)
     }
@@ -128,57 +128,59 @@ pub(super) async fn capture(
         (None, Start::Latest) => None,
     };
     match work.run(copies).await {
-        Halt::Closed => Ok(()),
-        Halt::Failed(failure) if LOST.contains(&failure.code) => {
+        CaptureError::Closed => Ok(()),
+        CaptureError::Failed(failure) if LOST.contains(&failure.code) => {
             work.output.need_user();
             Err(DataError(format!("{failure}: {LOST_ADVICE}")))
         }
-        Halt::Failed(failure) if failure.code == TOO_LARGE || (work.splits && failure.code == UNKNOWN_STAGE) => {
+        CaptureError::Failed(failure)
+            if failure.code == TOO_LARGE || (work.splits && failure.code == UNKNOWN_STAGE) =>
+        {
             work.output.need_user();
             Err(DataError(format!("{failure}: {TOO_LARGE_ADVICE}")))
         }
-        Halt::Failed(failure) => Err(failure.into()),
-        Halt::Data(error) => Err(error),
+        CaptureError::Failed(failure) => Err(failure.into()),
+        CaptureError::Data(error) => Err(error),
     }
 }
 
 impl Work {
-    async fn run(&mut self, copies: Option<Existing>) -> Halt {
+    async fn run(&mut self, copies: Option<Existing>) -> CaptureError {
         if let Some(existing) = copies
-            && let Err(halt) = self.copy(&existing).await
+            && let Err(error) = self.copy(&existing).await
         {
-            return halt;
+            return error;
         }
         loop {
             match self.follow().await {
                 Ok(()) => {}
-                Err(Halt::Failed(failure)) if failure.is_passing => {
+                Err(CaptureError::Failed(failure)) if failure.is_retriable() => {
                     self.output.health.blocked(&failure);
                     tracing::warn!(%failure, "resuming the change stream after its last event");
                     time::sleep(PAUSE).await;
                 }
-                Err(Halt::Failed(failure)) if failure.code == TOO_LARGE && !self.splits => {
+                Err(CaptureError::Failed(failure)) if failure.code == TOO_LARGE && !self.splits => {
                     tracing::info!(%failure, "reopening the change stream to read large events in fragments");
                     self.settings
                         .stages
                         .push(Bson::Document(Document::default().with(fragments::STAGE, Document::default())));
                     self.splits = true;
                 }
-                Err(Halt::Failed(failure)) if self.settings.is_tolerant && LOST.contains(&failure.code) => {
+                Err(CaptureError::Failed(failure)) if self.settings.is_tolerant && LOST.contains(&failure.code) => {
                     tracing::error!(%failure, "skipping the change stream to the current time; all changes since its offset are lost");
                     warnings::MONGODB_GAP.report("");
                     self.position = Position::Now;
                 }
-                Err(halt) => return halt,
+                Err(error) => return error,
             }
         }
     }
 
     /// Opens the stream. It waits for a database that does not exist yet.
-    async fn open(&mut self) -> Result<Cursor, Halt> {
+    async fn open(&mut self) -> Result<Cursor, CaptureError> {
         loop {
             let opened = tokio::select! {
-                () = self.output.closed() => return Err(Halt::Closed),
+                () = self.output.closed() => return Err(CaptureError::Closed),
                 opened = stream::open(&mut self.client, &self.settings, &self.position) => opened,
             };
             match opened {
@@ -193,12 +195,15 @@ impl Work {
                         self.position = Position::At(at);
                     }
                     tokio::select! {
-                        () = self.output.closed() => return Err(Halt::Closed),
+                        () = self.output.closed() => return Err(CaptureError::Closed),
                         () = time::sleep(self.settings.wait) => {}
                     }
                 }
                 // The client has looked for a server for long enough.
-                Err(failure) => return Err(Halt::Failed(Failure { is_passing: false, ..failure })),
+                Err(error) => {
+                    let cause = ClassifiedError::needs_operator(&error);
+                    return Err(MongoError { cause, ..error }.into());
+                }
             }
         }
     }
@@ -210,7 +215,7 @@ impl Work {
     }
 
     /// Passes on events until the stream ends.
-    async fn follow(&mut self) -> Result<(), Halt> {
+    async fn follow(&mut self) -> Result<(), CaptureError> {
         let mut stream = self.open().await?;
         // A connector that stops before the first change goes on here.
         self.store().await?;
@@ -219,7 +224,7 @@ impl Work {
             let (began, timeout) = (Instant::now(), configured.saturating_mul(self.timeout_factor));
             *stream.timeout() = timeout;
             let batch = tokio::select! {
-                () = self.output.closed() => return Err(Halt::Closed),
+                () = self.output.closed() => return Err(CaptureError::Closed),
                 batch = stream.next() => batch,
             };
             if began.elapsed() >= timeout {
@@ -258,7 +263,7 @@ impl Work {
     }
 
     /// Passes on what is published, with the position after it.
-    async fn store(&mut self) -> Result<(), Halt> {
+    async fn store(&mut self) -> Result<(), CaptureError> {
         if let Position::After(token) = &self.position {
             self.output.flush(|| offset(token)).await?;
             self.output.pass(offset(token)).await?;
@@ -267,7 +272,7 @@ impl Work {
     }
 
     /// Writes a record while nothing changes, if a heartbeat is due.
-    async fn beat(&mut self) -> Result<(), Halt> {
+    async fn beat(&mut self) -> Result<(), CaptureError> {
         let (Some((interval, topic)), Position::After(token)) = (&self.settings.heartbeat, &self.position) else {
             return Ok(());
         };
@@ -282,13 +287,13 @@ impl Work {
 
     /// Passes on the documents that exist. The stream after them begins where the copy has begun. Until its position is
     /// stored, a task that starts again copies everything once more.
-    async fn copy(&mut self, existing: &Existing) -> Result<(), Halt> {
+    async fn copy(&mut self, existing: &Existing) -> Result<(), CaptureError> {
         self.open().await?;
         let mut last: Option<Document> = None;
         let mut copier = Copier::new(&mut self.client, &self.settings, existing).await?;
         loop {
             let events = tokio::select! {
-                () = self.output.closed() => return Err(Halt::Closed),
+                () = self.output.closed() => return Err(CaptureError::Closed),
                 events = copier.next(&mut self.client, &self.settings, existing) => events?,
             };
             let Some(events) = events else { break };

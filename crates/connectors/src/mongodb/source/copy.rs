@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use ottla_connect_api::DataError;
 
-use super::capture::Halt;
+use super::capture::CaptureError;
 use crate::mongodb::bson::{Bson, Document};
-use crate::mongodb::client::{Client, Cursor, Failure};
+use crate::mongodb::client::{Client, Cursor, MongoError};
 use crate::selection::try_filter;
 
 use super::settings::{Existing, Settings};
@@ -25,7 +25,7 @@ pub(super) struct Copier {
 }
 
 /// The names in an answer, page by page.
-async fn names(client: &mut Client, database: &str, list: Document) -> Result<Vec<String>, Failure> {
+async fn names(client: &mut Client, database: &str, list: Document) -> Result<Vec<String>, MongoError> {
     let list = list.with("cursor", Document::default().with("batchSize", NAMES));
     let mut cursor = client.open(database, &list, NAMES, None).await?;
     let mut names = Vec::new();
@@ -37,7 +37,11 @@ async fn names(client: &mut Client, database: &str, list: Document) -> Result<Ve
 
 impl Copier {
     /// Finds the collections to copy. Views have no changes, and are left out.
-    pub(super) async fn new(client: &mut Client, settings: &Settings, existing: &Existing) -> Result<Self, Halt> {
+    pub(super) async fn new(
+        client: &mut Client,
+        settings: &Settings,
+        existing: &Existing,
+    ) -> Result<Self, CaptureError> {
         let databases = match &settings.database {
             Some(database) => vec![database.clone()],
             None => {
@@ -77,7 +81,7 @@ impl Copier {
         client: &mut Client,
         settings: &Settings,
         existing: &Existing,
-    ) -> Result<Option<Vec<Document>>, Failure> {
+    ) -> Result<Option<Vec<Document>>, MongoError> {
         let (mut cursor, name) = match self.current.take() {
             Some(current) => current,
             None => {
@@ -92,7 +96,7 @@ impl Copier {
                 return Ok(Some(batch.documents.into_iter().map(in_order).collect()));
             }
             Ok(None) => {}
-            Err(failure) if failure.is_passing => {
+            Err(failure) if failure.is_retriable() => {
                 tracing::warn!(%failure, database = name.0, collection = name.1, "restarting the copy of a collection");
                 self.left.push_front(name);
             }

@@ -1,7 +1,7 @@
 //! [`open`]: a change stream, as a cursor of the server.
 
 use crate::mongodb::bson::{Bson, Document};
-use crate::mongodb::client::{Client, Cursor, Failure};
+use crate::mongodb::client::{Client, Cursor, MongoError};
 
 use super::settings::Settings;
 
@@ -17,7 +17,7 @@ pub(super) enum Position {
 }
 
 /// Opens the stream that the properties ask for. The first answer has no events.
-pub(super) async fn open(client: &mut Client, settings: &Settings, position: &Position) -> Result<Cursor, Failure> {
+pub(super) async fn open(client: &mut Client, settings: &Settings, position: &Position) -> Result<Cursor, MongoError> {
     let mut stage = settings.stream.clone();
     match position {
         Position::Now => {}

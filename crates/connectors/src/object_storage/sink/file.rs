@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::{Schema, Value};
+use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_object_store::path::Path;
 use ottla_object_store::{Error, ObjectStore, ObjectWriter};
 
@@ -14,27 +14,28 @@ use super::super::view::View;
 use super::overlaps::{Budget, Extent};
 use super::overwrite::{ORIGIN, Overwrites, origin};
 use super::settings::Settings;
+use crate::database::server_error;
 
 /// Why a file cannot be written.
 #[derive(Debug)]
-pub(super) enum Failure {
-    /// Its records cannot be encoded, though each was taken.
-    Encoder(DataError),
-    /// Its name belongs to a file with other records.
-    Conflict(DataError),
+pub(super) enum UploadError {
+    /// Its records cannot be encoded, or its name belongs to a file with other records.
+    Content(DataError),
     /// The store has refused the file, or cannot be reached.
-    Store(Error),
+    Store(ClassifiedError),
 }
 
-impl From<DataError> for Failure {
+impl From<DataError> for UploadError {
     fn from(error: DataError) -> Self {
-        Self::Encoder(error)
+        Self::Content(error)
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for UploadError {
     fn from(error: Error) -> Self {
-        Self::Store(error)
+        let needs_operator =
+            matches!(error, Error::NotFound { .. } | Error::PermissionDenied { .. } | Error::Unauthenticated { .. });
+        Self::Store(server_error(!needs_operator, error))
     }
 }
 
@@ -134,7 +135,7 @@ impl OpenFile {
     }
 
     /// Adds the record to the file. The store gets full parts.
-    pub(super) async fn keep(&mut self) -> Result<(), Failure> {
+    pub(super) async fn keep(&mut self) -> Result<(), UploadError> {
         for part in &mut self.parts {
             part.encoder.keep()?;
             let bytes = part.encoder.take()?;
@@ -146,7 +147,7 @@ impl OpenFile {
     }
 
     /// Ends the file. It exists afterwards.
-    pub(super) async fn finish(self) -> Result<(), Failure> {
+    pub(super) async fn finish(self) -> Result<(), UploadError> {
         let mut parts = self.parts.into_iter();
         while let Some(part) = parts.next() {
             if let Err(failure) = part.finish(&self.target, &self.origin, self.extent.first_offset).await {
@@ -168,10 +169,10 @@ impl OpenFile {
 }
 
 impl Part {
-    async fn finish(self, target: &Target, origin: &str, first_offset: i64) -> Result<(), Failure> {
+    async fn finish(self, target: &Target, origin: &str, first_offset: i64) -> Result<(), UploadError> {
         let Self { encoder, mut writer, path, .. } = self;
         let written = match encoder.finish() {
-            Ok(last) => writer.write(last.into()).await.map_err(Failure::from),
+            Ok(last) => writer.write(last.into()).await.map_err(UploadError::from),
             Err(error) => Err(error.into()),
         };
         if let Err(failure) = written {

@@ -30,9 +30,9 @@ use ottla_connect_api::data::Value;
 use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkContext, SinkError, SinkResult};
 use ottla_connect_api::{DataError, Health, Work};
 use ottla_env::time;
-use ottla_object_store::{Error, open};
+use ottla_object_store::open;
 
-use file::{Failure, Target};
+use file::{Target, UploadError};
 use partition::Partition;
 use settings::OnNull;
 pub(super) use settings::Settings;
@@ -52,11 +52,6 @@ pub(super) struct ObjectTask {
     /// Where the last failed upload of each partition began.
     failures: Offsets,
     health: Health,
-}
-
-/// Whether a person must mend the cause. Once, the store can also have dropped an upload that took too long.
-fn is_lasting(cause: &Error) -> bool {
-    matches!(cause, Error::NotFound { .. } | Error::PermissionDenied { .. } | Error::Unauthenticated { .. })
 }
 
 impl ObjectTask {
@@ -101,16 +96,17 @@ impl ObjectTask {
     }
 
     /// Gives up the files of a partition after a failure of the store, so that their records are read again.
-    async fn recover(&mut self, id: &(String, i32), failure: Failure) -> Result<(), DataError> {
+    async fn recover(&mut self, id: &(String, i32), failure: UploadError) -> Result<(), DataError> {
         let cause = match failure {
-            Failure::Encoder(cause) | Failure::Conflict(cause) => return Err(cause),
-            Failure::Store(cause) => cause,
+            UploadError::Content(cause) => return Err(cause),
+            UploadError::Store(cause) => cause,
         };
         if let Some(partition) = self.partitions.get_mut(id) {
             let offset = partition.abort().await;
             let is_repeated = self.failures.insert(id.clone(), offset) == Some(offset);
-            if is_repeated && is_lasting(&cause) {
-                return Err(DataError::new(cause.to_string()));
+            // The first error can also mean that the store has dropped an upload that took too long.
+            if is_repeated && !cause.is_retriable() {
+                return Err(cause.into());
             }
             self.health.blocked(&cause);
             let (topic, number) = id;
@@ -222,8 +218,8 @@ impl Sink for ObjectTask {
             for (_, partition) in self.partitions.iter_mut().filter(|(id, _)| id.0 == topic) {
                 let cause = match partition.finish(&self.target).await {
                     Ok(()) => continue,
-                    Err(Failure::Encoder(cause) | Failure::Conflict(cause)) => cause.0,
-                    Err(Failure::Store(cause)) => cause.to_string(),
+                    Err(UploadError::Content(cause)) => cause.0,
+                    Err(UploadError::Store(cause)) => cause.to_string(),
                 };
                 let cause = format!("the last records of the deleted topic {topic} were not written: {cause}");
                 return Err(SinkError::Retriable(DataError(cause)));

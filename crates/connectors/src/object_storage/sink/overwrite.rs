@@ -16,7 +16,7 @@ use ottla_connect_api::data::java_text;
 use ottla_object_store::path::Path;
 use ottla_object_store::{Attribute, Error, GetOptions, ObjectStore, ObjectWriter};
 
-use super::file::Failure;
+use super::file::UploadError;
 use crate::warnings;
 
 pub(super) const ORIGIN: Attribute = Attribute::Metadata(Cow::Borrowed("ottla-origin"));
@@ -84,7 +84,7 @@ impl Overwrites {
         origin: &str,
         first_offset: i64,
         mut writer: ObjectWriter,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), UploadError> {
         // Reading comes first, because some stores ignore the condition of a write.
         let (mut found, mut was_rejected) = (existing(store, path).await?, false);
         if !matches!(found, Existing::File(_)) && !self.lacks_conditional_writes.load(Ordering::Relaxed) {
@@ -104,7 +104,7 @@ impl Overwrites {
         match found {
             Existing::File(Some(other)) if conflicts(&other, origin, first_offset) => {
                 writer.abort().await;
-                return Err(Failure::Conflict(DataError(format!(
+                return Err(UploadError::Content(DataError(format!(
                     "refusing to overwrite {path}, which is from another connector or topic, or begins with another \
                      record ({other} instead of {origin}): use another topics.dir"
                 ))));

@@ -7,7 +7,7 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::Value;
 
-use super::file::{Failure, OpenFile, Target};
+use super::file::{OpenFile, Target, UploadError};
 use super::overlaps::Overlaps;
 use super::rotation::Span;
 use super::settings::OnNull;
@@ -47,7 +47,7 @@ impl Partition {
         target: &Target,
         record: &SinkRecord,
         now_ms: i64,
-    ) -> Result<Result<(), DataError>, Failure> {
+    ) -> Result<Result<(), DataError>, UploadError> {
         let settings = &target.settings;
         let (directory, timestamp) = match directory(target, record, now_ms) {
             Ok(found) => found,
@@ -96,7 +96,7 @@ impl Partition {
     }
 
     /// Ends all files. Their records need not be read again.
-    pub(super) async fn finish(&mut self, target: &Target) -> Result<(), Failure> {
+    pub(super) async fn finish(&mut self, target: &Target) -> Result<(), UploadError> {
         let extents: Vec<_> = self.files.values().map(|file| file.extent.clone()).collect();
         while !self.files.is_empty() {
             let some = std::iter::from_fn(|| self.files.pop_first()).take(AT_ONCE);

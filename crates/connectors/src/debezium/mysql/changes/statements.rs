@@ -10,7 +10,7 @@ use super::super::super::shape::{Change, Operation};
 use super::super::cascades;
 use super::super::ddl::Ddl;
 use super::super::declaration::Declaration;
-use super::super::halt::Halt;
+use super::super::error::CaptureError;
 use super::super::statement::{Statement, decode};
 use super::super::table::Table;
 use super::super::unlogged::{Unlogged, warn_of_ddl};
@@ -22,7 +22,7 @@ const AS_STATEMENT: &str = "was logged as a statement, without its rows. Use bin
     or add the table to table.exclude.list";
 
 impl Changes<'_> {
-    pub(super) async fn statement(&mut self, query: &QueryEvent<'_>) -> Result<(), Halt> {
+    pub(super) async fn statement(&mut self, query: &QueryEvent<'_>) -> Result<(), CaptureError> {
         if std::mem::take(&mut self.is_uncommitted_alter) && !self.tracker.is_open {
             return self.end().await;
         }
@@ -60,7 +60,7 @@ impl Changes<'_> {
     }
 
     /// Handles `LOAD DATA`, which has its own event if it is logged as a statement.
-    pub(super) async fn load(&mut self, query: &ExecuteLoadQueryEvent<'_>) -> Result<(), Halt> {
+    pub(super) async fn load(&mut self, query: &ExecuteLoadQueryEvent<'_>) -> Result<(), CaptureError> {
         let (sql, dialect) = decode(query.query_raw(), query.status_vars(), &mut self.charsets, self.server).await?;
         match Statement::read(&sql, &query.schema(), dialect) {
             Statement::Write(targets) => self.check_write(&targets).await,
@@ -69,7 +69,7 @@ impl Changes<'_> {
     }
 
     /// Applies a statement to the table definitions.
-    async fn define(&mut self, database: &str, sql: &str, ddl: Ddl) -> Result<(), Halt> {
+    async fn define(&mut self, database: &str, sql: &str, ddl: Ddl) -> Result<(), CaptureError> {
         self.unlogged = Unlogged::default();
         let told = self.known.run(ddl, (database, sql), &self.tracker.after()).await?;
         // The rows of CREATE TABLE ... SELECT follow.
@@ -83,7 +83,7 @@ impl Changes<'_> {
         topic.tell(self.settings, told, place, self.records, (&before, &after)).await
     }
 
-    async fn truncate(&mut self, id: &TableId) -> Result<(), Halt> {
+    async fn truncate(&mut self, id: &TableId) -> Result<(), CaptureError> {
         self.snapshots.empty(id);
         if !self.settings.captures(id)? || self.tracker.rows_done().is_none() {
             return Ok(());
@@ -109,7 +109,7 @@ impl Changes<'_> {
         Ok(self.records.change(&self.settings.common, &table.shape, Change::Truncate, source, positions, 0).await?)
     }
 
-    async fn check_write(&mut self, targets: &[TableId]) -> Result<(), Halt> {
+    async fn check_write(&mut self, targets: &[TableId]) -> Result<(), CaptureError> {
         for target in targets {
             if let Some(table) = self.unlogged.affected(target, self.known.tables(), self.server, self.settings).await?
             {
@@ -120,7 +120,7 @@ impl Changes<'_> {
     }
 
     /// Reports DDL that adds or removes rows.
-    fn check_ddl(&self, ddl: Statement) -> Result<(), Halt> {
+    fn check_ddl(&self, ddl: Statement) -> Result<(), CaptureError> {
         let (ids, cause) = match ddl {
             Statement::TruncatePartition(id) if self.settings.common.skips(Operation::Truncate) => {
                 if self.settings.captures(&id)? {
@@ -148,7 +148,7 @@ impl Changes<'_> {
     }
 
     /// Reports a rollback that undoes emitted rows. `first` is the number of the first event that it undoes.
-    pub(super) fn check_rollback(&self, first: Option<u64>) -> Result<(), Halt> {
+    pub(super) fn check_rollback(&self, first: Option<u64>) -> Result<(), CaptureError> {
         match (first, &self.emitted) {
             (Some(first), Some((last, table))) if first <= *last => self.report_loss(&format!(
                 "changes of table {} were emitted and then rolled back, in a transaction that is too large to buffer",
@@ -159,7 +159,7 @@ impl Changes<'_> {
     }
 
     /// Follows an XA statement. The server generates them, always in this form.
-    fn xa(&mut self, sql: &str) -> Result<(), Halt> {
+    fn xa(&mut self, sql: &str) -> Result<(), CaptureError> {
         self.last.xa.check(sql);
         self.xid = sql.strip_prefix("XA END ").map(str::to_owned);
         let rolled_back = sql.strip_prefix("XA ROLLBACK ");
@@ -177,7 +177,7 @@ impl Changes<'_> {
     }
 
     /// Ends the first phase of an XA transaction.
-    pub(super) async fn prepare(&mut self, is_committed: bool) -> Result<(), Halt> {
+    pub(super) async fn prepare(&mut self, is_committed: bool) -> Result<(), CaptureError> {
         if let (Some(xid), Some((_, table)), false) = (self.xid.take(), &self.emitted, is_committed) {
             self.tracker.change(|position| _ = Arc::make_mut(&mut position.prepared).insert(xid, table.id.to_string()));
         }
@@ -185,7 +185,7 @@ impl Changes<'_> {
     }
 
     /// Reports that the records no longer match a table, as `event.processing.failure.handling.mode` specifies.
-    pub(super) fn report_loss(&self, cause: &str) -> Result<(), Halt> {
+    pub(super) fn report_loss(&self, cause: &str) -> Result<(), CaptureError> {
         let (file, position) = (self.tracker.position().file, self.tracker.at);
         // An event before the stored offset was already skipped.
         if !self.settings.fails_on_loss || self.records.catch_up.is_some() || self.tracker.rows_done().is_none() {
@@ -194,7 +194,7 @@ impl Changes<'_> {
             return Ok(());
         }
         self.records.output.need_user();
-        Err(Halt::data(format!(
+        Err(CaptureError::data(format!(
             "{cause}. To continue after {file}:{position}, set event.processing.failure.handling.mode=warn; \
              then empty the table's copies and take a snapshot of it"
         )))

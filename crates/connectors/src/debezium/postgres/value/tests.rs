@@ -91,3 +91,10 @@ fn every_kind_has_a_value_for_what_the_log_lacks() {
     assert_eq!(Kind::Hstore.unchanged(&map), Some(Value::Map(vec![(placeholder.clone(), placeholder.clone())])));
     assert_eq!(Kind::Bytes.unchanged(&map), Some(placeholder));
 }
+
+#[test]
+fn null_in_an_enum_array_is_a_conversion_failure() {
+    let moods = Kind::Array(Box::new(Kind::Enum(vec!["low".to_owned()])));
+    assert_eq!(moods.value("{low}", &forms()), Some(Value::Array(vec![Value::String("low".to_owned())])));
+    assert_eq!(moods.value("{low,NULL}", &forms()), None);
+}

@@ -8,6 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::poll_fn;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Params, Row};
+use ottla_connect_api::ClassifiedError;
 use ottla_env::task::{self, AbortOnDrop};
 use tokio::sync::{mpsc, oneshot};
 
@@ -15,10 +16,12 @@ pub(super) use self::login::takes;
 use self::places::{positional, repeated};
 use self::values::{Reading, column, stored};
 use super::super::clock::Clock;
+use super::super::dialect::MYSQL_OVERWRITES;
 use super::super::url::ServerUrl;
 use super::super::value::Cell;
-use super::{Column, Credentials, DatabaseError, Selected, Violation, Write, WriteError};
-use crate::database::mysql::{self, InUse};
+use super::{Column, Credentials, Effect, Selected, Write, WriteError, rejection};
+use crate::database::mysql::{self, InUse, classify};
+use crate::database::server_error;
 
 /// Rows on their way from a query.
 const MAX_ROWS: usize = 256;
@@ -39,6 +42,8 @@ pub(crate) struct Mysql {
     reading: Reading,
     /// A comment at the end of each write. The driver caches prepared statements by their text.
     generation: u64,
+    /// The server's `max_allowed_packet`. It closes the connection after a larger value.
+    max_value_bytes: usize,
 }
 
 impl Mysql {
@@ -47,34 +52,43 @@ impl Mysql {
         url: &ServerUrl,
         credentials: &Credentials,
         is_mariadb: bool,
-    ) -> Result<Self, DatabaseError> {
+    ) -> Result<Self, ClassifiedError> {
         let (login, reading) = login::read(url, credentials, is_mariadb)?;
         let mut causes = Vec::new();
-        let mut is_passing = true;
+        let mut is_retriable = true;
         for (host, port) in &url.hosts {
             match login.connect(host, *port).await {
                 Ok(mut connection) => {
                     if !reading.clock.is_utc() {
                         // That of the server, as with the drivers of Java.
-                        connection.query_drop("SET time_zone = DEFAULT").await?;
+                        connection.query_drop("SET time_zone = DEFAULT").await.map_err(classify)?;
                     }
-                    return Ok(Self { connection: Some(connection), query: None, reading, generation: 0 });
+                    let limit: Option<Row> =
+                        connection.query_first("SELECT @@max_allowed_packet").await.map_err(classify)?;
+                    let max_value_bytes = limit.and_then(|row| row.get_opt(0)?.ok()).unwrap_or(usize::MAX);
+                    return Ok(Self {
+                        connection: Some(connection),
+                        query: None,
+                        reading,
+                        generation: 0,
+                        max_value_bytes,
+                    });
                 }
                 Err(error) => {
-                    is_passing &= mysql::is_passing(&error);
+                    is_retriable &= mysql::is_retriable(&error);
                     causes.push(format!("{host}:{port}: {}", mysql::cause(&error)));
                 }
             }
         }
-        Err(DatabaseError { message: format!("cannot connect to MySQL at {}", causes.join("; ")), is_passing })
+        Err(server_error(is_retriable, format!("cannot connect to MySQL at {}", causes.join("; "))))
     }
 
     /// The connection, once the last query has returned it.
-    async fn connection(&mut self) -> Result<&mut Conn, DatabaseError> {
+    async fn connection(&mut self) -> Result<&mut Conn, ClassifiedError> {
         if let Some(query) = self.query.take() {
             self.connection = query.await.ok().flatten();
         }
-        self.connection.as_mut().ok_or_else(|| DatabaseError::passing("the connection is closed"))
+        self.connection.as_mut().ok_or_else(|| ClassifiedError::retriable("the connection is closed"))
     }
 
     /// Makes the next writes prepare their statements again.
@@ -83,45 +97,60 @@ impl Mysql {
     }
 
     /// Runs a statement without values.
-    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), DatabaseError> {
-        Ok(self.connection().await?.query_drop(sql).await?)
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), ClassifiedError> {
+        self.connection().await?.query_drop(sql).await.map_err(classify)
+    }
+
+    pub(super) async fn execute_for_record(&mut self, sql: &str) -> Result<(), WriteError> {
+        self.connection().await?.query_drop(sql).await.map_err(rejection::of_mysql)
     }
 
     /// Runs statements in one transaction. `first` is the place of the first one.
-    pub(super) async fn write(&mut self, writes: &[Write], first: usize) -> Result<(), WriteError> {
+    pub(super) async fn write(&mut self, writes: &[Write], first: usize) -> Result<Vec<Effect>, WriteError> {
+        let limit = self.max_value_bytes;
+        for (write, place) in writes.iter().zip(first..) {
+            if let Some(index) = write.cells.iter().position(|cell| cell.size() > limit) {
+                return Err(invalid_value(
+                    place,
+                    index,
+                    format!("the value exceeds max_allowed_packet ({limit} bytes)"),
+                ));
+            }
+        }
         self.execute("START TRANSACTION").await?;
         let (clock, generation) = (self.reading.clock.clone(), self.generation);
         let connection = self.connection().await?;
         let outcome = write_all(connection, &clock, generation, writes, first).await;
         if outcome.is_err() {
-            return outcome.and(self.execute("ROLLBACK").await.map_err(WriteError::from));
+            // The error of the write is the cause.
+            let _ = self.execute("ROLLBACK").await;
         }
-        Ok(())
+        outcome
     }
 
     /// The result of SHOW CREATE TABLE for each of the quoted names, in one round trip.
-    pub(crate) async fn show_create(&mut self, tables: &[String]) -> Result<Vec<String>, DatabaseError> {
+    pub(crate) async fn show_create(&mut self, tables: &[String]) -> Result<Vec<String>, ClassifiedError> {
         let sql = tables.iter().map(|table| format!("SHOW CREATE TABLE {table}")).collect::<Vec<_>>().join(";");
-        let mut results = self.connection().await?.query_iter(sql).await?;
+        let mut results = self.connection().await?.query_iter(sql).await.map_err(classify)?;
         let mut statements = Vec::with_capacity(tables.len());
         for _ in tables {
-            let rows: Vec<Row> = results.collect().await?;
+            let rows: Vec<Row> = results.collect().await.map_err(classify)?;
             statements.push(match rows.first().and_then(|row| row.as_ref(1)) {
                 Some(mysql_async::Value::Bytes(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
                 _ => String::new(),
             });
         }
-        results.drop_result().await?;
+        results.drop_result().await.map_err(classify)?;
         Ok(statements)
     }
 
     /// Runs a query. Its rows arrive as they are taken.
-    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, DatabaseError> {
+    pub(super) async fn select(&mut self, sql: &str, parameters: &[Cell]) -> Result<Selected, ClassifiedError> {
         let (sql, places) = positional(sql);
         let parameters = self.reading.clock.write(parameters, false);
         let values = places.iter().map(|place| match parameters.get(place.wrapping_sub(1)) {
             Some(cell) => stored(cell),
-            None => Err(DatabaseError::lasting("the query has a ? without a value")),
+            None => Err(ClassifiedError::needs_operator("the query has a ? without a value")),
         });
         let values = params(values.collect::<Result<_, _>>()?);
         self.connection().await?;
@@ -134,15 +163,15 @@ impl Mysql {
             read(connection, &sql, values, reading, sending).await
         };
         self.query = Some(task::spawn("mysql-query", query).abort_on_drop());
-        let columns = columns.await.unwrap_or_else(|_| Err(DatabaseError::passing("the connection is closed")))?;
+        let columns = columns.await.unwrap_or_else(|_| Err(ClassifiedError::retriable("the connection is closed")))?;
         Ok(Selected { columns, rows: Box::pin(poll_fn(move |context| receiver.poll_recv(context))) })
     }
 }
 
 /// Where the result of a query goes.
 struct Sending {
-    described: oneshot::Sender<Result<Vec<Column>, DatabaseError>>,
-    sender: mpsc::Sender<Result<Vec<Cell>, DatabaseError>>,
+    described: oneshot::Sender<Result<Vec<Column>, ClassifiedError>>,
+    sender: mpsc::Sender<Result<Vec<Cell>, ClassifiedError>>,
 }
 
 /// Sends the rows of a query, and returns the connection if it can be used again.
@@ -154,7 +183,7 @@ async fn read(mut connection: InUse, sql: &str, values: Params, reading: Reading
             Err(error) => {
                 let is_broken = error.is_fatal();
                 // A task that has gone needs no error.
-                let _ = to.described.send(Err(error.into()));
+                let _ = to.described.send(Err(classify(error)));
                 return if is_broken { None } else { connection.0.take() };
             }
         };
@@ -164,13 +193,13 @@ async fn read(mut connection: InUse, sql: &str, values: Params, reading: Reading
         let rows = match result.stream::<Row>().await {
             Ok(rows) => rows,
             Err(error) => {
-                let _ = to.sender.send(Err(error.into())).await;
+                let _ = to.sender.send(Err(classify(error))).await;
                 return None;
             }
         };
         let mut rows = rows?;
         while let Some(row) = rows.next().await {
-            let cells = row.map_err(DatabaseError::from).and_then(|row| reading.cells(row.unwrap(), &names));
+            let cells = row.map_err(classify).and_then(|row| reading.cells(row.unwrap(), &names));
             let has_failed = cells.is_err();
             if to.sender.send(cells).await.is_err() || has_failed {
                 return None;
@@ -187,8 +216,8 @@ async fn write_all(
     generation: u64,
     writes: &[Write],
     first: usize,
-) -> Result<(), WriteError> {
-    let mut place = first;
+) -> Result<Vec<Effect>, WriteError> {
+    let (mut place, mut effects) = (first, Vec::new());
     for same in writes.chunk_by(|one, next| one.sql == next.sql) {
         let Some(sql) = same.first().map(|write| &write.sql) else { continue };
         let (sql, places) = positional(&format!("{sql} /* {generation} */"));
@@ -196,11 +225,20 @@ async fn write_all(
         while !rest.is_empty() {
             let size = if repeated(&sql, places.len(), 2).is_some() { group(rest) } else { 1 };
             let (chunk, later) = rest.split_at(size);
-            write_chunk(connection, clock, (&sql, &places), chunk, place).await?;
+            let counts_overwrites = sql.contains(MYSQL_OVERWRITES);
+            write_chunk(connection, clock, (&sql, &places), chunk, place, counts_overwrites).await?;
+            if counts_overwrites {
+                let count: Option<Row> =
+                    connection.query_first(format!("SELECT {MYSQL_OVERWRITES}")).await.map_err(classify)?;
+                let count = count.and_then(|row| row.get_opt(0)?.ok()).filter(|count| *count > 0);
+                effects.extend(count.map(|count| Effect::OtherRows(place, count)));
+            } else if connection.affected_rows() == 0 {
+                effects.push(Effect::NoRow(place));
+            }
             (rest, place) = (later, place + size);
         }
     }
-    Ok(())
+    Ok(effects)
 }
 
 /// How many rows go into one INSERT: a power of two, so that few statements are prepared.
@@ -222,42 +260,49 @@ async fn write_chunk(
     (sql, places): (&str, &[usize]),
     chunk: &[Write],
     first: usize,
+    counts_overwrites: bool,
 ) -> Result<(), WriteError> {
     let mut all = Vec::with_capacity(chunk.len());
     for (write, place) in chunk.iter().zip(first..) {
         let cells = clock.write(&write.cells, false);
         let values = places.iter().map(|number| {
             let index = number.wrapping_sub(1);
-            let value = cells.get(index).ok_or_else(|| DatabaseError::lasting("the statement has a ? without a value"));
-            value.and_then(stored).map_err(|cause| WriteError {
-                place: Some(place),
-                parameter: Some(index),
-                violation: None,
-                cause,
-            })
+            let value = cells
+                .get(index)
+                .ok_or_else(|| ClassifiedError::needs_operator("the statement has a ? without a value"))?;
+            stored(value).map_err(|cause| invalid_value(place, index, cause))
         });
         all.push(values.collect::<Result<Vec<_>, _>>()?);
     }
     if let Some(several) = repeated(sql, places.len(), chunk.len()).filter(|_| chunk.len() > 1) {
+        reset_overwrites(connection, counts_overwrites).await?;
         let together = all.iter().flatten().cloned().collect();
         match connection.exec_drop(several, params(together)).await {
             Ok(()) => return Ok(()),
-            Err(error) if mysql::is_passing(&error) || error.is_fatal() => {
-                return Err(DatabaseError::from(error).into());
+            Err(error) if mysql::is_retriable(&error) || error.is_fatal() => {
+                return Err(classify(error).into());
             }
             Err(_) => {}
         }
     }
+    reset_overwrites(connection, counts_overwrites).await?;
     for (values, place) in all.into_iter().zip(first..) {
         let written = connection.exec_drop(sql, params(values)).await;
-        written.map_err(|error| WriteError {
-            place: Some(place),
-            parameter: None,
-            violation: Violation::of_mysql(&error),
-            cause: error.into(),
-        })?;
+        written.map_err(|error| WriteError { place: Some(place), ..rejection::of_mysql(error) })?;
     }
     Ok(())
+}
+
+/// Precedes each attempt, because a failed statement does not roll back the variable.
+async fn reset_overwrites(connection: &mut Conn, is_used: bool) -> Result<(), ClassifiedError> {
+    if is_used {
+        connection.query_drop(format!("SET {MYSQL_OVERWRITES} = 0")).await.map_err(classify)?;
+    }
+    Ok(())
+}
+
+fn invalid_value(place: usize, parameter: usize, cause: impl std::fmt::Display) -> WriteError {
+    WriteError { place: Some(place), parameter: Some(parameter), ..ClassifiedError::invalid_record(cause).into() }
 }
 
 fn params(values: Vec<mysql_async::Value>) -> Params {

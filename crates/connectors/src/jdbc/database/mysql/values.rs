@@ -3,11 +3,12 @@
 
 use mysql_async::Value;
 use mysql_async::consts::{ColumnFlags, ColumnType};
+use ottla_connect_api::ClassifiedError;
 use ottla_connect_api::data::{DAY_MS, Decimal, Moment};
 
 use super::super::super::clock::Clock;
 use super::super::super::value::{Cell, SECOND_US};
-use super::super::{Column, DatabaseError, Kind};
+use super::super::{Column, Kind};
 
 /// The character set of bytes.
 const BINARY: u16 = 63;
@@ -32,13 +33,13 @@ pub(super) struct Reading {
 }
 
 /// A value as a parameter of a statement.
-pub(super) fn stored(cell: &Cell) -> Result<Value, DatabaseError> {
+pub(super) fn stored(cell: &Cell) -> Result<Value, ClassifiedError> {
     Ok(match cell {
         Cell::Null => Value::NULL,
         Cell::Boolean(value) => Value::Int((*value).into()),
         Cell::Whole(value) => Value::Int(*value),
-        Cell::Single(value) if !value.is_finite() => return Err(DatabaseError::lasting(NOT_FINITE)),
-        Cell::Double(value) if !value.is_finite() => return Err(DatabaseError::lasting(NOT_FINITE)),
+        Cell::Single(value) if !value.is_finite() => return Err(ClassifiedError::needs_operator(NOT_FINITE)),
+        Cell::Double(value) if !value.is_finite() => return Err(ClassifiedError::needs_operator(NOT_FINITE)),
         Cell::Single(value) => Value::Float(*value),
         Cell::Double(value) => Value::Double(*value),
         Cell::Decimal(value) => Value::Bytes(value.to_string().into_bytes()),
@@ -51,16 +52,16 @@ pub(super) fn stored(cell: &Cell) -> Result<Value, DatabaseError> {
             Value::Time(*us < 0, u32::try_from(length / DAY_US).unwrap_or(u32::MAX), hours, minutes, seconds, fraction)
         }
         Cell::Timestamp(us) => moment(*us)?,
-        Cell::Array(_) => return Err(DatabaseError::lasting("MySQL does not support arrays")),
+        Cell::Array(_) => return Err(ClassifiedError::needs_operator("MySQL does not support arrays")),
     })
 }
 
-fn moment(us: i64) -> Result<Value, DatabaseError> {
+fn moment(us: i64) -> Result<Value, ClassifiedError> {
     let day = Moment::from_ms(us.div_euclid(1_000));
     let (hours, minutes, seconds, us) = time(us.rem_euclid(DAY_US));
     let year = u16::try_from(day.year).ok().filter(|year| *year <= 9_999);
-    let year =
-        year.ok_or_else(|| DatabaseError::lasting(format!("the year {} is out of range for MySQL", day.year)))?;
+    let year = year
+        .ok_or_else(|| ClassifiedError::needs_operator(format!("the year {} is out of range for MySQL", day.year)))?;
     Ok(Value::Date(year, day.month as u8, day.day as u8, hours, minutes, seconds, us))
 }
 
@@ -131,11 +132,11 @@ fn kind(column: &mysql_async::Column) -> Kind {
 
 impl Reading {
     /// The values of a row, whose columns have these names and types.
-    pub(super) fn cells(&self, row: Vec<Value>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, DatabaseError> {
+    pub(super) fn cells(&self, row: Vec<Value>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, ClassifiedError> {
         let cells = row.into_iter().zip(columns).map(|(value, (name, kind))| {
             self.cell(kind, value)
                 .map(|cell| self.clock.read(cell))
-                .ok_or_else(|| DatabaseError::lasting(format!("cannot convert a value of column {name}")))
+                .ok_or_else(|| ClassifiedError::needs_operator(format!("cannot convert a value of column {name}")))
         });
         cells.collect()
     }

@@ -1,0 +1,110 @@
+//! Which errors of a write are evidence about its record. All others concern the server, the user or the table.
+
+use ottla_connect_api::{ClassifiedError, ErrorClass};
+use rusqlite::ErrorCode;
+
+use super::{Violation, WriteError, sqlite};
+use crate::database::{mysql, postgres};
+
+/// The routines of PostgreSQL that report an oversized row or index entry. Their SQLSTATE, 54000, also means that the
+/// server has run out of transaction IDs.
+const SIZE_CHECKS: [&str; 4] =
+    ["_bt_check_third_page", "index_form_tuple", "index_form_tuple_context", "RelationGetBufferForTuple"];
+
+fn write_error(cause: ClassifiedError, is_of_record: bool, violation: Option<Violation>) -> WriteError {
+    let class = if is_of_record && !cause.is_retriable() { ErrorClass::InvalidRecord } else { cause.class };
+    WriteError { violation, ..ClassifiedError { class, ..cause }.into() }
+}
+
+pub(super) fn of_postgres(error: tokio_postgres::Error) -> WriteError {
+    let (parameter, violation) = (rejected_parameter(&error), Violation::of_postgres(&error));
+    let is_of_record = parameter.is_some()
+        || error.as_db_error().is_some_and(|error| is_of_postgres_record(error.code().code(), error.routine()));
+    WriteError { parameter, ..write_error(postgres::classify(error), is_of_record, violation) }
+}
+
+/// The index of the value that the server could not parse, from a context such as `unnamed portal parameter $2`.
+fn rejected_parameter(error: &tokio_postgres::Error) -> Option<usize> {
+    let (_, rest) = error.as_db_error()?.where_()?.rsplit_once("portal parameter $")?;
+    rest.split(' ').next()?.parse::<usize>().ok()?.checked_sub(1)
+}
+
+fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
+    match state {
+        // A sequence has reached its limit.
+        "2200H" => false,
+        // A view's CHECK OPTION, a trigger's RAISE, a repeated field name, and too many fields.
+        "44000" | "P0001" | "42701" | "54011" => true,
+        "54000" => routine.is_some_and(|routine| SIZE_CHECKS.contains(&routine)),
+        _ => state.starts_with("22") || state.starts_with("23"),
+    }
+}
+
+pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
+    let violation = Violation::of_mysql(&error);
+    let is_of_record = matches!(&error, mysql_async::Error::Server(error) if match error.code {
+        // The sink's comparison of keys, a value that its column cannot store, and one without a partition.
+        1242 | 1265 | 1300 | 1364..=1367 | 1526 | 3988 => true,
+        // A view's CHECK OPTION, a trigger's SIGNAL, and a CHECK constraint.
+        1369 | 1644 | 3819 => true,
+        // The name, the default, the number or the size of the record's fields.
+        1059 | 1060 | 1067 | 1110 | 1117 | 1118 | 1166 => true,
+        _ => error.state.starts_with("22") || error.state.starts_with("23"),
+    });
+    write_error(mysql::classify(error), is_of_record, violation)
+}
+
+pub(super) fn of_sqlite(error: rusqlite::Error) -> WriteError {
+    let violation = Violation::of_sqlite(&error);
+    let is_of_record = matches!(
+        error.sqlite_error_code(),
+        Some(ErrorCode::TooBig | ErrorCode::ConstraintViolation | ErrorCode::TypeMismatch)
+    );
+    write_error(sqlite::classify(error), is_of_record, violation)
+}
+
+#[cfg(test)]
+mod tests {
+    use ErrorClass::{InvalidRecord, NeedsOperator, Retriable};
+
+    use super::*;
+
+    #[test]
+    fn only_listed_errors_of_postgresql_reject_a_record() {
+        for (states, expected) in [
+            (&["22001", "22P02", "23502", "23505", "44000", "P0001"][..], true),
+            (&["42501", "42P01", "42P10", "55000", "0A000", "XX001", "2200H", "54000", "53100", "ZZ999"], false),
+        ] {
+            for state in states {
+                assert_eq!(is_of_postgres_record(state, Some("GetNewTransactionId")), expected, "{state}");
+            }
+        }
+        assert!(is_of_postgres_record("54000", Some("_bt_check_third_page")));
+    }
+
+    #[test]
+    fn only_listed_errors_of_mysql_reject_a_record() {
+        for (errors, class) in [
+            (&[(1062, "23000"), (1406, "22001"), (1366, "HY000"), (3819, "HY000"), (1644, "45000")][..], InvalidRecord),
+            (&[(1114, "HY000"), (1142, "42000"), (1030, "HY000"), (1146, "42S02"), (9999, "HY000")], NeedsOperator),
+            (&[(1213, "40001"), (1290, "HY000")], Retriable),
+        ] {
+            for &(code, state) in errors {
+                let error = mysql_async::ServerError { code, message: String::new(), state: state.to_owned() };
+                assert_eq!(of_mysql(mysql_async::Error::Server(error)).cause.class, class, "{code}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_listed_errors_of_sqlite_reject_a_record() {
+        for (codes, class) in
+            [(&[18, 19, 20, 2067][..], InvalidRecord), (&[1, 7, 8, 11, 26], NeedsOperator), (&[5, 10, 13], Retriable)]
+        {
+            for code in codes {
+                let error = rusqlite::Error::SqliteFailure(rusqlite::ffi::Error::new(*code), None);
+                assert_eq!(of_sqlite(error).cause.class, class, "{code}");
+            }
+        }
+    }
+}

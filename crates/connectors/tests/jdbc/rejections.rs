@@ -1,0 +1,65 @@
+//! The sink rejects only invalid records, and counts the writes that did not store their record.
+
+use ottla_connect_api::connector::{SinkRecord, SinkTask};
+use ottla_connect_api::data::Data;
+use ottla_env::diagnostic::Diagnostics;
+use serde_json::json;
+
+use super::sink::{Target, put, row};
+
+const TOLERANT: (&str, &str) = ("errors.tolerance", "all");
+
+fn rows(table: &str, pairs: &[(i64, i64)]) -> Vec<SinkRecord> {
+    pairs.iter().map(|(id, value)| row(table, *id, "int64", json!(value))).collect()
+}
+
+async fn count(code: &str, sink: &mut Box<dyn SinkTask>, records: Vec<SinkRecord>) -> u64 {
+    let task = Diagnostics::default();
+    task.scope(put(sink, records)).await.unwrap();
+    task.list().iter().filter(|entry| entry.code == code).map(|entry| entry.count).sum()
+}
+
+pub(super) async fn counts_unmatched_updates(target: &Target<'_>) {
+    (target.run)("CREATE TABLE updated (id int PRIMARY KEY, v int); INSERT INTO updated VALUES (1, 1)");
+    let records = rows("updated", &[(1, 1), (2, 2), (1, 5), (3, 3)]);
+    assert_eq!(count("update_unmatched", &mut target.sink(&[("insert.mode", "update")]), records).await, 2);
+    target.has(1, "updated WHERE v = 5");
+}
+
+pub(super) async fn counts_overwritten_rows(target: &Target<'_>) {
+    (target.run)("CREATE TABLE mails (id int PRIMARY KEY, v int UNIQUE)");
+    let mut sink = target.sink(&[]);
+    assert_eq!(count("row_overwritten", &mut sink, rows("mails", &[(1, 1), (2, 2), (1, 1), (2, 3)])).await, 0);
+    assert_eq!(count("row_overwritten", &mut sink, rows("mails", &[(3, 1), (4, 4), (5, 3)])).await, 2);
+    target.has(3, "mails");
+}
+
+pub(super) async fn waits_for_a_privilege(target: &Target<'_>, password: &str) {
+    (target.run)(&format!(
+        "CREATE TABLE guarded (id int PRIMARY KEY, v int CHECK (v > 0)); CREATE USER guest {password} 'g'; \
+         GRANT SELECT ON assertions TO guest"
+    ));
+    let sink = || target.sink(&[TOLERANT, ("connection.user", "guest"), ("connection.password", "g")]);
+    let mut tombstone = rows("guarded", &[(1, 1)]);
+    tombstone[0].record.value = Data::NULL;
+    for records in [rows("guarded", &[(1, 1)]), tombstone] {
+        let mut sink = sink();
+        assert!(sink.put(records).await.is_err() && sink.errant().is_empty() && !sink.needs_user());
+    }
+    (target.run)("GRANT ALL ON guarded TO guest");
+    let mut sink = sink();
+    sink.put(rows("guarded", &[(1, 1), (2, 0), (3, 3)])).await.unwrap();
+    assert_eq!(sink.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1]);
+    target.has(2, "guarded");
+}
+
+pub(super) async fn skips_a_value_above_the_packet_limit(target: &Target<'_>) {
+    (target.run)("CREATE TABLE large (id int PRIMARY KEY, v longtext); SET GLOBAL max_allowed_packet = 1048576");
+    let mut sink = target.sink(&[TOLERANT]);
+    let records =
+        [1, 2 << 20, 1].into_iter().zip(1..).map(|(size, id)| row("large", id, "string", json!("x".repeat(size))));
+    sink.put(records.collect()).await.unwrap();
+    assert!(sink.errant()[0].cause.0.contains("max_allowed_packet"));
+    target.has(2, "large");
+    (target.run)("SET GLOBAL max_allowed_packet = DEFAULT");
+}
