@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from . import migrations, time_keys, writes
+from . import migrations, polling, time_keys, writes
 from .history import FEATURES, HAZARDS, SINKS, SOURCES, Change, Control, History, Settings, Step
 from .model import Model, Table
 
@@ -146,6 +146,8 @@ def generate(seed: int, options: Options) -> History:
     # A separate sequence keeps the statements the same when a feature of the targets is omitted.
     target_rng = random.Random(f"targets {seed}")
     settings = with_targets(settings, features, target_rng, options)
+    if "queries" not in options.without:
+        settings = replace(settings, polling=polling.choose(random.Random(f"queries {seed}")))
     model = Model(rng, settings, features, options.types)
     is_large = "many-tables" in model.features
     steps: list[Step] = []

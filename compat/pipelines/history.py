@@ -29,6 +29,7 @@ FEATURES = {
 TARGET_FEATURES = {
     "time-zones": "db.timezone in the JDBC sink, and ClickHouse columns in that zone",
     "sorting-keys": "ClickHouse tables that replace rows by the primary key of the source",
+    "queries": "a JDBC source with query and query.suffix, beside change capture",
 }
 # These may fail a task, which ends its part in the test. A history therefore has at most one of them.
 HAZARDS = {
@@ -82,6 +83,15 @@ Step = Change | Control
 
 
 @dataclass(frozen=True)
+class Polling:
+    """The properties of the JDBC source."""
+
+    mode: str
+    query: str
+    suffix: str
+
+
+@dataclass(frozen=True)
 class Settings:
     source: str
     converter: str
@@ -99,6 +109,7 @@ class Settings:
     sorts_by_key: bool = False
     # One of `time_keys.KINDS`, if the history has that hazard.
     time_keys: str = ""
+    polling: Polling | None = None
 
     @property
     def servers(self) -> set[str]:

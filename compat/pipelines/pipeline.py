@@ -12,6 +12,7 @@ from .databases import ERRORS, PASSWORD, SOURCE, TARGET, USER, is_duplicate
 from .history import CAPTURE, TIME_KEY, Change, Control, History, Risk, Step
 from .oracle import Comparison, Fault, SourceTable, implied_rows, judge_failure, unstable_keys
 from .ottla import Node, Worker
+from .polling import POLL, PolledTable
 from .processes import wait_until
 from .servers import Servers
 from .sinks import DELETED, OFFSET, ClickHouse, Iceberg, JdbcServer, JdbcSqlite, Sink
@@ -20,6 +21,8 @@ from .values import Row
 
 # A second source connector, which takes a snapshot of the final state.
 SNAPSHOT = "snapshot"
+# A second JDBC source, which reads all rows without a restart.
+FINAL_POLL = "final-poll"
 SENTINELS = "sentinels"
 
 
@@ -62,10 +65,13 @@ class Pipeline:
         self.sinks = [self.sink(name) for name in self.settings.sinks]
         node = Node(binary, directory, cleanup)
         topics = [topic_of(each, table) for each in (CAPTURE, SNAPSHOT) for table in (*self.tables, SENTINELS)]
-        self.topics = cleanup.enter_context(closing(Topics(node, topics)))
+        self.topics = cleanup.enter_context(closing(Topics(node, [*topics, POLL, FINAL_POLL])))
         self.worker = Worker(binary, directory, node, self.settings)
         cleanup.callback(self.worker.end)
         self.connectors = {CAPTURE: self.capture(CAPTURE)} | {sink.name: sink.properties() for sink in self.sinks}
+        self.polled = PolledTable(self.source, self.settings.polling) if self.settings.polling else None
+        if self.polled:
+            self.connectors[POLL] = self.polled.properties(POLL)
 
     def sink(self, name: str) -> Sink:
         if name == "iceberg":
@@ -115,6 +121,8 @@ class Pipeline:
         return self.outcome
 
     def step(self, step: Step) -> None:
+        if self.polled and isinstance(step, Control):
+            self.polled.write()
         if isinstance(step, Change):
             self.change(step)
         elif step in (Control.STOP, Control.KILL):
@@ -219,7 +227,20 @@ class Pipeline:
                 self.report(comparison.state(implied_rows(events)))
         return is_running
 
+    def check_polled(self, connector: str) -> None:
+        if not (polled := self.polled):
+            return
+        polled.write()
+
+        def has_caught_up() -> bool:
+            self.topics.poll()
+            return polled.has_last_position(self.topics.events[connector])
+
+        if self.reaches(connector, has_caught_up):
+            self.report(polled.faults(connector, self.topics.events[connector], may_repeat=connector == POLL))
+
     def check(self) -> None:
+        self.check_polled(POLL)
         if not self.check_topics(CAPTURE):
             return
         for sink in self.sinks:
@@ -245,7 +266,9 @@ class Pipeline:
 
     def check_snapshot(self) -> None:
         self.worker.end()
-        self.worker.start({SNAPSHOT: self.capture(SNAPSHOT)})
+        polls = {FINAL_POLL: self.polled.properties(FINAL_POLL)} if self.polled else {}
+        self.worker.start({SNAPSHOT: self.capture(SNAPSHOT), **polls})
+        self.check_polled(FINAL_POLL)
         self.check_topics(SNAPSHOT)
         for table in self.tables.values():
             events = self.topics.events[table.name] + self.topics.events[topic_of(SNAPSHOT, table.name)]

@@ -104,6 +104,8 @@ class Topics:
             self.ends[topic] = offset + 1
             if value := self.decode(message.value()):
                 key = message.key() or b""
+                # The JDBC source writes a row without an envelope.
+                value = value if "op" in value else {"op": "r", "after": value}
                 self.events[topic].append(Event(offset, value["op"], self.decode(key) or {}, key, value["after"] or {}))
 
     def end_offsets(self) -> dict[str, int]:
