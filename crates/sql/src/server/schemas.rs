@@ -98,7 +98,7 @@ impl Engine {
                 id => id,
             };
             if let Some(id) = id {
-                schemas.check_rules(id).await.map_err(|error| Fault::statement(error.error))?;
+                schemas.check_rules(id).await.map_err(|error| Fault::statement(error.error.0))?;
             }
         }
         Ok(())
@@ -118,7 +118,7 @@ impl Engine {
             if actor.sees(Operation::Write, &new.topic) || !new.is_registered(&*schemas)? {
                 access::check(&actor, Operation::Write, [new.topic.as_str()])?;
                 if let Some(id) = new.register(&*schemas)?.filter(|_| !new.keeps_existing) {
-                    task::wait(schemas.check_rules(id)).map_err(|error| Fault::statement(error.error))?;
+                    task::wait(schemas.check_rules(id)).map_err(|error| Fault::statement(error.error.0))?;
                 }
             }
             Ok::<_, Fault>(())

@@ -428,6 +428,8 @@ impl StreamsConfig {
             // A deleted source must not come back empty, with the default partition count.
             allow_auto_create_topics: false,
             max_poll_records: 1000,
+            // In the output and in stores, an aborted record would look valid.
+            isolation_level: IsolationLevel::ReadCommitted,
             auto_offset_reset: OffsetReset::Earliest,
             ..ConsumerConfig::default()
         };
@@ -435,8 +437,8 @@ impl StreamsConfig {
         for (name, value) in self.overrides(&[Client::All, Client::Consumer, client], &ConsumerConfig::names()) {
             config.set(name, value)?;
         }
-        if self.is_exactly_once() {
-            config.isolation_level = IsolationLevel::ReadCommitted;
+        if self.is_exactly_once() && config.isolation_level != IsolationLevel::ReadCommitted {
+            return Err(ConfigError::Conflict("exactly_once_v2 requires isolation.level=read_committed".into()));
         }
         if client != Client::MainConsumer {
             // `consumer.auto.offset.reset` is about sources: a store needs the whole topic.
@@ -453,7 +455,6 @@ fn fixed(client: Client, name: &str) -> Option<&'static str> {
             Some("it is determined by processing.guarantee")
         }
         (Client::Producer, _) => None,
-        (_, "isolation.level") => Some("it is determined by processing.guarantee"),
         (_, "enable.auto.commit") => Some("commits are controlled by commit.interval.ms"),
         (_, "group.id") => Some("application.id is used as the group ID"),
         (Client::RestoreConsumer | Client::GlobalConsumer, "group.instance.id") => {
@@ -527,7 +528,13 @@ mod tests {
     fn the_guarantee_decides_the_commit_interval_and_the_isolation_of_consumers() {
         let config = config(&[]);
         assert_eq!(config.commit_interval(), COMMIT_INTERVAL);
-        assert_eq!(config.main_consumer().unwrap().isolation_level, IsolationLevel::ReadUncommitted);
+        assert_eq!(config.main_consumer().unwrap().isolation_level, IsolationLevel::ReadCommitted);
+        let uncommitted = ("isolation.level", "read_uncommitted");
+        assert_eq!(
+            self::config(&[uncommitted]).main_consumer().unwrap().isolation_level,
+            IsolationLevel::ReadUncommitted
+        );
+        assert!(self::config(&[uncommitted, ("processing.guarantee", "exactly_once_v2")]).main_consumer().is_err());
         let config = self::config(&[("processing.guarantee", "exactly_once_v2")]);
         assert_eq!(config.commit_interval(), Duration::from_millis(100));
         assert_eq!(config.restore_consumer().unwrap().isolation_level, IsolationLevel::ReadCommitted);

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::Topics;
-use ottla_client::config::{IsolationLevel, OffsetReset};
+use ottla_client::config::OffsetReset;
 use ottla_client::{Admin, Cluster, Consumer, TopicPartition};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
@@ -24,7 +24,7 @@ use super::error::RuntimeError;
 use super::handlers::Handlers;
 use super::partitions::REFRESH_INTERVAL;
 use super::relay::Relay;
-use super::sources::{Sources, report_reset, seek_to_reset};
+use super::sources::{INPUT_DELETED, Sources, seek_to_reset};
 use super::streams::task_config;
 use super::tasks::{LiveTask, TaskPhase, Tasks, Work};
 use super::thread::{WATERMARK_INTERVAL, lag};
@@ -90,14 +90,15 @@ impl LocalStreams {
         let mut tasks = task_config(config, handlers, cluster);
         let (known, others) = (partitions.clone(), Arc::clone(&tasks.partitions_of));
         tasks.partitions_of = Arc::new(move |topic| known.get(topic).copied().unwrap_or_else(|| others(topic)));
-        let mut consumer = config.main_consumer()?;
-        consumer.isolation_level = IsolationLevel::ReadCommitted;
+        let consumer = config.main_consumer()?;
         let observed = Arc::default();
         let watcher = task::spawn("streams-partitions", watch(cluster.clone(), sources, Arc::clone(&observed)));
         let mut streams = Self {
             tasks: Tasks::new(config.statestore_cache_max_bytes, &config.state_budget),
             cluster: cluster.clone(),
-            consumer: Consumer::with_cluster(consumer, cluster.clone()).with_fetch_memory(config.state_budget.input()),
+            consumer: Consumer::with_cluster(consumer, cluster.clone())
+                .with_fetch_memory(config.state_budget.input())
+                .with_deletion_code(INPUT_DELETED),
             relay,
             committed_at: Instant::now(),
             watermarks: Watermarks::new(topology, config),
@@ -216,7 +217,6 @@ impl LocalStreams {
         let records = self.consumer.poll(timeout).await?;
         self.tasks.enqueue(records, &self.consumer);
         self.tasks.count_input(false);
-        report_reset(&mut self.consumer);
         Ok(())
     }
 

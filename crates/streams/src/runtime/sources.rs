@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 
 use ottla_client::cluster::ClusterView;
 use ottla_client::{Consumer, Error, OffsetAndMetadata, TopicPartition};
-use ottla_env::diagnostic::Diagnostics;
 use ottla_env::time;
 use ottla_protocol::Uuid;
 
@@ -233,29 +232,8 @@ impl Sources {
     }
 }
 
-/// Reports the source partitions that no longer had the offset at which their task was.
-pub(crate) fn report_reset(consumer: &mut Consumer) {
-    for (tp, (offset, position)) in consumer.take_resets() {
-        if position > offset {
-            report_deleted(&tp, offset);
-        } else {
-            tracing::warn!(partition = %tp, offset, position, "the offset of a source was beyond the log end and has been reset");
-        }
-    }
-}
-
-fn report_deleted(tp: &TopicPartition, offset: i64) {
-    tracing::warn!(partition = %tp, offset, "records of a source may have been deleted before they were processed");
-    if let Some(diagnostics) = Diagnostics::current() {
-        diagnostics.report("input_deleted", &tp.topic, |first| {
-            first
-                .with_message(format!(
-                    "records may be missing, because offset {offset} of {tp} was deleted before it was read"
-                ))
-                .with_remedy("Raise retention.ms of the topic above the age of its timestamps")
-        });
-    }
-}
+/// The diagnostic code for source records that were deleted before a task read them.
+pub(crate) const INPUT_DELETED: &str = "input_deleted";
 
 /// Moves a consumer to where a source begins of which no offset is committed.
 pub(crate) fn seek_to_reset(

@@ -338,7 +338,7 @@ impl Source<'_> {
         let records = acknowledged.map_err(|failure| {
             // Later positions would cover the records that are lost.
             self.sent = FuturesOrdered::new();
-            failure.error.into()
+            TaskError::from(failure.error)
         })?;
         self.stalls.pending.working();
         let mut records = records.into_iter().peekable();

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_client::config::{IsolationLevel, OffsetReset};
 use ottla_client::rights::{Actor, Operation};
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
+use ottla_env::diagnostic::Diagnostics;
 use ottla_env::memory::scaled;
 use ottla_env::task;
 use tokio::sync::mpsc;
@@ -36,7 +38,7 @@ pub(crate) struct Print {
 /// A line for the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Line {
-    /// The formats that the keys or values can have.
+    /// The formats that the keys or values can have, or a warning.
     Formats(String),
     /// A record.
     Record(String),
@@ -74,13 +76,15 @@ impl Engine {
         };
         let mut config = ConsumerConfig::default();
         config.fetch_max_bytes = scaled(config.fetch_max_bytes as usize) as i32;
-        config
-            .set("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" })
-            .map_err(Fault::server)?;
+        // After a deletion, and in an added partition, reading continues at the first record.
+        (config.auto_offset_reset, config.isolation_level) = (OffsetReset::Earliest, IsolationLevel::ReadCommitted);
         let place = self.readers.enter()?;
         let mut consumer = Consumer::with_cluster(config, self.admin.cluster().clone())
             .with_fetch_memory(self.queries.state.budget.input());
         consumer.assign((0..topic.partitions).map(|partition| TopicPartition::new(print.topic.as_str(), partition)));
+        if !print.from_beginning {
+            consumer.assignment().iter().try_for_each(|tp| consumer.seek_to_end(tp)).map_err(Fault::server)?;
+        }
         let formats = [true, false].map(|is_key| Formats::new(is_key, self.schemas.clone()));
         let (sender, pieces) = mpsc::channel(MAX_WAITING);
         let ([key, value], actor) = (formats, actor.clone());
@@ -116,17 +120,22 @@ impl Printer {
         form: fn(Vec<Line>) -> T,
     ) -> Result<(), Fault> {
         while self.print.limit.is_none_or(|limit| self.printed < limit) {
+            let (topic, gaps) = (self.print.topic.as_str(), Diagnostics::default());
+            let count = consumer.cluster().view().topic(topic).map_or(0, |view| view.partitions.len());
+            if count > consumer.assignment().len() {
+                consumer.assign((0..).take(count).map(|partition| TopicPartition::new(topic, partition)));
+            }
             let records = tokio::select! {
                 biased;
                 () = client.closed() => return Ok(()),
-                records = consumer.poll(POLL) => records?,
+                records = gaps.scope(consumer.poll(POLL)) => records?,
             };
             access::check(&self.actor, Operation::Read, [self.print.topic.as_str()])?;
-            if records.is_empty() {
-                continue;
+            let mut lines = Vec::from_iter(gaps.list().iter().map(|gap| Line::Formats(format!("Warning: {gap}"))));
+            if !records.is_empty() {
+                lines.extend(self.records(&records).await);
             }
-            let lines = self.records(&records).await;
-            if client.send(form(lines)).await.is_err() {
+            if !lines.is_empty() && client.send(form(lines)).await.is_err() {
                 return Ok(());
             }
         }

@@ -39,7 +39,7 @@ use super::error::{RuntimeError, ThreadError};
 use super::failure::FailureSeries;
 use super::group::group_task;
 use super::retention_marker::RetentionMarker;
-use super::sources::{Readiness, report_reset};
+use super::sources::{INPUT_DELETED, Readiness};
 use super::stale::SyncTimes;
 use super::tasks::{MAX_OUTPUT, TaskPhase, Tasks, Work};
 use crate::{OutputRecord, StreamsError};
@@ -108,7 +108,7 @@ impl StreamThread {
         let (restore, began) = (consumer(config.restore_consumer()?), Instant::now());
         Ok(Self {
             number,
-            consumer: consumer(config.main_consumer()?),
+            consumer: consumer(config.main_consumer()?).with_deletion_code(INPUT_DELETED),
             collector: connect_collector(&application, number, &member, || began.elapsed() < config.task_timeout)
                 .await?,
             marker: config.retained_output.clone().map(|topic| {
@@ -179,7 +179,6 @@ impl StreamThread {
             is_busy |= self.fetch(lacks_memory).await?;
             is_busy |= self.process(lacks_memory).await?;
         }
-        report_reset(&mut self.consumer);
         self.commit_if_due().await?;
         self.checkpoint_if_due().await?;
         self.report(has_started);

@@ -122,7 +122,7 @@ pub(super) fn failed(error: Error) -> TaskError {
     let cause = format!(
         "{error}. Another worker is now running the task, or the transaction exceeded transaction.timeout.ms. Increase producer.override.transaction.timeout.ms, or set transaction.boundary=poll"
     );
-    TaskError { cause: DataError::new(cause), ..error }
+    DataError::new(cause).into()
 }
 
 impl Source<'_> {
