@@ -21,7 +21,7 @@ use crate::runtime::stale::{self, SyncState};
 use crate::runtime::start_offsets;
 use crate::runtime::tasks::{LiveTask, TaskPhase};
 use crate::store::StoreFailure;
-use crate::{StreamsError, Task, TaskId};
+use crate::{StreamsError, Subtopology, Task, TaskId};
 
 /// How often running tasks are compared with the partitions in the cached metadata.
 const PARTITIONS_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,7 +34,11 @@ impl StreamThread {
     pub(super) async fn follow_group(&mut self) -> Result<(), ThreadError> {
         if self.member.take_lost() {
             let removed = || Error::broker("the member", ErrorCode::UnknownMemberId.code(), None);
-            return Err(self.member.take_failure().unwrap_or_else(removed).into());
+            return Err(self
+                .member
+                .take_failure()
+                .map_or_else(removed, |error| explained(&self.application, error))
+                .into());
         }
         self.heed_status()?;
         if let Some(assigned) = self.member.take_assignment() {
@@ -185,6 +189,21 @@ impl StreamThread {
         self.tasks.live.insert(id, LiveTask { task, phase, sources, restored: BTreeMap::new() });
         Ok(())
     }
+}
+
+/// Adds the likely cause to a heartbeat error. Apache Kafka 4.4 reports no status if an internal topic has too few
+/// partitions, but UNKNOWN_SERVER_ERROR.
+fn explained(application: &Application, error: Error) -> Error {
+    let has_internal_topics =
+        |found: &Subtopology| !found.changelog_topics.is_empty() || !found.repartition_source_topics.is_empty();
+    if error.code() != Some(ErrorCode::UnknownServerError)
+        || !application.subtopologies.values().any(has_internal_topics)
+    {
+        return error;
+    }
+    let cause = format!("this can mean that a source has gained partitions. {REPARTITION_REMEDY}");
+    let group = format!("group {}", application.config.application_id);
+    Error::broker(group, ErrorCode::UnknownServerError.code(), Some(&cause))
 }
 
 /// Opens the stores of a task, and deletes stale ones on disk. Also returns when they were last up to date.
