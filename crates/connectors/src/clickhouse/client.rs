@@ -24,9 +24,9 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 const RETRIABLE: [u32; 20] =
     [3, 159, 164, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 279, 285, 286, 319, 425, 439, 999];
 /// Codes of errors that a value causes.
-const OF_ROWS: [u32; 27] = [
-    6, 25, 26, 27, 32, 33, 38, 41, 69, 72, 117, 130, 131, 153, 190, 321, 349, 376, 395, 407, 441, 467, 469, 563, 675,
-    676, 691,
+const OF_ROWS: [u32; 26] = [
+    6, 25, 26, 27, 32, 33, 38, 41, 69, 72, 117, 130, 131, 153, 190, 321, 349, 376, 407, 441, 467, 469, 563, 675, 676,
+    691,
 ];
 /// Codes for a type that does not match, or cannot be converted.
 const OF_TYPES: [u32; 2] = [53, 70];

@@ -25,7 +25,7 @@ pub(super) async fn open(
     match (catalog.load(name).await, &settings.creates) {
         (Ok(table), _) => Ok(Some(table)),
         (Err(CatalogError::Missing), Some(properties)) => {
-            // A record without a schema may lack a column that others have. A schema shows that the properties are wrong.
+            // A schemaless record may lack a column that others have. A schema shows that the properties are wrong.
             let mismatch =
                 |cause: DataError| if data.schema.is_some() { cause.into() } else { TableError::invalid_record(cause) };
             let schema = Schema::new(columns(settings, data)?, &settings.id_columns(name)).map_err(mismatch)?;

@@ -373,3 +373,25 @@ fn collections_on_all_pages_of_the_listing_are_copied() {
         task.stop().await;
     });
 }
+
+#[test]
+#[ignore = "deep: starts MongoDB"]
+fn an_unmatched_update_is_counted_and_a_view_rejects_no_record() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(server) = MongoDb::start().await else { return };
+        let mut client = client(&server);
+        insert(&mut client, 0..1).await;
+        let handler = ("change.data.capture.handler", "com.mongodb.kafka.connect.sink.cdc.mongodb.ChangeStreamHandler");
+        let update = |id: i64| {
+            let changes = "updateDescription: {updatedFields: {n: 1}, removedFields: []}";
+            record(id, "", &format!("{{operationType: 'update', documentKey: {{_id: {id}}}, {changes}}}"))
+        };
+        let diagnostics = ottla_env::diagnostic::Diagnostics::default();
+        diagnostics.scope(sink(&server, &[handler]).put((0..3).map(update).collect())).await.unwrap();
+        let counts: Vec<_> = diagnostics.list().iter().map(|entry| (entry.code.to_string(), entry.count)).collect();
+        assert_eq!(counts, [("update_unmatched".to_owned(), 2)]);
+        run(&mut client, "{create: 'shown', viewOn: 'orders', pipeline: []}").await;
+        let mut task = sink(&server, &[("collection", "shown"), ("errors.tolerance", "all")]);
+        assert!(task.put(vec![record(0, "", "{n: 1}")]).await.is_err());
+    });
+}

@@ -111,8 +111,18 @@ fn postgresql_returns_each_row_once() {
 #[test]
 #[ignore = "deep: starts MariaDB"]
 fn mariadb_returns_each_row_once() {
+    returns_each_row_once(Make::MariaDb);
+}
+
+#[test]
+#[ignore = "deep: starts MySQL"]
+fn mysql_returns_each_row_once() {
+    returns_each_row_once(Make::Mysql);
+}
+
+fn returns_each_row_once(make: Make) {
     Runtime::new(2).unwrap().block_on(async {
-        let Some(server) = Mysql::start(Make::MariaDb).await else { return };
+        let Some(server) = Mysql::start(make).await else { return };
         let (url, run) = (server.url(), |sql: &str| server.run(sql));
         let locks = ["FOR UPDATE", "LIMIT 0, 4 LOCK IN SHARE MODE # locked"];
         reads_each_row_once(&Target::new(&url, &server.login(), &run), "datetime", &locks).await;

@@ -3,9 +3,12 @@
 use ottla_connect_api::connector::{SinkRecord, SinkTask};
 use ottla_connect_api::data::Data;
 use ottla_env::diagnostic::Diagnostics;
+use ottla_env::task::Runtime;
 use serde_json::json;
 
 use super::sink::{Target, put, row};
+use crate::systems::mysql::{Make, Mysql};
+use crate::systems::postgres::Postgres;
 
 const TOLERANT: (&str, &str) = ("errors.tolerance", "all");
 
@@ -19,14 +22,14 @@ async fn count(code: &str, sink: &mut Box<dyn SinkTask>, records: Vec<SinkRecord
     task.list().iter().filter(|entry| entry.code == code).map(|entry| entry.count).sum()
 }
 
-pub(super) async fn counts_unmatched_updates(target: &Target<'_>) {
+async fn counts_unmatched_updates(target: &Target<'_>) {
     (target.run)("CREATE TABLE updated (id int PRIMARY KEY, v int); INSERT INTO updated VALUES (1, 1)");
     let records = rows("updated", &[(1, 1), (2, 2), (1, 5), (3, 3)]);
     assert_eq!(count("update_unmatched", &mut target.sink(&[("insert.mode", "update")]), records).await, 2);
     target.has(1, "updated WHERE v = 5");
 }
 
-pub(super) async fn counts_overwritten_rows(target: &Target<'_>) {
+async fn counts_overwritten_rows(target: &Target<'_>) {
     (target.run)("CREATE TABLE mails (id int PRIMARY KEY, v int UNIQUE)");
     let mut sink = target.sink(&[]);
     assert_eq!(count("row_overwritten", &mut sink, rows("mails", &[(1, 1), (2, 2), (1, 1), (2, 3)])).await, 0);
@@ -34,7 +37,7 @@ pub(super) async fn counts_overwritten_rows(target: &Target<'_>) {
     target.has(3, "mails");
 }
 
-pub(super) async fn waits_for_a_privilege(target: &Target<'_>, password: &str) {
+async fn waits_for_a_privilege(target: &Target<'_>, password: &str) {
     (target.run)(&format!(
         "CREATE TABLE guarded (id int PRIMARY KEY, v int CHECK (v > 0)); CREATE USER guest {password} 'g'; \
          GRANT SELECT ON assertions TO guest"
@@ -53,7 +56,7 @@ pub(super) async fn waits_for_a_privilege(target: &Target<'_>, password: &str) {
     target.has(2, "guarded");
 }
 
-pub(super) async fn skips_a_value_above_the_packet_limit(target: &Target<'_>) {
+async fn skips_a_value_above_the_packet_limit(target: &Target<'_>) {
     (target.run)("CREATE TABLE large (id int PRIMARY KEY, v longtext); SET GLOBAL max_allowed_packet = 1048576");
     let mut sink = target.sink(&[TOLERANT]);
     let records =
@@ -62,4 +65,47 @@ pub(super) async fn skips_a_value_above_the_packet_limit(target: &Target<'_>) {
     assert!(sink.errant()[0].cause.0.contains("max_allowed_packet"));
     target.has(2, "large");
     (target.run)("SET GLOBAL max_allowed_packet = DEFAULT");
+}
+
+#[test]
+fn sqlite_accounts_for_each_record() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("shop.db");
+    let (url, connection) = (format!("jdbc:sqlite:{}", path.display()), rusqlite::Connection::open(path).unwrap());
+    let run = |sql: &str| connection.execute_batch(sql).expect(sql);
+    Runtime::new(2).unwrap().block_on(counts_unmatched_updates(&Target::new(&url, &[], &run)));
+}
+
+#[test]
+#[ignore = "deep: starts PostgreSQL"]
+fn postgresql_accounts_for_each_record() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(server) = Postgres::start().await else { return };
+        let (url, run) = (server.url(), |sql: &str| server.run(sql));
+        let target = Target::new(&url, &server.login(), &run);
+        counts_unmatched_updates(&target).await;
+        waits_for_a_privilege(&target, "PASSWORD").await;
+    });
+}
+
+#[test]
+#[ignore = "deep: starts MariaDB"]
+fn mariadb_accounts_for_each_record() {
+    Runtime::new(2).unwrap().block_on(accounts_for_each_record(Make::MariaDb));
+}
+
+#[test]
+#[ignore = "deep: starts MySQL"]
+fn mysql_accounts_for_each_record() {
+    Runtime::new(2).unwrap().block_on(accounts_for_each_record(Make::Mysql));
+}
+
+async fn accounts_for_each_record(make: Make) {
+    let Some(server) = Mysql::start(make).await else { return };
+    let (url, run) = (server.url(), |sql: &str| server.run(sql));
+    let target = Target::new(&url, &server.login(), &run);
+    counts_unmatched_updates(&target).await;
+    waits_for_a_privilege(&target, "IDENTIFIED BY").await;
+    counts_overwritten_rows(&target).await;
+    skips_a_value_above_the_packet_limit(&target).await;
 }

@@ -259,7 +259,6 @@ fn sqlite_stores_exact_values() {
         ];
         target.stores(cases).await;
         target.keeps_null_and_rejects_a_changed_key().await;
-        super::rejections::counts_unmatched_updates(&target).await;
         let mut sink = target.sink(&[]);
         names(put(&mut sink, vec![row("t0", 1, "Decimal", long.clone())]).await, &["TEXT"]);
         run("DROP TABLE t0; CREATE TABLE t0 (id int PRIMARY KEY, v TEXT)");
@@ -300,7 +299,6 @@ fn postgresql_stores_exact_values() {
         ]);
         target.stores(cases).await;
         target.keeps_null_and_rejects_a_changed_key().await;
-        super::rejections::counts_unmatched_updates(&target).await;
         target.follows_type_changes("ALTER v TYPE", "timestamp").await;
         target.writes_large_batches().await;
         run("CREATE VIEW shown AS SELECT * FROM d; CREATE USER writer PASSWORD 'w'; GRANT INSERT ON shown TO writer");
@@ -324,7 +322,6 @@ fn postgresql_stores_exact_values() {
             [("numeric", ["1.1", "1.10", "-1.1"]), ("char(5)", ["abc", "abc ", " abc"]), ("int", ["1", "+1", "10"])];
         super::keys::reports_merged_notations(&target, &notations).await;
         super::keys::checks_times_without_separators(&target).await;
-        super::rejections::waits_for_a_privilege(&target, "PASSWORD").await;
         super::keys::writes_without_access_to_collations(&target).await;
     });
 }
@@ -358,16 +355,12 @@ async fn stores_exact_values(make: Make) {
         .unwrap();
     target.has(1, "longer");
     target.keeps_null_and_rejects_a_changed_key().await;
-    super::rejections::counts_unmatched_updates(&target).await;
     target.follows_type_changes("MODIFY v", "datetime").await;
     target.writes_large_batches().await;
     keeps_similar_keys_apart(&target).await;
     rejects_inexact_keys(&target, "datetime(6)").await;
     checks_a_repeated_hour_under_both_names(&target, "shop", "datetime").await;
     checks_views_and_tables_without_transactions(&target).await;
-    super::rejections::waits_for_a_privilege(&target, "IDENTIFIED BY").await;
-    super::rejections::counts_overwritten_rows(&target).await;
-    super::rejections::skips_a_value_above_the_packet_limit(&target).await;
     super::source::reads_dates_once(&target).await;
 }
 

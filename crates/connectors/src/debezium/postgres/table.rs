@@ -102,8 +102,8 @@ impl Declaration {
     }
 }
 
-const ENUM_ARRAY: &str = "an enum array must have one dimension and no NULL elements; change the column's type to text[], \
-                          or add it to column.exclude.list";
+const ENUM_ARRAY: &str = "an enum array must have one dimension and no NULL elements; change the column's type to \
+                          text[], or add it to column.exclude.list";
 
 /// A column whose values records have.
 #[derive(Debug)]
