@@ -1,7 +1,9 @@
 //! Crosses every reader with every change of its input, while it runs and while it is stopped.
 //!
 //! Each committed record must be processed, still be waiting, or be counted in a diagnostic that names the cause.
-//! An aborted record must never look valid. `OTTLA_READER=NAME` runs only that reader.
+//! An aborted record must never look valid.
+//!
+//! `OTTLA_READER=NAME` runs only that reader, and `OTTLA_READER_SECONDS` limits each wait.
 #![cfg(all(feature = "connect", feature = "rest-proxy", feature = "sql"))]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -108,6 +110,8 @@ trait Reader: Default {
     const USES_SCHEMAS: bool = true;
     /// Whether it is a consumer group with `auto.offset.reset=latest`.
     const STARTS_AT_END: bool = false;
+    /// Whether it copies records behind an open transaction, and deletes its copies when the source does.
+    const COPIES_DELETIONS: bool = false;
 
     /// The suffix of the input topic's name, and the command that creates that topic.
     const INPUT: (&str, &str) = ("", "topic create");
@@ -201,7 +205,10 @@ async fn check<R: Reader, C: Change>(cluster: &Cluster, name: &str, is_stopped: 
     C::revert(input).await;
     input.write(2).await;
 
-    let can_detect_loss = R::POSITION == Position::Stored || R::POSITION == Position::WhileRunning && !is_stopped;
+    let can_detect_loss = match is_stopped {
+        true => R::POSITION == Position::Stored,
+        false => R::POSITION != Position::None && !R::COPIES_DELETIONS,
+    };
     let is_accounted_for = async |observer: &mut Observer<'_, R>| {
         if observer.total.has_stopped && C::IS_TEMPORARY {
             observer.reader.stop().await;

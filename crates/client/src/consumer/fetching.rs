@@ -132,6 +132,12 @@ impl Consumer {
         }
         // An incremental response omits idle partitions, which also confirms that their topics exist.
         for (tp, asked) in omitted {
+            // The session still has a partition that was revoked and assigned again, so only a new one reports its end.
+            if decoded.throttle_time_ms == 0
+                && self.assignment.get(tp).is_some_and(|state| state.high_watermark.is_none())
+            {
+                self.sessions.entry(broker).or_default().failed();
+            }
             self.confirm_topic(tp, asked.topic_id, retry_ms);
         }
     }

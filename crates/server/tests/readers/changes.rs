@@ -137,8 +137,13 @@ impl Change for WithdrawnPermission {
     }
 }
 
+/// An Avro type whose values take no bytes.
+fn empty_record() -> Value {
+    json!({ "type": "record", "name": "Part", "fields": [] })
+}
+
 /// Registers a schema that no reader has cached, with a further field that takes no bytes.
-async fn use_new_schema(input: &Input<'_>, field_type: &str, references: Value) {
+async fn use_new_schema(input: &Input<'_>, field_type: Value, references: Value) {
     let mut schema = schema(["id", "zero"], &[json!({ "name": "further", "type": field_type })]);
     schema["references"] = references;
     input.schema_id.set(input.cluster.register(&format!("{}-value", input.topic), &schema).await);
@@ -153,7 +158,7 @@ impl<const STATUS: u16> Change for HttpFailure<STATUS> {
     async fn apply(input: &Input<'_>) {
         input.gateway.failure.store(STATUS, Ordering::Relaxed);
         input.write(1).await;
-        use_new_schema(input, "null", json!([])).await;
+        use_new_schema(input, empty_record(), json!([])).await;
         input.write(2).await;
     }
 
@@ -182,8 +187,8 @@ pub(super) struct SoftDeletedSchema;
 impl Change for SoftDeletedSchema {
     async fn apply(input: &Input<'_>) {
         let (cluster, referenced) = (input.cluster, format!("{}-part", input.name));
-        cluster.register(&referenced, &json!({ "schema": r#"{"type":"record","name":"Part","fields":[]}"# })).await;
-        use_new_schema(input, "Part", json!([{ "name": "Part", "subject": referenced, "version": 1 }])).await;
+        cluster.register(&referenced, &json!({ "schema": empty_record().to_string() })).await;
+        use_new_schema(input, json!("Part"), json!([{ "name": "Part", "subject": referenced, "version": 1 }])).await;
         cluster.ask_registry(&format!("DELETE /subjects/{}-value/versions/latest", input.topic), &Value::Null).await;
         cluster.ask_registry(&format!("DELETE /subjects/{referenced}"), &Value::Null).await;
         input.write(2).await;

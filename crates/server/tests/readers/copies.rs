@@ -61,6 +61,7 @@ impl Link {
 
 impl Reader for Link {
     const NAME: &str = "link";
+    const COPIES_DELETIONS: bool = true;
     const USES_SCHEMAS: bool = false;
 
     async fn start(&mut self, input: &Input<'_>) {

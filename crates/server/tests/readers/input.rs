@@ -47,7 +47,11 @@ pub(super) async fn request_json(address: SocketAddr, line: &str, body: &Value) 
 
 /// The ID in the data of a record of the input.
 pub(super) fn id_of(record: &ConsumerRecord) -> i32 {
-    varint::take_signed(&mut &record.value.as_ref().unwrap()[5..]).unwrap() as i32
+    id_in_data(record.value.as_ref().unwrap())
+}
+
+pub(super) fn id_in_data(value: &[u8]) -> i32 {
+    varint::take_signed(&mut &value[5..]).unwrap() as i32
 }
 
 /// The committed records of a topic, which need not exist.

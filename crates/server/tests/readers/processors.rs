@@ -171,8 +171,13 @@ impl Reader for PersistentQuery {
         let rows = read_topic(&input.cluster.admin, &format!("{}-output", input.name)).await;
         let ids =
             rows.iter().map(|row| str::from_utf8(row.value.as_ref().unwrap()).unwrap().parse().unwrap()).collect();
-        let query = &self.0.execute("SHOW QUERIES EXTENDED;").await[0]["queryDescriptions"][0];
-        Report { ids, diagnostics: format!("{}\n{}", query["warnings"], query["queryErrors"]), has_stopped: false }
+        let id = self.0.execute("SHOW QUERIES;").await[0]["queries"][0]["id"].take();
+        let query = &self.0.execute(&format!("EXPLAIN {};", id.as_str().unwrap_or_default())).await[0];
+        Report {
+            ids,
+            diagnostics: format!("{}\n{}", query["warnings"], query["queryDescription"]["queryErrors"]),
+            has_stopped: false,
+        }
     }
 }
 

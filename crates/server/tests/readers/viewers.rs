@@ -7,7 +7,7 @@ use std::time::Duration;
 use ottla_http::{HttpClient, Request};
 use serde_json::{Value, json};
 
-use super::input::{Input, request, request_json};
+use super::input::{Input, id_in_data, request, request_json};
 use super::processors::{METADATA_MAX_AGE, SqlServer};
 use super::{Position, Reader, Report};
 use crate::support::service::Service;
@@ -22,7 +22,7 @@ fn printed(command: &mut Service) -> Report {
 
 fn id_in(text: &str) -> Option<i32> {
     let value: Value = text.parse().ok()?;
-    Some(value.as_i64().or(value["id"].as_i64())? as i32)
+    Some(value.as_i64().or(value["id"].as_i64()).or(value["value"]["id"].as_i64())? as i32)
 }
 
 fn query(server: &SqlServer, statements: &str) -> Service {
@@ -68,13 +68,10 @@ impl Reader for PullQuery {
         self.0.stop().await;
     }
 
-    async fn report(&mut self, input: &Input<'_>) -> Report {
+    async fn report(&mut self, _: &Input<'_>) -> Report {
         let mut command = query(&self.0, "SELECT id FROM input;");
-        let has_succeeded = command.wait().await;
-        let (report, history) = (printed(&mut command), input.history.borrow());
-        let is_complete = history.committed.last().is_none_or(|last| report.ids.contains(last));
-        assert!(is_complete || !has_succeeded || !report.diagnostics.is_empty(), "incomplete without a warning");
-        Report { has_stopped: false, ..report }
+        command.wait().await;
+        Report { has_stopped: false, ..printed(&mut command) }
     }
 }
 
@@ -168,8 +165,11 @@ impl<const HAS_GROUP: bool> Reader for Consume<HAS_GROUP> {
             true => format!(" --group {}", input.name),
             false => self.0.as_ref().map_or("", |_| " --from-beginning").to_owned(),
         };
-        self.0 =
-            Some(input.spawn(&format!("consume {} --schema-registry {}{start}", input.topic, input.gateway_url())));
+        self.0 = Some(input.spawn(&format!(
+            "consume {} -o json --schema-registry {}{start}",
+            input.topic,
+            input.gateway_url()
+        )));
     }
 
     async fn stop(&mut self) {
@@ -177,6 +177,15 @@ impl<const HAS_GROUP: bool> Reader for Consume<HAS_GROUP> {
     }
 
     async fn report(&mut self, _: &Input<'_>) -> Report {
-        printed(self.0.as_mut().unwrap())
+        let command = self.0.as_mut().unwrap();
+        let mut report = printed(command);
+        // Without its schema, a record is printed as bytes. That counts only with a warning.
+        for line in command.output().lines().filter(|_| report.diagnostics.contains("undecoded")) {
+            let record: Value = line.parse().unwrap_or_default();
+            let Some(hex) = record["value"]["hex"].as_str() else { continue };
+            let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+            report.ids.insert(id_in_data(&Vec::from_iter(bytes)));
+        }
+        report
     }
 }

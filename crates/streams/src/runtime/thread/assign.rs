@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::cluster::{ClusterView, Topics};
-use ottla_client::config::ConfigError;
 use ottla_client::streams_group::StatusCode;
-use ottla_client::{Consumer, Error, ErrorCode, TopicPartition};
+use ottla_client::{Error, ErrorCode, TopicPartition};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
 
@@ -150,21 +149,9 @@ impl StreamThread {
                 self.create(*id, phase).await?;
             }
         }
-        self.assign_consumer()?;
+        self.consumer.assign(self.tasks.running_partitions());
         self.member.acknowledge(assigned);
         self.is_reconciled = true;
-        Ok(())
-    }
-
-    /// Limits the consumer to the partitions of running tasks, and replaces it once it has none left. Its fetch
-    /// sessions would omit idle partitions that return, whose tasks would then wait to learn their lag.
-    pub(super) fn assign_consumer(&mut self) -> Result<(), ConfigError> {
-        let (partitions, config) = (self.tasks.running_partitions(), &self.application.config);
-        if partitions.is_empty() && !self.consumer.assignment().is_empty() {
-            let consumer = Consumer::with_cluster(config.main_consumer()?, self.application.cluster.clone());
-            self.consumer = consumer.with_fetch_memory(config.state_budget.input());
-        }
-        self.consumer.assign(partitions);
         Ok(())
     }
 

@@ -43,7 +43,7 @@ impl StreamThread {
         tracing::warn!(thread = self.number, %error, rejoins, "restarting active tasks from their committed offsets");
         self.application.metrics.retries.add(1);
         self.drop_tasks(rejoins || is_corrupt);
-        self.assign_consumer()?;
+        self.consumer.assign(self.tasks.running_partitions());
         let (mut waiter, collector) = self.waiter();
         let drain = async {
             collector.drain().await;
