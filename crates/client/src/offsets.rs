@@ -299,6 +299,11 @@ pub(crate) async fn commit(
             continue;
         }
         for p in &t.partitions {
+            if p.error_code == ErrorCode::TopicAuthorizationFailed.code() {
+                let sent = request.topics.iter().find(|sent| sent.topic_id == t.topic_id);
+                let name = if t.name.is_empty() { sent.map_or("", |sent| sent.name) } else { t.name };
+                coordinator.check_with(p.error_code, Some(&format!("committing requires Read on the topic {name}")))?;
+            }
             coordinator.check(p.error_code)?;
         }
     }

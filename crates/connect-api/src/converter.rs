@@ -149,7 +149,7 @@ pub trait SchemaStore: Debug + Send + Sync {
 
     /// Fails if the rules of a schema forbid Ottla to write records with it.
     #[doc(hidden)]
-    fn check_rules(&self, _id: i32) -> Work<'_, Result<(), StoreError>> {
+    fn check_rules(&self, _key: SchemaKey) -> Work<'_, Result<(), StoreError>> {
         Box::pin(std::future::ready(Ok(())))
     }
 

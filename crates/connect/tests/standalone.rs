@@ -104,7 +104,8 @@ fn a_line_that_fails_the_task_does_not_repeat_the_lines_before_it() {
 fn records_that_cannot_be_converted_go_to_the_dead_letter_queue() {
     with_node(|node| async move {
         let (output, offsets) = (node.path("out.txt"), node.path("connect.offsets"));
-        node.produce("numbers", &["1", "no number", "3"]).await;
+        // The third record fits its topic, but not with the headers of a dead letter.
+        node.produce("numbers", &["1", "no number", &"x".repeat((1 << 20) - 200), "3"]).await;
         let worker = node.worker(Mode::Standalone(Vec::new()), &[("offset.storage.file.filename", &offsets)]).await;
         let rest = worker.address();
         let mut sink = config(&[
@@ -129,6 +130,10 @@ fn records_that_cannot_be_converted_go_to_the_dead_letter_queue() {
         assert_eq!(send(rest, "PUT /connectors/sink/config", &json!(sink)).await.status, 200);
         eventually("the numbers are written", async || fs::read_to_string(&output).unwrap_or_default() == "1\n3\n")
             .await;
+        let is_counted = async || {
+            get(rest, "/connectors/sink/tasks/0/status").await.body.to_string().contains("dead_letter_rejected")
+        };
+        eventually("the large record is counted", is_counted).await;
         worker.stop().await;
         let letters = node.records("letters").await;
         assert_eq!(letters.len(), 1);

@@ -92,7 +92,7 @@ impl Loader {
         let topic = line.get("topic").and_then(Tree::scalar).unwrap_or_default();
         let key = if topic.is_empty() { id.into() } else { crate::framing::SchemaKey::new(id, topic, side) };
         let format = schemas.format_of(&key).await?;
-        schemas.check_rules(id).await?;
+        schemas.check_rules(&key).await?;
         with_schema(line, side, headers, id, &format)
     }
 }

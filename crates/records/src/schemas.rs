@@ -169,8 +169,8 @@ impl Schemas {
     }
 
     /// Fails if the rules of a schema forbid Ottla to write records with it.
-    pub(crate) async fn check_rules(&self, id: SchemaId) -> Result<(), String> {
-        self.in_time(Box::pin(async { Ok(self.registry.refusal(id).await?) })).await?.map_or(Ok(()), Err)
+    pub(crate) async fn check_rules(&self, key: &SchemaKey) -> Result<(), String> {
+        self.in_time(Box::pin(async { Ok(self.registry.refusal(key).await?) })).await?.map_or(Ok(()), Err)
     }
 
     /// Waits for the registry for a short time, and caches a timeout as a failure.

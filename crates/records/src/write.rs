@@ -75,7 +75,11 @@ impl Encoder {
                 Latest { subject: String::new(), version: 0, id: *id, format }
             }
         };
-        registry()?.check_rules(SchemaId::Id(latest.id)).await.map_err(Error::Invalid)?;
+        let subject = Some(latest.subject.clone()).filter(|subject| !subject.is_empty());
+        registry()?
+            .check_rules(&crate::framing::SchemaKey { id: SchemaId::Id(latest.id), subject })
+            .await
+            .map_err(Error::Invalid)?;
         Ok(Self::Schema(latest))
     }
 

@@ -32,12 +32,13 @@ async fn serve(
             let n = stream.read(&mut request).await.unwrap();
             let request = String::from_utf8_lossy(&request[..n]).into_owned();
             *counted.lock() += 1;
-            let found = schemas.iter().find(|(path, ..)| request.starts_with(&format!("GET {path} HTTP/1.1\r\n")));
+            let requested = request.split([' ', '?']).nth(1).unwrap_or_default();
+            let found = schemas.iter().find(|(path, ..)| *path == requested);
             let answer = match found {
                 Some((_, language, text)) => {
                     format!("HTTP/1.1 200 OK\r\n\r\n{}", json!({ "schemaType": language, "schema": text }))
                 }
-                None if request.starts_with("GET /schemas/ids/404 ") => {
+                None if requested == "/schemas/ids/404" => {
                     "HTTP/1.1 404 Not Found\r\n\r\n{\"error_code\":40403}".to_owned()
                 }
                 None => {

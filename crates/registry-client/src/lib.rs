@@ -67,7 +67,7 @@ pub struct Registry {
     listing: Cache<(), Arc<lookup::candidates::Listing>>,
     /// Whether a lookup is loading candidates.
     is_listing: AtomicBool,
-    verdicts: Cache<SchemaId, rules::Verdict>,
+    verdicts: Cache<SchemaKey, rules::Verdict>,
     ignored_rules: BTreeSet<String>,
     /// Whether the last request had no answer, or an error of the server.
     is_down: AtomicBool,
@@ -174,7 +174,7 @@ impl Registry {
         let (Some(id), Some(number)) = (stored.id, stored.version) else {
             return Err(DataError::new("the schema registry's response has no ID or no version"));
         };
-        self.remember_rules(SchemaId::Id(id), &stored.rule_set);
+        self.remember_rules(&SchemaKey::in_subject(id, subject), &stored.rule_set);
         Ok(Some(Version { id, number, schema: self.complete(stored).await? }))
     }
 
@@ -276,11 +276,11 @@ impl Registry {
     }
 
     /// Sends a schema, and returns its id.
-    async fn post(&self, path: &str, schema: &serde_json::Value) -> Result<i32, StoreError> {
+    async fn post(&self, subject: &str, path: &str, schema: &serde_json::Value) -> Result<i32, StoreError> {
         let answer: Option<Id> = self.ask(path, Some(&schema.to_string())).await?;
         let Id { id, rule_set } = answer.ok_or_else(|| DataError::new("the schema registry's response has no ID"))?;
         if let Some(rule_set) = rule_set {
-            self.remember_rules(SchemaId::Id(id), &rule_set);
+            self.remember_rules(&SchemaKey::in_subject(id, subject), &rule_set);
         }
         Ok(id)
     }
@@ -392,8 +392,8 @@ impl SchemaStore for Registry {
             let body = json!({ "schema": text, "schemaType": schema_type.name() });
             let id = match known {
                 Some((id, _)) if self.is_current(subject, id, None).await != Some(false) => id,
-                _ if may_register => Box::pin(self.register(&path, &body)).await?,
-                _ => self.post(&path, &body).await?,
+                _ if may_register => Box::pin(self.register(subject, &body)).await?,
+                _ => self.post(subject, &path, &body).await?,
             };
             self.ids.put(key, (id, Instant::now()), ENTRY + subject.len() + text.len());
             Ok(id)
@@ -415,10 +415,8 @@ impl SchemaStore for Registry {
         })
     }
 
-    fn check_rules(&self, id: i32) -> Work<'_, Result<(), StoreError>> {
-        Box::pin(
-            async move { self.refusal(SchemaId::Id(id)).await?.map_or(Ok(()), |cause| Err(DataError(cause).into())) },
-        )
+    fn check_rules(&self, key: SchemaKey) -> Work<'_, Result<(), StoreError>> {
+        Box::pin(async move { self.refusal(&key).await?.map_or(Ok(()), |cause| Err(DataError(cause).into())) })
     }
 
     fn recent_versions<'a>(&'a self, subject: &'a str) -> Work<'a, Result<Versions, StoreError>> {
@@ -438,7 +436,7 @@ impl SchemaStore for Registry {
             let path = format!("/subjects/{}/versions/latest", path_segment(subject));
             let Some(stored) = self.ask::<Stored>(&path, None).await? else { return Ok(None) };
             let id = stored.id.ok_or_else(|| DataError::new("the schema registry's response has no ID"))?;
-            self.remember_rules(SchemaId::Id(id), &stored.rule_set);
+            self.remember_rules(&SchemaKey::in_subject(id, subject), &stored.rule_set);
             Ok(Some((id, self.complete(stored).await?)))
         })
     }
@@ -456,7 +454,9 @@ impl SchemaStore for Registry {
             if !rule_set.is_null() {
                 body["ruleSet"] = rule_set;
             }
-            self.post(&format!("/subjects/{}/versions", path_segment(subject)), &body).await.map_err(DataError::from)
+            self.post(subject, &format!("/subjects/{}/versions", path_segment(subject)), &body)
+                .await
+                .map_err(DataError::from)
         })
     }
 

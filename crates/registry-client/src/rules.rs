@@ -1,12 +1,13 @@
 //! Decides whether Ottla, which executes no rules, may write records with a schema.
 
 use ottla_connect_api::converters::IGNORED_RULES;
-use ottla_connect_api::framing::SchemaId;
+use ottla_connect_api::framing::SchemaKey;
 use ottla_connect_api::{DataError, StoreError, StoreErrorKind};
+use ottla_http::path_segment;
 use ottla_schemas::rules;
 use serde_json::Value;
 
-use crate::{ENTRY, Registry, Stored, path_of};
+use crate::{ENTRY, Registry, Stored};
 
 /// The maximum number of rules in a message.
 const MAX_NAMED: usize = 10;
@@ -20,7 +21,8 @@ pub(crate) struct Verdict {
 }
 
 impl Registry {
-    pub(crate) fn remember_rules(&self, id: SchemaId, rule_set: &Value) -> Verdict {
+    pub(crate) fn remember_rules(&self, key: &SchemaKey, rule_set: &Value) -> Verdict {
+        let id = key.id;
         let rules = || rules::for_writers(rule_set).filter(|rule| !self.ignored_rules.contains(rule.name));
         let refusal = rules().find(|rule| !rule.is_condition).map(|rule| {
             format!(
@@ -29,26 +31,29 @@ impl Registry {
                 rule.name, IGNORED_RULES.name
             )
         });
-        let is_logged = self.verdicts.get(&id).is_some_and(|known| known.unchecked.is_empty());
+        let is_logged = self.verdicts.get(key).is_some_and(|known| known.unchecked.is_empty());
         let unchecked = rules().filter(|rule| rule.is_condition && !is_logged).take(MAX_NAMED);
         let verdict = Verdict { refusal, unchecked: unchecked.map(|rule| rule.to_string()).collect() };
-        self.verdicts.put(id, verdict.clone(), ENTRY * (3 + verdict.unchecked.len()));
+        self.verdicts.put(key.clone(), verdict.clone(), ENTRY * (3 + verdict.unchecked.len()));
         verdict
     }
 
-    /// Registers a schema under the path of a subject, unless it would inherit a rule that forbids its use. Such a
+    /// Registers a schema, unless it would inherit a rule that forbids its use. Such a
     /// version could lack the tags of the fields that other clients encrypt.
     pub(crate) async fn register(&self, subject: &str, schema: &Value) -> Result<i32, StoreError> {
         self.check_inherited_rules(subject).await?;
-        self.post(&format!("{subject}/versions"), schema).await
+        self.post(subject, &format!("/subjects/{}/versions", path_segment(subject)), schema).await
     }
 
     pub(crate) async fn check_inherited_rules(&self, subject: &str) -> Result<(), StoreError> {
-        let latest = match self.ask::<Stored>(&format!("{subject}/versions/latest"), None).await {
-            Err(error) if error.kind == StoreErrorKind::Unavailable => return Err(error),
-            latest => latest.unwrap_or_default(),
-        };
-        match latest.and_then(|latest| self.remember_rules(SchemaId::Id(latest.id?), &latest.rule_set).refusal) {
+        let latest =
+            match self.ask::<Stored>(&format!("/subjects/{}/versions/latest", path_segment(subject)), None).await {
+                Err(error) if error.kind == StoreErrorKind::Unavailable => return Err(error),
+                latest => latest.unwrap_or_default(),
+            };
+        match latest.and_then(|latest| {
+            self.remember_rules(&SchemaKey::in_subject(latest.id?, subject), &latest.rule_set).refusal
+        }) {
             Some(cause) => Err(DataError(cause).into()),
             None => Ok(()),
         }
@@ -56,11 +61,11 @@ impl Registry {
 
     /// Why records must not be written with a schema. Logs the conditions that are not checked, once per schema.
     #[doc(hidden)]
-    pub async fn refusal(&self, id: SchemaId) -> Result<Option<String>, StoreError> {
-        let verdict = match self.verdicts.get(&id) {
+    pub async fn refusal(&self, key: &SchemaKey) -> Result<Option<String>, StoreError> {
+        let verdict = match self.verdicts.get(key) {
             Some(verdict) => verdict,
-            None => match self.ask::<Stored>(&path_of(id), None).await {
-                Ok(stored) => self.remember_rules(id, &stored.map(|stored| stored.rule_set).unwrap_or_default()),
+            None => match self.find(key).await {
+                Ok(stored) => self.remember_rules(key, &stored.map(|stored| stored.rule_set).unwrap_or_default()),
                 // Another registry may authorize a writer only to register. Its response had no rules.
                 Err(StoreError { kind: StoreErrorKind::Denied, error }) => {
                     Verdict { refusal: None, unchecked: vec![format!("unknown, because {error}")] }
@@ -70,8 +75,8 @@ impl Registry {
         };
         if verdict.refusal.is_none() && !verdict.unchecked.is_empty() {
             let rules = verdict.unchecked.join(", ");
-            tracing::warn!(event = "schema_rules_not_checked", schema_id = %id, rules, "records are written without checking the schema's conditions");
-            self.verdicts.put(id, Verdict::default(), ENTRY);
+            tracing::warn!(event = "schema_rules_not_checked", schema_id = %key.id, rules, "records are written without checking the schema's conditions");
+            self.verdicts.put(key.clone(), Verdict::default(), ENTRY);
         }
         Ok(verdict.refusal)
     }

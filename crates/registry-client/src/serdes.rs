@@ -44,19 +44,25 @@ impl Registry {
     /// The schema with an ID, without caching it. `None` if the registry does not have it.
     #[doc(hidden)]
     pub async fn load(&self, key: &SchemaKey) -> Result<Option<StoredSchema>, StoreError> {
+        let Some(mut stored) = self.find(key).await? else { return Ok(None) };
+        self.remember_rules(key, &stored.rule_set);
+        let has_references = stored.references.as_ref().is_some_and(|references| !references.is_empty());
+        if let Some(subject) = key.subject.as_deref().filter(|_| has_references && stored.subject.is_none()) {
+            let path = format!("{}/versions?subject={}&deleted=true", path_of(key.id), path_segment(subject));
+            stored.subject = self.any_subject(&path).await?;
+        }
+        self.complete(stored).await.map(Some)
+    }
+
+    pub(crate) async fn find(&self, key: &SchemaKey) -> Result<Option<Stored>, StoreError> {
         let path = path_of(key.id);
         if let Some(subject) = key.subject.as_deref().map(path_segment)
-            && let Some(mut stored) = self.ask::<Stored>(&format!("{path}?subject={subject}"), None).await?
+            && let Some(stored) = self.ask(&format!("{path}?subject={subject}"), None).await?
         {
-            if stored.subject.is_none() && stored.references.as_ref().is_some_and(|references| !references.is_empty()) {
-                stored.subject = self.any_subject(&format!("{path}/versions?subject={subject}&deleted=true")).await?;
-            }
-            return self.complete(stored).await.map(Some);
+            return Ok(Some(stored));
         }
         // Not every registry falls back to the default context by itself.
-        let Some(stored) = self.ask::<Stored>(&path, None).await? else { return Ok(None) };
-        self.remember_rules(key.id, &stored.rule_set);
-        self.complete(stored).await.map(Some)
+        self.ask(&path, None).await
     }
 
     /// The first subject in a list of versions. Its prefix reveals the context in which an ID was found.
@@ -73,9 +79,9 @@ impl Registry {
     #[doc(hidden)]
     pub async fn id_in(&self, schema: &Registration<'_>) -> Result<i32, StoreError> {
         if schema.registers {
-            self.check_inherited_rules(&format!("/subjects/{}", path_segment(schema.subject))).await?;
+            self.check_inherited_rules(schema.subject).await?;
         }
-        self.post(&schema.path(if schema.registers { "/versions" } else { "" }), &schema.body()).await
+        self.post(schema.subject, &schema.path(if schema.registers { "/versions" } else { "" }), &schema.body()).await
     }
 
     /// As [`Self::id_in`], but returns the version.

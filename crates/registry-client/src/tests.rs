@@ -172,7 +172,7 @@ fn a_404_without_an_error_code_of_the_registry_is_an_outage() {
             let registry = client(proxy.clone());
             assert!(registry.schema(1).await.unwrap_err().0.contains("proxy") && registry.is_down(), "{body}");
             assert!(registry.latest("s").await.is_err() && registry.recent_versions("s").await.is_err());
-            assert!(registry.check_rules(1).await.is_err() && registry.delete("s").await.is_err());
+            assert!(registry.check_rules(SchemaId::Id(1).into()).await.is_err() && registry.delete("s").await.is_err());
             assert!(registry.schema_with_guid("a").await.is_err() && registry.key_schemas("t").await.is_err());
             assert!(registry.id_of("s", SchemaType::Avro, "a", false).await.is_err() && registry.is_down());
             assert_eq!(registry.is_current("s", 1, None).await, None);
@@ -229,7 +229,7 @@ fn a_schema_and_its_references_come_from_the_context_of_the_subject() {
             ("GET /schemas/ids/1", r#"{"schema":"default"}"#),
             (
                 "GET /schemas/ids/1?subject=t-value",
-                r#"{"schema":"east","references":[{"name":"x","subject":"x","version":1}]}"#,
+                r#"{"schema":"east","ruleSet":{"domainRules":[{"name":"pii","type":"ENCRYPT"}]},"references":[{"name":"x","subject":"x","version":1}]}"#,
             ),
             (
                 "GET /schemas/ids/1/versions?subject=t-value&deleted=true",
@@ -242,6 +242,7 @@ fn a_schema_and_its_references_come_from_the_context_of_the_subject() {
         for (subject, text, imports) in [("u-value", "default", 0), ("t-value", "east", 1), ("u-value", "default", 0)] {
             let found = registry.schema_of_record(SchemaKey::in_subject(1, subject)).await.unwrap().unwrap();
             assert_eq!((&*found.1, found.2.len()), (text, imports));
+            assert_eq!(registry.check_rules(SchemaKey::in_subject(1, subject)).await.is_err(), text == "east");
         }
     });
 }

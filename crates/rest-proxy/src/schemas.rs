@@ -166,7 +166,7 @@ impl Schemas {
     pub(crate) async fn for_writing(&self, subject: Subject, wanted: Wanted) -> Result<Arc<Registered>, Fault> {
         let found = self.find(subject, wanted).await?;
         self.registry()?
-            .check_rules(found.id)
+            .check_rules(SchemaKey::in_subject(found.id, &found.subject))
             .await
             .map_err(|failure| Fault::registry("Cannot write", &failure.error))?;
         Ok(found)

@@ -127,8 +127,8 @@ impl SchemaRegistry {
     }
 
     /// Fails if the schema has a rule that writers must execute.
-    pub(crate) async fn check_rules(&self, id: i32) -> Result<(), Error> {
-        self.retrying(|| self.0.client.check_rules(id)).await
+    pub(crate) async fn check_rules(&self, key: &SchemaKey) -> Result<(), Error> {
+        self.retrying(|| self.0.client.check_rules(key.clone())).await
     }
 
     /// Resolves the references of a schema to versions.

@@ -145,6 +145,10 @@ impl Schemas {
     pub(crate) async fn load_writer(&self, topic: &str) -> Result<Writer, Error> {
         let (registry, config) = (&self.registry, self.registry.config());
         let subject = config.subject(topic, self.side, || self.record_name.clone());
+        let key = {
+            let subject = subject.clone().ok();
+            move |id| SchemaKey { id: SchemaId::Id(id), subject: subject.clone() }
+        };
         let (id, schema) = match (config.selection, &self.own) {
             (Selection::Latest, _) => registry.latest(&subject?).await?,
             (Selection::Id(id), _) => {
@@ -152,20 +156,12 @@ impl Schemas {
                     ErrorKind::InvalidRecord => Error::config(format!("use.schema.id: {error}")),
                     _ => error,
                 };
-                (id, registry.schema(SchemaKey::new(SchemaId::Id(id), topic, self.side)).await.map_err(unknown)?)
+                (id, registry.schema(key(id)).await.map_err(unknown)?)
             }
             (Selection::Register | Selection::LookUp, Some((schema, parsed))) => {
-                let subject = subject?;
-                let id = registry.id_of(&subject, self.schema_type, schema).await?;
+                let id = registry.id_of(&subject?, self.schema_type, schema).await?;
                 let may_differ = self.is_later_message(parsed);
-                (
-                    id,
-                    if may_differ {
-                        registry.schema(SchemaKey::in_subject(id, &subject)).await?
-                    } else {
-                        Arc::clone(parsed)
-                    },
-                )
+                (id, if may_differ { registry.schema(key(id)).await? } else { Arc::clone(parsed) })
             }
             (Selection::Register | Selection::LookUp, None) => {
                 return Err(Error::config("the serde has no schema: call with_schema, or set use.latest.version"));
@@ -175,7 +171,7 @@ impl Schemas {
         if matches!(config.selection, Selection::Latest | Selection::Id(_)) {
             self.check_selected(id, &schema)?;
         }
-        registry.check_rules(id).await?;
+        registry.check_rules(&key(id)).await?;
         let bytes = 256 + topic.len() + if is_own { 0 } else { schema.memory_bytes };
         self.writers.put(topic.to_owned(), (id, Arc::clone(&schema)), bytes);
         Ok((id, schema))

@@ -13,7 +13,7 @@ const TEMPLATE: &str = include_str!("diagnostics.txt");
 const CONSTRUCTORS: [&str; 4] = ["Diagnostic::warning(", "Finding::serious(", "Finding::warning(", "Finding::advice("];
 /// The functions and methods whose first argument is a code.
 const FUNCTIONS: [&str; 7] = ["warning(", "serious(", "advice(", "warn(", "warnings(", "warnings_of(", "difference("];
-const METHODS: [&str; 2] = [".report(", ".report_many("];
+const METHODS: [&str; 3] = [".report(", ".report_many(", ".with_deletion_code("];
 /// The files that pass a variable to a constructor. Its value comes from another process, from one of the calls above,
 /// from a `code` field, or from the first element of a tuple in the same file.
 const INDIRECT: [&str; 14] = [

@@ -144,7 +144,9 @@ impl Consumer {
     /// `latest` skips only the records from before the consumer's start. An added partition and a recreated topic have
     /// none.
     fn start_without_offset(&mut self, tp: &TopicPartition, is_added: bool) {
-        if is_added {
+        // A group that never commits must not read the partition again after each rebalance.
+        let was_read = self.histories.get(&tp.topic).is_some_and(|history| history.partitions.contains(&tp.partition));
+        if is_added && !was_read {
             self.assignment.move_to(tp, Place::Reset(ResetTo::Earliest));
             return;
         }

@@ -44,7 +44,7 @@ const MAX_VALUES: usize = 4_000_000;
 /// schema resolution apply, and times are converted to its units.
 /// Writing fails on a field that the schema lacks, and uses the default of a field that the struct lacks.
 /// Writing truncates a time to the unit of the schema.
-/// Any other value that does not fit is an error. The only rounding is Avro's promotion of a written `int` or `long` to a
+/// Other values that do not fit are errors. The only rounding is Avro's promotion of a written `int` or `long` to a
 /// `float` or `double` in the serde's schema. `#[serde(flatten)]` and untagged enums bypass the conversions of times,
 /// UUIDs and bytes, and the check of floating-point numbers, when they are read.
 ///

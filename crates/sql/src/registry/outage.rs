@@ -205,8 +205,8 @@ impl SchemaStore for QueryRegistry {
         self.track(self.client.register_again(subject, id))
     }
 
-    fn check_rules(&self, id: i32) -> Request<'_, (), StoreError> {
-        self.track(self.client.check_rules(id))
+    fn check_rules(&self, key: SchemaKey) -> Request<'_, (), StoreError> {
+        self.track(self.client.check_rules(key))
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::rights::{Actor, Operation};
+use ottla_connect_api::framing::SchemaKey;
 use ottla_connect_api::{DataError, SchemaStore};
 use ottla_env::{task, time};
 use ottla_http::url_for_member;
@@ -98,7 +99,10 @@ impl Engine {
                 id => id,
             };
             if let Some(id) = id {
-                schemas.check_rules(id).await.map_err(|error| Fault::statement(error.error.0))?;
+                schemas
+                    .check_rules(SchemaKey::in_subject(id, &format!("{}-{side}", sink.topic.name)))
+                    .await
+                    .map_err(|error| Fault::statement(error.error.0))?;
             }
         }
         Ok(())
@@ -118,7 +122,8 @@ impl Engine {
             if actor.sees(Operation::Write, &new.topic) || !new.is_registered(&*schemas)? {
                 access::check(&actor, Operation::Write, [new.topic.as_str()])?;
                 if let Some(id) = new.register(&*schemas)?.filter(|_| !new.keeps_existing) {
-                    task::wait(schemas.check_rules(id)).map_err(|error| Fault::statement(error.error.0))?;
+                    let key = SchemaKey::in_subject(id, &new.layout.part.subject(&new.topic));
+                    task::wait(schemas.check_rules(key)).map_err(|error| Fault::statement(error.error.0))?;
                 }
             }
             Ok::<_, Fault>(())

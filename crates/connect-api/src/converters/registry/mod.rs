@@ -169,8 +169,9 @@ impl Registry {
         record: Option<&str>,
         schema: Schema,
     ) -> Result<(i32, Schema), ClassifiedError> {
-        let (id, schema) = self.choose(self.subject(topic, record).map_err(unusable)?, schema).await?;
-        self.store.check_rules(id).await?;
+        let subject = self.subject(topic, record).map_err(unusable)?;
+        let (id, schema) = self.choose(subject.clone(), schema).await?;
+        self.store.check_rules(SchemaKey::in_subject(id, &subject)).await?;
         Ok((id, schema))
     }
 

@@ -60,8 +60,8 @@ impl SchemaStore for WatchedRegistry {
         watch(self.store.resolve_id(subject, kind, text, may_register))
     }
 
-    fn check_rules(&self, id: i32) -> Request<'_, (), StoreError> {
-        watch(self.store.check_rules(id))
+    fn check_rules(&self, key: SchemaKey) -> Request<'_, (), StoreError> {
+        watch(self.store.check_rules(key))
     }
 
     fn register_again<'a>(&'a self, subject: &'a str, id: i32) -> Request<'a, i32> {
