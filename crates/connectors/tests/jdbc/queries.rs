@@ -1,18 +1,20 @@
 //! The source reads each row once with any `query` and `query.suffix`, also after a restart at any record.
 
-use ottla_connect_api::connector::{SourceKey, SourceRecord};
+use ottla_connect_api::config::Config;
+use ottla_connect_api::connector::{Plugin as _, SourceKey, SourceRecord};
 use ottla_connect_api::data::Value;
 use ottla_connectors::jdbc::JdbcSource;
 use ottla_env::task::Runtime;
 
 use super::sink::Target;
+use crate::support::config;
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
 use crate::tasks::{poll, source};
 
 const ROWS: i64 = 24;
 /// Each has all rows of `events`, and `nr` as its first column.
-const QUERIES: [&str; 11] = [
+const QUERIES: [&str; 13] = [
     "SELECT * FROM events",
     "SELECT * FROM events; -- it's all?",
     "SELECT * FROM events -- all events",
@@ -21,6 +23,8 @@ const QUERIES: [&str; 11] = [
     "SELECT * FROM (SELECT * FROM events WHERE nr > 0) t",
     "SELECT nr, id, ts FROM events GROUP BY nr, id, ts ORDER BY nr DESC",
     "SELECT nr, 100 * id AS id, ts FROM events",
+    "SELECT nr, CAST(id AS decimal(9)) AS id, ts FROM events",
+    "SELECT nr, CAST(id AS decimal(9)) AS id, ts FROM texts",
     "SELECT e.nr, e.id, e.ts, l.nr FROM events e JOIN labels l ON l.nr = e.nr",
     "SELECT e.nr, e.id, e.ts, l.nr FROM events e JOIN labels l ON l.nr = e.nr WHERE l.nr > 0",
     "SELECT e.nr, e.id, e.ts FROM events e JOIN events other ON other.nr = e.nr",
@@ -47,13 +51,27 @@ async fn read(properties: &[(&str, &str)], offset: Option<SourceKey>) -> Vec<Sou
     records
 }
 
+fn limited<'t>(target: &Target<'t>, query: &'t str) -> Vec<(&'t str, &'t str)> {
+    let own = [
+        ("query", query),
+        ("query.suffix", "LIMIT 5"),
+        ("mode", "incrementing"),
+        ("topic.prefix", "rows"),
+        ("incrementing.column.name", "nr"),
+        ("poll.interval.ms", "0"),
+    ];
+    [&target.access[..], &own].concat()
+}
+
 async fn reads_each_row_once(target: &Target<'_>, timestamp: &str, locks: &[&str]) {
     // Three rows share an ID, and six a timestamp. The last row has its own.
     let row = |nr: i64| format!("({nr}, {}, '2026-01-01 10:00:0{}')", nr / 3, nr / 6);
     let rows = (1..=ROWS).map(row).collect::<Vec<_>>().join(",");
     (target.run)(&format!(
         "CREATE TABLE events (nr bigint NOT NULL, id bigint NOT NULL, ts {timestamp} NOT NULL); \
-         INSERT INTO events VALUES {rows}; CREATE TABLE labels (nr bigint); INSERT INTO labels SELECT nr FROM events"
+         INSERT INTO events VALUES {rows}; CREATE TABLE labels (nr bigint); INSERT INTO labels SELECT nr FROM events; \
+         CREATE TABLE texts (nr bigint, id varchar(9), ts {timestamp}); \
+         INSERT INTO texts SELECT nr, 5 * id, ts FROM events"
     ));
     let crossed = QUERIES.iter().flat_map(|query| SUFFIXES.map(|suffix| (("query", *query), suffix)));
     let tables = SUFFIXES.iter().chain(locks).map(|suffix| (("tables", "events"), *suffix));
@@ -82,6 +100,12 @@ async fn reads_each_row_once(target: &Target<'_>, timestamp: &str, locks: &[&str
             assert_eq!(numbers, Vec::from_iter(1..=ROWS), "after record {stop}: {own:?}");
         }
     }
+    let window = "SELECT nr, lead(nr) OVER (ORDER BY nr) AS later FROM events";
+    let records = read(&limited(target, window), None).await;
+    let is_last = |row: &&SourceRecord| matches!(&row.record.value.value, Value::Struct(all) if all[1] == Value::Null);
+    assert_eq!(records.iter().filter(is_last).map(number).collect::<Vec<_>>(), [ROWS]);
+    let errors = JdbcSource.check(&Config(config(&limited(target, "SELECT * FROM events ORDER BY nr LIMIT 5"))));
+    assert!(matches!(&errors[..], [error] if error.to_string().contains("query.suffix")), "{errors:?}");
     let bulk =
         [("query", QUERIES[1]), ("query.suffix", "ORDER BY 1 LIMIT 3"), ("mode", "bulk"), ("topic.prefix", "rows")];
     let mut task = source(&JdbcSource, &[&target.access[..], &bulk].concat(), None);
@@ -104,7 +128,10 @@ fn postgresql_returns_each_row_once() {
         let Some(server) = Postgres::start().await else { return };
         let (url, run) = (server.url(), |sql: &str| server.run(sql));
         let locks = ["FOR UPDATE", "FOR SHARE LIMIT 4", "FETCH FIRST 4 ROWS ONLY FOR UPDATE"];
-        reads_each_row_once(&Target::new(&url, &server.login(), &run), "timestamp", &locks).await;
+        let target = Target::new(&url, &server.login(), &run);
+        reads_each_row_once(&target, "timestamp", &locks).await;
+        let outbox = limited(&target, "WITH m AS (DELETE FROM events RETURNING *) SELECT * FROM m");
+        assert_eq!(read(&outbox, None).await.iter().map(number).collect::<Vec<_>>(), Vec::from_iter(1..=ROWS));
     });
 }
 

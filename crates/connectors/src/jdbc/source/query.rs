@@ -22,6 +22,47 @@ pub(super) fn whole(query: &str, suffix: &str, dialect: Dialect) -> String {
     format!("{} {}", query.before(query.len()), suffix.before(suffix.len()))
 }
 
+/// Whether a query has its own limit or offset. It would apply before the condition, and hide all later rows.
+pub(super) fn has_limit(query: &str, dialect: Dialect) -> bool {
+    let mut tokens = Tokens::new(query, dialect);
+    if let Some(inner) = content(tokens.get(0)).filter(|_| tokens.len() == 1) {
+        tokens = Tokens::new(inner, dialect);
+    }
+    // OFFSET is a valid name in MySQL and SQLite.
+    let is_name = |index: usize| {
+        tokens.has(index - 1, "AS")
+            || dialect != Dialect::Postgres
+                && tokens.has(index, "OFFSET")
+                && !["ROW", "ROWS"].iter().any(|word| tokens.has(index + 2, word))
+    };
+    (1..tokens.len()).any(|index| LIMITS.iter().any(|limit| tokens.has(index, limit)) && !is_name(index))
+}
+
+/// Whether a query must run only once for each poll, and without an upper bound: a window function sees the rows that
+/// the WHERE clause selects, and a statement with RETURNING or a table function can consume its rows.
+pub(super) fn must_run_once(query: &str, dialect: Dialect) -> bool {
+    let tokens = Tokens::flat(query, dialect);
+    let is_function = |mut name: usize| {
+        while tokens.get(name + 1) == "." {
+            name += 2;
+        }
+        tokens.get(name) != "(" && tokens.get(name + 1) == "("
+    };
+    let precedes_table = |index| ["FROM", "JOIN", "LATERAL"].iter().any(|word| tokens.has(index, word));
+    tokens.find(0, &["OVER", "RETURNING", "INSERT INTO", "DELETE FROM", "MERGE INTO"]).is_some()
+        || (0..tokens.len()).any(|index| precedes_table(index) && is_function(index + 1))
+}
+
+/// Whether a query contains a cast.
+pub(super) fn has_cast(query: &str, dialect: Dialect) -> bool {
+    Tokens::flat(query, dialect).find(0, &["CAST (", ": :"]).is_some()
+}
+
+/// The text between a pair of parentheses.
+fn content(token: &str) -> Option<&str> {
+    token.strip_prefix('(')?.strip_suffix(')')
+}
+
 /// The forms of a query, in order of preference. `columns` are the names of the columns of the position.
 ///
 /// The database may reject one form: MySQL allows no duplicate names in a subquery, and a name can be ambiguous in the
@@ -40,7 +81,7 @@ pub(super) fn forms(query: &str, columns: &[&str], dialect: Dialect) -> Vec<Form
     };
     let extended = Form { prefix, is_subquery: false };
     let has_later_clause = tokens.find(from, &[&LIMITS[..], &LOCKS, &OTHER_CLAUSES].concat()).is_some();
-    if has_later_clause || columns.iter().any(|column| is_alias(&tokens, from, column)) {
+    if has_later_clause || columns.iter().any(|column| is_alias(&tokens, from, column, dialect)) {
         vec![subquery, extended]
     } else {
         vec![extended, subquery]
@@ -48,22 +89,48 @@ pub(super) fn forms(query: &str, columns: &[&str], dialect: Dialect) -> Vec<Form
 }
 
 /// Whether the select list gives this name to an expression or another column. A WHERE clause does not see that value.
-fn is_alias(tokens: &Tokens, from: usize, column: &str) -> bool {
-    let is_name = |index| tokens.get(index).trim_matches(['"', '`', '\'', '[', ']']).eq_ignore_ascii_case(column);
-    let begins_item = |index| [",", "SELECT", "DISTINCT", "ALL"].iter().any(|word| tokens.has(index, word));
-    // Whether the tokens up to this one are only the name, with or without its table.
-    let is_column = |mut index: usize| {
-        let is_same = is_name(index);
-        while index >= 2 && tokens.get(index - 1) == "." {
-            index -= 2;
-        }
-        is_same && index > 0 && begins_item(index - 1)
+fn is_alias(tokens: &Tokens, from: usize, column: &str, dialect: Dialect) -> bool {
+    let is_keyword = |index| ["SELECT", "DISTINCT", "ALL"].iter().any(|word| tokens.has(index, word));
+    let first = (tokens.find(0, &["SELECT"]).unwrap_or(from)..from).find(|index| !is_keyword(*index));
+    let list: Vec<&str> = (first.unwrap_or(from)..from).map(|index| tokens.get(index)).collect();
+    let defines = |item: &[&str]| {
+        let expression = match item {
+            [.., ".", _] | [_] => return false,
+            [expression @ .., word, name] if word.eq_ignore_ascii_case("AS") && is_name(name, column) => expression,
+            [expression @ .., name] if is_name(name, column) => expression,
+            _ => return false,
+        };
+        !is_column_or_cast(expression, column, dialect)
     };
-    let mut last_tokens = (2..from).filter(|index| index + 1 == from || tokens.get(index + 1) == ",");
     // A qualified name in the properties refers to the column of a table.
-    !column.contains('.')
-        && last_tokens
-            .any(|last| is_name(last) && !is_column(last) && !(tokens.has(last - 1, "AS") && is_column(last - 2)))
+    !column.contains('.') && list.split(|token| *token == ",").any(defines)
+}
+
+fn is_name(token: &str, column: &str) -> bool {
+    token.trim_matches(['"', '`', '\'', '[', ']']).eq_ignore_ascii_case(column)
+}
+
+fn unqualified<'t>(mut expression: &'t [&'t str]) -> &'t [&'t str] {
+    while let [_, ".", rest @ ..] = expression {
+        expression = rest;
+    }
+    expression
+}
+
+/// Whether an expression is only the column, with or without a cast. A condition on the column can use its index.
+fn is_column_or_cast(expression: &[&str], column: &str, dialect: Dialect) -> bool {
+    let is_of_type =
+        |token: &&str| token.starts_with(|c: char| c.is_alphabetic() || c == '(') && !token.eq_ignore_ascii_case("AT");
+    match unqualified(expression) {
+        [name] => is_name(name, column),
+        [name, ":", ":", kind @ ..] => is_name(name, column) && kind.iter().all(is_of_type),
+        [function, arguments] if function.eq_ignore_ascii_case("CAST") => {
+            let tokens = Tokens::new(content(arguments).unwrap_or_default(), dialect);
+            let operand: Vec<&str> = (0..tokens.find(0, &["AS"]).unwrap_or(0)).map(|index| tokens.get(index)).collect();
+            matches!(unqualified(&operand), [name] if is_name(name, column))
+        }
+        _ => false,
+    }
 }
 
 /// The parts of `query.suffix`.
@@ -111,12 +178,47 @@ mod tests {
             ("SELECT * FROM (SELECT * FROM a UNION SELECT * FROM b) t", false),
             ("SELECT id, o.id, o.id AS id, a IS DISTINCT FROM b AS offset FROM o WHERE a OR b", false),
             ("WITH c AS (SELECT 1 id LIMIT 1) SELECT DISTINCT id FROM c", false),
+            ("SELECT CAST(id AS bigint) AS id, v FROM t", false),
+            ("SELECT v, cast(t.\"id\" as numeric(9, 0)) id FROM t", false),
+            ("SELECT t.id::numeric(9) AS id FROM t", false),
+            ("SELECT CAST(nr AS bigint) AS id FROM t", true),
+            ("SELECT CAST(id + 1 AS bigint) AS id FROM t", true),
+            ("SELECT 2 * CAST(id AS bigint) AS id FROM t", true),
+            ("SELECT id::bigint * 2 AS id FROM t", true),
+            ("SELECT id::timestamp AT TIME ZONE zone AS id FROM t", true),
             ("SELECT 2 * id AS id FROM t", true),
             ("SELECT a, nr \"id\" FROM t", true),
             ("SELECT id FROM t GROUP BY id", true),
             ("(SELECT id FROM a) UNION ALL (SELECT id FROM b)", true),
         ] {
             assert_eq!(forms(query, &["id"], Dialect::Postgres)[0].is_subquery, is_subquery, "{query}");
+        }
+    }
+
+    #[test]
+    fn only_a_limit_of_the_whole_query_is_found() {
+        for (dialect, query, expected) in [
+            (Dialect::Postgres, "SELECT * FROM t ORDER BY id LIMIT 1000;", true),
+            (Dialect::Postgres, "SELECT * FROM t OFFSET 5", true),
+            (Dialect::Postgres, "(SELECT * FROM t FETCH FIRST 5 ROWS ONLY)", true),
+            (Dialect::Postgres, "(SELECT * FROM a) UNION (SELECT * FROM b) limit 5", true),
+            (Dialect::Mysql, "SELECT * FROM t OFFSET 5 ROWS", true),
+            (Dialect::Postgres, "SELECT a AS limit, t.offset, (SELECT 1 LIMIT 1) FROM t -- LIMIT 1", false),
+            (Dialect::Sqlite, "SELECT offset FROM a JOIN b ON offset = 5", false),
+        ] {
+            assert_eq!(has_limit(query, dialect), expected, "{query}");
+        }
+    }
+
+    #[test]
+    fn window_functions_and_side_effects_are_found() {
+        for (query, expected) in [
+            ("SELECT id, coalesce(lead(v) over (ORDER BY id), 0) FROM t", true),
+            ("WITH m AS (UPDATE t SET sent = true RETURNING *) SELECT * FROM m", true),
+            ("SELECT * FROM queue.take(5)", true),
+            ("SELECT lower(v), 'over' FROM ((SELECT * FROM s.t)) t JOIN u USING (id)", false),
+        ] {
+            assert_eq!(must_run_once(query, Dialect::Postgres), expected, "{query}");
         }
     }
 

@@ -7,7 +7,6 @@ use ottla_connect_api::connector::{OffsetReader, SourceKey};
 use ottla_connect_api::{ClassifiedError, DataError};
 use ottla_env::time;
 
-use super::super::clock::Clock;
 use super::super::database::{Column, Database, Kind, Selected};
 use super::super::dialect::{Dialect, Sql};
 use super::super::table::TableName;
@@ -109,17 +108,18 @@ impl Reader {
         settings: &Settings,
         position: Position,
     ) -> Result<Selected, ClassifiedError> {
-        let suffix = Suffix::new(&settings.suffix, database.dialect()).map_err(ClassifiedError::needs_operator)?;
+        let dialect = database.dialect();
+        let suffix = Suffix::new(&settings.suffix, dialect).map_err(ClassifiedError::needs_operator)?;
         let until = match settings.mode.has_timestamp {
             true => Some(now(database, settings, self.is_local).await? - delay_us(settings)),
             false => None,
         };
-        let clock = &settings.access.credentials.clock;
         // A limit could end the result among rows with the same position, and the next query would skip the others. It
         // therefore only determines the last position.
         let mut last = None;
-        if let Some(last_row) = &suffix.last_row {
-            let clauses = |reader: &Self, sql| reader.condition(sql, clock, (position, None), until);
+        let runs_once = || settings.query.as_ref().is_some_and(|text| query::must_run_once(text, dialect));
+        if let Some(last_row) = suffix.last_row.as_ref().filter(|_| !runs_once()) {
+            let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, None), until);
             let mut selected =
                 self.select(database, settings, clauses, &format!("{} {last_row}", suffix.order)).await?;
             self.classify(&selected.columns);
@@ -128,7 +128,7 @@ impl Reader {
                 last = Some(self.position_of(settings, &fields, &row?)?);
             }
         }
-        let clauses = |reader: &Self, sql| reader.condition(sql, clock, (position, last), until);
+        let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, last), until);
         self.select(database, settings, clauses, &format!("{} {}", suffix.order, suffix.locks)).await
     }
 
@@ -380,10 +380,18 @@ impl Reader {
     fn condition(
         &self,
         sql: Sql,
-        clock: &Clock,
+        settings: &Settings,
         (after, last): (Position, Option<Position>),
         until: Option<i64>,
     ) -> (String, Vec<Cell>) {
+        let clock = &settings.access.credentials.clock;
+        // The column under a cast can be text. With a typed parameter, SQLite compares numbers, as MySQL always does,
+        // and PostgreSQL rejects the comparison, so that the query becomes a subquery.
+        let has_cast = settings.query.as_ref().is_some_and(|text| query::has_cast(text, sql.dialect));
+        let typed = |place: String| match has_cast && sql.dialect != Dialect::Mysql {
+            true => format!("CAST({place} AS bigint)"),
+            false => place,
+        };
         let number = self.number.as_ref().map(|number| sql.name(number));
         let changed = until.map(|_| changed(sql, &self.timestamps));
         let (mut terms, mut values) = (Vec::new(), Vec::new());
@@ -402,10 +410,10 @@ impl Reader {
             let id = Cell::Whole(position.number.unwrap_or(-1));
             terms.extend(match (&changed, &number) {
                 (None, None) => None,
-                (None, Some(number)) => Some(format!("{number} {operator} {}", place(id))),
+                (None, Some(number)) => Some(format!("{number} {operator} {}", typed(place(id)))),
                 (Some(changed), None) => Some(format!("{changed} {operator} {}", place(time))),
                 (Some(changed), Some(number)) => {
-                    let (time, id) = (place(time), place(id));
+                    let (time, id) = (place(time), typed(place(id)));
                     Some(format!("(({changed} = {time} AND {number} {operator} {id}) OR {changed} {strict} {time})"))
                 }
             });

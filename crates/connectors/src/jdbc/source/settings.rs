@@ -16,7 +16,7 @@ use super::super::table::TableName;
 use super::super::url::DatabaseUrl;
 use super::choice::{Choice, Mapping};
 use super::fields::NumericMapping;
-use super::query::Suffix;
+use super::query::{Suffix, has_limit};
 
 /// `mode`: the columns by which a query knows the rows that are new.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,6 +176,12 @@ pub(in super::super) fn check(config: &Config) -> Vec<InvalidConfig> {
     };
     if let (false, Err(cause)) = (mode.is_bulk(), Suffix::new(&text(&QUERY_SUFFIX), dialect)) {
         invalid.push(config.invalid(&QUERY_SUFFIX, cause));
+    }
+    if let Some(query) = query.filter(|query| !mode.is_bulk() && has_limit(&text(query), dialect)) {
+        let cause = "LIMIT, OFFSET or FETCH would hide all other rows from every poll: move the limit to query.suffix, \
+                     or use mode=bulk";
+        // The query can be masked.
+        invalid.push(InvalidConfig { value: None, ..config.invalid(query, cause) });
     }
     if has_query && text(&TOPIC_PREFIX).is_empty() {
         invalid.push(config.invalid(&TOPIC_PREFIX, "required as the topic name for a query"));

@@ -15,6 +15,15 @@ pub(super) struct Tokens {
 impl Tokens {
     /// Removes final semicolons, and ends each line comment with a line break.
     pub(super) fn new(sql: &str, dialect: Dialect) -> Self {
+        Self::scan(sql, dialect, true)
+    }
+
+    /// Like [`Self::new`], but parentheses and their content are separate tokens.
+    pub(super) fn flat(sql: &str, dialect: Dialect) -> Self {
+        Self::scan(sql, dialect, false)
+    }
+
+    fn scan(sql: &str, dialect: Dialect, groups: bool) -> Self {
         let (mut text, mut ranges) = (String::new(), Vec::<Range<usize>>::new());
         let (mut rest, mut depth) = (sql, 0_usize);
         while let Some(first) = rest.chars().next() {
@@ -32,7 +41,7 @@ impl Tokens {
             text.push_str(part);
             match ranges.last_mut() {
                 _ if first.is_whitespace() => {}
-                Some(group) if depth > 0 => group.end = text.len(),
+                Some(group) if groups && depth > 0 => group.end = text.len(),
                 _ => ranges.push(start..text.len()),
             }
             depth = (depth + usize::from(first == '(')).saturating_sub(usize::from(first == ')'));
