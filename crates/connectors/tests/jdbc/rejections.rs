@@ -6,11 +6,14 @@ use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 use serde_json::json;
 
-use super::sink::{Target, put, row};
+use super::sink::{LOSSY_KEYS, Target, data, put, row};
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
 
 const TOLERANT: (&str, &str) = ("errors.tolerance", "all");
+/// Inserts the field `v` alone.
+const ONLY_VALUES: [(&str, &str); 5] =
+    [TOLERANT, ("insert.mode", "insert"), ("pk.mode", "none"), ("delete.enabled", "false"), ("fields.whitelist", "v")];
 
 fn rows(table: &str, pairs: &[(i64, i64)]) -> Vec<SinkRecord> {
     pairs.iter().map(|(id, value)| row(table, *id, "int64", json!(value))).collect()
@@ -35,6 +38,62 @@ async fn counts_overwritten_rows(target: &Target<'_>) {
     assert_eq!(count("row_overwritten", &mut sink, rows("mails", &[(1, 1), (2, 2), (1, 1), (2, 3)])).await, 0);
     assert_eq!(count("row_overwritten", &mut sink, rows("mails", &[(3, 1), (4, 4), (5, 3)])).await, 2);
     target.has(3, "mails");
+    (target.run)("CREATE TABLE people (id varchar(9) PRIMARY KEY, v int)");
+    let records = ["Bob", "Bob", "bob", "Eve"].map(|name| {
+        let mut record = row("people", 0, "int64", json!(1));
+        record.record.key = data(&[("id", "string", json!(name))]);
+        record.record.value = data(&[("v", "int64", json!(1))]);
+        record
+    });
+    assert_eq!(count("row_overwritten", &mut target.sink(&[LOSSY_KEYS]), records.into()).await, 1);
+}
+
+/// The places of the rejected records, or the error that has stopped the task.
+async fn rejected(mut sink: Box<dyn SinkTask>, records: Vec<SinkRecord>) -> Result<Vec<usize>, String> {
+    sink.put(records).await.map_err(|error| error.0)?;
+    Ok(sink.errant().iter().map(|errant| errant.place).collect())
+}
+
+async fn waits_for_a_partition(target: &Target<'_>, partitions: &str) {
+    (target.run)(&format!("CREATE TABLE parted (id int PRIMARY KEY, v int) PARTITION BY RANGE (id) {partitions}"));
+    let error = rejected(target.sink(&[TOLERANT]), rows("parted", &[(7, 1), (8, 1)])).await.unwrap_err();
+    assert!(error.contains("no partition"), "{error}");
+}
+
+async fn waits_for_a_wider_auto_increment_column(target: &Target<'_>) {
+    for engine in ["InnoDB", "MyISAM"] {
+        (target.run)(&format!(
+            "CREATE TABLE {engine} (id tinyint AUTO_INCREMENT PRIMARY KEY, v int UNIQUE) ENGINE={engine}; \
+             INSERT INTO {engine} VALUES (1, 127)"
+        ));
+        assert_eq!(rejected(target.sink(&ONLY_VALUES), rows(engine, &[(0, 127), (0, 1)])).await, Ok(vec![0]));
+        let with_keys = target.sink(&[TOLERANT, ("insert.mode", "insert")]);
+        assert_eq!(rejected(with_keys, rows(engine, &[(1, 2), (127, 3)])).await, Ok(vec![0]));
+        let outcome = rejected(target.sink(&ONLY_VALUES), rows(engine, &[(0, 4), (0, 5)])).await;
+        assert!(outcome.is_err(), "{engine}: {outcome:?}");
+    }
+}
+
+async fn writes_each_row_once_without_transactions(target: &Target<'_>) {
+    (target.run)("CREATE TABLE heap (v int CHECK (v > 0)) ENGINE=MyISAM");
+    let records = || rows("heap", &[(0, 1), (0, 2), (0, 0), (0, 3)]);
+    assert_eq!(rejected(target.sink(&ONLY_VALUES), records()).await, Ok(vec![2]));
+    target.has(3, "heap");
+    assert_eq!(rejected(target.sink(&ONLY_VALUES[1..]), records()).await, Ok(vec![2]));
+    target.has(5, "heap");
+}
+
+async fn skips_a_record_without_a_required_field_of_a_view(target: &Target<'_>) {
+    (target.run)("CREATE TABLE wide (v int, w int NOT NULL); CREATE VIEW narrow AS SELECT * FROM wide");
+    assert_eq!(rejected(target.sink(&ONLY_VALUES), rows("narrow", &[(0, 1)])).await, Ok(vec![0]));
+}
+
+/// `expression` fails for the string `invalid` in the column `v`.
+async fn skips_a_value_that_an_index_rejects(target: &Target<'_>, expression: &str, invalid: &str) {
+    (target.run)(&format!("CREATE TABLE indexed_text (v text); CREATE INDEX by_v ON indexed_text {expression}"));
+    let records = ["1", invalid, "2"].map(|text| row("indexed_text", 0, "string", json!(text)));
+    assert_eq!(rejected(target.sink(&ONLY_VALUES), records.into()).await, Ok(vec![1]));
+    target.has(2, "indexed_text");
 }
 
 async fn waits_for_a_privilege(target: &Target<'_>, password: &str) {
@@ -73,7 +132,11 @@ fn sqlite_accounts_for_each_record() {
     let path = directory.path().join("shop.db");
     let (url, connection) = (format!("jdbc:sqlite:{}", path.display()), rusqlite::Connection::open(path).unwrap());
     let run = |sql: &str| connection.execute_batch(sql).expect(sql);
-    Runtime::new(2).unwrap().block_on(counts_unmatched_updates(&Target::new(&url, &[], &run)));
+    Runtime::new(2).unwrap().block_on(async {
+        let target = Target::new(&url, &[], &run);
+        counts_unmatched_updates(&target).await;
+        skips_a_value_that_an_index_rejects(&target, "(json_extract(v, '$.a'))", "{").await;
+    });
 }
 
 #[test]
@@ -85,6 +148,9 @@ fn postgresql_accounts_for_each_record() {
         let target = Target::new(&url, &server.login(), &run);
         counts_unmatched_updates(&target).await;
         waits_for_a_privilege(&target, "PASSWORD").await;
+        waits_for_a_partition(&target, "; CREATE TABLE early PARTITION OF parted FOR VALUES FROM (0) TO (5)").await;
+        let words: Vec<String> = (0..150_000).map(|number| format!("w{number}")).collect();
+        skips_a_value_that_an_index_rejects(&target, "USING gin (to_tsvector('simple', v))", &words.join(" ")).await;
     });
 }
 
@@ -107,5 +173,9 @@ async fn accounts_for_each_record(make: Make) {
     counts_unmatched_updates(&target).await;
     waits_for_a_privilege(&target, "IDENTIFIED BY").await;
     counts_overwritten_rows(&target).await;
+    waits_for_a_partition(&target, "(PARTITION early VALUES LESS THAN (5))").await;
+    waits_for_a_wider_auto_increment_column(&target).await;
+    writes_each_row_once_without_transactions(&target).await;
+    skips_a_record_without_a_required_field_of_a_view(&target).await;
     skips_a_value_above_the_packet_limit(&target).await;
 }

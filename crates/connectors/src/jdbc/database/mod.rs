@@ -41,7 +41,7 @@ pub(super) struct Write {
     pub(super) sql: Arc<str>,
     /// The values.
     pub(super) cells: Vec<Cell>,
-    /// PostgreSQL only: set if the row may be part of a multi-row INSERT. The rows of such a statement must differ in
+    /// Set if the row may be part of a multi-row INSERT. In PostgreSQL, the rows of such a statement must differ in
     /// this many of their first values, unless it is 0.
     pub(super) multi_row_key: Option<usize>,
 }
@@ -91,12 +91,14 @@ pub(super) struct WriteError {
     /// The index of the rejected value in the statement, if it is known.
     pub(super) parameter: Option<usize>,
     pub(super) violation: Option<Violation>,
+    /// MySQL only: the index that has a duplicate, or the column whose value is out of range.
+    pub(super) object: Option<Box<str>>,
     pub(super) cause: ClassifiedError,
 }
 
 impl From<ClassifiedError> for WriteError {
     fn from(cause: ClassifiedError) -> Self {
-        Self { place: None, parameter: None, violation: None, cause }
+        Self { place: None, parameter: None, violation: None, object: None, cause }
     }
 }
 

@@ -6,10 +6,16 @@ use rusqlite::ErrorCode;
 use super::{Violation, WriteError, sqlite};
 use crate::database::{mysql, postgres};
 
-/// The routines of PostgreSQL that report an oversized row or index entry. Their SQLSTATE, 54000, also means that the
-/// server has run out of transaction IDs.
-const SIZE_CHECKS: [&str; 4] =
-    ["_bt_check_third_page", "index_form_tuple", "index_form_tuple_context", "RelationGetBufferForTuple"];
+/// The routines of PostgreSQL that report an oversized row, index entry or text search vector. Their SQLSTATE, 54000,
+/// also means that the server has run out of transaction IDs.
+const SIZE_CHECKS: [&str; 6] = [
+    "_bt_check_third_page",
+    "index_form_tuple",
+    "index_form_tuple_context",
+    "RelationGetBufferForTuple",
+    "make_tsvector",
+    "tsvector_concat",
+];
 
 fn write_error(cause: ClassifiedError, is_of_record: bool, violation: Option<Violation>) -> WriteError {
     let class = if is_of_record && !cause.is_retriable() { ErrorClass::InvalidRecord } else { cause.class };
@@ -33,6 +39,8 @@ fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
     match state {
         // A sequence has reached its limit.
         "2200H" => false,
+        // The table lacks a partition, typically for all new rows.
+        "23514" if routine == Some("ExecFindPartition") => false,
         // A view's CHECK OPTION, a trigger's RAISE, a repeated field name, and too many fields.
         "44000" | "P0001" | "42701" | "54011" => true,
         "54000" => routine.is_some_and(|routine| SIZE_CHECKS.contains(&routine)),
@@ -43,15 +51,24 @@ fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
 pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
     let violation = Violation::of_mysql(&error);
     let is_of_record = matches!(&error, mysql_async::Error::Server(error) if match error.code {
-        // The sink's comparison of keys, a value that its column cannot store, and one without a partition.
-        1242 | 1265 | 1300 | 1364..=1367 | 1526 | 3988 => true,
+        // MariaDB has run out of AUTO_INCREMENT values.
+        167 => false,
+        // The sink's comparison of keys, a missing value, and one that its column cannot store.
+        1242 | 1265 | 1300 | 1364..=1367 | 1423 | 3988 => true,
         // A view's CHECK OPTION, a trigger's SIGNAL, and a CHECK constraint.
         1369 | 1644 | 3819 => true,
         // The name, the default, the number or the size of the record's fields.
         1059 | 1060 | 1067 | 1110 | 1117 | 1118 | 1166 => true,
         _ => error.state.starts_with("22") || error.state.starts_with("23"),
     });
-    write_error(mysql::classify(error), is_of_record, violation)
+    let object = match &error {
+        // The name is the last quoted part of these messages.
+        mysql_async::Error::Server(error) if matches!(error.code, 1062 | 1264) => {
+            error.message.rsplit('\'').nth(1).map(Box::from)
+        }
+        _ => None,
+    };
+    WriteError { object, ..write_error(mysql::classify(error), is_of_record, violation) }
 }
 
 pub(super) fn of_sqlite(error: rusqlite::Error) -> WriteError {
@@ -60,6 +77,8 @@ pub(super) fn of_sqlite(error: rusqlite::Error) -> WriteError {
         error.sqlite_error_code(),
         Some(ErrorCode::TooBig | ErrorCode::ConstraintViolation | ErrorCode::TypeMismatch)
     );
+    // A function in a generated column, an index or a constraint has failed. SQLite has no specific code for that.
+    let is_of_record = is_of_record || error.to_string().starts_with("malformed JSON");
     write_error(sqlite::classify(error), is_of_record, violation)
 }
 
@@ -79,7 +98,9 @@ mod tests {
                 assert_eq!(is_of_postgres_record(state, Some("GetNewTransactionId")), expected, "{state}");
             }
         }
-        assert!(is_of_postgres_record("54000", Some("_bt_check_third_page")));
+        for routine in ["_bt_check_third_page", "make_tsvector", "tsvector_concat"] {
+            assert!(is_of_postgres_record("54000", Some(routine)), "{routine}");
+        }
     }
 
     #[test]

@@ -36,6 +36,8 @@ const POSTGRES_PLAIN: &str = "coalesce((SELECT 'plain ' FROM pg_catalog.pg_class
       AND used.refclassid = 'pg_catalog.pg_proc'::regclass)), '')";
 const MYSQL_TABLE: &str = "table_schema = COALESCE(?1, DATABASE()) AND table_name = ?2 \
     AND (@@lower_case_table_names <> 0 OR CAST(table_name AS BINARY) = CAST(?2 AS BINARY))";
+/// The storage engines of MySQL and MariaDB that keep the rows of a failed statement or transaction.
+const WITHOUT_ROLLBACK: [&str; 6] = ["MyISAM", "MRG_MyISAM", "Aria", "MEMORY", "CSV", "ARCHIVE"];
 
 /// A column of a target table.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,6 +62,10 @@ pub(super) struct Definition {
     pub(super) unique_keys: Vec<Vec<(String, bool)>>,
     /// MySQL only: whether the table has partitions.
     pub(super) is_partitioned: bool,
+    /// MySQL only: whether the storage engine is known to keep the rows of a failed statement or transaction.
+    pub(super) lacks_rollback: bool,
+    /// MySQL only: the AUTO_INCREMENT column, and the names of the unique indexes on only that column.
+    pub(super) auto_increment: Option<(String, Vec<String>)>,
     /// PostgreSQL only: whether it is known to be an ordinary table without triggers, rules, row security or
     /// user-defined functions. With these, a multi-row INSERT can have another result than one for each row.
     pub(super) is_plain: bool,
@@ -99,6 +105,9 @@ impl Definition {
             Dialect::Mysql => {
                 definition.is_partitioned =
                     signature.split_once("\n)").is_some_and(|(_, options)| options.contains("PARTITION BY "));
+                let engine = signature.split_once("\n) ENGINE=").and_then(|(_, rest)| rest.split_whitespace().next());
+                definition.lacks_rollback =
+                    engine.is_some_and(|engine| WITHOUT_ROLLBACK.iter().any(|name| name.eq_ignore_ascii_case(engine)));
                 let query = format!(
                     "SELECT index_name, column_name, sub_part FROM information_schema.statistics \
                      WHERE {MYSQL_TABLE} AND non_unique = 0 ORDER BY index_name, seq_in_index"
@@ -110,10 +119,20 @@ impl Definition {
                 }
                 let query = format!(
                     "SELECT column_name, CAST(column_type AS CHAR), privileges, IF(data_type IN ('enum', 'set'), NULL, collation_name), \
-                     CAST(CONCAT(table_schema, '.', table_name) AS CHAR) \
+                     CAST(CONCAT(table_schema, '.', table_name) AS CHAR), CAST(extra AS CHAR) \
                      FROM information_schema.columns WHERE {MYSQL_TABLE} ORDER BY ordinal_position"
                 );
-                database.catalog(&query, schema_and_name(table)).await?
+                let rows = database.catalog(&query, schema_and_name(table)).await?;
+                definition.auto_increment =
+                    rows.iter().find(|row| text(row, 5).contains("auto_increment")).map(|row| {
+                        let indexes = parts.chunk_by(|one, next| one.first() == next.first());
+                        let names = indexes.filter_map(|index| match index {
+                            [part] if text(part, 1) == text(row, 0) => Some(text(part, 0).to_owned()),
+                            _ => None,
+                        });
+                        (text(row, 0).to_owned(), names.collect())
+                    });
+                rows
             }
             Dialect::Sqlite => {
                 database.catalog("SELECT name, type FROM pragma_table_info(?2, ?1)", schema_and_name(table)).await?

@@ -59,14 +59,17 @@ impl KeyCheck<'_> {
             }
             // A view has no indexes in the catalog.
             let is_in_every_index = !indexes.is_empty() && indexes.iter().all(|index| index.contains(&whole));
-            if column.is_readable
+            let same_bytes = format!("CAST({name} AS BINARY)<=>CAST(VALUES({name}) AS BINARY)");
+            if column.is_readable && column.merges_strings && self.settings.conversions.allows(Loss::Key) {
+                same_key.push(same_bytes.clone());
+            } else if column.is_readable
                 && !is_in_every_index
                 && (allows_secondary || self.settings.conversions.allows(Loss::Key))
             {
                 same_key.push(format!("{name}<=>VALUES({name})"));
             }
             let condition = match self.compares_bytes(column) {
-                true => format!("CAST({name} AS BINARY)<=>CAST(VALUES({name}) AS BINARY)"),
+                true => same_bytes,
                 false if is_in_every_index || allows_secondary => continue,
                 false => format!("{name}<=>VALUES({name})"),
             };

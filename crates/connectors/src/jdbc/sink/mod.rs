@@ -265,6 +265,12 @@ impl JdbcSinkTask {
         // These are not renewed after a rejection, so that a tolerant task does not wait for each rejected record.
         let mut foreign_key_retries = self.settings.max_retries;
         while next < writes.len() {
+            if self.settings.is_tolerant {
+                // The writes before a rejected one are repeated, so one that cannot be rolled back runs alone.
+                let mut pending = places.iter().take(end).skip(next);
+                let count = pending.position(|(_, statement)| statement.table.definition.lacks_rollback);
+                end = count.map_or(end, |count| next + count.max(1));
+            }
             let written = self.transact(&writes, &places, next..end).await;
             let may_be_committed =
                 written.as_ref().map_or_else(|error| error.cause.is_retriable(), |is_valid| *is_valid);
@@ -274,13 +280,21 @@ impl JdbcSinkTask {
             if written == Ok(false) {
                 return Ok(Some(places.get(next).map_or(first, |(place, _)| *place)));
             }
-            let Err(WriteError { place, parameter, violation, cause }) = written else {
+            let Err(error) = written else {
                 (next, end, self.retries) = (end, writes.len(), self.settings.max_retries);
                 if self.errant.is_empty() {
                     foreign_key_retries = self.settings.max_retries;
                 }
                 continue;
             };
+            let failed = error.place.and_then(|place| places.get(place).zip(writes.get(place)));
+            if let Some(cause) =
+                failed.and_then(|((_, statement), write)| statement.auto_increment_error(write, &error))
+            {
+                self.wait(cause).await?;
+                continue;
+            }
+            let WriteError { place, parameter, violation, cause, .. } = error;
             if !cause.is_invalid_record() {
                 let explained = place.filter(|_| !cause.is_retriable()).and_then(|place| {
                     Some(places.get(place)?.1.explain(writes.get(place)?, parameter, violation, &cause))

@@ -8,8 +8,8 @@ use ottla_connect_api::data::{Type, Value};
 use ottla_connect_api::warnings::Warning;
 use ottla_connect_api::{ClassifiedError, DataError};
 
-use super::super::database::{Database, Effect, Probe, Violation, Write};
-use super::super::dialect::{MYSQL_FAIL, Sql};
+use super::super::database::{Database, Effect, Probe, Violation, Write, WriteError};
+use super::super::dialect::{Dialect, MYSQL_FAIL, Sql};
 use super::super::value::Cell;
 use super::column::ColumnType;
 use super::keys::KeyCheck;
@@ -71,8 +71,10 @@ impl Statement {
             InsertMode::Upsert => sql.upsert(&table.name, &keys, &others, check.of_upsert()?.as_deref()),
             InsertMode::Update => sql.update(&table.name, &keys, &others) + &check.of_where(deletes),
         };
+        let definition = &table.definition;
+        let may_combine = if sql.dialect == Dialect::Mysql { !definition.lacks_rollback } else { definition.is_plain };
         let multi_row_key = match settings.insert_mode {
-            _ if deletes || !table.definition.is_plain => None,
+            _ if deletes || !may_combine => None,
             InsertMode::Insert => Some(0),
             InsertMode::Upsert => Some(keys.len()),
             InsertMode::Update => None,
@@ -222,6 +224,26 @@ impl Statement {
             }
         }
         key.check(&self.name, &names)
+    }
+
+    /// The error for the operator if a write has failed on a value that AUTO_INCREMENT generated, not on the record.
+    pub(super) fn auto_increment_error(&self, write: &Write, error: &WriteError) -> Option<ClassifiedError> {
+        let (column, indexes) = self.table.definition.auto_increment.as_ref()?;
+        let object = error.object.as_deref()?;
+        let is_of_column = match error.violation? {
+            // MySQL 8 qualifies the index with its table.
+            Violation::Duplicate => indexes.iter().any(|index| object.rsplit('.').next() == Some(index)),
+            _ => object.eq_ignore_ascii_case(column),
+        };
+        let mut values = self.columns().zip(&write.cells);
+        let is_given =
+            values.any(|((target, _), cell)| target.name.eq_ignore_ascii_case(column) && *cell != Cell::Null);
+        (is_of_column && !is_given).then(|| {
+            ClassifiedError::needs_operator(format!(
+                "table {}: AUTO_INCREMENT has run out of values for column {column}: widen it with ALTER TABLE: {}",
+                self.name, error.cause
+            ))
+        })
     }
 
     /// Adds the table to the error for a write, and the column and the remedy if they are known.

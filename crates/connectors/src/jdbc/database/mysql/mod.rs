@@ -223,7 +223,8 @@ async fn write_all(
         let (sql, places) = positional(&format!("{sql} /* {generation} */"));
         let mut rest = same;
         while !rest.is_empty() {
-            let size = if repeated(&sql, places.len(), 2).is_some() { group(rest) } else { 1 };
+            let may_combine = rest.first().is_some_and(|write| write.multi_row_key.is_some());
+            let size = if may_combine && repeated(&sql, places.len(), 2).is_some() { group(rest) } else { 1 };
             let (chunk, later) = rest.split_at(size);
             let counts_overwrites = sql.contains(MYSQL_OVERWRITES);
             write_chunk(connection, clock, (&sql, &places), chunk, place, counts_overwrites).await?;
