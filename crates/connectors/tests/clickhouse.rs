@@ -551,3 +551,22 @@ fn valid_records_between_many_rejections_are_inserted_after_a_failed_insert() {
         assert_eq!(clickhouse.run("SELECT max(countSubstrings(state, ' ')) <= 2000 FROM connect_state").await, ["1"]);
     });
 }
+
+#[test]
+#[ignore = "deep: starts ClickHouse"]
+fn a_failed_view_neither_rejects_nor_repeats_rows() {
+    Runtime::new(2).unwrap().block_on(async {
+        let Some(clickhouse) = ClickHouse::engine("KeeperMap").await else { return };
+        for statement in [
+            "CREATE TABLE t (id Int64, v String) ENGINE = MergeTree ORDER BY id",
+            "CREATE MATERIALIZED VIEW parsed ENGINE = MergeTree ORDER BY n AS SELECT toInt64(v) AS n FROM t",
+        ] {
+            clickhouse.run(statement).await;
+        }
+        let mut task = start(&ClickHouseSink, &with_access(&DEAD_LETTERS, &clickhouse.access()));
+        let records = ["1", "x", "3"].into_iter().zip(0..).map(|(text, id)| row("t", id, "string", json!(text)));
+        let error = task.put(records.collect()).await.unwrap_err();
+        assert!(error.0.contains("while pushing to view") && task.errant().is_empty() && task.needs_user(), "{error}");
+        assert_eq!(clickhouse.run("SELECT count() - uniqExact(id) FROM t").await, ["0"]);
+    });
+}

@@ -24,12 +24,10 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from
 const RETRIABLE: [u32; 20] =
     [3, 159, 164, 201, 202, 203, 209, 210, 225, 241, 242, 243, 252, 279, 285, 286, 319, 425, 439, 999];
 /// Codes of errors that a value causes.
-const OF_ROWS: [u32; 26] = [
-    6, 25, 26, 27, 32, 33, 38, 41, 69, 72, 117, 130, 131, 153, 190, 321, 349, 376, 407, 441, 467, 469, 563, 675, 676,
-    691,
+const OF_ROWS: [u32; 28] = [
+    6, 25, 26, 27, 32, 33, 38, 41, 53, 69, 70, 72, 117, 130, 131, 153, 190, 321, 349, 376, 407, 441, 467, 469, 563,
+    675, 676, 691,
 ];
-/// Codes for a type that does not match, or cannot be converted.
-const OF_TYPES: [u32; 2] = [53, 70];
 const BAD_ARGUMENTS: u32 = 36;
 /// Codes for an unknown user, and for a wrong or missing password.
 const OF_LOGIN: [u32; 4] = [192, 193, 194, 516];
@@ -44,6 +42,8 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("async_insert", "0"),
     ("input_format_parallel_parsing", "0"),
 ];
+/// The settings that delay the response until the rows are stored, each with its names from newest to oldest.
+const WAITS: [&[&str]; 2] = [&["distributed_foreground_insert", "insert_distributed_sync"], &["wait_for_async_insert"]];
 
 /// Classifies an error such as `Code: 27. DB::Exception: …`. `has_rows` tells whether the request was an insert.
 fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
@@ -54,8 +54,9 @@ fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
     let (text, status) = (text.trim(), response.status);
     let code = text.strip_prefix("Code: ").and_then(|rest| rest.split(['.', ',']).next()?.parse().ok());
     let cause = match code {
-        // The text is not shortened, because the number of the row can be at its end.
+        // The text is not shortened, because the number of the row or the name of the view can be at its end.
         Some(code) if has_rows && is_of_row(code, text) => ClassifiedError::invalid_record(text),
+        Some(code) if is_of_view(text) => server_error(RETRIABLE.contains(&code), text),
         Some(code) => server_error(RETRIABLE.contains(&code), shortened(text)).with_retry_after(response.retry_after),
         // Something between the connector and the server has answered.
         None => retry::http_error(response, format!("ClickHouse returned status {status}: {}", shortened(text))),
@@ -64,12 +65,14 @@ fn classify(response: &FullResponse, has_rows: bool) -> LoginError {
 }
 
 fn is_of_row(code: u32, text: &str) -> bool {
-    // Without the number of a row, these codes can also concern a setting or the definition of a view.
-    match code {
-        BAD_ARGUMENTS => text.contains("(at row "),
-        _ if OF_TYPES.contains(&code) => !text.contains("while pushing to view"),
-        _ => OF_ROWS.contains(&code),
-    }
+    // Without the number of a row, BAD_ARGUMENTS can also concern a setting.
+    !is_of_view(text) && (OF_ROWS.contains(&code) || code == BAD_ARGUMENTS && text.contains("(at row "))
+}
+
+/// Whether the server's message says that a materialized view has failed. The table can then already have the rows.
+pub(super) fn is_of_view(text: &str) -> bool {
+    // A quoted value precedes the context that the server adds.
+    text.rfind("while pushing to view") > text.rfind("(at row ")
 }
 
 /// The part of a server's message that an error shows.
@@ -175,8 +178,14 @@ impl Client {
         }
         let mut wanted = BTreeMap::from(DEFAULTS);
         wanted.insert(TOKEN, "");
-        let names = wanted.keys().copied().map(literal).collect::<Vec<_>>().join(", ");
-        let known = self.rows(&format!("SELECT name FROM system.settings WHERE name IN ({names})")).await?.concat();
+        let names = wanted.keys().copied().chain(WAITS.concat()).map(literal).collect::<Vec<_>>().join(", ");
+        let query = format!("SELECT name FROM system.settings WHERE name IN ({names})");
+        let known = self.rows(&query).await?.concat();
+        let locked = match self.rows(&format!("{query} AND readonly = 1 AND value = '0'")).await {
+            Err(error) if error.is_retriable() => return Err(error),
+            // Old servers lack the column.
+            rows => rows.unwrap_or_default().concat(),
+        };
         wanted.retain(|name, _| known.iter().any(|known| known == name));
         if !wanted.contains_key(TOKEN) {
             if self.settings.state.is_some() {
@@ -185,6 +194,19 @@ impl Client {
             }
             // Without a token, a replicated table would discard different records that have the same content.
             wanted.insert("insert_deduplicate", "0");
+        }
+        for names in WAITS {
+            let find = |listed: &[Json]| names.iter().copied().find(|name| listed.iter().any(|listed| listed == name));
+            if names.iter().any(|name| self.settings.of_inserts.contains_key(*name)) {
+                continue;
+            }
+            match find(&locked) {
+                Some(setting) => tracing::warn!(
+                    setting,
+                    "the user's profile disables a setting, so ClickHouse can acknowledge rows before it stores them"
+                ),
+                None => wanted.extend(find(&known).map(|name| (name, "1"))),
+            }
         }
         wanted.insert("wait_end_of_query", "1");
         let defaults = wanted.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -239,6 +261,10 @@ mod tests {
             (404, "<html>", NeedsOperator, false),
             (200, "<html>", NeedsOperator, false),
             (500, "Code: 53. DB::Exception: Type mismatch: while pushing to view v", NeedsOperator, false),
+            (500, "Code: 6. DB::Exception: Cannot parse 'x (at row 1)': while pushing to view v", NeedsOperator, false),
+            (500, "Code: 349. DB::Exception: Cannot convert NULL: while pushing to view v", NeedsOperator, false),
+            (400, "Code: 27. DB::Exception: before: 'while pushing to view' (at row 1)", InvalidRecord, false),
+            (500, "Code: 53. DB::Exception: Type mismatch", InvalidRecord, false),
             (400, "Code: 36. DB::Exception: Unexpected value of a setting", NeedsOperator, false),
             (400, "Code: 36. DB::Exception: Unknown element (at row 1)", InvalidRecord, false),
             (400, "Code: 376. DB::Exception: Cannot parse uuid", InvalidRecord, false),
@@ -274,6 +300,39 @@ mod tests {
             }
             text(StatusCode::OK, serde_json::json!({ "data": [[has_token.then_some(TOKEN)]] }).to_string())
         }
+    }
+
+    /// The settings that a server knows, and those that the user cannot change, unless the server is too old to tell.
+    #[derive(Debug)]
+    struct Profile(Vec<&'static str>, Option<Vec<&'static str>>);
+
+    impl Handler for Profile {
+        async fn handle(&self, _: IpAddr, request: Request<Incoming>) -> Reply {
+            let names = if request.uri().to_string().contains("readonly") { self.1.as_ref() } else { Some(&self.0) };
+            let Some(names) = names else { return text(StatusCode::NOT_FOUND, "Code: 47. Unknown identifier") };
+            text(StatusCode::OK, serde_json::json!({ "data": names.chunks(1).collect::<Vec<_>>() }).to_string())
+        }
+    }
+
+    #[test]
+    fn inserts_wait_for_their_rows_if_the_server_and_the_user_allow_it() {
+        let [new, old, wait] = ["distributed_foreground_insert", "insert_distributed_sync", "wait_for_async_insert"];
+        Runtime::new(1).unwrap().block_on(async {
+            for (profile, own, expected) in [
+                (Profile(vec![new, old, wait], Some(vec![])), "", [Some("1"), None, Some("1")]),
+                (Profile(vec![old], None), "", [None, Some("1"), None]),
+                (Profile(vec![new, old, wait], Some(vec![old])), "", [None, None, Some("1")]),
+                (Profile(vec![new, old], Some(vec![])), "insert_distributed_sync=0", [None, Some("0"), None]),
+            ] {
+                let listen = vec!["127.0.0.1:0".parse().unwrap()];
+                let http = HttpServer::start("mock", listen, Arc::new(profile)).await.unwrap();
+                let port = http.address().port().to_string();
+                let properties = [("hostname", "127.0.0.1"), ("port", port.as_str()), ("clickhouseSettings", own)];
+                let config = Config(properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+                let settings = Client::new(Settings::new(&config).unwrap()).insert_settings().await.unwrap();
+                assert_eq!([new, old, wait].map(|name| settings.get(name).map(String::as_str)), expected);
+            }
+        });
     }
 
     #[test]

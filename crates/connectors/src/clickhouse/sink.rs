@@ -15,7 +15,7 @@ use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 
 use super::catalog;
-use super::client::{Client, shortened};
+use super::client::{Client, is_of_view, shortened};
 use super::column::Columns;
 use super::keys::KeyCheck;
 use super::rejections::Rejections;
@@ -228,7 +228,7 @@ impl ClickHouseTask {
     }
 
     /// Takes the next records of a partition.
-    async fn take(&mut self, place: &Place, records: Vec<(u64, SinkRecord)>) -> Result<(), DataError> {
+    async fn take(&mut self, place: &Place, records: Vec<(u64, SinkRecord)>) -> Result<(), SinkError> {
         let table = self.settings.table(&place.0);
         let first = records.first().map_or(-1, |(_, record)| record.offset);
         let last = records.last().map_or(-1, |(_, record)| record.offset);
@@ -255,7 +255,7 @@ impl ClickHouseTask {
         table: &TableName,
         mut rows: Vec<Row>,
         read: Range,
-    ) -> Result<(), DataError> {
+    ) -> Result<(), SinkError> {
         let (Some(states), Some(partition)) = (&self.states, self.partitions.get_mut(place)) else { return Ok(()) };
         states.check((place, table), &partition.state, read.first)?;
         partition.next = read.last + 1;
@@ -293,7 +293,7 @@ impl ClickHouseTask {
     }
 
     /// Inserts rows, without those that the server refuses.
-    async fn insert(&mut self, place: &Place, table: &TableName, batch: Option<Batch>) -> Result<(), DataError> {
+    async fn insert(&mut self, place: &Place, table: &TableName, batch: Option<Batch>) -> Result<(), SinkError> {
         let mut batches: VecDeque<Batch> = batch.into_iter().collect();
         while let Some(mut batch) = batches.pop_front() {
             if let Some(rest) =
@@ -315,9 +315,13 @@ impl ClickHouseTask {
                     continue;
                 }
                 Err(error) if error.is_invalid_record() => error.message,
+                // Each automatic restart would insert the rows into the table again.
+                Err(error) if !error.is_retriable() && is_of_view(&error.message) => {
+                    return Err(SinkError::Permanent(error.into()));
+                }
                 Err(error) => {
                     self.columns.remove(table);
-                    return Err(error.into());
+                    return Err(SinkError::Retriable(error.into()));
                 }
             };
             // Others may have changed the table.
