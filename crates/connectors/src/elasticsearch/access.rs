@@ -43,7 +43,7 @@ pub(super) struct Client {
     access: Access,
     next: AtomicUsize,
     pub(super) health: Health,
-    /// The end of the last `Retry-After`, which also applies to the other requests of the task.
+    /// The latest end of a `Retry-After`, which also applies to the other requests of the task.
     not_before: Mutex<Instant>,
 }
 
@@ -156,6 +156,8 @@ impl Client {
             let not_before = *self.not_before.lock();
             if not_before > Instant::now() {
                 time::sleep_until(not_before).await;
+                // Another request may have extended the wait.
+                continue;
             }
             let error = match self.send(&request, path, patience.delay()).await? {
                 Ok(response) => {
@@ -169,12 +171,18 @@ impl Client {
                 Err(error) => ClassifiedError::retriable(format!("the node cannot be reached: {error}")),
             };
             if let Some(delay) = error.retry_after {
-                *self.not_before.lock() = Instant::now() + delay;
+                self.postpone(delay);
             }
             retry::wait(&self.health, error, &mut pauses).await?;
             // Nodes that are overloaded would never answer otherwise.
             patience.advance();
         }
+    }
+
+    /// Delays all requests for at least this long.
+    fn postpone(&self, delay: Duration) {
+        let mut not_before = self.not_before.lock();
+        *not_before = (Instant::now() + delay).max(*not_before);
     }
 
     /// Sends a request to the next node.
@@ -200,5 +208,20 @@ impl Client {
                 Err(DataError::new(format!("{method} {path} returned status {status}: {}", shown(&answer))))
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shorter_retry_after_does_not_replace_a_longer_one() {
+        let config = Config([("connection.url".to_owned(), "127.0.0.1:9200".to_owned())].into());
+        let client = Client::new(Access::new(&config, "", false).unwrap(), Health::default());
+        let (start, long) = (Instant::now(), Duration::from_secs(600));
+        client.postpone(long);
+        client.postpone(Duration::from_secs(1));
+        assert!(*client.not_before.lock() >= start + long);
     }
 }

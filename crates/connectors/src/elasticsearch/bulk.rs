@@ -13,7 +13,7 @@ use super::access::Client;
 use super::generations::check_conflict;
 use super::operation::Operation;
 use super::settings::{OnRefusal, Settings};
-use super::verdict::{Verdict, verdicts};
+use super::verdict::{Verdict, attribute, verdicts};
 use crate::{retry, warnings};
 
 /// Asks only for what [`verdicts`] reads.
@@ -43,7 +43,7 @@ pub(super) async fn write(
     while let Some(mut batch) = batches.pop_front() {
         let body = batch.iter().map(|(_, operation)| operation.lines.as_slice()).collect::<Vec<_>>().concat();
         let (status, answer) = client.ask(Method::POST, PATH, MEDIA_TYPE, body).await?;
-        let verdicts = match status {
+        let mut verdicts = match status {
             200 => verdicts(&answer, batch.len())?,
             // One record is to blame, or the request is too large: its halves tell.
             400 | 413 if is_refused(status, &answer) && batch.len() > 1 => {
@@ -57,6 +57,7 @@ pub(super) async fn write(
             }
             _ => return Err(DataError::new(text(status, &answer))),
         };
+        attribute(&mut verdicts, batch.iter().map(|(_, operation)| operation));
         let mut again = Vec::new();
         for ((number, operation), verdict) in batch.into_iter().zip(verdicts) {
             // Updates have no versions: those after one that is repeated are repeated, too, so that the last one wins.
@@ -101,6 +102,7 @@ pub(super) async fn write(
                 Verdict::Conflict(cause) => (settings.on_conflict, cause),
                 Verdict::Failed(error) if error.is_invalid_record() => (settings.on_malformed, error.message),
                 Verdict::Failed(error) => return Err(error.into()),
+                Verdict::Ambiguous(cause) => return Err(DataError(cause)),
             };
             refused.extend(refuse(on_refusal, cause).map(|cause| (number, cause)));
         }

@@ -26,6 +26,15 @@ pub(super) struct Operation {
     pub(super) updates: bool,
 }
 
+impl Operation {
+    /// The names in the first line. A response can name the index behind an alias instead.
+    pub(super) fn action_and_index(&self) -> Option<(String, String)> {
+        let line = self.lines.split(|byte| *byte == b'\n').next()?;
+        let (action, target) = serde_json::from_slice::<Map<String, Json>>(line).ok()?.into_iter().next()?;
+        Some((action, target.get("_index")?.as_str()?.to_owned()))
+    }
+}
+
 /// Whether offsets determine the IDs or the versions of a topic's documents.
 pub(super) fn uses_offsets(documents: &Documents, topic: &str, is_stream: bool) -> bool {
     match documents.id(topic) {

@@ -306,3 +306,18 @@ fn an_error_about_the_whole_request_rejects_no_record() {
         assert_eq!((outcome.errant.is_err(), outcome.bulks.len()), (true, 1), "{answer:?}");
     }
 }
+
+#[test]
+fn an_ambiguous_error_rejects_a_document_only_if_its_index_accepts_another() {
+    let answer = r#"{"errors":true,"items":[{"index":{"status":201}},
+        {"index":{"status":400,"error":{"type":"illegal_argument_exception","reason":"field [a] is null"}}}]}"#;
+    let value = || Data { schema: None, value: Value::Map(vec![(Value::String("n".to_owned()), Value::Int64(1))]) };
+    for (topic, first, expected) in [("t", value(), Some(vec![1])), ("u", value(), None), ("t", Data::NULL, None)] {
+        let mut records = vec![record(0, first), record(1, value())];
+        records[0].record.topic = topic.to_owned();
+        let outcome = put(Elasticsearch, &[(200, answer)], &[("behavior.on.null.values", "delete")], records);
+        assert_eq!(outcome.bulks.len(), 1);
+        let places = outcome.errant.ok().map(|errant| errant.iter().map(|errant| errant.place).collect());
+        assert_eq!(places, expected, "{topic}");
+    }
+}

@@ -1,7 +1,11 @@
 //! [`Verdict`]: what the nodes answer to one operation of a bulk request.
 
+use std::collections::BTreeSet;
+
 use ottla_connect_api::{ClassifiedError, DataError};
 use serde_json::Value as Json;
+
+use super::operation::Operation;
 
 /// What the nodes answer to one operation of a bulk request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,20 +15,25 @@ pub(super) enum Verdict {
     FailureStore,
     /// The nodes have a newer version of the document.
     Conflict(String),
+    /// The error can concern the document or the whole index. See [`attribute`].
+    Ambiguous(String),
     Failed(ClassifiedError),
 }
 
 /// The types of errors that a document causes.
-const INVALID_DOCUMENT: [&str; 5] = [
+const INVALID_DOCUMENT: [&str; 7] = [
     "strict_dynamic_mapping_exception",
     "mapper_parsing_exception",
     "document_parsing_exception",
     "document_missing_exception",
     "action_request_validation_exception",
+    // From the processors `fail` and `dissect` of an ingest pipeline.
+    "fail_processor_exception",
+    "find_match",
 ];
 /// Parts of the reasons of an `illegal_argument_exception` that a document causes. The nodes also use that type for an
 /// alias without a write index, a missing pipeline and their limit of shards.
-const INVALID_ARGUMENT: [&str; 11] = [
+const INVALID_ARGUMENT: [&str; 16] = [
     "immense term",
     "is too large, must be <=",
     "Limit of total fields",
@@ -36,7 +45,15 @@ const INVALID_ARGUMENT: [&str; 11] = [
     "document timestamp",
     "data stream timestamp field",
     "failed to parse",
+    // From the processors of an ingest pipeline.
+    "Grok expressions do not match",
+    "not present as part of path",
+    "cannot be cast to",
+    "unable to convert [",
+    "unable to parse date",
 ];
+/// The types of errors that a document, an index or an ingest pipeline can cause.
+const AMBIGUOUS: [&str; 2] = ["illegal_argument_exception", "script_exception"];
 const CONFLICT: &str = "version_conflict_engine_exception";
 
 /// Reads the answer to a request with so many operations.
@@ -81,13 +98,30 @@ fn verdict((action, item): (&String, &Json)) -> Verdict {
     let is_argument = |reason: &&str| INVALID_ARGUMENT.iter().any(|part| reason.contains(part));
     let is_invalid = types.iter().any(|name| INVALID_DOCUMENT.contains(name))
     || types.contains(&"illegal_argument_exception") && reasons.iter().any(is_argument)
-    // The header shows that a processor of an ingest pipeline has failed on the document.
+    // Before Elasticsearch 7.5, a header shows that a processor of an ingest pipeline has failed on the document.
     || status == 400 && error.pointer("/header/processor_type").is_some();
     match status {
         429 | 502..=504 => Verdict::Failed(ClassifiedError::retriable(text)),
         _ if types.contains(&CONFLICT) => Verdict::Conflict(text),
         _ if is_invalid => Verdict::Failed(ClassifiedError::invalid_record(text)),
+        400 if types.iter().any(|name| AMBIGUOUS.contains(name)) => Verdict::Ambiguous(text),
         _ => Verdict::Failed(ClassifiedError::needs_operator(text)),
+    }
+}
+
+/// Attributes an ambiguous error to its document if the same action has succeeded for the same index in this request.
+pub(super) fn attribute<'o>(verdicts: &mut [Verdict], operations: impl Iterator<Item = &'o Operation> + Clone) {
+    if !verdicts.iter().any(|verdict| matches!(verdict, Verdict::Ambiguous(_))) {
+        return;
+    }
+    let written = verdicts.iter().zip(operations.clone()).filter(|(verdict, _)| **verdict == Verdict::Written);
+    let written: BTreeSet<_> = written.filter_map(|(_, operation)| operation.action_and_index()).collect();
+    for (verdict, operation) in verdicts.iter_mut().zip(operations) {
+        if let Verdict::Ambiguous(cause) = verdict
+            && operation.action_and_index().is_some_and(|target| written.contains(&target))
+        {
+            *verdict = Verdict::Failed(ClassifiedError::invalid_record(cause));
+        }
     }
 }
 
@@ -137,9 +171,8 @@ mod tests {
             (404, "document_missing_exception", "", InvalidRecord),
             (400, argument, "Document contains at least one immense term in field", InvalidRecord),
             (400, argument, "Limit of total fields [1000] has been exceeded", InvalidRecord),
-            (400, argument, "no write index is defined for alias [a]", NeedsOperator),
-            (400, argument, "pipeline with id [p] does not exist", NeedsOperator),
-            (400, argument, "only write ops with an op_type of create are allowed in data streams", NeedsOperator),
+            (400, argument, "Provided Grok expressions do not match field value: [x]", InvalidRecord),
+            (400, argument, "field [a] not present as part of path [a]", InvalidRecord),
             (403, "security_exception", "", NeedsOperator),
             (400, "unknown_exception", "", NeedsOperator),
             (429, "cluster_block_exception", "", Retriable),
@@ -147,6 +180,14 @@ mod tests {
         ] {
             let found = of(json!({ "status": status, "error": { "type": kind, "reason": reason } }));
             assert!(matches!(&found, Verdict::Failed(error) if error.class == class), "{found:?}");
+        }
+        for reason in [
+            "no write index is defined for alias [a]",
+            "pipeline with id [p] does not exist",
+            "only write ops with an op_type of create are allowed in data streams",
+        ] {
+            let found = of(json!({ "status": 400, "error": { "type": argument, "reason": reason } }));
+            assert!(matches!(found, Verdict::Ambiguous(_)), "{found:?}");
         }
         let ingest =
             of(json!({ "status": 400, "error": { "type": argument, "header": { "processor_type": "grok" } } }));
