@@ -23,6 +23,17 @@ const TOLERANCE: &str = "errors.tolerance";
 const SHOWN: usize = 500;
 /// The statuses that concern the body of a request: bad request, conflict, too large and unprocessable.
 const INVALID_RECORD: [u16; 4] = [400, 409, 413, 422];
+/// Parts of the pages with which nginx, Apache httpd, Go and Tomcat answer every request with status 400, because of
+/// the connection or the headers.
+const INVALID_CONNECTION: [&str; 7] = [
+    "plain HTTP request was sent to HTTPS port",
+    "No required SSL certificate was sent",
+    "The SSL certificate error",
+    "Request Header Or Cookie Too Large",
+    "speaking plain HTTP to an SSL-enabled server port",
+    "sent an HTTP request to an HTTPS server",
+    "host and port requires TLS",
+];
 
 /// The task that sends records.
 #[derive(Debug)]
@@ -66,7 +77,8 @@ pub(super) fn success(
     }
     let shown: String = String::from_utf8_lossy(&response.body).chars().take(SHOWN).collect();
     let error = retry::http_error(&response, format!("{server} returned status {}: {shown}", response.status));
-    Err(if invalid.contains(&response.status) && !error.is_retriable() {
+    let is_of_connection = response.status == 400 && INVALID_CONNECTION.iter().any(|part| shown.contains(part));
+    Err(if invalid.contains(&response.status) && !is_of_connection && !error.is_retriable() {
         ClassifiedError::invalid_record(error)
     } else {
         error

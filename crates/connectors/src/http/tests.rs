@@ -223,3 +223,16 @@ fn retry_after_extends_the_backoff() {
     assert_eq!(put("", &[THROTTLED], &[], &strings(["a"])).0, Ok(vec![]));
     assert!(began.elapsed().as_secs() >= 1);
 }
+
+#[test]
+fn plain_http_to_a_tls_port_rejects_no_record() {
+    use ottla_connect_api::ErrorClass::{InvalidRecord, NeedsOperator};
+    for (body, class) in [
+        ("<html><head><title>400 The plain HTTP request was sent to HTTPS port</title>", NeedsOperator),
+        ("Client sent an HTTP request to an HTTPS server.", NeedsOperator),
+        ("<html>the amount is missing", InvalidRecord),
+    ] {
+        let response = ottla_http::FullResponse { status: 400, retry_after: None, body: body.into() };
+        assert_eq!(super::sink::success("the server", Ok(response), &[400]).unwrap_err().class, class, "{body}");
+    }
+}

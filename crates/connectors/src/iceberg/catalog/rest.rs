@@ -237,8 +237,8 @@ fn judge(response: &FullResponse) -> Result<Value, CatalogError> {
     let cause = answer["error"]["message"].as_str().unwrap_or_default();
     let cause = format!("the catalog returned status {status}: {cause}");
     Err(match status {
-        // Catalogs differ in the types of their errors, but a page that is not JSON comes from a proxy.
-        404 if answer.is_object() => CatalogError::Missing,
+        // Catalogs differ in the types of their errors, but a response without the error object comes from a proxy.
+        404 if answer["error"].is_object() => CatalogError::Missing,
         409 => CatalogError::Conflict(cause),
         _ => CatalogError::Failed(retry::http_error(response, cause)),
     })
@@ -257,6 +257,9 @@ mod tests {
         let retry_after = Some(Duration::from_secs(7));
         let error = |status, body: &str| judge(&FullResponse { status, retry_after, body: body.into() }).unwrap_err();
         assert_eq!(error(404, r#"{"error":{"type":"NoSuchTableException"}}"#), CatalogError::Missing);
+        for body in [r#"{"message":"no route"}"#, r#"{"status":404,"error":"Not Found"}"#] {
+            assert!(matches!(error(404, body), CatalogError::Failed(_)), "{body}");
+        }
         for (status, class) in [
             (404, NeedsOperator),
             (400, NeedsOperator),

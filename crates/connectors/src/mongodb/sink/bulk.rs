@@ -109,7 +109,7 @@ fn note(answer: &Document, heads: &[Head], refused: &mut Vec<(u64, DataError)>) 
     let mut last = None;
     for error in answer.get("writeErrors").and_then(Bson::as_array).unwrap_or_default() {
         let error = error.as_document().cloned().unwrap_or_default();
-        let failure = MongoError::of_write(&error);
+        let failure = MongoError::of_write(&error, heads.first().is_some_and(|head| head.command == "insert"));
         last = error.get("index").and_then(Bson::as_i64).and_then(|place| usize::try_from(place).ok());
         let head = last.and_then(|place| heads.get(place)).filter(|_| failure.is_invalid_record());
         match head {
