@@ -51,8 +51,8 @@ pub(crate) use names::{
     GENERATED, aggregate as aggregate_column, argument as argument_column, table_function as table_function_column,
 };
 pub(crate) use scan::{ScanPlan, ScanQuery, is_plain, with_resolved_times};
-pub(crate) use settings::LATEST_DEFAULTS;
 pub use settings::Settings;
+pub(crate) use settings::{FINAL_ACROSS_PARTITIONS, LATEST_DEFAULTS};
 pub(crate) use step::DEFAULT_GRACE;
 pub use step::{Operation, Step};
 pub(crate) use subqueries::with_values;

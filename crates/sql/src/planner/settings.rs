@@ -25,6 +25,9 @@ const THROW_ON_INVALID_TIMESTAMP: &str = "ksql.timestamp.throw.on.invalid";
 /// The property that is stored with new statements. Without it a statement is one of 0.1.0, of ksqlDB or of a file, and
 /// the group of its query may know internal topics with the configuration of that time, which cannot change.
 pub(crate) const LATEST_DEFAULTS: (&str, &str) = ("ksql.ottla.defaults", "2");
+/// Whether `EMIT FINAL` also closes windows by the timestamps of other partitions. Statements that were stored without
+/// it have `false`. Servers of 0.4.0 ignore it.
+pub(crate) const FINAL_ACROSS_PARTITIONS: &str = "ottla.sql.emit.final.across.partitions";
 /// How long windows stay without `RETENTION`, unless they are open for longer.
 const WINDOW_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -86,6 +89,10 @@ impl Settings {
         self.flag(THROW_ON_INVALID_TIMESTAMP).unwrap_or(false)
     }
 
+    pub(crate) fn closes_across_partitions(&self) -> bool {
+        self.get(FINAL_ACROSS_PARTITIONS).is_none_or(|text| text.trim().eq_ignore_ascii_case("true"))
+    }
+
     /// Whether the statement has the defaults of this release, and not those of 0.1.0.
     pub(crate) fn has_latest_defaults(&self) -> bool {
         self.properties.contains_key(LATEST_DEFAULTS.0)
@@ -99,7 +106,7 @@ impl Settings {
             true => drop(settings.properties.insert(name.to_owned(), value.to_owned())),
             false => drop(settings.properties.remove(name)),
         }
-        for name in [OF_KSQLDB, EXPRESSION_VERSION] {
+        for name in [OF_KSQLDB, EXPRESSION_VERSION, FINAL_ACROSS_PARTITIONS] {
             settings.properties.extend(earlier.get(name).map(|value| (name.to_owned(), value.to_owned())));
         }
         settings

@@ -13,7 +13,7 @@ use crate::ast::{QueryChange, SourceKind, Statement};
 use crate::catalog::schema::quoted;
 use crate::formats::STANDARD_TEXT;
 use crate::functions::{CHECKED_SUMS, EXPRESSION_VERSION, FIRST_VERSION, LATEST_VERSION};
-use crate::planner::LATEST_DEFAULTS;
+use crate::planner::{FINAL_ACROSS_PARTITIONS, LATEST_DEFAULTS};
 
 /// The version of a record that ksqlDB's servers read.
 const VERSION: i32 = 18;
@@ -73,7 +73,9 @@ impl Command {
         for (name, value) in [LATEST_DEFAULTS, CHECKED_SUMS, STANDARD_TEXT] {
             self.original_properties.insert(name.to_owned(), value.to_owned());
         }
-        self.original_properties.entry(EXPRESSION_VERSION.to_owned()).or_insert_with(|| LATEST_VERSION.to_owned());
+        for (name, value) in [(EXPRESSION_VERSION, LATEST_VERSION), (FINAL_ACROSS_PARTITIONS, "true")] {
+            self.original_properties.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
         self
     }
 
@@ -88,8 +90,9 @@ impl Command {
         let session = self.streams_properties.iter();
         let session = session.filter_map(|(name, value)| Some((name.clone(), session::stored(name, &text(value))?)));
         let original = self.original_properties.clone().into_iter().filter(|(name, _)| !name.starts_with(STREAMS));
-        let default = (EXPRESSION_VERSION.to_owned(), FIRST_VERSION.to_owned());
-        std::iter::once(default).chain(original).chain(session).collect()
+        let defaults = [(EXPRESSION_VERSION, FIRST_VERSION), (FINAL_ACROSS_PARTITIONS, "false")];
+        let defaults = defaults.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
+        defaults.chain(original).chain(session).collect()
     }
 }
 

@@ -19,6 +19,7 @@ use super::properties::{PARTS, STATEMENTS, UNSERVED};
 use super::standby;
 use super::status::SqlStatus;
 use crate::functions::{EXPRESSION_VERSION, Rules};
+use crate::planner::FINAL_ACROSS_PARTITIONS;
 use crate::time::Zone;
 
 /// Port of ksqlDB.
@@ -138,6 +139,7 @@ impl SqlConfig {
             "ksql.internal.listener" => self.listener.set_internal_listener(value).map_err(invalid)?,
             members::ALLOWED => self.members.set(value).map_err(invalid)?,
             EXPRESSION_VERSION if !Rules::is_version(value) => return Err(invalid("1 or 2")),
+            FINAL_ACROSS_PARTITIONS if !super::session::is_boolean(value) => return Err(invalid("true or false")),
             _ if is_of_statements(name) => drop(self.properties.insert(name.to_owned(), value.to_owned())),
             _ => {
                 if let Some(row) = PARTS.iter().find(|row| row.name == name) {

@@ -240,7 +240,9 @@ mod tests {
             let command = if is_new { command.with_latest_defaults() } else { command };
             let (_, query) = state.execute(&command).unwrap();
             state.count();
-            query.map(|id| state.queries[&id].settings.has_latest_defaults())
+            let settings = &state.queries[&query?].settings;
+            assert_eq!(settings.closes_across_partitions(), settings.has_latest_defaults(), "{text}");
+            Some(settings.has_latest_defaults())
         };
         execute("CREATE STREAM a (id INT KEY, v INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');", true);
         assert_eq!(execute("CREATE STREAM b AS SELECT * FROM a;", false), Some(false), "a statement of 0.1.0");

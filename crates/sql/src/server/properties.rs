@@ -137,6 +137,7 @@ pub(super) const STATEMENTS: &[Row] = rows! {
     "ksql.query.pull.table.scan.enabled": Boolean = "true", Low, "Whether a pull query may read a whole table.";
     "ksql.query.pull.limit.clause.enabled": Boolean = "true", Low, "Whether pull queries may use `LIMIT`.";
     "ottla.sql.expression.version": Int = "2", Low, "The version of expressions in new statements: 1 or 2. A stored query keeps its version, and the statements of `ksql.queries.file` default to 1.";
+    "ottla.sql.emit.final.across.partitions": Boolean = "true", Low, "Whether `EMIT FINAL` in new statements closes a window without a later row in its own partition. A stored query keeps its value, and the statements of `ksql.queries.file` default to `false`.";
     "ottla.sql.query.memory.max.bytes": Long = "134217728", Medium, "The maximum memory of a pull query for groups, distinct values, sorted rows and table rows. A session can only lower it.";
     "ottla.sql.query.lag.wait.ms": Long = none, Low, "How long a pull query waits for each stage of the persistent queries that write its source, before it answers with a warning. At most one hour. If not set, it waits 5 seconds, or 15 for a new query.";
     "ottla.sql.query.sample.records": Long = "10000", Low, "The number of records at each end of a topic from which a pull query infers JSON columns, or -1 for all records.";

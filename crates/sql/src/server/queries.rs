@@ -480,6 +480,7 @@ pub(super) fn streams_config(client: &ClientConfig, settings: &Settings, applica
     let mut config = StreamsConfig::new(application);
     config.client = client.clone();
     (config.watermark_enable, config.reports_event_time) = (true, true);
+    config.closes_across_partitions = settings.closes_across_partitions();
     // After a crash, the query resumes within seconds instead of after the session timeout. A client tag needs no
     // permission, and Apache Kafka ignores it.
     config.client_tags.insert("ottla.group.reconnect.ms".to_owned(), "2000".to_owned());

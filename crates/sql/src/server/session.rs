@@ -11,6 +11,7 @@ use ottla_streams::runtime::StreamsConfig;
 use super::fault::Fault;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
 use crate::functions::{EXPRESSION_VERSION, Rules};
+use crate::planner::FINAL_ACROSS_PARTITIONS;
 use crate::scan::{MEMORY_MAX, SAMPLE_RECORDS};
 
 /// How long a pull query waits for each stage of the queries that write its source.
@@ -119,7 +120,7 @@ fn allowed(name: &str) -> Result<Option<u64>, ()> {
     if plain.starts_with("ksql.") {
         return if OF_SERVER.iter().any(is_of_server) { Err(()) } else { Ok(None) };
     }
-    if name == EXPRESSION_VERSION {
+    if [EXPRESSION_VERSION, FINAL_ACROSS_PARTITIONS].contains(&name) {
         return Ok(None);
     }
     // A scan checks these values when it starts.
@@ -184,6 +185,9 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
     if name == EXPRESSION_VERSION && !Rules::is_version(value) {
         return Err(Fault::request(format!("{name}={value}: expected 1 or 2")));
     }
+    if name == FINAL_ACROSS_PARTITIONS && !is_boolean(value) {
+        return Err(Fault::request(format!("{name}={value}: expected true or false")));
+    }
     if plain(name) == super::standby::NAME {
         super::standby::check(value).map_err(Fault::request)?;
     }
@@ -193,6 +197,10 @@ pub(super) fn check(name: &str, value: &str) -> Result<(), Fault> {
         }
         _ => Ok(()),
     }
+}
+
+pub(super) fn is_boolean(value: &str) -> bool {
+    ["true", "false"].iter().any(|known| value.trim().eq_ignore_ascii_case(known))
 }
 
 /// What holds of a property that is stored with a statement. An earlier release, or another server, may have stored

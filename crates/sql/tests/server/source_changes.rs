@@ -207,6 +207,39 @@ fn final_results_need_no_later_record_in_their_own_partition() {
 }
 
 #[test]
+fn a_query_of_an_earlier_release_closes_windows_only_by_their_own_rows() {
+    with_node(async |cluster| {
+        const COMMANDS: &str = "_confluent-ksql-default__command_topic";
+        let select = "SELECT k, COUNT(*) AS v FROM s WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) \
+            WHERE v < 9 GROUP BY k EMIT FINAL;";
+        for topic in [COMMANDS, "s", "OLD"] {
+            cluster.create(topic, 1).await;
+        }
+        let stored = |statement: &str| {
+            let properties = json!({ "ksql.ottla.defaults": "2", "ottla.sql.expression.version": "2" });
+            json!({ "statement": statement, "originalProperties": properties, "version": 18 }).to_string()
+        };
+        let old = stored(&format!("CREATE TABLE old AS {select}"));
+        cluster
+            .produce(COMMANDS, &[(r#""stream/`S`/create""#, stored(STREAM)), (r#""table/`OLD`/create""#, old)])
+            .await;
+        let sql = cluster.sql(&[]).await;
+        let set = |value| format!("SET 'ottla.sql.emit.final.across.partitions'='{value}';");
+        assert!(sql.ksql(&set("maybe")).await.is_err());
+        sql.execute(&format!("{} CREATE TABLE chosen AS {select}", set("false"))).await;
+        sql.execute(&format!("CREATE TABLE recent AS {select}")).await;
+        sql.has_tasks().await;
+        write_at(&cluster, "s", &[(0, 1, 0), (0, 9, 5 * MINUTE)]).await;
+        assert_eq!(values(&cluster, "RECENT", 1).await, [1]);
+        write_at(&cluster, "s", &[(0, 1, 1), (0, 2, 5 * MINUTE)]).await;
+        for topic in ["OLD", "CHOSEN"] {
+            assert_eq!(values(&cluster, topic, 1).await, [2], "{topic}");
+        }
+        sql.server.stop().await;
+    });
+}
+
+#[test]
 fn the_time_of_a_joined_table_closes_no_window() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[("ksql.streams.watermark.idle.ms", "0")]).await;

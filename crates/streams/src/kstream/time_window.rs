@@ -8,7 +8,7 @@ use crate::processor::{AnyProcessor, ProcessorSupplier, Punctuation, Punctuation
 use crate::record::AnyRecord;
 use crate::serde::window_key;
 use crate::state::TaskState;
-use crate::store::{BATCH_BYTES, StoreKind, Update, ValueAndTimestamp};
+use crate::store::{BATCH_BYTES, Update, ValueAndTimestamp};
 use crate::{BoxError, EmitStrategy, Window, Windowed, Windows};
 
 /// The rows of a table by window.
@@ -99,9 +99,7 @@ impl Due {
         watermark_ms: i64,
         wait_ms: i64,
     ) -> Option<Self> {
-        // A window that `suppress` emits must be closed here too, or a late update would emit it again.
-        let is_suppressed = state.stores.iter().any(|store| store.spec.kind == StoreKind::TimeOrdered);
-        if emit == EmitStrategy::OnWindowClose || is_suppressed {
+        if emit == EmitStrategy::OnWindowClose {
             state.observe_final_time(node, watermark_ms);
         }
         let closed = (state.emitted_ms.get(store).copied(), state.clock_at(node, watermark_ms).saturating_sub(wait_ms));

@@ -100,7 +100,6 @@ impl<K: 'static, V: 'static> AnyProcessor for Suppress<K, V> {
     }
 
     fn advance(&mut self, state: &mut TaskState, node: usize, watermark_ms: i64) -> Result<i64, BoxError> {
-        state.observe_final_time(node, watermark_ms);
         // The changes are already in memory, so they need no batches.
         self.emit_due(state, node, state.clock_at(node, watermark_ms).saturating_sub(self.wait_ms))?;
         Ok(watermark_ms)
@@ -149,8 +148,7 @@ impl<K: 'static, V: 'static> Suppress<K, V> {
 impl<K: 'static, V: 'static> KTable<K, V> {
     /// Holds changes back, so that fewer come through, or only the final result of each window.
     ///
-    /// Time passes with records: the last changes wait until another record comes. With `watermark.enable`, that record
-    /// can be in any partition.
+    /// Time passes with records: the last changes wait until another record comes.
     pub fn suppress(&self, suppressed: Suppressed<K>) -> Self {
         let Suppressed { wait, time, buffer } = suppressed;
         self.table.send_old_values(true);

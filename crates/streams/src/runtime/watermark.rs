@@ -109,6 +109,9 @@ impl Watermarks {
             own_flows: topology.flows(&config.application_id),
             ..Self::default()
         };
+        if !config.closes_across_partitions {
+            watermarks.windows.values_mut().for_each(|inputs| inputs.finals.clear());
+        }
         watermarks.set_upstream(&[]);
         watermarks
     }

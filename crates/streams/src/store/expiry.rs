@@ -27,12 +27,9 @@ impl StoreKind {
         matches!(self, Self::Window { .. } | Self::Session { .. })
     }
 
-    /// Whether the store holds results back until their time has passed.
+    /// Whether the store has windows that are emitted when they close.
     pub(crate) fn has_final_results(self) -> bool {
-        matches!(
-            self,
-            Self::Window { time_ordered: true, .. } | Self::Session { emits_on_close: true, .. } | Self::TimeOrdered
-        )
+        matches!(self, Self::Window { time_ordered: true, .. } | Self::Session { emits_on_close: true, .. })
     }
 
     pub(crate) fn follows_watermark(self) -> bool {

@@ -3,7 +3,8 @@
 //! An operator closes windows, and a store expires rows, by the lower of two times: the highest timestamp that it has
 //! seen, and its watermark. The runtime raises the watermark of the task, and [`Task::advance`] passes it from node to
 //! node. A node passes it on only after it has emitted the results that are due, so these are never late downstream.
-//! For final results, a timestamp in any partition of the input counts as seen once the watermark has reached it.
+//! With `closes_across_partitions`, a window that emits on close counts a timestamp in any partition of its input as
+//! seen once the watermark has reached it.
 
 use super::Task;
 use crate::event_time::{CommittedTime, EventTime, RecordCounts, TimeSettings, UNLIMITED};

@@ -155,7 +155,7 @@ fn final_results_follow_the_other_partitions_of_their_topic_but_no_other_topic()
         windows.emit_strategy(EmitStrategy::OnWindowClose).count();
     }
     let mut config = StreamsConfig::new("app");
-    config.watermark_enable = true;
+    (config.watermark_enable, config.closes_across_partitions) = (true, true);
     let mut watermarks = Watermarks::new(&builder.build().unwrap(), &config);
     watermarks.set_partitions([("slow".to_owned(), 2), ("fast".to_owned(), 1)].into());
     let committed =

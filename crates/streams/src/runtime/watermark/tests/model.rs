@@ -21,7 +21,7 @@ const PARTITIONS: i32 = 3;
 const KEYS: i64 = 3;
 /// The size of a window, the gap of a session, the reach of a join, and their grace period.
 const MINUTE: i64 = 60_000;
-/// The time of the one record of each topic that closes all other windows, whatever their partitions are.
+/// The time of the records that close all other windows.
 const END: i64 = 1_000 * MINUTE;
 
 #[derive(Debug, Clone, Copy)]
@@ -96,7 +96,9 @@ impl Model {
                 time_ms += self.below(step) * MINUTE / 2;
                 rows.push((time_ms - self.below(3) * MINUTE / 2, self.below(KEYS)));
             }
-            rows.extend((partition == 0).then(|| (END, self.below(KEYS))));
+            let closing =
+                if self.config.closes_across_partitions { vec![self.below(KEYS)] } else { (0..KEYS).collect() };
+            rows.extend(closing.into_iter().map(|key| (END, key)).filter(|_| partition == 0));
             for (timestamp_ms, value) in rows {
                 let (topic, value) = (topic.into(), Some(value.to_be_bytes().to_vec().into()));
                 self.append(InputRecord {
@@ -239,9 +241,9 @@ impl Model {
 }
 
 /// Returns whether the output equals the batch result, and the number of late records.
-fn outcome(kind: Kind, seed: u64, has_watermarks: bool) -> (bool, u64) {
+fn outcome(kind: Kind, seed: u64, has_watermarks: bool, closes_across_partitions: bool) -> (bool, u64) {
     let (topology, mut config) = (topology(kind), StreamsConfig::new("app"));
-    config.watermark_enable = has_watermarks;
+    (config.watermark_enable, config.closes_across_partitions) = (has_watermarks, closes_across_partitions);
     let (watermarks, logs, committed) = (Watermarks::new(&topology, &config), BTreeMap::new(), BTreeMap::new());
     let mut model = Model { random: seed, topology, config, logs, committed, watermarks, now_ms: 0 };
     model.fill("left");
@@ -265,14 +267,47 @@ const KINDS: [Kind; 5] = [
 fn with_watermarks_history_gives_the_batch_result() {
     for kind in KINDS {
         for seed in 0..25 {
-            assert_eq!(outcome(kind, seed, true), (true, 0), "{kind:?}, seed {seed}");
+            assert_eq!(outcome(kind, seed, true, false), (true, 0), "{kind:?}, seed {seed}");
         }
     }
 }
 
 #[test]
+fn one_record_can_close_the_windows_of_all_partitions() {
+    for kind in KINDS.into_iter().filter(|kind| !matches!(kind, Kind::Suppressed)) {
+        for seed in 0..25 {
+            assert_eq!(outcome(kind, seed, true, true), (true, 0), "{kind:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn by_default_a_record_that_an_earlier_node_holds_back_is_not_late() {
+    let late = |mut config: StreamsConfig| {
+        let (builder, minute) = (StreamsBuilder::new(), Duration::from_secs(60));
+        let limit = Suppressed::until_time_limit(10 * minute, BufferConfig::unbounded());
+        let groups = builder.table::<i64, i64>("left").suppress(limit).to_stream().group_by_key();
+        groups.windowed_by(TimeWindows::of_size(minute)).emit_strategy(EmitStrategy::OnWindowClose).count();
+        let topology = builder.build().unwrap();
+        config.watermark_enable = true;
+        let (watermarks, logs, committed) = (Watermarks::new(&topology, &config), BTreeMap::new(), BTreeMap::new());
+        let mut model = Model { random: 0, topology, config, logs, committed, watermarks, now_ms: 0 };
+        [MINUTE, 5 * MINUTE, 20 * MINUTE].map(|timestamp_ms| {
+            let (topic, key) = ("left".into(), Some(timestamp_ms.to_be_bytes().to_vec().into()));
+            let (value, headers) = (key.clone(), Vec::new());
+            model.append(InputRecord { topic, partition: 0, offset: 0, timestamp_ms, key, value, headers });
+            model.run()
+        })
+    };
+    let mut config = StreamsConfig::new("app");
+    assert_eq!(late(config.clone()), [0, 0, 0]);
+    config.closes_across_partitions = true;
+    assert_eq!(late(config), [0, 0, 1]);
+}
+
+#[test]
 fn without_watermarks_the_same_history_has_late_records() {
     for kind in KINDS {
-        assert!((0..10).any(|seed| matches!(outcome(kind, seed, false), (false, 1..))), "{kind:?}");
+        assert!((0..10).any(|seed| matches!(outcome(kind, seed, false, false), (false, 1..))), "{kind:?}");
     }
 }
