@@ -70,22 +70,22 @@ fn skips_records(application: &Application, topic: &str) -> bool {
 }
 
 /// How many partitions of a topic existed at the first start. `planned` is from the configuration.
+///
+/// Earlier versions and Kafka Streams record no count, and need not have committed every partition that existed.
 fn initial_count(
     topic: &TopicView,
     planned: Option<InitialTopic>,
     committed: &BTreeMap<TopicPartition, OffsetAndMetadata>,
 ) -> i32 {
-    let offsets = || committed.iter().filter(|(tp, _)| tp.topic == topic.name);
+    let offsets = committed.iter().filter(|(tp, _)| tp.topic == topic.name);
     let recorded = |at: &OffsetAndMetadata| {
         i32::try_from(*OffsetTimes::read(&at.metadata).ok()?.processors.get(INITIAL_PARTITIONS)?).ok()
     };
     let current = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-    offsets()
+    offsets
         .filter_map(|(_, at)| recorded(at))
         .min()
         .or(planned.map(|planned| planned.partitions_of(topic.id)))
-        // Earlier versions and Kafka Streams record no count.
-        .or_else(|| offsets().map(|(tp, _)| tp.partition.saturating_add(1)).max())
         .map_or(current, |count| count.min(current))
 }
 
@@ -204,7 +204,7 @@ mod tests {
         };
         for (planned, committed, expected) in [
             (None, BTreeMap::new(), 5),
-            (None, commit(None), 2),
+            (None, commit(None), 5),
             (None, commit(Some(4)), 4),
             (planned(None), commit(None), 3),
             (planned(Some(id)), commit(Some(1)), 1),
