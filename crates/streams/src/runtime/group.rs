@@ -36,15 +36,11 @@ pub(crate) fn topology(subtopologies: &[Subtopology], config: &StreamsConfig) ->
     Ok(group::Topology { epoch: 0, subtopologies: subtopologies.collect() })
 }
 
-/// The topology of an application, with fixed counts for its repartition topics if it keeps its internal partitions.
-/// Waits until the cluster answers.
+/// The topology of an application, with the counts that its repartition topics have. Waits until the cluster answers.
 pub(super) async fn with_fixed_partitions(application: &Application) -> group::Topology {
     let mut topology = group::Topology::clone(&application.group_topology);
-    let has_repartitions = topology.subtopologies.iter().any(|found| !found.repartition_source_topics.is_empty());
-    if !application.config.keeps_internal_partitions || !has_repartitions {
-        return topology;
-    }
-    let names = Vec::from_iter(topology.subtopologies.iter().flat_map(inputs).cloned());
+    let repartitions = topology.subtopologies.iter().flat_map(|found| &found.repartition_source_topics);
+    let names = Vec::from_iter(repartitions.map(|topic| topic.name.clone()));
     let mut backoff = application.cluster.backoff();
     let topics = loop {
         match application.cluster.describe(&names).await {
@@ -60,33 +56,22 @@ pub(super) async fn with_fixed_partitions(application: &Application) -> group::T
     topology
 }
 
-fn inputs(subtopology: &group::Subtopology) -> impl Iterator<Item = &String> {
-    subtopology.source_topics.iter().chain(subtopology.repartition_source_topics.iter().map(|topic| &topic.name))
+/// Whether fixed counts for its repartition topics may let an application continue after its sources have changed.
+pub(super) fn can_fix_partitions(application: &Application) -> bool {
+    application.config.keeps_internal_partitions
+        && application.subtopologies.values().any(|found| !found.repartition_source_topics.is_empty())
 }
 
-/// Fixes the partition counts that the coordinator would otherwise derive from the sources again and again. A topic
-/// gets its `existing` count, or else the one that the coordinator would choose now. A topic that is joined with a
-/// source must follow that source, and stays as it is.
+/// Gives repartition topics their `existing` counts, which the coordinator would otherwise derive from the sources.
+/// A topic that is joined with a source must follow that source, and stays as it is.
 fn fix_partitions(topology: &mut group::Topology, existing: &BTreeMap<String, i32>) {
-    let mut counts = existing.clone();
-    // Each round decides the topics of at least one more sub-topology.
-    for writer in topology.subtopologies.iter().flat_map(|_| &topology.subtopologies) {
-        let read: Option<Vec<i32>> = inputs(writer).map(|topic| counts.get(topic).copied()).collect();
-        let Some(most) = read.and_then(|read| read.into_iter().max()) else { continue };
-        for topic in &writer.repartition_sink_topics {
-            counts.entry(topic.clone()).or_insert(most);
-        }
-    }
     for reader in &mut topology.subtopologies {
         let flexible = reader.repartition_source_topics.iter().filter(|topic| topic.partitions.is_none());
         let flexible = BTreeSet::from_iter(flexible.map(|topic| topic.name.clone()));
         for topic in reader.repartition_source_topics.iter_mut().filter(|topic| topic.partitions.is_none()) {
-            let alone = BTreeSet::from([topic.name.clone()]);
-            let joined = reader.copartition_groups.iter().find(|group| group.contains(&topic.name)).unwrap_or(&alone);
-            let most =
-                |counts: &BTreeMap<String, i32>| joined.iter().filter_map(|name| counts.get(name)).max().copied();
-            if joined.is_subset(&flexible) {
-                topic.partitions = most(existing).or_else(|| most(&counts));
+            let joined = reader.copartition_groups.iter().find(|group| group.contains(&topic.name));
+            if joined.is_none_or(|joined| joined.is_subset(&flexible)) {
+                topic.partitions = existing.get(&topic.name).copied();
             }
         }
     }
@@ -147,9 +132,8 @@ mod tests {
 
     #[test]
     fn repartition_topics_keep_their_counts_unless_they_are_joined_with_a_source() {
-        let sources = [("a", 2), ("b", 3), ("c", 4), ("t", 5)];
-        assert_eq!(counts(&sources), [Some(3), Some(3), None]);
-        assert_eq!(counts(&[&sources[..], &[("app-a-repartition", 1)]].concat()), [Some(1), Some(1), None]);
+        let existing = [("app-a-repartition", 2), ("app-b-repartition", 2), ("app-c-repartition", 4)];
+        assert_eq!(counts(&existing), [Some(2), Some(2), None]);
         assert_eq!(counts(&[]), [None; 3]);
     }
 }

@@ -5,11 +5,13 @@
 //! of an empty transaction has the current time, and no consumer returns it. It therefore retains all later records for
 //! `retention.ms`, after which they expire as usual.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ottla_client::admin::ConfigResource;
 use ottla_client::cluster::Lane;
 use ottla_client::connection::Connection;
+use ottla_client::producer::partition_of_key;
 use ottla_client::{Admin, Cluster, Error, ErrorCode, Uuid};
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::time::Instant;
@@ -19,8 +21,8 @@ use ottla_protocol::messages::end_txn_request::EndTxnRequest;
 use ottla_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use ottla_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 
-use crate::OutputRecord;
 use crate::window::millis;
+use crate::{OutputRecord, TargetPartition};
 
 /// A record can lose one part in this many of its retention, so that markers are rare and live input needs none.
 const TOLERANCE_DIVISOR: i64 = 10;
@@ -33,6 +35,8 @@ const CONFIG_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the thread waits for the markers, and how long it writes without them after a failure.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// A thread with transactions waits for one part in this many of their timeout, because its own may be open.
+const TIMEOUT_DIVISOR: u32 = 3;
 /// The key type of transaction coordinators.
 const TRANSACTION: i8 = 1;
 /// The last versions with a single key, for clients, and with explicitly added partitions.
@@ -40,40 +44,47 @@ const LAST_FIND_COORDINATOR: i16 = 3;
 const LAST_ADD_PARTITIONS: i16 = 3;
 const LAST_END_TXN: i16 = 4;
 
-/// A topic ID with partition numbers.
-type Partitions = (Uuid, Vec<i32>);
-
 pub(super) struct RetentionMarker {
     cluster: Cluster,
     topic: String,
     transactional_id: String,
+    timeout: Duration,
     /// The age up to which a record needs no marker, and when it was determined.
     tolerance: Option<(i64, Instant)>,
-    marked: Option<(Partitions, Instant)>,
+    /// The recent markers, by topic ID and partition.
+    marked: BTreeMap<(Uuid, i32), Instant>,
     failed_at: Option<Instant>,
 }
 
 impl RetentionMarker {
-    pub(super) fn new(cluster: Cluster, topic: String, transactional_id: String) -> Self {
-        Self { cluster, topic, transactional_id, tolerance: None, marked: None, failed_at: None }
+    /// `transaction_timeout` is that of the thread's own transactions, if it has any.
+    pub(super) fn new(
+        cluster: Cluster,
+        topic: String,
+        transactional_id: String,
+        transaction_timeout: Option<Duration>,
+    ) -> Self {
+        let timeout = transaction_timeout.map_or(TIMEOUT, |own| TIMEOUT.min(own / TIMEOUT_DIVISOR));
+        Self { cluster, topic, transactional_id, timeout, tolerance: None, marked: BTreeMap::new(), failed_at: None }
     }
 
-    /// Writes markers if some of these records have old timestamps, unless there are recent markers.
+    /// The records of the topic whose timestamps are older than a tolerance.
+    fn old<'r>(&self, records: &'r [OutputRecord], tolerance_ms: i64) -> impl Iterator<Item = &'r OutputRecord> {
+        let limit_ms = time::wall_clock_ms().saturating_sub(tolerance_ms);
+        records.iter().filter(move |r| r.timestamp_ms.is_some_and(|at_ms| at_ms < limit_ms) && *r.topic == *self.topic)
+    }
+
+    /// Whether [`Self::precede`] must be called for these records.
+    pub(super) fn may_be_due(&self, records: &[OutputRecord]) -> bool {
+        self.failed_at.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL)
+            && self.old(records, MIN_TOLERANCE_MS).next().is_some()
+    }
+
+    /// Writes markers to the partitions of the records with old timestamps, unless they have recent ones.
     pub(super) async fn precede(&mut self, records: &[OutputRecord]) {
-        let timestamps = records.iter().filter(|record| *record.topic == *self.topic).filter_map(|r| r.timestamp_ms);
-        let age_ms = timestamps.min().map_or(0, |oldest_ms| time::wall_clock_ms().saturating_sub(oldest_ms));
-        if age_ms <= MIN_TOLERANCE_MS || self.failed_at.is_some_and(|at| at.elapsed() < RETRY_INTERVAL) {
-            return;
-        }
-        let tolerance_ms = match self.tolerance.filter(|(_, at)| at.elapsed() < CONFIG_MAX_AGE) {
-            Some((tolerance_ms, _)) => tolerance_ms,
-            None => self.tolerance.insert((Box::pin(self.read_tolerance()).await, Instant::now())).0,
-        };
-        if age_ms <= tolerance_ms {
-            return;
-        }
-        let timed_out = |_| Err(Error::Timeout { what: "writing markers".to_owned(), after: TIMEOUT, last: None });
-        if let Err(error) = time::timeout(TIMEOUT, Box::pin(self.mark(tolerance_ms))).await.unwrap_or_else(timed_out) {
+        let after = self.timeout;
+        let timed_out = |_| Err(Error::Timeout { what: "writing markers".to_owned(), after, last: None });
+        if let Err(error) = time::timeout(after, Box::pin(self.mark(records))).await.unwrap_or_else(timed_out) {
             self.failed_at = Some(Instant::now());
             self.report(&error);
         }
@@ -81,7 +92,8 @@ impl RetentionMarker {
 
     async fn read_tolerance(&self) -> i64 {
         let (admin, topic) = (Admin::with_cluster(self.cluster.clone()), ConfigResource::Topic(self.topic.clone()));
-        let Ok(Ok(configs)) = time::timeout(CONFIG_TIMEOUT, admin.describe_configs(&topic)).await else {
+        let timeout = CONFIG_TIMEOUT.min(self.timeout / 2);
+        let Ok(Ok(configs)) = time::timeout(timeout, admin.describe_configs(&topic)).await else {
             return DEFAULT_TOLERANCE_MS;
         };
         let value = |name: &str| configs.iter().find(|config| config.name == name)?.value.as_deref();
@@ -95,21 +107,33 @@ impl RetentionMarker {
         }
     }
 
-    async fn mark(&mut self, tolerance_ms: i64) -> Result<(), Error> {
+    async fn mark(&mut self, records: &[OutputRecord]) -> Result<(), Error> {
+        let tolerance_ms = match self.tolerance.filter(|(_, at)| at.elapsed() < CONFIG_MAX_AGE) {
+            Some((tolerance_ms, _)) => tolerance_ms,
+            None => self.tolerance.insert((self.read_tolerance().await, Instant::now())).0,
+        };
+        if self.old(records, tolerance_ms).next().is_none() {
+            return Ok(());
+        }
         let view = self.cluster.topic(&self.topic, false, TIMEOUT).await?;
+        self.marked.retain(|_, at| millis(at.elapsed()) < tolerance_ms);
         // An offline partition would keep the transaction from completing.
-        let online = view.partitions.iter().filter(|partition| partition.leader >= 0);
-        let partitions = (view.id, Vec::from_iter(online.map(|partition| partition.partition)));
-        let is_recent =
-            |(marked, at): &(Partitions, Instant)| *marked == partitions && millis(at.elapsed()) < tolerance_ms;
-        if partitions.1.is_empty() || self.marked.as_ref().is_some_and(is_recent) {
+        let online = view.partitions.iter().filter(|found| found.leader >= 0).map(|found| found.partition);
+        let mut due = Vec::from_iter(online.filter(|partition| !self.marked.contains_key(&(view.id, *partition))));
+        let count = i32::try_from(view.partitions.len()).unwrap_or(i32::MAX);
+        if !due.is_empty()
+            && let Some(written) = partitions_of(self.old(records, tolerance_ms), count)
+        {
+            due.retain(|partition| written.contains(partition));
+        }
+        if due.is_empty() {
             return Ok(());
         }
         let began = Instant::now();
-        self.retrying(|| self.commit_empty(&partitions.1)).await?;
+        self.retrying(|| self.commit_empty(&due)).await?;
         // The coordinator refuses this request until it has written the markers.
         self.retrying(|| self.init()).await?;
-        self.marked = Some((partitions, began));
+        self.marked.extend(due.into_iter().map(|partition| ((view.id, partition), began)));
         Ok(())
     }
 
@@ -192,4 +216,14 @@ impl RetentionMarker {
             });
         }
     }
+}
+
+/// The partitions that get some records. Returns `None` if the producer is free to choose one.
+fn partitions_of<'r>(records: impl Iterator<Item = &'r OutputRecord>, count: i32) -> Option<BTreeSet<i32>> {
+    let partition = |record: &OutputRecord| match &record.partition {
+        TargetPartition::Number(partition) => Some(*partition),
+        TargetPartition::KeyBytes(key) => Some(partition_of_key(key, count)),
+        TargetPartition::Key => record.key.as_ref().map(|key| partition_of_key(key, count)),
+    };
+    records.map(partition).collect()
 }

@@ -143,23 +143,36 @@ async fn follow_global(supervised: Arc<Supervised>, feeder: GlobalFeeder) {
 async fn supervise(supervised: Arc<Supervised>, number: usize) {
     let application = &supervised.application;
     let mut backoff = application.cluster.backoff();
+    // Fixed counts are sent only when the declared topology has failed. Once a group has stored them, Apache Kafka and
+    // brokers of 0.4.0 refuse the members of earlier versions.
+    let mut fixes_partitions = false;
     while !application.orders().stops {
-        let member = match Box::pin(join_group(application, number)).await {
+        let member = match Box::pin(join_group(application, number, fixes_partitions)).await {
             Ok(Some(member)) => Arc::new(member),
             Ok(None) => return,
             Err(error) => return supervised.fail(error),
         };
         let (sender, queries) = mpsc::channel(MAX_QUERIES);
         supervised.queries.lock().insert(number, sender);
-        let thread = run_thread(Arc::clone(application), number, Arc::clone(&member), queries);
+        let thread = run_thread(Arc::clone(application), number, Arc::clone(&member), queries, fixes_partitions);
         let thread = work_memory::QUERY.scope(supervised.work_memory.clone(), Box::pin(thread));
         let outcome = match spawn_in_scope("stream-thread", thread).await {
             Ok(outcome) => outcome,
             Err(JoinError::Panicked(_, message)) => Err(RuntimeError::Panicked(message)),
             Err(JoinError::Aborted(_)) => return,
         };
+        // A thread ends early without an error to join with fixed counts. If the coordinator refuses the declared
+        // topology, the group may already have them.
+        let is_refused =
+            matches!(&outcome, Err(RuntimeError::Client(e)) if e.code() == Some(ErrorCode::InvalidRequest));
+        fixes_partitions =
+            !fixes_partitions && (outcome.is_ok() || is_refused) && group::can_fix_partitions(application);
         let replaces = match outcome {
-            Ok(()) => false,
+            Ok(()) if application.orders().stops => false,
+            Ok(()) => {
+                application.report(number, ThreadReport::default());
+                false
+            }
             Err(error) => {
                 application.report(number, ThreadReport::default());
                 application.failure.lock().record(error.clone(), []);
@@ -188,32 +201,27 @@ async fn run_thread(
     number: usize,
     member: Arc<Member>,
     queries: mpsc::Receiver<Query>,
+    fixes_partitions: bool,
 ) -> Result<(), RuntimeError> {
-    let thread = StreamThread::connect(Arc::clone(&application), number, member, queries).await?;
+    let thread = StreamThread::connect(Arc::clone(&application), number, member, queries, fixes_partitions).await?;
     Caller::Tasks.scope(application, thread.run()).await
 }
 
 /// Joins the group. Returns `None` if the application stops first.
-async fn join_group(application: &Application, thread: usize) -> Result<Option<Member>, RuntimeError> {
-    let (mut orders, declared) = (application.orders.subscribe(), Arc::clone(&application.group_topology));
-    let fixed = tokio::select! {
-        biased;
-        _ = orders.wait_for(|orders| orders.stops) => return Ok(None),
-        fixed = group::with_fixed_partitions(application) => fixed,
-    };
-    if fixed != *declared {
-        let member = join(application, thread, Arc::new(fixed))?;
-        tokio::select! {
-            biased;
-            _ = orders.wait_for(|orders| orders.stops) => {}
-            () = member.changed() => {}
-        }
-        // Apache Kafka refuses fixed counts in a group that was created without them.
-        if !member.group_metadata().is_err_and(|error| error.code() == Some(ErrorCode::InvalidRequest)) {
-            return Ok(Some(member));
-        }
+async fn join_group(
+    application: &Application,
+    thread: usize,
+    fixes_partitions: bool,
+) -> Result<Option<Member>, RuntimeError> {
+    if !fixes_partitions {
+        return join(application, thread, Arc::clone(&application.group_topology)).map(Some);
     }
-    join(application, thread, declared).map(Some)
+    let mut orders = application.orders.subscribe();
+    tokio::select! {
+        biased;
+        _ = orders.wait_for(|orders| orders.stops) => Ok(None),
+        fixed = group::with_fixed_partitions(application) => join(application, thread, Arc::new(fixed)).map(Some),
+    }
 }
 
 fn join(application: &Application, thread: usize, topology: Arc<Topology>) -> Result<Member, RuntimeError> {

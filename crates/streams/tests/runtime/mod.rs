@@ -8,4 +8,5 @@ mod lifecycle;
 mod offline;
 mod partitions;
 mod producer_memory;
+mod retention_marker;
 mod stores;

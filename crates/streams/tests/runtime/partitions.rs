@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use ottla_client::{OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord, TopicPartition};
 use ottla_streams::StreamsBuilder;
 use ottla_streams::runtime::{Handlers, KafkaStreams};
 use parking_lot::Mutex;
 
-use crate::support::{Cluster, PATIENCE, eventually, run, with_node};
+use crate::support::{Cluster, PATIENCE, eventually, run, with_node, word_count};
 
 async fn write(cluster: &Cluster, topic: &str, partition: i32, text: &str) {
     let producer = Producer::connect(ProducerConfig { client: cluster.client(), ..Default::default() }).await.unwrap();
@@ -95,5 +95,58 @@ fn a_global_table_reads_an_added_partition() {
             joined.lock().as_deref() == Some("row")
         }))
         .await;
+    });
+}
+
+#[test]
+fn a_partition_that_an_earlier_version_has_not_committed_starts_at_its_end() {
+    with_node(async |cluster| {
+        let (seen, admin) = (Arc::<Mutex<Vec<String>>>::default(), cluster.admin().await);
+        for topic in ["a", "b"] {
+            cluster.create(topic, 2).await;
+        }
+        write(&cluster, "a", 1, "history").await;
+        let offsets = [(TopicPartition::new("a", 0), OffsetAndMetadata::new(0))].into();
+        admin.alter_group_offsets("app", &offsets).await.unwrap();
+        let streams = collect(&cluster, "at_least_once", &seen).await;
+        write(&cluster, "a", 1, "new").await;
+        eventually("a record arrives", async || !seen.lock().is_empty()).await;
+        assert_eq!(*seen.lock(), ["new"]);
+        streams.close(PATIENCE).await.unwrap();
+    });
+}
+
+/// The group stores the topology of its first member. Earlier versions declare no counts.
+#[test]
+fn partition_counts_are_fixed_only_after_a_source_has_changed() {
+    with_node(async |cluster| {
+        for topic in ["lines", "counts"] {
+            cluster.create(topic, 1).await;
+        }
+        let mut config = cluster.config("app", &[]);
+        config.keeps_internal_partitions = true;
+        let counts = async |expected: i64| {
+            let last = async || cluster.counts("counts").await.get("word").and_then(|counts| counts.last().copied());
+            Box::pin(eventually("the word is counted", async || last().await == Some(expected))).await;
+        };
+        let streams = run(word_count(), config.clone(), Handlers::default()).await;
+        write(&cluster, "lines", 0, "word").await;
+        counts(1).await;
+        streams.close(PATIENCE).await.unwrap();
+        drop(streams);
+
+        // An application that never fixes the counts shows that the group has none.
+        grow(&cluster, "lines", 2).await;
+        let earlier = KafkaStreams::new(word_count(), cluster.config("app", &[])).unwrap();
+        earlier.start().unwrap();
+        let differs = |error: String| error.contains("different number of partitions");
+        eventually("it fails", async || earlier.error().is_some_and(|error| differs(error.to_string()))).await;
+        drop(earlier);
+
+        let streams = run(word_count(), config, Handlers::default()).await;
+        write(&cluster, "lines", 1, "word").await;
+        counts(2).await;
+        assert_eq!((streams.failure().is_none(), streams.totals().failed_threads), (true, 0));
+        streams.close(PATIENCE).await.unwrap();
     });
 }

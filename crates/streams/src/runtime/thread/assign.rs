@@ -13,7 +13,7 @@ use ottla_env::time::{self, Instant};
 use super::StreamThread;
 use crate::runtime::application::Application;
 use crate::runtime::error::{RuntimeError, ThreadError};
-use crate::runtime::group::task_ids;
+use crate::runtime::group::{can_fix_partitions, task_ids};
 use crate::runtime::metadata::OffsetTimes;
 use crate::runtime::sources::Sources;
 use crate::runtime::stale::{self, SyncState};
@@ -36,7 +36,7 @@ impl StreamThread {
             return Err(self
                 .member
                 .take_failure()
-                .map_or_else(removed, |error| explained(&self.application, error))
+                .map_or_else(removed, |error| explained(&self.application, error, self.has_fixed_partitions))
                 .into());
         }
         self.heed_status()?;
@@ -90,6 +90,16 @@ impl StreamThread {
             match status.code {
                 StatusCode::ShutdownApplication => {
                     return Err(ThreadError::Fatal(RuntimeError::ShutdownRequested(status.detail.clone())));
+                }
+                StatusCode::IncorrectlyPartitionedTopics
+                    if !self.has_fixed_partitions && can_fix_partitions(&self.application) =>
+                {
+                    tracing::info!(
+                        thread = self.number,
+                        detail = status.detail,
+                        "joining again with fixed partition counts"
+                    );
+                    self.needs_fixed_partitions = true;
                 }
                 StatusCode::IncorrectlyPartitionedTopics => {
                     let cause = format!("{}. {REPARTITION_REMEDY}", status.detail.trim_end_matches('.'));
@@ -180,7 +190,12 @@ impl StreamThread {
 
 /// Adds the likely cause to a heartbeat error. Apache Kafka 4.4 reports no status if an internal topic has too few
 /// partitions, but UNKNOWN_SERVER_ERROR.
-fn explained(application: &Application, error: Error) -> Error {
+/// It refuses fixed partition counts with `INVALID_REQUEST`, as do brokers of 0.4.0.
+fn explained(application: &Application, error: Error, has_fixed_partitions: bool) -> Error {
+    if has_fixed_partitions && error.code() == Some(ErrorCode::InvalidRequest) {
+        let cause = format!("{error}; a source may have gained partitions. {REPARTITION_REMEDY}");
+        return Error::broker("fixing the partition counts", ErrorCode::InvalidRequest.code(), Some(&cause));
+    }
     let has_internal_topics =
         |found: &Subtopology| !found.changelog_topics.is_empty() || !found.repartition_source_topics.is_empty();
     if error.code() != Some(ErrorCode::UnknownServerError)

@@ -54,6 +54,8 @@ pub(crate) type Query = Box<dyn FnOnce(&Tasks) + Send>;
 pub(crate) const MAX_QUERIES: usize = 1024;
 /// How often a thread reports what it does.
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
+/// What a thread reports while it waits for its [`RetentionMarker`].
+const MARKER_CAUSE: &str = "the brokers have not completed the transaction that protects old output from retention";
 
 /// A member of the application's group, with its consumers, its producer and its tasks.
 pub(crate) struct StreamThread {
@@ -73,6 +75,10 @@ pub(crate) struct StreamThread {
     assigned: Option<Assignment>,
     /// Whether the tasks are those of `assigned`.
     is_reconciled: bool,
+    /// Whether the member has joined with fixed partition counts for its repartition topics.
+    has_fixed_partitions: bool,
+    /// Whether the thread ends, so that its successor joins with such counts.
+    needs_fixed_partitions: bool,
     preparation: Option<Preparation>,
     queries: mpsc::Receiver<Query>,
     orders: watch::Receiver<Orders>,
@@ -101,11 +107,14 @@ impl StreamThread {
         number: usize,
         member: Arc<Member>,
         queries: mpsc::Receiver<Query>,
+        has_fixed_partitions: bool,
     ) -> Result<Self, RuntimeError> {
         let (config, cluster) = (&application.config, &application.cluster);
         let consumer =
             |own| Consumer::with_cluster(own, cluster.clone()).with_fetch_memory(config.state_budget.input());
         let (restore, began) = (consumer(config.restore_consumer()?), Instant::now());
+        let transaction_timeout =
+            config.is_exactly_once().then_some(config.producer(Some(&config.application_id))?.transaction_timeout);
         Ok(Self {
             number,
             consumer: consumer(config.main_consumer()?).with_deletion_code(INPUT_DELETED),
@@ -113,7 +122,7 @@ impl StreamThread {
                 .await?,
             marker: config.retained_output.clone().map(|topic| {
                 let id = format!("{}-{}-{number}-retention", config.application_id, application.process_id);
-                RetentionMarker::new(cluster.clone(), topic, id)
+                RetentionMarker::new(cluster.clone(), topic, id, transaction_timeout)
             }),
             member,
             changelogs: Changelogs::new(restore, application.on_restore.clone()),
@@ -126,6 +135,8 @@ impl StreamThread {
             output: Vec::new(),
             assigned: None,
             is_reconciled: true,
+            has_fixed_partitions,
+            needs_fixed_partitions: false,
             preparation: None,
             queries,
             orders: application.orders.subscribe(),
@@ -145,7 +156,7 @@ impl StreamThread {
         })
     }
 
-    /// Runs until the application stops, or an error ends the thread.
+    /// Runs until the application stops, an error ends the thread, or it must join with fixed partition counts.
     pub(crate) async fn run(mut self) -> Result<(), RuntimeError> {
         let outcome = self.work_until_stopped().await.inspect_err(|error| self.record_failure(error));
         if let Err(error) = &outcome {
@@ -156,7 +167,7 @@ impl StreamThread {
     }
 
     async fn work_until_stopped(&mut self) -> Result<(), RuntimeError> {
-        while !self.application.orders().stops {
+        while !self.application.orders().stops && !self.needs_fixed_partitions {
             if let Err(error) = self.turn().await {
                 self.recover(error).await?;
             }
@@ -297,8 +308,14 @@ impl StreamThread {
     }
 
     async fn write(&mut self, records: &mut Vec<OutputRecord>) -> Result<(), Error> {
-        if let Some(marker) = &mut self.marker {
-            marker.precede(records).await;
+        if let Some(mut marker) = self.marker.take_if(|marker| marker.may_be_due(records)) {
+            let precede = async {
+                marker.precede(records).await;
+                Ok(())
+            };
+            let waited = self.waiter().0.with_cause(MARKER_CAUSE).wait(pin!(precede)).await;
+            self.marker = Some(marker);
+            waited?;
         }
         let (mut waiter, collector) = self.waiter();
         waiter.wait(pin!(collector.write(records))).await
@@ -384,7 +401,7 @@ impl StreamThread {
     fn has_its_tasks(&self) -> bool {
         let is_delayed = || self.member.status().iter().any(|status| status.code == StatusCode::AssignmentDelayed);
         let is_assigned = self.is_reconciled && self.assigned.is_some() && self.incomplete_since.is_none();
-        is_assigned && (!self.tasks.live.is_empty() || !is_delayed())
+        is_assigned && !self.needs_fixed_partitions && (!self.tasks.live.is_empty() || !is_delayed())
     }
 
     /// Commits if the thread has no error, closes the tasks, and leaves the group.

@@ -14,7 +14,7 @@ use crate::runtime::application::Application;
 use crate::runtime::collector::Collector;
 use crate::runtime::tasks::Tasks;
 
-/// A thread reports a wait after this time if the producer has seen an error.
+/// A thread reports a wait after this time if it knows the cause.
 const REPORT_FAILING: Duration = Duration::from_secs(3);
 /// A thread reports any wait after this time.
 const REPORT_SILENT: Duration = Duration::from_secs(10);
@@ -43,17 +43,23 @@ pub(super) struct Waiter<'a> {
     queries: &'a mut mpsc::Receiver<Query>,
     tasks: &'a mut Tasks,
     stall: &'a mut Stall,
+    /// What the thread waits for, if not for its producer.
+    cause: Option<&'static str>,
 }
 
 impl StreamThread {
     pub(super) fn waiter(&mut self) -> (Waiter<'_>, &mut Collector) {
         let Self { application, number, member, collector, queries, tasks, stall, .. } = self;
         let producer = collector.producer().clone();
-        (Waiter { application, number: *number, member, producer, queries, tasks, stall }, collector)
+        (Waiter { application, number: *number, member, producer, queries, tasks, stall, cause: None }, collector)
     }
 }
 
 impl Waiter<'_> {
+    pub(super) fn with_cause(self, cause: &'static str) -> Self {
+        Self { cause: Some(cause), ..self }
+    }
+
     /// Awaits `work`. If that takes long, answers queries and reports the cause.
     ///
     /// # Errors
@@ -90,9 +96,10 @@ impl Waiter<'_> {
             let what = "writing before the shutdown".to_owned();
             return Err(Error::Timeout { what, after: waited, last: failure.map(Box::new) });
         }
-        let cause = match failure {
-            Some(failure) if waited >= REPORT_FAILING => format!("records cannot be written: {failure}"),
-            None if waited >= REPORT_SILENT => "the brokers have not completed a write or a commit".to_owned(),
+        let cause = match (failure, self.cause) {
+            (_, Some(cause)) if waited >= REPORT_FAILING => cause.to_owned(),
+            (Some(failure), _) if waited >= REPORT_FAILING => format!("records cannot be written: {failure}"),
+            (None, _) if waited >= REPORT_SILENT => "the brokers have not completed a write or a commit".to_owned(),
             _ => return Ok(()),
         };
         if std::mem::replace(self.stall, Stall::Reported) == Stall::None {
