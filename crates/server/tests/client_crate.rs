@@ -126,6 +126,50 @@ fn clients_of_one_handle_create_only_their_own_topics() {
 }
 
 #[test]
+fn a_consumer_learns_the_end_of_an_idle_partition_that_it_gets_back() {
+    with_node(&[], |node| async move {
+        node.create("t", &[]).await;
+        let (mut consumer, partition) =
+            (node.consumer("", &[("fetch.max.wait.ms", "20")]).await, TopicPartition::new("t", 0));
+        for _ in 0..3 {
+            let identity = consumer.topic_identity(&partition).map(|(cluster, topic)| (cluster.to_owned(), topic));
+            consumer.assign([]);
+            consumer.assign([partition.clone()]);
+            consumer.seek(&partition, 0).unwrap();
+            if let Some((cluster, topic)) = identity {
+                consumer.expect_topic(&partition, &cluster, topic);
+            }
+            eventually("the end offset", async || {
+                consumer.poll(Duration::from_millis(100)).await.unwrap();
+                consumer.high_watermark(&partition) == Some(0)
+            })
+            .await;
+        }
+    });
+}
+
+#[test]
+fn a_running_member_reads_an_added_partition_from_its_beginning() {
+    with_node(&[("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")], |node| async move {
+        node.create("t", &[]).await;
+        node.fill("t", 1, 1).await;
+        let mut consumer = node.consumer("g", &[("auto.offset.reset", "latest"), ("metadata.max.age.ms", "100")]).await;
+        consumer.subscribe(["t"]).unwrap();
+        eventually("the start at the end", async || {
+            assert!(consumer.poll(Duration::from_millis(50)).await.unwrap().is_empty());
+            consumer.position(&TopicPartition::new("t", 0)) == Some(1)
+        })
+        .await;
+        let altered =
+            crate::support::ottla(["topic", "alter", "t", "-p", "2", "-b", &node.server.address().to_string()]);
+        assert_eq!(altered.code, Some(0), "{}", altered.stderr);
+        node.produce(ProducerRecord { partition: Some(1), ..ProducerRecord::new("t", b"added") }).await.unwrap();
+        let record = ottla_env::time::timeout(crate::support::PATIENCE, consumer.recv()).await.unwrap().unwrap();
+        assert_eq!((record.partition, record.offset), (1, 0));
+    });
+}
+
+#[test]
 fn a_consumer_skips_no_record_of_a_recreated_topic() {
     with_node(&[], |node| async move {
         for reset in ["earliest", "latest", "none"] {

@@ -121,7 +121,8 @@ impl Consumer {
         }
         session.answered(decoded.session_id);
         let isolation = self.config.isolation_level;
-        let unconfirmed = self.assignment.iter().filter(|(_, state)| state.identity.is_none());
+        let unconfirmed =
+            self.assignment.iter().filter(|(_, state)| state.identity.is_none() || state.high_watermark.is_none());
         let mut omitted: BTreeMap<_, _> = unconfirmed.filter_map(|(tp, _)| plan.all.get_key_value(tp)).collect();
         for (tp, outcome) in fetch::outcomes(&self.cluster, isolation, &plan, &response, &decoded) {
             omitted.remove(&tp);
