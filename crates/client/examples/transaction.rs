@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::{Consumer, ConsumerConfig, OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord};
+use ottla_client::{
+    Consumer, ConsumerConfig, ConsumerRecord, Error, OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord,
+    TransactionRecovery,
+};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -46,21 +49,53 @@ pub async fn run(
         if records.is_empty() {
             break;
         }
-        producer.begin_transaction()?;
-        let mut offsets = BTreeMap::new();
-        for record in &records {
-            let invoice =
-                format!("invoice for {}", String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()));
-            // The commit tells whether all records were written, so their deliveries need not be awaited.
-            let _ = producer.send(ProducerRecord::new(invoices, invoice.as_bytes())).await?;
-            offsets.insert(record.topic_partition(), OffsetAndMetadata::new(record.offset + 1));
+        match write_invoices(&producer, &consumer, &records, invoices).await {
+            Ok(()) => println!("{} invoices", records.len()),
+            Err(error) if producer.transaction_recovery(&error) == TransactionRecovery::Fatal => {
+                return Err(error.into());
+            }
+            Err(error) => {
+                eprintln!("aborting: {error}");
+                retrying(&producer, || producer.abort_transaction()).await?;
+                // The abort has dropped the invoices, so their orders must be read again.
+                for record in records.iter().rev() {
+                    consumer.seek(&record.topic_partition(), record.offset)?;
+                }
+            }
         }
-        producer.send_offsets_to_transaction(&offsets, &consumer.group_metadata()?).await?;
-        // After a failure, `abort_transaction` drops the invoices, and the next process reads the orders again.
-        producer.commit_transaction().await?;
-        println!("{} invoices", records.len());
     }
     consumer.close().await?;
     producer.close(Duration::from_secs(10)).await?;
     Ok(())
+}
+
+async fn write_invoices(
+    producer: &Producer,
+    consumer: &Consumer,
+    orders: &[ConsumerRecord],
+    topic: &str,
+) -> Result<(), Error> {
+    producer.begin_transaction()?;
+    let mut offsets = BTreeMap::new();
+    for order in orders {
+        let invoice = format!("invoice for {}", String::from_utf8_lossy(order.value.as_deref().unwrap_or_default()));
+        // The commit tells whether all records were written, so their deliveries need not be awaited.
+        let _ = producer.send(ProducerRecord::new(topic, invoice.as_bytes())).await?;
+        offsets.insert(order.topic_partition(), OffsetAndMetadata::new(order.offset + 1));
+    }
+    producer.send_offsets_to_transaction(&offsets, &consumer.group_metadata()?).await?;
+    retrying(producer, || producer.commit_transaction()).await
+}
+
+/// Repeats a commit or an abort whose outcome is unknown.
+async fn retrying<F: Future<Output = Result<(), Error>>>(
+    producer: &Producer,
+    end: impl Fn() -> F,
+) -> Result<(), Error> {
+    loop {
+        match end().await {
+            Err(error) if producer.transaction_recovery(&error) == TransactionRecovery::Retry => {}
+            outcome => return outcome,
+        }
+    }
 }

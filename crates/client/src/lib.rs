@@ -83,7 +83,7 @@ pub use error::{ConnectionError, Error};
 pub use keys::KeySample;
 pub use keys::{FoundKeys, KeyOffsets, KeyPartitions, KeyQuery, KeyReader};
 pub use offsets::FoundOffset;
-pub use producer::{Delivery, Outgoing, Producer, ProducerRecord, RecordMetadata, Sent};
+pub use producer::{Delivery, Outgoing, Producer, ProducerRecord, RecordMetadata, Sent, TransactionRecovery};
 #[doc(hidden)]
 pub use range::Prefetched;
 pub use range::{Piece, RangeReader, RecordView};

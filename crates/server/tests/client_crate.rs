@@ -149,6 +149,46 @@ fn a_consumer_learns_the_end_of_an_idle_partition_that_it_gets_back() {
 }
 
 #[test]
+fn a_member_starts_at_its_own_offsets_and_leaves_when_it_is_dropped() {
+    let properties = [("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")];
+    with_node(&properties, |node| async move {
+        node.create("t", &[]).await;
+        node.fill("t", 5, 1).await;
+        for (protocol, further) in [("classic", ("session.timeout.ms", "600000")), ("consumer", ("client.id", "a"))] {
+            let properties = [("group.protocol", protocol), ("auto.offset.reset", "earliest"), further];
+            let (mut consumer, mut calls) = (node.consumer(protocol, &properties).await, 0);
+            consumer.on_assign(move |partitions| {
+                calls += 1;
+                let offsets = partitions.into_iter().map(|partition| (partition, 3)).collect();
+                std::future::ready(if calls == 1 { Err("no database") } else { Ok(offsets) })
+            });
+            consumer.subscribe(["t"]).unwrap();
+            assert!(consumer.recv().await.unwrap_err().to_string().contains("no database"));
+            assert_eq!(consumer.recv().await.unwrap().offset, 3);
+            drop(consumer);
+            let mut successor = node.consumer(protocol, &properties).await;
+            successor.subscribe(["t"]).unwrap();
+            let has_record = async || !successor.poll(Duration::from_millis(50)).await.unwrap().is_empty();
+            crate::support::BEFORE_DEFAULTS.until("the successor reads", has_record).await;
+        }
+    });
+}
+
+#[test]
+fn closing_without_a_broker_ends_at_the_timeout() {
+    with_node(&[("group.initial.rebalance.delay.ms", "0")], |mut node| async move {
+        node.create("t", &[]).await;
+        node.fill("t", 1, 1).await;
+        let mut consumer = node.consumer("g", &[("auto.offset.reset", "earliest")]).await;
+        consumer.subscribe(["t"]).unwrap();
+        consumer.recv().await.unwrap();
+        node.server.kill().unwrap();
+        let error = consumer.close_within(Duration::from_millis(100)).await.unwrap_err();
+        assert!(error.to_string().contains("closing the consumer"), "{error}");
+    });
+}
+
+#[test]
 fn a_running_member_reads_an_added_partition_from_its_beginning() {
     with_node(&[("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")], |node| async move {
         node.create("t", &[]).await;

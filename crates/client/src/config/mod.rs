@@ -9,6 +9,7 @@
 //! assert!(config.set("linger", "5").is_err());
 //! ```
 
+mod librdkafka;
 mod property;
 #[doc(hidden)]
 pub mod providers;
@@ -93,6 +94,26 @@ impl IsolationLevel {
     }
 }
 
+/// How a producer chooses the partition of a record (`partitioner`). The names are librdkafka's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Partitioner {
+    /// Ignores the key.
+    Random,
+    /// CRC32 of the key. A null key counts as an empty one.
+    Consistent,
+    /// CRC32 of the key, and any partition for a null or empty key. This is the default of librdkafka.
+    ConsistentRandom,
+    /// Murmur2 of the key. A null key counts as an empty one.
+    Murmur2,
+    /// Murmur2 of the key, and any partition for a null key. This is the default, as in the Java client.
+    Murmur2Random,
+    /// FNV-1a of the key. A null key counts as an empty one.
+    Fnv1a,
+    /// FNV-1a of the key, and any partition for a null key.
+    Fnv1aRandom,
+}
+
 macro_rules! words {
     ($Type:ty: $($text:literal => $value:ident),*) => {
         impl FromStr for $Type {
@@ -106,6 +127,8 @@ macro_rules! words {
 }
 words!(Acks: "0" => None, "1" => Leader, "all" => All, "-1" => All);
 words!(OffsetReset: "earliest" => Earliest, "latest" => Latest, "none" => None);
+words!(Partitioner: "random" => Random, "consistent" => Consistent, "consistent_random" => ConsistentRandom,
+    "murmur2" => Murmur2, "murmur2_random" => Murmur2Random, "fnv1a" => Fnv1a, "fnv1a_random" => Fnv1aRandom);
 words!(GroupProtocol: "classic" => Classic, "consumer" => Consumer);
 words!(IsolationLevel: "read_uncommitted" => ReadUncommitted, "read_committed" => ReadCommitted);
 
@@ -198,6 +221,8 @@ properties! {
         "The coordinator aborts a transaction after this time.";
     "compression.type": String = "none" where ExactlyOneOf(&["none", "gzip", "snappy", "lz4", "zstd"]), High => compression: Compression as codec,
         "Compression codec for batches.";
+    "partitioner": String = "murmur2_random" where ExactlyOneOf(&["random", "consistent", "consistent_random", "murmur2", "murmur2_random", "fnv1a", "fnv1a_random"]), Medium => partitioner: Partitioner,
+        "How keys map to partitions. The default matches the Java client, and `consistent_random` matches the default of librdkafka. (A librdkafka property.)";
 }
 settable!(ProducerConfig with client: ClientConfig);
 
@@ -305,7 +330,12 @@ impl ProducerConfig {
         if self.transactional_id.is_some() && !self.enable_idempotence {
             return conflict("transactional.id requires enable.idempotence=true");
         }
-        let least = self.linger + self.client.request_timeout;
+        if self.explicit.contains(librdkafka::MESSAGE_TIMEOUT) && !self.client.explicit.contains("request.timeout.ms") {
+            // librdkafka allows a message timeout below the request timeout.
+            let left = self.delivery_timeout.saturating_sub(self.linger).max(Duration::from_millis(1));
+            config.client.request_timeout = self.client.request_timeout.min(left);
+        }
+        let least = self.linger + config.client.request_timeout;
         if self.delivery_timeout < least {
             if self.delivery_timeout != Self::default().delivery_timeout
                 || self.explicit.contains("delivery.timeout.ms")

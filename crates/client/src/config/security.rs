@@ -19,6 +19,7 @@ use std::sync::Arc;
 use ottla_config::{Row, rows};
 use ottla_security::sasl::jaas::JaasConfig;
 use ottla_security::sasl::kerberos::{KerberosLogin, TicketSettings, Tickets};
+use ottla_security::sasl::token_source::TokenCallback;
 use ottla_security::sasl::{Login, Mechanism, login_file};
 #[cfg(feature = "tls")]
 use ottla_security::ssl::SslConfig;
@@ -128,6 +129,7 @@ pub struct SecurityConfig {
     values: BTreeMap<&'static str, Secret>,
     tls: Option<TlsConfig>,
     ready: Option<Ready>,
+    token_callback: Option<TokenCallback>,
 }
 
 impl SecurityConfig {
@@ -164,6 +166,21 @@ impl SecurityConfig {
     /// Uses a TLS configuration in place of the `ssl.*` properties. `security.protocol` says whether there is TLS.
     pub fn set_tls(&mut self, tls: TlsConfig) {
         self.tls = Some(tls);
+    }
+
+    /// Gets the tokens for `sasl.mechanism=OAUTHBEARER` from a function instead of a token endpoint.
+    ///
+    /// A JWT is renewed before its `exp` claim, and any other token after 30 seconds. After a failure, the previous
+    /// token is used while it is valid, and the function is called again with backoff.
+    pub fn set_token_callback<F, E>(&mut self, callback: impl Fn() -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<String, E>> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        self.token_callback = Some(TokenCallback(Arc::new(move || {
+            let pending = callback();
+            Box::pin(async move { pending.await.map_err(|error| error.to_string()) })
+        })));
     }
 
     /// Secures connections like this, whatever the properties say. `None` is PLAINTEXT.

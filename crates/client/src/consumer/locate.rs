@@ -74,9 +74,16 @@ impl Consumer {
             self.locating.extend(committed.keys().cloned());
             let (coordinator, policy) = (self.coordinator.clone(), self.config.auto_offset_reset);
             let (cluster, is_member) = (self.cluster.clone(), self.group.is_some());
+            let lookup = self.listeners.assign.as_mut().map(|lookup| lookup(committed.keys().cloned().collect()));
             self.requests.start(async move {
                 let asked = committed.keys().cloned().collect();
-                let mut places = find_committed(coordinator.as_deref(), is_member, policy, committed).await;
+                let mut places = match lookup {
+                    Some(lookup) => take_given(&mut committed, lookup.await),
+                    None => Vec::new(),
+                };
+                if !committed.is_empty() {
+                    places.extend(find_committed(coordinator.as_deref(), is_member, policy, committed).await);
+                }
                 if is_member {
                     find_log_starts(&cluster, &mut places).await;
                 }
@@ -157,6 +164,18 @@ impl Consumer {
             state.reset_cause = None;
         }
     }
+}
+
+/// Removes the partitions for which the application has given an offset. After its failure, no partition may start.
+fn take_given(wanted: &mut Unplaced<()>, given: Result<BTreeMap<TopicPartition, i64>, Error>) -> Vec<Located> {
+    let mut places = Vec::new();
+    wanted.retain(|tp, (version, ())| {
+        let Some(offset) = given.as_ref().map(|given| given.get(tp)).transpose() else { return true };
+        let outcome = offset.map(|&at| Found::new(Place::At { position: at, fetch: at })).map_err(Clone::clone);
+        places.push(Located { tp: tp.clone(), version: *version, outcome });
+        false
+    });
+    places
 }
 
 /// Adds the log start offsets of the partitions that will begin at their end. A failure only costs the report.

@@ -71,6 +71,8 @@ const ROOM_PAUSE: Duration = Duration::from_millis(50);
 
 /// A consumer. Every call takes it mutably, so one task uses it at a time. To process records concurrently, see
 /// [`Self::commit_handle`].
+///
+/// A dropped consumer commits nothing, and tries to leave its group in the background. Prefer [`Self::close`].
 pub struct Consumer {
     config: Arc<ConsumerConfig>,
     cluster: Cluster,
@@ -189,7 +191,7 @@ impl Consumer {
     /// Reads exactly these partitions, without the group protocol. Partitions that stay keep their position. New ones
     /// begin at the group's committed offset if there is a `group.id`, else as `auto.offset.reset` says.
     ///
-    /// Ends a subscription. The group notices when the session times out, or at once after [`Self::unsubscribe`].
+    /// Ends a subscription without a commit, unlike [`Self::unsubscribe`].
     pub fn assign(&mut self, partitions: impl IntoIterator<Item = TopicPartition>) {
         self.group = None;
         self.set_assignment(partitions.into_iter().collect());
@@ -342,5 +344,14 @@ impl Consumer {
             return commit.await;
         }
         if wants_commit { self.commit().await } else { Ok(()) }
+    }
+
+    /// As [`Self::close`], with a time limit.
+    ///
+    /// # Errors
+    /// Also [`Error::Timeout`], after which the last positions may not be committed.
+    pub async fn close_within(self, timeout: Duration) -> Result<(), Error> {
+        let late = |_| Error::Timeout { what: "closing the consumer".to_owned(), after: timeout, last: None };
+        time::timeout(timeout, Box::pin(self.close())).await.map_err(late)?
     }
 }

@@ -4,16 +4,17 @@
 //! [`Consumer::on_revoke`] returns offsets. The way there depends on the group protocol: see [`super::join`] and
 //! [`super::reconcile`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 
 use super::Consumer;
 use super::flush::{Flush, Offsets};
 use super::group::Membership;
 use super::reconcile::Reconciliation;
-use crate::TopicPartition;
+use crate::{Error, TopicPartition};
 
 /// A change of a subscriber's partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +32,11 @@ pub enum Rebalance {
 pub(super) struct Listeners {
     rebalance: Option<Box<dyn FnMut(Rebalance) + Send>>,
     revoke: Option<Box<dyn FnMut(Offsets) -> Flush + Send>>,
+    pub(super) assign: Option<Box<dyn FnMut(BTreeSet<TopicPartition>) -> StartOffsets + Send>>,
 }
+
+/// The application's lookup of the offsets at which new partitions start.
+pub(super) type StartOffsets = BoxFuture<'static, Result<BTreeMap<TopicPartition, i64>, Error>>;
 
 impl Listeners {
     pub(super) fn has_revoke(&self) -> bool {
@@ -69,6 +74,37 @@ impl Consumer {
         F: Future<Output = Offsets> + Send + 'static,
     {
         self.listeners.revoke = Some(Box::new(move |positions| Box::pin(listener(positions))));
+    }
+
+    /// Sets the offsets at which newly assigned partitions start, for applications that store offsets themselves.
+    ///
+    /// No record of these partitions is fetched before the lookup has returned. A partition that it omits starts at the
+    /// group's committed offset. If it fails, `poll` returns [`Error::IllegalState`], and a later one repeats it.
+    ///
+    /// ```no_run
+    /// # use std::collections::{BTreeMap, BTreeSet};
+    /// # use ottla_client::TopicPartition;
+    /// # async fn stored(_: BTreeSet<TopicPartition>) -> std::io::Result<BTreeMap<TopicPartition, i64>> { Ok(BTreeMap::new()) }
+    /// # fn f(consumer: &mut ottla_client::Consumer) {
+    /// consumer.on_assign(|partitions| stored(partitions));
+    /// # }
+    /// ```
+    pub fn on_assign<F, E>(&mut self, mut lookup: impl FnMut(BTreeSet<TopicPartition>) -> F + Send + 'static)
+    where
+        F: Future<Output = Result<BTreeMap<TopicPartition, i64>, E>> + Send + 'static,
+        E: std::fmt::Display,
+    {
+        let failed = |error: E| Error::IllegalState(format!("cannot find the start offsets: {error}"));
+        self.listeners.assign =
+            Some(Box::new(move |partitions| lookup(partitions).map(move |found| found.map_err(failed)).boxed()));
+    }
+
+    /// Keeps the partitions of a dropped subscriber until its session expires, for writes that may still be running.
+    #[doc(hidden)]
+    pub fn stay_after_drop(&mut self) {
+        if let Some(group) = &mut self.group {
+            group.heartbeats.leaves_on_drop = false;
+        }
     }
 
     /// A function that returns the earliest time at which the group can reassign this subscriber's partitions without

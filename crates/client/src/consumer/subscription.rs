@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_env::task::AbortOnDrop;
 use tokio::sync::oneshot;
 
 use super::Consumer;
 use super::flush::{Flush, Offsets};
-use super::group::{Membership, classic, consumer};
+use super::group::{Heartbeats, Membership, classic, consumer};
 use super::join::LastJoin;
 use super::rebalance::Rebalance;
 use super::reconcile::Reconciliation;
@@ -35,13 +34,13 @@ pub(super) struct Group {
     pub(super) to_commit: Offsets,
     /// Work of the application that the rebalance waits for.
     pub(super) flushes: Vec<Flush>,
-    _heartbeats: AbortOnDrop,
+    pub(super) heartbeats: Heartbeats,
 }
 
 impl Group {
     fn new(membership: Membership) -> Self {
         Self {
-            _heartbeats: membership.start_heartbeats(),
+            heartbeats: membership.start_heartbeats(),
             membership,
             topics: BTreeSet::new(),
             pattern: None,
@@ -199,6 +198,8 @@ impl Consumer {
             for flush in group.flushes {
                 offsets.extend(flush.await);
             }
+            // The commits below need the membership.
+            group.heartbeats.leaves_on_drop = false;
             let tracked = self.commit_revoked_records();
             if let Some(commit) = tracked {
                 committed = commit.await;

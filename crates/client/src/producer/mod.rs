@@ -29,9 +29,10 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 pub use partitioner::{murmur2, partition_of_key};
 pub use ready::{Outgoing, Sent};
 pub use record::{Delivery, ProducerRecord, RecordMetadata};
+pub use transactions::TransactionRecovery;
 
 use crate::cluster::{Cluster, PartitionView, TopicView};
-use crate::config::ProducerConfig;
+use crate::config::{Partitioner, ProducerConfig};
 use crate::error::Error;
 use crate::metrics::ProducerMetrics;
 use crate::trace::Propagator;
@@ -177,7 +178,7 @@ impl Producer {
         let (delivery, news) = {
             let mut accumulator = shared.accumulator.lock();
             let name = accumulator.topic_name(record.topic);
-            let partition = choose(&mut accumulator, &record, &topic, size);
+            let partition = choose(shared.config.partitioner, &mut accumulator, &record, &topic, size);
             // `delivery.timeout.ms` begins now: the call may have waited for longer than that.
             let now_ms = time::monotonic_ms();
             let (index, outcome, news) = accumulator.append(&name, partition, &record, timestamp_ms, memory, now_ms)?;
@@ -218,7 +219,10 @@ impl Producer {
         let Some(transactions) = &shared.transactions else { return Ok(record) };
         let (name, partition) = {
             let mut accumulator = shared.accumulator.lock();
-            (accumulator.topic_name(record.topic), choose(&mut accumulator, &record, topic, size))
+            (
+                accumulator.topic_name(record.topic),
+                choose(shared.config.partitioner, &mut accumulator, &record, topic, size),
+            )
         };
         transactions.add_partition(&name, partition).await?;
         Ok(record.with_partition(partition))
@@ -304,12 +308,18 @@ fn has_partition(topic: &TopicView, record: &ProducerRecord<'_>) -> bool {
 }
 
 /// The partition that the record names, that of its key, or the current one for records without a key.
-fn choose(accumulator: &mut Accumulator, record: &ProducerRecord<'_>, topic: &TopicView, size: usize) -> i32 {
+fn choose(
+    partitioner: Partitioner,
+    accumulator: &mut Accumulator,
+    record: &ProducerRecord<'_>,
+    topic: &TopicView,
+    size: usize,
+) -> i32 {
     if let Some(partition) = record.partition {
         return partition;
     }
-    if let Some(key) = record.key {
-        return partition_of_key(key, topic.partitions.len() as i32);
+    if let Some(partition) = partitioner::required_partition(partitioner, record.key, topic.partitions.len() as i32) {
+        return partition;
     }
     let has_leader = |p: &&PartitionView| p.leader >= 0;
     // Without any leader records wait in any partition.

@@ -1,6 +1,8 @@
 //! Chooses partitions: by key exactly as Kafka's producer, so that both write a key to the same partition; without a
 //! key one partition until a batch is full (KIP-480, KIP-794).
 
+use crate::config::Partitioner;
+
 /// Kafka's variant of MurmurHash2, seed `0x9747b28c` (`org.apache.kafka.common.utils.Utils.murmur2`).
 #[must_use]
 pub fn murmur2(data: &[u8]) -> i32 {
@@ -27,6 +29,27 @@ pub fn murmur2(data: &[u8]) -> i32 {
 #[must_use]
 pub fn partition_of_key(key: &[u8], partitions: i32) -> i32 {
     (murmur2(key) & i32::MAX) % partitions.max(1)
+}
+
+/// The partition that a partitioner requires for a key. `None` if it allows any.
+pub(super) fn required_partition(partitioner: Partitioner, key: Option<&[u8]>, partitions: i32) -> Option<i32> {
+    let (bytes, count) = (key.unwrap_or_default(), partitions.max(1).unsigned_abs());
+    let hash = match partitioner {
+        Partitioner::Random => return None,
+        Partitioner::Murmur2Random | Partitioner::Fnv1aRandom if key.is_none() => return None,
+        Partitioner::ConsistentRandom if bytes.is_empty() => return None,
+        Partitioner::Murmur2 | Partitioner::Murmur2Random => return Some(partition_of_key(bytes, partitions)),
+        Partitioner::Consistent | Partitioner::ConsistentRandom => {
+            crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32IsoHdlc, bytes) as u32
+        }
+        Partitioner::Fnv1a | Partitioner::Fnv1aRandom => {
+            let hash =
+                bytes.iter().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193));
+            // librdkafka follows Sarama, which treats the hash as a signed number.
+            hash.cast_signed().unsigned_abs()
+        }
+    };
+    Some((hash % count).cast_signed())
 }
 
 /// The current partition of records without a key.
@@ -76,6 +99,26 @@ mod tests {
         }
         assert!((0..12).contains(&partition_of_key(b"foobar", 12)));
         assert_eq!(partition_of_key(b"foobar", 12), (-790_332_482i32 & 0x7fff_ffff) % 12);
+    }
+
+    #[test]
+    fn the_partitions_are_those_of_librdkafka() {
+        use Partitioner::{Consistent, ConsistentRandom, Fnv1a, Fnv1aRandom, Murmur2, Murmur2Random, Random};
+        // The results of librdkafka 2.16 for 1,009 partitions.
+        let keys = ["", "a", "order-4711", "Zürich", "12345678"];
+        for (fixed, random, expected) in [
+            (Consistent, ConsistentRandom, [0, 137, 254, 232, 61]),
+            (Murmur2, Murmur2Random, [998, 496, 1006, 626, 309]),
+            (Fnv1a, Fnv1aRandom, [457, 38, 998, 30, 110]),
+        ] {
+            for (key, expected) in keys.into_iter().zip(expected) {
+                let partition = |partitioner| required_partition(partitioner, Some(key.as_bytes()), 1009);
+                assert_eq!(partition(fixed), Some(expected));
+                assert_eq!(partition(random), Some(expected).filter(|_| random != ConsistentRandom || !key.is_empty()));
+                assert_eq!(partition(Random), None);
+            }
+            assert_eq!([fixed, random].map(|which| required_partition(which, None, 1009)), [Some(expected[0]), None]);
+        }
     }
 
     #[test]

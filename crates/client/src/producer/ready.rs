@@ -120,7 +120,7 @@ impl Producer {
         let mut accumulator = shared.accumulator.lock();
         for Ready { record, topic, size } in ready {
             let Some((own, (_, topic))) = memory.split(*size).zip(topics.get(*topic)) else { break };
-            let partition = choose(&mut accumulator, record, topic, *size);
+            let partition = choose(shared.config.partitioner, &mut accumulator, record, topic, *size);
             let timestamp_ms = record.timestamp_ms.unwrap_or_else(time::wall_clock_ms);
             let deliver = |open: &mut OpenBatch, index| {
                 let known = open.delivery.filter(|(of, _)| *of == call);

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_protocol::Uuid;
+use ottla_protocol::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -27,6 +27,18 @@ use crate::connection::Boxed;
 use crate::consumer::{ConsumerGroupMetadata, OffsetAndMetadata};
 use crate::coordinator::Coordinator;
 use crate::error::Error;
+
+/// What an application must do after an error of a transactional producer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TransactionRecovery {
+    /// Repeat the same call. A commit may have succeeded, so it cannot be aborted.
+    Retry,
+    /// Abort the transaction, rewind the consumer, and process the records again in a new transaction.
+    Abort,
+    /// Close the producer: it is fenced, lacks a permission for its ID, or was used incorrectly.
+    Fatal,
+}
 
 #[derive(Debug, Clone)]
 enum Phase {
@@ -41,6 +53,26 @@ enum Phase {
     },
     /// Another producer uses the `transactional.id`. Final.
     Fenced(Error),
+}
+
+impl Phase {
+    fn recovery(&self, error: &Error) -> TransactionRecovery {
+        use ErrorCode::{ClusterAuthorizationFailed, TransactionalIdAuthorizationFailed, UnsupportedVersion};
+        let is_fatal = error.is_fenced() && !matches!(self, Self::Failed(_))
+            || matches!(error, Error::Closed | Error::Config(_))
+            || matches!(
+                error.code(),
+                Some(ClusterAuthorizationFailed | TransactionalIdAuthorizationFailed | UnsupportedVersion)
+            );
+        match self {
+            _ if is_fatal => TransactionRecovery::Fatal,
+            Self::Fenced(_) => TransactionRecovery::Fatal,
+            Self::Failed(_) => TransactionRecovery::Abort,
+            _ if error.is_retriable() => TransactionRecovery::Retry,
+            Self::Open => TransactionRecovery::Abort,
+            Self::New | Self::Ready | Self::Ending { .. } => TransactionRecovery::Fatal,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -215,6 +247,12 @@ impl Producer {
         transactions.ok_or_else(|| Error::IllegalState("transactions require a transactional.id".to_owned()))
     }
 
+    /// Classifies the error that this producer has just returned. The result depends on the state of the transaction.
+    #[must_use]
+    pub fn transaction_recovery(&self, error: &Error) -> TransactionRecovery {
+        self.transactions().map_or(TransactionRecovery::Fatal, |own| own.state.lock().phase.recovery(error))
+    }
+
     /// Gets a producer id, fences earlier producers with the same `transactional.id`, and aborts their transaction.
     /// Call it once before the first transaction.
     ///
@@ -338,5 +376,30 @@ impl Producer {
         Box::pin(
             async move { self.transactions()?.end(commits, |producer| accumulator.lock().begin_epoch(producer)).await },
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::TransactionRecovery::{Abort, Fatal, Retry};
+    use super::*;
+
+    #[test]
+    fn the_recovery_depends_on_the_phase() {
+        let broker = |code: ErrorCode| Error::broker("t", code.code(), None);
+        let timeout = Error::Timeout { what: "commit".to_owned(), after: Duration::ZERO, last: None };
+        let (denied, fenced) =
+            (broker(ErrorCode::TransactionalIdAuthorizationFailed), broker(ErrorCode::ProducerFenced));
+        for (phase, error, expected) in [
+            (Phase::New, &timeout, Retry),
+            (Phase::Ending { commits: true }, &timeout, Retry),
+            (Phase::Failed(timeout.clone()), &timeout, Abort),
+            (Phase::Open, &broker(ErrorCode::TopicAuthorizationFailed), Abort),
+            (Phase::Failed(denied.clone()), &denied, Fatal),
+            (Phase::Fenced(fenced.clone()), &fenced, Fatal),
+            (Phase::Ready, &Error::IllegalState(String::new()), Fatal),
+        ] {
+            assert_eq!(phase.recovery(error), expected, "{phase:?} {error}");
+        }
     }
 }

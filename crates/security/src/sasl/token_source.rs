@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::TlsClientConfig;
 use crate::http::basic_authorization;
 use crate::provider_request::{ProviderRequest, TIMEOUT, read_token, unverified_claims};
-use crate::renewing::{Fetch, Fetched, Renewing};
+use crate::renewing::{Fetch, Fetched, Renewing, TRANSIENT};
 use crate::secret::Secret;
 
 /// Where a client gets its tokens for OAUTHBEARER.
@@ -55,12 +55,46 @@ pub struct TokenOptions {
     pub timeout: Duration,
     pub backoff_ms: i64,
     pub max_backoff_ms: i64,
+    /// Replaces the token endpoint.
+    pub callback: Option<TokenCallback>,
 }
+
+type PendingToken = std::pin::Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;
+
+/// An application's own source of tokens.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct TokenCallback(pub Arc<dyn Fn() -> PendingToken + Send + Sync>);
+
+impl std::fmt::Debug for TokenCallback {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("TokenCallback")
+    }
+}
+
+impl PartialEq for TokenCallback {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for TokenCallback {}
+
+// The client never reads state that a panic of the callback could have left inconsistent.
+impl std::panic::UnwindSafe for TokenCallback {}
+impl std::panic::RefUnwindSafe for TokenCallback {}
 
 impl Default for TokenOptions {
     fn default() -> Self {
         let grant = Grant::ClientSecret { is_encoded: false };
-        Self { grant, extensions: BTreeMap::new(), timeout: TIMEOUT, backoff_ms: 100, max_backoff_ms: 10_000 }
+        Self {
+            grant,
+            extensions: BTreeMap::new(),
+            timeout: TIMEOUT,
+            backoff_ms: 100,
+            max_backoff_ms: 10_000,
+            callback: None,
+        }
     }
 }
 
@@ -96,6 +130,15 @@ impl TokenSource {
     }
 
     fn fetch(&self) -> Fetch<Secret> {
+        if let Some(TokenCallback(callback)) = &self.options.callback {
+            let (pending, timeout) = (callback(), self.options.timeout);
+            return Box::pin(async move {
+                let token = time::timeout(timeout, pending).await.unwrap_or_else(|_| Err("timed out".to_owned()));
+                let token =
+                    token.map_err(|cause| io::Error::new(TRANSIENT, format!("the token callback failed: {cause}")))?;
+                Ok((Secret::from(token.as_str()), expiry_ms(&token)))
+            });
+        }
         if let Some(path) = file_path(&self.url) {
             let token = read_token(path).map(|token| (Secret::from(token.as_str()), expiry_ms(&token)));
             return Box::pin(std::future::ready(token));

@@ -150,10 +150,16 @@ impl SecurityConfig {
         let secret =
             setting(&["client.credentials.client.secret", "client.secret"], "clientSecret").unwrap_or_default();
         let grant = self.grant()?;
-        let url = self.token_url(&grant)?;
+        let callback = self.token_callback.clone();
+        let url = if callback.is_some() { String::new() } else { self.token_url(&grant)? };
         let tls = url.starts_with("https:").then(|| self.provider_tls(&options)).transpose()?;
         let source = TokenSource::new(url, id, secret.into(), setting(&["scope"], "scope"), tls);
-        Ok(source.with_options(TokenOptions { grant, extensions: self.extensions(&options)?, ..self.timing() }))
+        Ok(source.with_options(TokenOptions {
+            grant,
+            callback,
+            extensions: self.extensions(&options)?,
+            ..self.timing()
+        }))
     }
 
     fn grant(&self) -> Result<Grant, ConfigError> {
@@ -298,6 +304,23 @@ mod tests {
             config.set(URL, "http://127.0.0.1:1/token").expect("a property");
             assert!(config.token_source().is_ok(), "{name}");
         }
+    }
+
+    #[test]
+    fn a_callback_replaces_the_token_endpoint_and_is_called_again_after_a_failure() {
+        let (mut config, calls) = (SecurityConfig::default(), Arc::new(std::sync::atomic::AtomicUsize::new(0)));
+        let counted = Arc::clone(&calls);
+        config.set_token_callback(move || {
+            let is_first = counted.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 0;
+            std::future::ready(if is_first { Err("no vault") } else { Ok("opaque".to_owned()) })
+        });
+        let source = config.token_source().expect("a callback");
+        ottla_env::task::Runtime::new(1).expect("a runtime").block_on(async {
+            assert!(source.token().await.expect_err("the first call fails").to_string().contains("no vault"));
+            ottla_env::polling::eventually("a token", async || source.token().await.is_ok()).await;
+            assert_eq!(source.token().await.expect("the cached token").reveal(), "opaque");
+        });
+        assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 2);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::{task, time};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use super::flush::{Flush, Offsets};
 use crate::connection::Boxed;
@@ -45,12 +45,31 @@ impl Membership {
     }
 
     /// Starts to send heartbeats.
-    pub(super) fn start_heartbeats(&self) -> task::AbortOnDrop {
-        let name = "consumer-heartbeat";
-        match self.clone() {
-            Self::Classic(membership) => task::spawn(name, membership.send_heartbeats()).abort_on_drop(),
-            Self::Consumer(membership) => task::spawn(name, membership.send_heartbeats()).abort_on_drop(),
-        }
+    pub(super) fn start_heartbeats(&self) -> Heartbeats {
+        let (membership, (stop, stopped)) = (self.clone(), oneshot::channel());
+        task::spawn("consumer-heartbeat", async move {
+            let heartbeats = async {
+                match membership.clone() {
+                    Self::Classic(membership) => Box::pin(membership.send_heartbeats()).await,
+                    Self::Consumer(membership) => Box::pin(membership.send_heartbeats()).await,
+                }
+                std::future::pending().await
+            };
+            let leaves = tokio::select! {
+                biased;
+                leaves = stopped => leaves == Ok(true),
+                never = heartbeats => never,
+            };
+            if leaves
+                && !matches!(
+                    time::timeout(LEAVE_TIMEOUT, membership.leave("the consumer was dropped")).await,
+                    Ok(Ok(()))
+                )
+            {
+                tracing::debug!("a dropped consumer could not leave its group");
+            }
+        });
+        Heartbeats { stop: Some(stop), leaves_on_drop: true }
     }
 
     /// Records the time of the last poll, for `max.poll.interval.ms`.
@@ -101,6 +120,23 @@ impl Membership {
         match self {
             Self::Classic(membership) => Box::pin(membership.leave(reason)),
             Self::Consumer(membership) => Box::pin(membership.leave()),
+        }
+    }
+}
+
+/// How long a dropped consumer tries to leave its group.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Stops the heartbeats when it is dropped. Their task then sends the leave request, because a destructor cannot wait.
+pub(super) struct Heartbeats {
+    stop: Option<oneshot::Sender<bool>>,
+    pub(super) leaves_on_drop: bool,
+}
+
+impl Drop for Heartbeats {
+    fn drop(&mut self) {
+        if let Some(stop) = self.stop.take() {
+            let _ = stop.send(self.leaves_on_drop);
         }
     }
 }

@@ -131,6 +131,7 @@ pub(super) async fn run(
         Rebalance::Assigned(partitions) => assigned.lock().extend(partitions),
     });
     subscribe(&mut consumer, connector)?;
+    consumer.stay_after_drop();
     if context.journal.state().connector(&unit.connector).is_some_and(|(own, _)| own.tasks.len() == 1) {
         // No other task could take over, so leaving the group would only cancel a slow write and repeat it.
         consumer.stay_while_stable();
