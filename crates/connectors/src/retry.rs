@@ -43,7 +43,7 @@ pub(crate) async fn obey_retry_after(health: &Health, error: ClassifiedError) ->
 
 async fn pause(health: &Health, error: &ClassifiedError, delay: Duration) {
     health.blocked(error);
-    tracing::warn!(%error, delay_ms = delay.as_millis(), "waiting before the next request");
+    tracing::warn!(%error, delay_ms = delay.as_millis(), "retrying a request after a delay");
     time::sleep(delay).await;
 }
 
