@@ -54,6 +54,36 @@ async fn rejected(mut sink: Box<dyn SinkTask>, records: Vec<SinkRecord>) -> Resu
     Ok(sink.errant().iter().map(|errant| errant.place).collect())
 }
 
+/// `trigger` creates a trigger on the table `checked`, which rejects the values from 1 to 3 in different ways.
+async fn skips_what_a_trigger_rejects(target: &Target<'_>, trigger: &str) {
+    (target.run)("CREATE TABLE checked (id int PRIMARY KEY, v int)");
+    (target.run)(trigger);
+    let records = rows("checked", &[(1, 0), (2, 1), (3, 2), (4, 0), (5, 3), (6, 0)]);
+    assert_eq!(rejected(target.sink(&[TOLERANT]), records).await, Ok(vec![1, 2, 4]));
+    target.has(3, "checked");
+}
+
+async fn counts_conflicts_that_a_table_resolves(target: &Target<'_>) {
+    for (action, kept) in [("replace", 2), ("ignore", 1)] {
+        for (mode, initial) in [("upsert", ""), ("insert", ""), ("update", "(1, 7), (2, 8), (3, 9),")] {
+            let table = &format!("{action}_{mode}");
+            // The conflicts of the trigger lose no record.
+            (target.run)(&format!(
+                "CREATE TABLE {table} (id int PRIMARY KEY, v int UNIQUE ON CONFLICT {action}); \
+                 CREATE TABLE log_{table} (n int UNIQUE); CREATE TRIGGER on_{table} AFTER INSERT ON {table} \
+                 BEGIN INSERT OR IGNORE INTO log_{table} VALUES (1); END; INSERT INTO {table} VALUES {initial} (9, 0)"
+            ));
+            let records = rows(table, &[(1, 1), (2, 1), (3, 3)]);
+            assert_eq!(
+                count("row_overwritten", &mut target.sink(&[("insert.mode", mode)]), records).await,
+                1,
+                "{table}"
+            );
+            target.has(1, &format!("{table} WHERE v = 1 AND id = {kept}"));
+        }
+    }
+}
+
 async fn waits_for_a_partition(target: &Target<'_>, partitions: &str) {
     (target.run)(&format!("CREATE TABLE parted (id int PRIMARY KEY, v int) PARTITION BY RANGE (id) {partitions}"));
     let error = rejected(target.sink(&[TOLERANT]), rows("parted", &[(7, 1), (8, 1)])).await.unwrap_err();
@@ -135,6 +165,11 @@ fn sqlite_accounts_for_each_record() {
     Runtime::new(2).unwrap().block_on(async {
         let target = Target::new(&url, &[], &run);
         counts_unmatched_updates(&target).await;
+        counts_conflicts_that_a_table_resolves(&target).await;
+        let trigger = "CREATE TRIGGER g BEFORE INSERT ON checked BEGIN \
+                       SELECT CASE new.v WHEN 1 THEN RAISE(ABORT, 'no') \
+                       WHEN 2 THEN RAISE(FAIL, 'no') WHEN 3 THEN RAISE(ROLLBACK, 'no') END; END";
+        skips_what_a_trigger_rejects(&target, trigger).await;
         skips_a_value_that_an_index_rejects(&target, "(json_extract(v, '$.a'))", "{").await;
     });
 }
@@ -149,8 +184,22 @@ fn postgresql_accounts_for_each_record() {
         counts_unmatched_updates(&target).await;
         waits_for_a_privilege(&target, "PASSWORD").await;
         waits_for_a_partition(&target, "; CREATE TABLE early PARTITION OF parted FOR VALUES FROM (0) TO (5)").await;
+        let trigger = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ASSERT new.v <> 1; \
+                       IF new.v = 2 THEN RAISE 'no' USING ERRCODE = 'U0001'; ELSIF new.v = 3 THEN RAISE 'no'; \
+                       ELSIF new.v = 4 THEN DELETE FROM missing; ELSIF new.v = 5 THEN RAISE insufficient_privilege; \
+                       END IF; RETURN new; END $$; \
+                       CREATE TRIGGER g BEFORE INSERT ON checked FOR EACH ROW EXECUTE FUNCTION f()";
+        skips_what_a_trigger_rejects(&target, trigger).await;
+        for (value, state) in [(4, "42P01"), (5, "42501")] {
+            let error = rejected(target.sink(&[TOLERANT]), rows("checked", &[(9, value)])).await.unwrap_err();
+            assert!(error.contains(state), "{error}");
+        }
         let words: Vec<String> = (0..150_000).map(|number| format!("w{number}")).collect();
         skips_a_value_that_an_index_rejects(&target, "USING gin (to_tsvector('simple', v))", &words.join(" ")).await;
+        run("CREATE FUNCTION frozen() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'frozen'; END $$; \
+             CREATE EVENT TRIGGER frozen ON ddl_command_start EXECUTE FUNCTION frozen()");
+        let outcome = rejected(target.sink(&[TOLERANT, ("auto.create", "true")]), rows("fresh", &[(1, 1)])).await;
+        assert!(outcome.unwrap_err().contains("frozen"));
     });
 }
 
@@ -173,6 +222,11 @@ async fn accounts_for_each_record(make: Make) {
     counts_unmatched_updates(&target).await;
     waits_for_a_privilege(&target, "IDENTIFIED BY").await;
     counts_overwritten_rows(&target).await;
+    let trigger = "DELIMITER //\nCREATE TRIGGER g BEFORE INSERT ON checked FOR EACH ROW \
+                   IF new.v = 1 THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30001; \
+                   ELSEIF new.v = 2 THEN SIGNAL SQLSTATE 'U0001' SET MYSQL_ERRNO = 5001; \
+                   ELSEIF new.v = 3 THEN SIGNAL SQLSTATE '02000'; END IF//";
+    skips_what_a_trigger_rejects(&target, trigger).await;
     waits_for_a_partition(&target, "(PARTITION early VALUES LESS THAN (5))").await;
     waits_for_a_wider_auto_increment_column(&target).await;
     writes_each_row_once_without_transactions(&target).await;

@@ -81,6 +81,8 @@ pub(super) enum Effect {
     NoRow(usize),
     /// So many upserts from this one on, which have the same SQL, have overwritten the row of another key.
     OtherRows(usize, u64),
+    /// The ON CONFLICT clause of a SQLite table has deleted another row, or discarded this one.
+    Conflict(usize),
 }
 
 /// Nothing of a transaction is written: one of its statements has failed, or the transaction itself.

@@ -99,7 +99,7 @@ impl Postgres {
     }
 
     pub(super) async fn execute_for_record(&self, sql: &str) -> Result<(), WriteError> {
-        self.client.batch_execute(sql).await.map_err(rejection::of_postgres)
+        self.client.batch_execute(sql).await.map_err(rejection::of_postgres_ddl)
     }
 
     /// Runs statements in one transaction. `first` is the place of the first one.

@@ -16,6 +16,12 @@ const SIZE_CHECKS: [&str; 6] = [
     "make_tsvector",
     "tsvector_concat",
 ];
+/// The routines of PL/pgSQL's RAISE and ASSERT. An error of the server inside a trigger has another routine.
+const RAISES: [&str; 2] = ["exec_stmt_raise", "exec_stmt_assert"];
+/// The classes of PostgreSQL's errors about the server, the user or the schema. A trigger can catch such an error and
+/// raise its SQLSTATE again.
+const SERVER_CLASSES: [&str; 16] =
+    ["08", "0A", "25", "28", "3D", "3F", "40", "42", "53", "54", "55", "57", "58", "F0", "HV", "XX"];
 
 fn write_error(cause: ClassifiedError, is_of_record: bool, violation: Option<Violation>) -> WriteError {
     let class = if is_of_record && !cause.is_retriable() { ErrorClass::InvalidRecord } else { cause.class };
@@ -27,6 +33,16 @@ pub(super) fn of_postgres(error: tokio_postgres::Error) -> WriteError {
     let is_of_record = parameter.is_some()
         || error.as_db_error().is_some_and(|error| is_of_postgres_record(error.code().code(), error.routine()));
     WriteError { parameter, ..write_error(postgres::classify(error), is_of_record, violation) }
+}
+
+/// For CREATE TABLE and ALTER TABLE, where only an event trigger raises errors. It does not see the record.
+pub(super) fn of_postgres_ddl(error: tokio_postgres::Error) -> WriteError {
+    let is_raised = is_raised(error.as_db_error().and_then(|error| error.routine()));
+    if is_raised { postgres::classify(error).into() } else { of_postgres(error) }
+}
+
+fn is_raised(routine: Option<&str>) -> bool {
+    routine.is_some_and(|routine| RAISES.contains(&routine))
 }
 
 /// The index of the value that the server could not parse, from a context such as `unnamed portal parameter $2`.
@@ -44,6 +60,7 @@ fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
         // A view's CHECK OPTION, a trigger's RAISE, a repeated field name, and too many fields.
         "44000" | "P0001" | "42701" | "54011" => true,
         "54000" => routine.is_some_and(|routine| SIZE_CHECKS.contains(&routine)),
+        _ if is_raised(routine) => !SERVER_CLASSES.iter().any(|class| state.starts_with(class)),
         _ => state.starts_with("22") || state.starts_with("23"),
     }
 }
@@ -56,10 +73,10 @@ pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
         // The sink's comparison of keys, a missing value, and one that its column cannot store.
         1242 | 1265 | 1300 | 1364..=1367 | 1423 | 3988 => true,
         // A view's CHECK OPTION, a trigger's SIGNAL, and a CHECK constraint.
-        1369 | 1644 | 3819 => true,
+        1369 | 1643 | 1644 | 3819 => true,
         // The name, the default, the number or the size of the record's fields.
         1059 | 1060 | 1067 | 1110 | 1117 | 1118 | 1166 => true,
-        _ => error.state.starts_with("22") || error.state.starts_with("23"),
+        _ => error.state.starts_with("22") || error.state.starts_with("23") || is_signaled(&error.state),
     });
     let object = match &error {
         // The name is the last quoted part of these messages.
@@ -69,6 +86,16 @@ pub(super) fn of_mysql(error: mysql_async::Error) -> WriteError {
         _ => None,
     };
     WriteError { object, ..write_error(mysql::classify(error), is_of_record, violation) }
+}
+
+/// Whether an SQLSTATE is user-defined, and so comes from a SIGNAL, which can set any error number. Of the classes that
+/// the SQL standard leaves open, MySQL and MariaDB use 70, XA, and some that begin with O or S.
+fn is_signaled(state: &str) -> bool {
+    match state.as_bytes() {
+        [b'7', b'0', ..] | [b'X', b'A', ..] | [b'O' | b'S', ..] => false,
+        [b'4', b'5', ..] | [b'5'..=b'9' | b'I'..=b'Z', ..] => true,
+        _ => false,
+    }
 }
 
 pub(super) fn of_sqlite(error: rusqlite::Error) -> WriteError {
@@ -108,6 +135,8 @@ mod tests {
         for (errors, class) in [
             (&[(1062, "23000"), (1406, "22001"), (1366, "HY000"), (3819, "HY000"), (1644, "45000")][..], InvalidRecord),
             (&[(1114, "HY000"), (1142, "42000"), (1030, "HY000"), (1146, "42S02"), (9999, "HY000")], NeedsOperator),
+            (&[(1643, "02000"), (30001, "45000"), (5001, "U0001")], InvalidRecord),
+            (&[(1969, "70100"), (1399, "XAE07"), (3548, "SR001")], NeedsOperator),
             (&[(1213, "40001"), (1290, "HY000")], Retriable),
         ] {
             for &(code, state) in errors {

@@ -15,12 +15,12 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::super::value::{Cell, parse_time, parse_timestamp, timestamp_ms, timestamp_us};
 use super::rejection::of_sqlite as write_error;
-use super::{Column, Effect, Kind, Probes, Selected, Write, WriteError};
+use super::{Column, Effect, Kind, Probes, Selected, Violation, Write, WriteError};
 use crate::database::server_error;
 
 /// How long a statement waits for the transaction of another process.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Rows on their way from the thread of a query.
+/// Rows on their way from the thread of a query, and rows that it reads ahead to find the types of expressions.
 const MAX_ROWS: usize = if cfg!(test) { 2 } else { 256 };
 
 type Rows = mpsc::Sender<Result<Vec<Cell>, ClassifiedError>>;
@@ -162,7 +162,7 @@ fn write(
         let failed = |error: WriteError| WriteError { place: Some(place), ..error };
         let mut statement = match last.take() {
             Some((sql, statement)) if *sql == write.sql => statement,
-            _ => transaction.prepare(&write.sql).map_err(|error| failed(write_error(error)))?,
+            _ => transaction.prepare(&aborting(&write.sql)).map_err(|error| failed(write_error(error)))?,
         };
         let values = write.cells.iter().enumerate().map(|(index, cell)| {
             stored(cell).map_err(|cause| WriteError {
@@ -184,15 +184,53 @@ fn write(
         }
         // The total includes the changes by the trigger of a view.
         let changes = transaction.total_changes();
-        statement.execute(params_from_iter(values)).map_err(|error| failed(write_error(error)))?;
-        if transaction.total_changes() == changes {
-            effects.push(Effect::NoRow(place));
+        match statement.execute(params_from_iter(&values)) {
+            Ok(_) if transaction.total_changes() == changes => effects.push(Effect::NoRow(place)),
+            Ok(_) => {}
+            Err(conflict) if is_conflict(&conflict) && !transaction.is_autocommit() => {
+                let count = transaction
+                    .execute(&write.sql, params_from_iter(&values))
+                    .map_err(|error| failed(write_error(error)))?;
+                let is_loss = count == 0 || Violation::of_sqlite(&conflict) == Some(Violation::Duplicate);
+                if is_loss && is_in_target(&conflict, &write.sql) {
+                    effects.push(Effect::Conflict(place));
+                }
+            }
+            Err(error) => return Err(failed(write_error(error))),
         }
         last = Some((&write.sql, statement));
     }
     drop((last, last_probe));
     transaction.set_drop_behavior(rusqlite::DropBehavior::Ignore);
     Ok(effects)
+}
+
+/// The statement with OR ABORT, which overrides the ON CONFLICT clauses of a table. SQLite does not report that they
+/// have deleted or discarded a row, so a write runs in this form first, and unchanged after a conflict.
+fn aborting(sql: &str) -> String {
+    match sql.split_once(' ') {
+        Some((verb @ ("INSERT" | "UPDATE"), rest)) if !rest.starts_with("OR ") => format!("{verb} OR ABORT {rest}"),
+        _ => sql.to_owned(),
+    }
+}
+
+/// Whether an ON CONFLICT clause could have prevented an error.
+fn is_conflict(error: &rusqlite::Error) -> bool {
+    error.sqlite_error().is_some_and(|error| {
+        error.code == ErrorCode::ConstraintViolation
+            && error.extended_code.get() != rusqlite::ffi::SQLITE_CONSTRAINT_TRIGGER
+    })
+}
+
+/// Whether a message such as `UNIQUE constraint failed: t.v` names the statement's table, and not a trigger's.
+fn is_in_target(conflict: &rusqlite::Error, sql: &str) -> bool {
+    let (message, sql) = (conflict.to_string().to_ascii_lowercase(), sql.to_ascii_lowercase());
+    let Some((table, _)) = message.split_once(": ").and_then(|(_, columns)| columns.split_once('.')) else {
+        return false;
+    };
+    let head = if sql.starts_with("update") { sql.split(" set ").next() } else { sql.split('(').next() };
+    let before = head.and_then(|head| head.trim_end_matches([' ', '"', '`']).strip_suffix(table));
+    before.is_some_and(|before| before.ends_with([' ', '.', '"', '`']))
 }
 
 /// A value as SQLite stores it: moments are milliseconds, as in Java's driver.
@@ -232,18 +270,36 @@ fn select(
     let values = parameters.iter().map(stored).collect::<Result<Vec<Value>, _>>()?;
     let mut rows = statement.query(params_from_iter(values)).map_err(classify)?;
     let mut row = rows.next().map_err(classify)?;
-    for (place, column) in columns.iter_mut().enumerate() {
-        // An expression has no declared type: its first value tells.
-        if let (Kind::Other(_), Some(row)) = (&column.kind, row) {
-            column.kind = kind_of(row.get_ref(place).map_err(classify)?);
+    // An expression has no declared type, so it gets that of its first value other than null, or else text.
+    let is_untyped = |column: &Column| matches!(column.kind, Kind::Other(_));
+    let mut held: Vec<Vec<Value>> = Vec::new();
+    while let Some(found) = row {
+        for (place, column) in columns.iter_mut().enumerate().filter(|(_, column)| is_untyped(column)) {
+            match found.get_ref(place).map_err(classify)? {
+                ValueRef::Null => {}
+                value => column.kind = kind_of(value),
+            }
         }
+        if held.len() == MAX_ROWS || !columns.iter().any(is_untyped) {
+            break;
+        }
+        // Text that is not UTF-8 cannot be held.
+        let Ok(values) = (0..columns.len()).map(|place| found.get(place)).collect() else { break };
+        held.push(values);
+        row = rows.next().map_err(classify)?;
     }
+    columns.iter_mut().filter(|column| is_untyped(column)).for_each(|column| column.kind = Kind::Text);
     let names: Vec<(String, Kind)> = columns.iter().map(|c| (c.name.clone(), c.kind.clone())).collect();
     if described.send(columns).is_err() {
         return Ok(());
     }
+    for values in held {
+        if sender.blocking_send(cells(values.iter().map(|value| Ok(value.into())), &names)).is_err() {
+            return Ok(());
+        }
+    }
     while let Some(found) = row {
-        if sender.blocking_send(cells(found, &names)).is_err() {
+        if sender.blocking_send(cells((0..names.len()).map(|place| found.get_ref(place)), &names)).is_err() {
             return Ok(());
         }
         row = rows.next().map_err(classify)?;
@@ -305,9 +361,12 @@ fn kind_of(value: ValueRef<'_>) -> Kind {
     }
 }
 
-fn cells(row: &Row<'_>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, ClassifiedError> {
-    let cell = |(place, (name, kind)): (usize, &(String, Kind))| {
-        let value = row.get_ref(place).map_err(classify)?;
+fn cells<'v>(
+    values: impl Iterator<Item = rusqlite::Result<ValueRef<'v>>>,
+    columns: &[(String, Kind)],
+) -> Result<Vec<Cell>, ClassifiedError> {
+    let cell = |(value, (name, kind)): (rusqlite::Result<ValueRef<'v>>, &(String, Kind))| {
+        let value = value.map_err(classify)?;
         cell(kind, value).ok_or_else(|| {
             let stored = value.data_type();
             ClassifiedError::needs_operator(format!(
@@ -315,7 +374,7 @@ fn cells(row: &Row<'_>, columns: &[(String, Kind)]) -> Result<Vec<Cell>, Classif
             ))
         })
     };
-    columns.iter().enumerate().map(cell).collect()
+    values.zip(columns).map(cell).collect()
 }
 
 /// A stored value as the column's type. SQLite stores any value in any column.
@@ -394,6 +453,18 @@ mod tests {
         ];
         for (declared, expected) in cases {
             assert_eq!(kind(declared), expected, "{declared}");
+        }
+    }
+
+    #[test]
+    fn an_expression_has_the_type_of_its_first_value_within_the_rows_read_ahead() {
+        let directory = tempfile::tempdir().unwrap();
+        for (nulls, last) in [(MAX_ROWS, Cell::Whole(7)), (MAX_ROWS + 1, Cell::Text("7".to_owned()))] {
+            let sql = format!("VALUES {}(3 + 4)", "(NULL), ".repeat(nulls));
+            let ((described, _columns), (sender, mut receiver)) = (oneshot::channel(), mpsc::channel(nulls + 1));
+            select(&directory.path().join("a.db"), &sql, &[], described, &sender).unwrap();
+            let found: Vec<Cell> = std::iter::from_fn(|| receiver.try_recv().ok()).flat_map(Result::unwrap).collect();
+            assert_eq!(found, [vec![Cell::Null; nulls], vec![last]].concat());
         }
     }
 

@@ -233,7 +233,7 @@ impl JdbcSinkTask {
                 database.end(is_valid).await?;
                 self.has_inserted |= is_valid && self.settings.insert_mode == InsertMode::Insert;
                 for effect in effects.into_iter().filter(|_| is_valid) {
-                    let (Effect::NoRow(place) | Effect::OtherRows(place, _)) = effect;
+                    let (Effect::NoRow(place) | Effect::OtherRows(place, _) | Effect::Conflict(place)) = effect;
                     if let Some((_, statement)) = places.get(place) {
                         statement.report(effect);
                     }

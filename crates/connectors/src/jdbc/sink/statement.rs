@@ -26,6 +26,11 @@ const KEY_MERGED: Warning = Warning {
     message: "a record selected the row of a different key, because the column's type or collation treats them as equal",
     remedy: "use a variable-length text type with a binary collation, or set allow.lossy.keys=false",
 };
+const CONFLICT_RESOLVED: Warning = Warning {
+    message: "the table's ON CONFLICT clause replaced an existing row, or discarded the record",
+    remedy: "remove ON CONFLICT REPLACE or IGNORE from the table to reject such records",
+    ..ROW_OVERWRITTEN
+};
 const NOT_COMPARED: Warning =
     Warning { remedy: "grant USAGE on the schemas of the key's types and collations", ..KEY_UNCHECKED };
 const UNKNOWN_COLLATIONS: Warning =
@@ -137,6 +142,7 @@ impl Statement {
             Effect::NoRow(_) if self.is_update => UPDATE_UNMATCHED.report(&self.name),
             Effect::NoRow(_) => {}
             Effect::OtherRows(_, count) => ROW_OVERWRITTEN.report_many(&self.name, count),
+            Effect::Conflict(_) => CONFLICT_RESOLVED.report(&self.name),
         }
     }
 
