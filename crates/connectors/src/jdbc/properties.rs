@@ -182,7 +182,8 @@ pub(super) const TIMESTAMP_INITIAL: ConfigKey = key(
     Some("0"),
     AtLeast(-1),
     Low,
-    "The timestamp after which the first query starts, in milliseconds since the epoch; -1 for the current time.",
+    "The timestamp after which the first query starts, in milliseconds since the epoch; -1 for the current time. \
+     If it is not set, rows from before 1970 are read too.",
 );
 pub(super) const TIMESTAMP_DELAY: ConfigKey = key(
     "timestamp.delay.interval.ms",

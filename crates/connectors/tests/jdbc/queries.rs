@@ -4,6 +4,7 @@ use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin as _, SourceKey, SourceRecord};
 use ottla_connect_api::data::Value;
 use ottla_connectors::jdbc::JdbcSource;
+use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 
 use super::sink::Target;
@@ -63,6 +64,52 @@ fn limited<'t>(target: &Target<'t>, query: &'t str) -> Vec<(&'t str, &'t str)> {
     [&target.access[..], &own].concat()
 }
 
+async fn keeps_the_values_of_window_functions(target: &Target<'_>) {
+    let query = "SELECT nr, coalesce(lag(nr) OVER (ORDER BY nr), 0) AS a, \
+                 coalesce(lead(nr) OVER (ORDER BY nr), 0) AS b \
+                 FROM events";
+    let (properties, diagnostics) = (limited(target, query), Diagnostics::default());
+    let records = diagnostics.scope(read(&properties, None)).await;
+    let expected = (1..=ROWS).map(|nr| Value::Struct([nr, nr - 1, (nr + 1) % (ROWS + 1)].map(Value::Int64).into()));
+    assert_eq!(Vec::from_iter(records.into_iter().map(|row| row.record.value.value)), Vec::from_iter(expected));
+    assert!(diagnostics.list().iter().all(|entry| entry.code != "column_omitted"));
+    assert_eq!(poll(&mut *source(&JdbcSource, &properties, None)).await.unwrap().len(), 5);
+    // The suffix is invalid for a subquery, so the condition is in the query's WHERE clause, without an upper bound.
+    let extended = [&properties[..], &[("query.suffix", ", events.id LIMIT 5")]].concat();
+    assert_eq!(poll(&mut *source(&JdbcSource, &extended, None)).await.unwrap().len(), ROWS as usize);
+}
+
+async fn reads_rows_before_zero(target: &Target<'_>, timestamp: &str) {
+    (target.run)(&format!(
+        "CREATE TABLE early (nr bigint, id int NOT NULL, ts {timestamp} NOT NULL); INSERT INTO early VALUES \
+         (1, -5, '1901-01-01 00:00:00'), (2, -5, '1901-01-01 00:00:00'), (3, -2, '1969-12-31 23:59:59'), \
+         (4, -1, '1970-01-01 00:00:00'), (5, 0, '1970-01-01 00:00:00'), ({ROWS}, 1, '2020-01-01 00:00:00')"
+    ));
+    for (mode, after_zero) in [
+        ("incrementing", &[1, 2, 3, 4, 5, ROWS][..]),
+        ("timestamp", &[ROWS]),
+        ("timestamp+incrementing", &[4, 5, ROWS]),
+    ] {
+        let own = [
+            ("mode", mode),
+            ("incrementing.column.name", "id"),
+            ("timestamp.column.name", "ts"),
+            ("query.suffix", ", nr LIMIT 2"),
+        ];
+        let properties = [&limited(target, "SELECT * FROM early")[..], &own].concat();
+        let numbers = |records: &[SourceRecord]| records.iter().map(number).collect::<Vec<_>>();
+        let records = read(&properties, None).await;
+        assert_eq!(numbers(&records), [1, 2, 3, 4, 5, ROWS], "{mode}");
+        // The first two rows have the same position.
+        for (stop, next) in [(0, 0), (1, 2), (2, 3)] {
+            let resumed = read(&properties, Some(records[stop].source_offset.clone())).await;
+            assert_eq!(numbers(&resumed), numbers(&records[next..]), "{mode}");
+        }
+        let from_zero = [&properties[..], &[("timestamp.initial", "0")]].concat();
+        assert_eq!(numbers(&read(&from_zero, None).await), after_zero, "{mode}");
+    }
+}
+
 async fn reads_each_row_once(target: &Target<'_>, timestamp: &str, locks: &[&str]) {
     // Three rows share an ID, and six a timestamp. The last row has its own.
     let row = |nr: i64| format!("({nr}, {}, '2026-01-01 10:00:0{}')", nr / 3, nr / 6);
@@ -100,10 +147,8 @@ async fn reads_each_row_once(target: &Target<'_>, timestamp: &str, locks: &[&str
             assert_eq!(numbers, Vec::from_iter(1..=ROWS), "after record {stop}: {own:?}");
         }
     }
-    let window = "SELECT nr, lead(nr) OVER (ORDER BY nr) AS later FROM events";
-    let records = read(&limited(target, window), None).await;
-    let is_last = |row: &&SourceRecord| matches!(&row.record.value.value, Value::Struct(all) if all[1] == Value::Null);
-    assert_eq!(records.iter().filter(is_last).map(number).collect::<Vec<_>>(), [ROWS]);
+    keeps_the_values_of_window_functions(target).await;
+    reads_rows_before_zero(target, timestamp).await;
     let errors = JdbcSource.check(&Config(config(&limited(target, "SELECT * FROM events ORDER BY nr LIMIT 5"))));
     assert!(matches!(&errors[..], [error] if error.to_string().contains("query.suffix")), "{errors:?}");
     let bulk =

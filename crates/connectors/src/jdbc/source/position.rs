@@ -20,9 +20,9 @@ const MOMENT: &str = "utc";
 /// How far a table is read, as Confluent's connector stores it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Position {
-    /// The greatest number.
+    /// The greatest number. `None` precedes all numbers.
     pub(super) number: Option<i64>,
-    /// The time of the last change, in microseconds since 1970.
+    /// The time of the last change, in microseconds since 1970. `None` precedes all times.
     pub(super) timestamp: Option<i64>,
 }
 
@@ -35,7 +35,11 @@ impl Position {
         };
         let timestamp = number(TIMESTAMP).map(|ms| match number(NANOS) {
             // The nanoseconds are those of the whole second.
-            Some(nanos) => ms.div_euclid(1_000).saturating_mul(SECOND_US).saturating_add(nanos / 1_000),
+            Some(nanos) => {
+                // The second of PostgreSQL's `-infinity` begins before the least 64-bit value.
+                let us = i128::from(ms.div_euclid(1_000)) * i128::from(SECOND_US) + i128::from(nanos / 1_000);
+                i64::try_from(us).unwrap_or(if us < 0 { i64::MIN } else { i64::MAX })
+            }
             None => ms.saturating_mul(1_000),
         });
         Self { number: number(NUMBER), timestamp }
@@ -103,8 +107,9 @@ mod tests {
         assert_eq!(Position::read(&stored), position);
         assert!(!Position::is_foreign(&stored) && Position::is_foreign(&SourceKey::new()));
         assert_eq!(Position::read(&SourceKey::new()), Position::default());
-        let before = Position { number: None, timestamp: Some(-1) };
-        assert_eq!(Position::read(&before.stored()), before);
+        for before in [-1, i64::MIN].map(|us| Position { number: None, timestamp: Some(us) }) {
+            assert_eq!(Position::read(&before.stored()), before);
+        }
         assert_eq!(of_table(&TableName::parse("public.a"))["table"], Json::String("public.a".to_owned()));
     }
 }

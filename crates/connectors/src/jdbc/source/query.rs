@@ -38,8 +38,8 @@ pub(super) fn has_limit(query: &str, dialect: Dialect) -> bool {
     (1..tokens.len()).any(|index| LIMITS.iter().any(|limit| tokens.has(index, limit)) && !is_name(index))
 }
 
-/// Whether a query must run only once for each poll, and without an upper bound: a window function sees the rows that
-/// the WHERE clause selects, and a statement with RETURNING or a table function can consume its rows.
+/// Whether a query must run only once for each poll, and without an upper bound: a statement with RETURNING or a
+/// table function can consume its rows.
 pub(super) fn must_run_once(query: &str, dialect: Dialect) -> bool {
     let tokens = Tokens::flat(query, dialect);
     let is_function = |mut name: usize| {
@@ -49,8 +49,13 @@ pub(super) fn must_run_once(query: &str, dialect: Dialect) -> bool {
         tokens.get(name) != "(" && tokens.get(name + 1) == "("
     };
     let precedes_table = |index| ["FROM", "JOIN", "LATERAL"].iter().any(|word| tokens.has(index, word));
-    tokens.find(0, &["OVER", "RETURNING", "INSERT INTO", "DELETE FROM", "MERGE INTO"]).is_some()
+    tokens.find(0, &["RETURNING", "INSERT INTO", "DELETE FROM", "MERGE INTO"]).is_some()
         || (0..tokens.len()).any(|index| precedes_table(index) && is_function(index + 1))
+}
+
+/// Whether a query contains a window function, which sees only the rows that the WHERE clause selects.
+pub(super) fn has_window(query: &str, dialect: Dialect) -> bool {
+    Tokens::flat(query, dialect).find(0, &["OVER"]).is_some()
 }
 
 /// Whether a query contains a cast.
@@ -81,7 +86,10 @@ pub(super) fn forms(query: &str, columns: &[&str], dialect: Dialect) -> Vec<Form
     };
     let extended = Form { prefix, is_subquery: false };
     let has_later_clause = tokens.find(from, &[&LIMITS[..], &LOCKS, &OTHER_CLAUSES].concat()).is_some();
-    if has_later_clause || columns.iter().any(|column| is_alias(&tokens, from, column, dialect)) {
+    if has_later_clause
+        || has_window(query, dialect)
+        || columns.iter().any(|column| is_alias(&tokens, from, column, dialect))
+    {
         vec![subquery, extended]
     } else {
         vec![extended, subquery]
@@ -189,6 +197,7 @@ mod tests {
             ("SELECT 2 * id AS id FROM t", true),
             ("SELECT a, nr \"id\" FROM t", true),
             ("SELECT id FROM t GROUP BY id", true),
+            ("SELECT id, coalesce(lead(v) over (ORDER BY id), 0) FROM t", true),
             ("(SELECT id FROM a) UNION ALL (SELECT id FROM b)", true),
         ] {
             assert_eq!(forms(query, &["id"], Dialect::Postgres)[0].is_subquery, is_subquery, "{query}");
@@ -211,9 +220,8 @@ mod tests {
     }
 
     #[test]
-    fn window_functions_and_side_effects_are_found() {
+    fn side_effects_are_found() {
         for (query, expected) in [
-            ("SELECT id, coalesce(lead(v) over (ORDER BY id), 0) FROM t", true),
             ("WITH m AS (UPDATE t SET sent = true RETURNING *) SELECT * FROM m", true),
             ("SELECT * FROM queue.take(5)", true),
             ("SELECT lower(v), 'over' FROM ((SELECT * FROM s.t)) t JOIN u USING (id)", false),

@@ -117,8 +117,15 @@ impl Reader {
         // A limit could end the result among rows with the same position, and the next query would skip the others. It
         // therefore only determines the last position.
         let mut last = None;
-        let runs_once = || settings.query.as_ref().is_some_and(|text| query::must_run_once(text, dialect));
-        if let Some(last_row) = suffix.last_row.as_ref().filter(|_| !runs_once()) {
+        let text = settings.query.as_deref().unwrap_or_default();
+        // An upper bound in the query's own WHERE clause would hide rows from its window functions.
+        let hides_rows = |reader: &Self| {
+            reader.form.as_ref().is_some_and(|form| !form.is_subquery) && query::has_window(text, dialect)
+        };
+        if let Some(last_row) = &suffix.last_row
+            && !query::must_run_once(text, dialect)
+            && !hides_rows(self)
+        {
             let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, None), until);
             let mut selected =
                 self.select(database, settings, clauses, &format!("{} {last_row}", suffix.order)).await?;
@@ -127,6 +134,8 @@ impl Reader {
             while let Some(row) = selected.rows.next().await {
                 last = Some(self.position_of(settings, &fields, &row?)?);
             }
+            // The first query has determined the form.
+            last = last.filter(|_| !hides_rows(self));
         }
         let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, last), until);
         self.select(database, settings, clauses, &format!("{} {}", suffix.order, suffix.locks)).await
@@ -183,10 +192,7 @@ impl Reader {
             start.timestamp = start.timestamp.map(midnight);
         }
         let key = |position: Position| {
-            (
-                mode.has_timestamp.then(|| position.timestamp.unwrap_or_default()),
-                mode.has_number.then(|| position.number.unwrap_or(-1)),
-            )
+            (position.timestamp.filter(|_| mode.has_timestamp), position.number.filter(|_| mode.has_number))
         };
         let is_in_order = previous.map_or(key(start) < key(row), |previous| key(previous) <= key(row));
         // The database can order other times differently: local times when clocks change, and SQLite's rounded ones.
@@ -324,11 +330,11 @@ impl Reader {
             }
         }
         let initial = match settings.initial_ms {
-            -1 if self.is_local => now(database, settings, true).await?,
-            -1 => time::wall_clock_ms() * 1_000,
-            initial => initial * 1_000,
+            Some(-1) if self.is_local => Some(now(database, settings, true).await?),
+            Some(-1) => Some(time::wall_clock_ms() * 1_000),
+            initial => initial.map(|ms| ms.saturating_mul(1_000)),
         };
-        Ok(Position { number: None, timestamp: Some(initial).filter(|_| settings.mode.has_timestamp) })
+        Ok(Position { number: None, timestamp: initial.filter(|_| settings.mode.has_timestamp) })
     }
 
     /// A position that Java may have stored. It has the time that MySQL's server shows, so the rows with a time tell
@@ -388,10 +394,6 @@ impl Reader {
         // The column under a cast can be text. With a typed parameter, SQLite compares numbers, as MySQL always does,
         // and PostgreSQL rejects the comparison, so that the query becomes a subquery.
         let has_cast = settings.query.as_ref().is_some_and(|text| query::has_cast(text, sql.dialect));
-        let typed = |place: String| match has_cast && sql.dialect != Dialect::Mysql {
-            true => format!("CAST({place} AS bigint)"),
-            false => place,
-        };
         let number = self.number.as_ref().map(|number| sql.name(number));
         let changed = until.map(|_| changed(sql, &self.timestamps));
         let (mut terms, mut values) = (Vec::new(), Vec::new());
@@ -400,23 +402,35 @@ impl Reader {
             sql.place(values.len())
         };
         for (position, strict, operator) in [(Some(after), ">", ">"), (last, "<", "<=")] {
-            let Some(position) = position else { continue };
-            let us = position.timestamp.unwrap_or_default();
-            let time = match i32::try_from(clock.shown(us).div_euclid(DAY_US)) {
+            let Some(mut position) = position else { continue };
+            // A number only orders the rows that have the same time.
+            position.number = position.number.filter(|_| changed.is_none() || position.timestamp.is_some());
+            let time = position.timestamp.map(|us| match i32::try_from(clock.shown(us).div_euclid(DAY_US)) {
                 // A date does not equal the start of its day if daylight saving time skips midnight.
-                Ok(days) if self.has_dates && position.number.is_some() => Cell::Date(days),
+                Ok(days) if self.has_dates && position.number.is_some() && us != i64::MIN => Cell::Date(days),
                 _ => Cell::Timestamp(us),
-            };
-            let id = Cell::Whole(position.number.unwrap_or(-1));
-            terms.extend(match (&changed, &number) {
-                (None, None) => None,
-                (None, Some(number)) => Some(format!("{number} {operator} {}", typed(place(id)))),
-                (Some(changed), None) => Some(format!("{changed} {operator} {}", place(time))),
-                (Some(changed), Some(number)) => {
-                    let (time, id) = (place(time), typed(place(id)));
-                    Some(format!("(({changed} = {time} AND {number} {operator} {id}) OR {changed} {strict} {time})"))
-                }
             });
+            // Without a number, every 64-bit integer matches. The cast allows for a narrower column.
+            let by_number = number.as_ref().map(|number| {
+                let id = place(Cell::Whole(position.number.unwrap_or(i64::MIN)));
+                let is_typed = (has_cast || position.number.is_none()) && sql.dialect != Dialect::Mysql;
+                let id = if is_typed { format!("CAST({id} AS bigint)") } else { id };
+                (number, format!("{number} {} {id}", if position.number.is_some() { operator } else { ">=" }))
+            });
+            match (&changed, time, by_number) {
+                (None, _, by_number) => terms.extend(by_number.map(|(_, term)| term)),
+                (Some(changed), Some(time), None) => terms.push(format!("{changed} {operator} {}", place(time))),
+                (Some(changed), Some(time), Some((_, term))) => {
+                    let time = place(time);
+                    terms.push(format!("(({changed} = {time} AND {term}) OR {changed} {strict} {time})"));
+                }
+                (Some(changed), None, by_number) => {
+                    // This selects all rows, but lets PostgreSQL reject a column of the wrong type.
+                    terms.extend(by_number.map(|(number, term)| format!("({term} OR {number} IS NULL)")));
+                    // MySQL's zero date is not a time, and so is treated like null.
+                    terms.extend((sql.dialect == Dialect::Mysql).then(|| format!("{changed} >= '0001-01-01'")));
+                }
+            }
         }
         if let (Some(changed), Some(until)) = (&changed, until) {
             terms.push(format!("{changed} < {}", place(Cell::Timestamp(until))));

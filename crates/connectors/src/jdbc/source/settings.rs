@@ -47,7 +47,8 @@ pub(super) struct Settings {
     numbers: Mapping,
     timestamps: Vec<String>,
     timestamps_of_tables: Mapping,
-    pub(super) initial_ms: i64,
+    /// `None` if the first query has no lower bound.
+    pub(super) initial_ms: Option<i64>,
     pub(super) delay: Duration,
     pub(super) validates: bool,
     pub(super) query: Option<String>,
@@ -72,7 +73,10 @@ impl Settings {
             numbers: Mapping::new(config, &INCREMENTING_MAPPING)?,
             timestamps: config.list(&TIMESTAMP_COLUMN)?,
             timestamps_of_tables: Mapping::new(config, &TIMESTAMP_MAPPING)?,
-            initial_ms: config.long(&TIMESTAMP_INITIAL)?,
+            initial_ms: match config.0.get(TIMESTAMP_INITIAL.name) {
+                Some(_) => Some(config.long(&TIMESTAMP_INITIAL)?),
+                None => None,
+            },
             delay: duration(config, &TIMESTAMP_DELAY)?,
             validates: config.boolean(&VALIDATE_NON_NULL)?,
             query: query(config)?,
