@@ -10,7 +10,7 @@ use ottla_config::typed::{millis, optional};
 use ottla_config::{ConfigError, Unserved, properties};
 use ottla_env::memory::scaled;
 
-use super::start_offsets::InitialTopic;
+use super::initial_topic::InitialTopic;
 use crate::event_time::TimeSettings;
 use crate::store::StateBudget;
 

@@ -24,7 +24,7 @@ use super::error::RuntimeError;
 use super::handlers::Handlers;
 use super::partitions::REFRESH_INTERVAL;
 use super::relay::Relay;
-use super::sources::{INPUT_DELETED, Sources, seek_to_reset};
+use super::sources::{Sources, seek_to_reset, source_consumer};
 use super::streams::task_config;
 use super::tasks::{LiveTask, TaskPhase, Tasks, Work};
 use super::thread::{WATERMARK_INTERVAL, lag};
@@ -90,15 +90,13 @@ impl LocalStreams {
         let mut tasks = task_config(config, handlers, cluster);
         let (known, others) = (partitions.clone(), Arc::clone(&tasks.partitions_of));
         tasks.partitions_of = Arc::new(move |topic| known.get(topic).copied().unwrap_or_else(|| others(topic)));
-        let consumer = config.main_consumer()?;
+        let consumer = source_consumer(config, cluster)?;
         let observed = Arc::default();
         let watcher = task::spawn("streams-partitions", watch(cluster.clone(), sources, Arc::clone(&observed)));
         let mut streams = Self {
             tasks: Tasks::new(config.statestore_cache_max_bytes, &config.state_budget),
             cluster: cluster.clone(),
-            consumer: Consumer::with_cluster(consumer, cluster.clone())
-                .with_fetch_memory(config.state_budget.input())
-                .with_deletion_code(INPUT_DELETED),
+            consumer,
             relay,
             committed_at: Instant::now(),
             watermarks: Watermarks::new(topology, config),

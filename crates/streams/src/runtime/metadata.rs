@@ -20,6 +20,8 @@ use crate::serde::{take, take_slice};
 const MAX_LENGTH: usize = 4096;
 /// Versions without watermarks discard an entry with this suffix.
 const TIMED_OFFSET: &str = "/offset/observed";
+/// The initial partition count of the topic. Earlier versions discard names that end in `/observed`.
+pub(super) const INITIAL_PARTITIONS: &str = "/partitions/observed";
 
 /// The times of a task that belong to a committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]

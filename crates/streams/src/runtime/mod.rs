@@ -20,6 +20,7 @@ mod failure;
 mod global;
 mod group;
 mod handlers;
+mod initial_topic;
 mod local;
 mod metadata;
 mod partitions;
@@ -50,10 +51,10 @@ pub use collector::{ProductionExceptionHandler, ProductionExceptionResponse};
 pub use config::{ProcessingGuarantee, StreamsConfig, TaskIdle};
 pub use error::RuntimeError;
 pub use handlers::{Handlers, UncaughtExceptionHandler, UncaughtExceptionResponse};
+#[doc(hidden)]
+pub use initial_topic::InitialTopic;
 pub use local::LocalStreams;
 pub use query::{Freshness, QueryError};
-#[doc(hidden)]
-pub use start_offsets::InitialTopic;
 pub use state::{State, StateListener};
 pub use streams::KafkaStreams;
 pub use tasks::TaskPhase;

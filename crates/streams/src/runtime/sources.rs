@@ -11,11 +11,11 @@
 use std::collections::BTreeMap;
 
 use ottla_client::cluster::ClusterView;
-use ottla_client::{Consumer, Error, OffsetAndMetadata, TopicPartition};
+use ottla_client::{Cluster, Consumer, Error, OffsetAndMetadata, TopicPartition};
 use ottla_env::time;
 use ottla_protocol::Uuid;
 
-use super::config::TaskIdle;
+use super::config::{StreamsConfig, TaskIdle};
 use super::error::RuntimeError;
 use crate::AutoOffsetReset;
 
@@ -234,6 +234,12 @@ impl Sources {
 
 /// The diagnostic code for source records that were deleted before a task read them.
 pub(crate) const INPUT_DELETED: &str = "input_deleted";
+
+/// The consumer with which tasks read their sources.
+pub(crate) fn source_consumer(config: &StreamsConfig, cluster: &Cluster) -> Result<Consumer, RuntimeError> {
+    let consumer = Consumer::with_cluster(config.main_consumer()?, cluster.clone());
+    Ok(consumer.with_fetch_memory(config.state_budget.input()).with_deletion_code("input_deleted"))
+}
 
 /// Moves a consumer to where a source begins of which no offset is committed.
 pub(crate) fn seek_to_reset(

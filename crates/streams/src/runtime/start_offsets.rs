@@ -10,34 +10,18 @@ use std::time::Duration;
 use ottla_client::admin::OffsetSpec;
 use ottla_client::cluster::TopicView;
 use ottla_client::config::OffsetReset;
-use ottla_client::{Admin, Consumer, Error, ErrorCode, OffsetAndMetadata, TopicPartition, Uuid};
+use ottla_client::{Admin, Consumer, Error, ErrorCode, OffsetAndMetadata, TopicPartition};
 use ottla_env::time;
 
 use super::application::Application;
 use super::error::RuntimeError;
-use super::metadata::OffsetTimes;
+use super::initial_topic::InitialTopic;
+use super::metadata::{INITIAL_PARTITIONS, OffsetTimes};
 use super::sources::seek_to_reset;
 use crate::AutoOffsetReset;
 
-/// The entry in the metadata of committed offsets. Earlier versions discard names that end in `/observed`.
-pub(super) const INITIAL_PARTITIONS: &str = "/partitions/observed";
 /// How long new tasks wait for end offsets. An offline partition must not delay the others for longer.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A source topic at the first start of an application.
-#[doc(hidden)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct InitialTopic {
-    pub id: Option<Uuid>,
-    pub partitions: i32,
-}
-
-impl InitialTopic {
-    /// How many partitions of the topic with this ID existed at the first start.
-    fn partitions_of(self, id: Uuid) -> i32 {
-        if self.id.is_none_or(|initial| initial == id) { self.partitions } else { 0 }
-    }
-}
 
 /// What an instance knows about the first start of its application.
 #[derive(Debug, Default)]
@@ -180,6 +164,7 @@ pub(super) fn seek(
 
 #[cfg(test)]
 mod tests {
+    use ottla_client::Uuid;
     use ottla_client::cluster::PartitionView;
 
     use super::*;

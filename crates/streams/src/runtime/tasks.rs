@@ -12,10 +12,9 @@ use ottla_env::time::{self, Instant};
 
 use super::alignment::{Alignment, ReadyTask};
 use super::error::RuntimeError;
-use super::metadata::OffsetTimes;
+use super::metadata::{INITIAL_PARTITIONS, OffsetTimes};
 use super::slice_clock::{SliceClock, SliceTime};
 use super::sources::{Readiness, Sources};
-use super::start_offsets::INITIAL_PARTITIONS;
 use super::watermark::{Position, Watermarks};
 use crate::event_time::CommittedTime;
 use crate::store::{StateBudget, Taken, Unsent};

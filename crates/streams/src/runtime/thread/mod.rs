@@ -39,7 +39,7 @@ use super::error::{RuntimeError, ThreadError};
 use super::failure::FailureSeries;
 use super::group::group_task;
 use super::retention_marker::RetentionMarker;
-use super::sources::{INPUT_DELETED, Readiness};
+use super::sources::{Readiness, source_consumer};
 use super::stale::SyncTimes;
 use super::tasks::{MAX_OUTPUT, TaskPhase, Tasks, Work};
 use crate::{OutputRecord, StreamsError};
@@ -110,14 +110,13 @@ impl StreamThread {
         has_fixed_partitions: bool,
     ) -> Result<Self, RuntimeError> {
         let (config, cluster) = (&application.config, &application.cluster);
-        let consumer =
-            |own| Consumer::with_cluster(own, cluster.clone()).with_fetch_memory(config.state_budget.input());
-        let (restore, began) = (consumer(config.restore_consumer()?), Instant::now());
+        let restore = Consumer::with_cluster(config.restore_consumer()?, cluster.clone());
+        let (restore, began) = (restore.with_fetch_memory(config.state_budget.input()), Instant::now());
         let transaction_timeout =
             config.is_exactly_once().then_some(config.producer(Some(&config.application_id))?.transaction_timeout);
         Ok(Self {
             number,
-            consumer: consumer(config.main_consumer()?).with_deletion_code(INPUT_DELETED),
+            consumer: source_consumer(config, cluster)?,
             collector: connect_collector(&application, number, &member, || began.elapsed() < config.task_timeout)
                 .await?,
             marker: config.retained_output.clone().map(|topic| {
