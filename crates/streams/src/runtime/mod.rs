@@ -55,6 +55,8 @@ pub use handlers::{Handlers, UncaughtExceptionHandler, UncaughtExceptionResponse
 pub use initial_topic::InitialTopic;
 pub use local::LocalStreams;
 pub use query::{Freshness, QueryError};
+#[doc(hidden)]
+pub use retention_marker::marker_compaction_warning;
 pub use state::{State, StateListener};
 pub use streams::KafkaStreams;
 pub use tasks::TaskPhase;

@@ -3,17 +3,18 @@
 //! Results keep their event timestamps, by which brokers would delete old ones before the next reader has seen them.
 //! However, retention deletes only the oldest segments, and stops at the first one with a recent timestamp. The marker
 //! of an empty transaction has the current time, and no consumer returns it. It therefore retains all later records for
-//! `retention.ms`, after which they expire as usual.
+//! `retention.ms`, after which they expire as usual. In a compacted topic, the marker itself lasts only for
+//! `delete.retention.ms`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ottla_client::admin::ConfigResource;
+use ottla_client::admin::{ConfigEntry, ConfigResource};
 use ottla_client::cluster::Lane;
 use ottla_client::connection::Connection;
 use ottla_client::producer::partition_of_key;
 use ottla_client::{Admin, Cluster, Error, ErrorCode, Uuid};
-use ottla_env::diagnostic::Diagnostics;
+use ottla_env::diagnostic::{Diagnostic, Diagnostics};
 use ottla_env::time::Instant;
 use ottla_env::{random, time};
 use ottla_protocol::messages::add_partitions_to_txn_request::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
@@ -51,6 +52,8 @@ pub(super) struct RetentionMarker {
     timeout: Duration,
     /// The age up to which a record needs no marker, and when it was determined.
     tolerance: Option<(i64, Instant)>,
+    /// Why markers do not last for the retention, according to the same configuration.
+    compaction: Option<Diagnostic>,
     /// The recent markers, by topic ID and partition.
     marked: BTreeMap<(Uuid, i32), Instant>,
     failed_at: Option<Instant>,
@@ -65,7 +68,16 @@ impl RetentionMarker {
         transaction_timeout: Option<Duration>,
     ) -> Self {
         let timeout = transaction_timeout.map_or(TIMEOUT, |own| TIMEOUT.min(own / TIMEOUT_DIVISOR));
-        Self { cluster, topic, transactional_id, timeout, tolerance: None, marked: BTreeMap::new(), failed_at: None }
+        Self {
+            cluster,
+            topic,
+            transactional_id,
+            timeout,
+            tolerance: None,
+            compaction: None,
+            marked: BTreeMap::new(),
+            failed_at: None,
+        }
     }
 
     /// The records of the topic whose timestamps are older than a tolerance.
@@ -90,27 +102,21 @@ impl RetentionMarker {
         }
     }
 
-    async fn read_tolerance(&self) -> i64 {
+    /// The configuration of the topic, which is empty if it cannot be read.
+    async fn read_configs(&self) -> Vec<ConfigEntry> {
         let (admin, topic) = (Admin::with_cluster(self.cluster.clone()), ConfigResource::Topic(self.topic.clone()));
         let timeout = CONFIG_TIMEOUT.min(self.timeout / 2);
-        let Ok(Ok(configs)) = time::timeout(timeout, admin.describe_configs(&topic)).await else {
-            return DEFAULT_TOLERANCE_MS;
-        };
-        let value = |name: &str| configs.iter().find(|config| config.name == name)?.value.as_deref();
-        let deletes = value("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
-        match value("retention.ms").and_then(|value| value.parse::<i64>().ok()) {
-            Some(retention_ms) if deletes && retention_ms >= 0 => {
-                MIN_TOLERANCE_MS.max(retention_ms / TOLERANCE_DIVISOR)
-            }
-            Some(_) => i64::MAX,
-            None => DEFAULT_TOLERANCE_MS,
-        }
+        time::timeout(timeout, admin.describe_configs(&topic)).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 
     async fn mark(&mut self, records: &[OutputRecord]) -> Result<(), Error> {
         let tolerance_ms = match self.tolerance.filter(|(_, at)| at.elapsed() < CONFIG_MAX_AGE) {
             Some((tolerance_ms, _)) => tolerance_ms,
-            None => self.tolerance.insert((self.read_tolerance().await, Instant::now())).0,
+            None => {
+                let configs = self.read_configs().await;
+                self.compaction = marker_compaction_warning(&self.topic, &configs);
+                self.tolerance.insert((tolerance_ms(&configs), Instant::now())).0
+            }
         };
         if self.old(records, tolerance_ms).next().is_none() {
             return Ok(());
@@ -128,6 +134,9 @@ impl RetentionMarker {
         }
         if due.is_empty() {
             return Ok(());
+        }
+        if let Some((diagnostics, warning)) = Diagnostics::current().zip(self.compaction.as_ref()) {
+            diagnostics.report("output_retention", &warning.subject, |_| warning.clone());
         }
         let began = Instant::now();
         self.retrying(|| self.commit_empty(&due)).await?;
@@ -208,14 +217,48 @@ impl RetentionMarker {
             diagnostics.report("output_retention", topic, |first| {
                 first
                     .with_message(format!(
-                        "retention can delete new records of {topic} by their old timestamps: {error}"
+                        "earlier writes to {topic} were not protected from retention, which may delete those records by \
+                         their old timestamps. The first failure was: {error}"
                     ))
                     .with_remedy(
-                        "Let the server use transactions, or raise retention.ms above the age of the timestamps",
+                        "Protection resumes once the server can use transactions. To keep those records, raise \
+                         retention.ms above the age of their timestamps",
                     )
             });
         }
     }
+}
+
+fn value<'c>(configs: &'c [ConfigEntry], name: &str) -> Option<&'c str> {
+    configs.iter().find(|config| config.name == name)?.value.as_deref()
+}
+
+/// The age up to which a record needs no marker.
+fn tolerance_ms(configs: &[ConfigEntry]) -> i64 {
+    let deletes = value(configs, "cleanup.policy").is_none_or(|policy| policy.contains("delete"));
+    match value(configs, "retention.ms").and_then(|value| value.parse::<i64>().ok()) {
+        Some(retention_ms) if deletes && retention_ms >= 0 => MIN_TOLERANCE_MS.max(retention_ms / TOLERANCE_DIVISOR),
+        Some(_) => i64::MAX,
+        None => DEFAULT_TOLERANCE_MS,
+    }
+}
+
+/// Warns if compaction can remove the markers of a topic before its retention has passed.
+#[must_use]
+pub fn marker_compaction_warning(topic: &str, configs: &[ConfigEntry]) -> Option<Diagnostic> {
+    let number = |name| value(configs, name)?.parse::<i64>().ok();
+    let (policy, retention_ms) = (value(configs, "cleanup.policy")?, number("retention.ms")?);
+    let marker_ms = number("delete.retention.ms")?;
+    // No timestamp is older than the epoch.
+    let can_expire = policy.contains("delete") && retention_ms < time::wall_clock_ms();
+    (can_expire && policy.contains("compact") && marker_ms < retention_ms).then(|| {
+        let message = format!(
+            "records with old timestamps may stay in {topic} only for delete.retention.ms={marker_ms} after their \
+             write, instead of retention.ms={retention_ms}"
+        );
+        Diagnostic::warning("output_retention", "delete.retention.ms", message)
+            .with_remedy("Raise the topic's delete.retention.ms to its retention.ms")
+    })
 }
 
 /// The partitions that get some records. Returns `None` if the producer is free to choose one.
