@@ -18,10 +18,10 @@ fn writes(plan: &QueryPlan, name: &str) -> bool {
     matches!(&plan.steps.operation, Operation::Sink { topic, .. } if topic.name == name)
 }
 
-/// The topic of the stream that a query writes.
-pub(super) fn output_stream(plan: &QueryPlan) -> Option<String> {
+/// The topic that a query writes.
+pub(super) fn output_topic(plan: &QueryPlan) -> Option<String> {
     let Operation::Sink { topic, .. } = &plan.steps.operation else { return None };
-    (plan.steps.kind == SourceKind::Stream).then(|| topic.name.clone())
+    Some(topic.name.clone())
 }
 
 /// The topics of the streams that a query reads from other queries.

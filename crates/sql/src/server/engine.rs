@@ -33,6 +33,7 @@ use super::policy::{INSERT_VALUES, Policy};
 use super::push::PushQueries;
 use super::queries::Queries;
 use super::readers::Readers;
+use super::recreated;
 use super::report_cache::ReportCache;
 use super::schemas;
 use super::topic_checks::TopicChecks;
@@ -296,7 +297,7 @@ impl Engine {
         let settings = self.settings(session);
         let topics = self.topics().await?;
         let parsed = self.complete(self.journal.state(), parsed, &settings, &actor).await?;
-        let warning = new_topic::partitions_warning(&parsed.statement, &topics);
+        let mut warning = new_topic::partitions_warning(&parsed.statement, &topics);
         self.check_count(&parsed.statement, &settings)?;
         let deleted = match is_planned(&parsed.statement) {
             true => self.prepare(&self.journal.state(), &parsed, &settings, &topics, &actor).await?,
@@ -304,12 +305,22 @@ impl Engine {
         };
         let mut command =
             Command::new(parsed.text.clone(), session, settings.properties().clone()).with_latest_defaults();
-        if let Statement::CreateAs(_) | Statement::InsertInto { .. } = parsed.statement
+        let has_select = matches!(parsed.statement, Statement::CreateAs(_) | Statement::InsertInto { .. });
+        if (has_select || matches!(parsed.statement, Statement::CreateSource(_)))
             && let Some(query) = self.journal.state().plan_for(&actor, &parsed, &settings, Some(&topics), 0)?.query
         {
-            // Rows that come after the answer count, also if the query starts later.
-            let ends = begin::ends(&self.admin, &query, &topics).await;
-            command.original_properties.extend(ends.map(|ends| (BEGIN.to_owned(), ends)));
+            if has_select {
+                // Rows that come after the answer count, also if the query starts later.
+                let ends = begin::ends(&self.admin, &query, &topics).await;
+                command.original_properties.extend(ends.map(|ends| (BEGIN.to_owned(), ends)));
+                warning = Box::pin(new_topic::retention_warning(&self.admin, &query, &settings, &topics)).await;
+            }
+            let state = self.journal.state();
+            let replaces = matches!(&parsed.statement, Statement::CreateAs(create) if create.or_replace);
+            let replaced = state.queries.get(&query.id).filter(|_| replaces).map(|replaced| &*replaced.settings);
+            command
+                .original_properties
+                .extend(Box::pin(recreated::property(self.admin.cluster(), &query, replaced)).await);
         }
         let subjects = schemas::subjects(&self.journal.state().catalog, deleted.as_slice(), &actor);
         let registry = if subjects.is_empty() { None } else { self.schemas_of(&actor)? };

@@ -34,6 +34,7 @@ mod push;
 mod queries;
 mod query_report;
 mod readers;
+mod recreated;
 mod report_cache;
 mod reports;
 mod rest;

@@ -1,13 +1,17 @@
 //! The configuration of topics that statements create, as far as the cluster decides it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_client::admin::{ConfigEntry, ConfigResource, ConfigSource};
 use ottla_client::{Admin, Error};
 use ottla_env::diagnostic::Diagnostic;
+use ottla_env::time;
+use ottla_streams::runtime::marker_compaction_warning;
 
+use super::begin::is_latest;
 use crate::ast::Statement;
-use crate::planner::{Operation, QueryPlan, TopicDescription, Topics};
+use crate::planner::{Operation, QueryPlan, Settings, TopicDescription, Topics};
 use crate::value::Value;
 
 /// How far the timestamp of a record may lie in the future.
@@ -16,6 +20,11 @@ pub(super) const TIMESTAMP_LIMIT: &str = "message.timestamp.after.max.ms";
 pub(super) const NO_LIMIT: &str = "9223372036854775807";
 
 const RETENTION: &str = "retention.ms";
+/// Kafka's defaults for `delete.retention.ms` and `retention.ms`.
+const DAY_MS: i64 = 86_400_000;
+const WEEK_MS: i64 = 7 * DAY_MS;
+/// How long a statement waits for a configuration that only a warning needs.
+const CONFIG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Completes the configuration of a new topic.
 pub(super) async fn complete(
@@ -25,6 +34,47 @@ pub(super) async fn complete(
     configs: &mut BTreeMap<String, String>,
 ) -> Result<(), Error> {
     configs.entry(TIMESTAMP_LIMIT.to_owned()).or_insert_with(|| NO_LIMIT.to_owned());
+    inherit_retention(admin, statement, query, configs).await?;
+    if let (Statement::CreateAs(_), Some(marker_ms)) = (statement, marker_retention_ms(configs)) {
+        configs.insert("delete.retention.ms".to_owned(), marker_ms.to_string());
+    }
+    Ok(())
+}
+
+/// The `delete.retention.ms` with which compaction keeps the markers that protect old windows from retention, unless
+/// the default suffices.
+fn marker_retention_ms(configs: &BTreeMap<String, String>) -> Option<i64> {
+    let policy = configs.get("cleanup.policy")?;
+    let retention_ms = configs.get(RETENTION).map_or(Some(WEEK_MS), |value| value.parse().ok())?;
+    // Brokers add the value to the current time.
+    (policy.contains("compact") && policy.contains("delete") && retention_ms > DAY_MS)
+        .then_some(retention_ms.min(i64::MAX / 2))
+}
+
+/// The warning for a query that reads history into a topic whose configuration limits the protection from retention.
+pub(super) async fn retention_warning(
+    admin: &Admin,
+    query: &QueryPlan,
+    settings: &Settings,
+    topics: &Topics,
+) -> Option<Diagnostic> {
+    let Operation::Sink { topic, .. } = &query.steps.operation else { return None };
+    // Among new topics, only those of windows have both compaction and retention.
+    let may_have_both = query.steps.window.is_some() || topics.contains_key(&topic.name);
+    if !may_have_both || query.read_sources().iter().all(|source| is_latest(settings, source.kind)) {
+        return None;
+    }
+    let resource = ConfigResource::Topic(topic.name.clone());
+    let configs = time::timeout(CONFIG_TIMEOUT, admin.describe_configs(&resource)).await.ok()?.ok()?;
+    marker_compaction_warning(&topic.name, &configs)
+}
+
+async fn inherit_retention(
+    admin: &Admin,
+    statement: &Statement,
+    query: Option<&QueryPlan>,
+    configs: &mut BTreeMap<String, String>,
+) -> Result<(), Error> {
     let has_retention = configs.get("cleanup.policy").is_some_and(|policy| policy.contains("delete"));
     let (Statement::CreateAs(create), Some(source), true) = (statement, query.and_then(first_topic), has_retention)
     else {

@@ -1,15 +1,16 @@
-//! Finds the persistent queries that read or write a partition without a leader.
+//! Finds the persistent queries that read or write a partition without a leader, or whose source was recreated.
 //!
 //! One request covers all queries of a server, including the tasks that run elsewhere, so a key lookup needs none.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ottla_client::{Cluster, TopicPartition};
 use ottla_env::time::{self, Instant};
 use parking_lot::Mutex;
 
+use super::log::ServerLog;
 use super::running::Running;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -17,16 +18,24 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const DELAY: Duration = Duration::from_secs(3);
 
 /// Never returns.
-pub(super) async fn watch(queries: &Mutex<BTreeMap<String, Arc<Running>>>, cluster: &Cluster) {
+pub(super) async fn watch(queries: &Mutex<BTreeMap<String, Arc<Running>>>, cluster: &Cluster, log: &ServerLog) {
     let mut offline_since = BTreeMap::<TopicPartition, Instant>::new();
     loop {
         time::sleep(INTERVAL).await;
-        let mut names = BTreeSet::new();
-        queries.lock().values().for_each(|running| names.extend(running.topics()));
+        let (mut names, mut asked) = (BTreeSet::new(), Vec::new());
+        for running in queries.lock().values() {
+            names.extend(running.topics());
+            asked.push(Arc::downgrade(running));
+        }
         let names = Vec::from_iter(names);
         let described = if names.is_empty() { Ok(Vec::new()) } else { cluster.describe(&names).await };
         // Lookups have a separate warning about unreachable brokers.
         let Ok(topics) = described else { continue };
+        // The response may be older than a query that has started since the request.
+        let (view, asked) = (cluster.view(), BTreeSet::from_iter(asked.iter().map(Weak::as_ptr)));
+        for (id, running) in queries.lock().iter().filter(|(_, running)| asked.contains(&Arc::as_ptr(running))) {
+            running.state_sources.lock().check(view.cluster_id.as_deref(), &topics, || log.diagnostics(id));
+        }
         let before = std::mem::take(&mut offline_since);
         for topic in topics {
             for view in topic.partitions.iter().filter(|view| view.leader < 0) {

@@ -17,7 +17,7 @@ use ottla_streams::{Flow, HandlerResponse, StreamsError, Subtopology, Topology};
 use parking_lot::Mutex;
 
 use super::begin;
-use super::chains::{intermediate_topics, output_stream, upstream_flows};
+use super::chains::{intermediate_topics, output_topic, upstream_flows};
 use super::clean_up::{clean_up, clean_up_all};
 use super::command::STREAMS;
 use super::config::SqlConfig;
@@ -139,9 +139,9 @@ impl Queries {
         found.map(|(id, value)| (id.clone(), value)).collect()
     }
 
-    /// Tracks the offline inputs of the queries. Never returns.
+    /// Tracks the offline and the recreated inputs of the queries. Never returns.
     pub(super) async fn watch_inputs(&self, admin: &Admin) {
-        super::offline::watch(&self.running, admin.cluster()).await;
+        super::offline::watch(&self.running, admin.cluster(), &self.log).await;
     }
 
     /// The states of all queries, in words of `SHOW QUERIES`.
@@ -386,7 +386,7 @@ impl Queries {
         config.latest_offsets = begin::read(settings, time::wall_clock_ms());
         config.initial_topics = begin::topics(settings);
         config.keeps_internal_partitions = true;
-        config.retained_output = output_stream(&query.plan);
+        config.retained_output = output_topic(&query.plan);
         if let Some(threads) = threads.filter(|_| !needs_single_thread(&query.plan, &topology)) {
             config.num_stream_threads = threads;
         }

@@ -10,6 +10,7 @@ use ottla_streams::{Flow, StreamsError};
 use parking_lot::Mutex;
 
 use super::metastore::PersistentQuery;
+use super::recreated::StateSources;
 use super::standby::StandbySetting;
 use crate::formats::FormatError;
 use crate::registry::QueryRegistry;
@@ -42,6 +43,7 @@ pub(crate) struct Running {
     pub(super) standby: StandbySetting,
     /// A partition of [`Self::topics`] that has had no leader for several seconds.
     pub(super) offline: Mutex<Option<TopicPartition>>,
+    pub(super) state_sources: Mutex<StateSources>,
 }
 
 impl Running {
@@ -62,6 +64,7 @@ impl Running {
             registry: None,
             standby: StandbySetting::default(),
             offline: Mutex::default(),
+            state_sources: StateSources::of(&query.plan, Some(&query.settings)).into(),
         }
     }
 

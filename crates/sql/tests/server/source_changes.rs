@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ottla_client::admin::OffsetSpec;
+use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
 use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition, state_topic};
 use ottla_env::time;
 use ottla_protocol::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
@@ -342,6 +342,131 @@ fn the_retention_of_an_output_stream_counts_from_the_write() {
         admin.delete_records(&[(TopicPartition::new("U", 0), 2)].into()).await.unwrap();
         let pushed = crate::server::scans::response(&sql, "v FROM u EMIT CHANGES LIMIT 1", &json!({})).await;
         assert!(pushed.contains("input_deleted"), "{pushed}");
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn the_retention_of_a_windowed_table_counts_from_the_write() {
+    with_runtime(async || {
+        let node =
+            Node::start_with(&[("log.retention.check.interval.ms", "50"), ("log.initial.task.delay.ms", "0")]).await;
+        let cluster = &node.cluster;
+        let (sql, admin) =
+            (cluster.sql(&[("ksql.streams.processing.guarantee", "at_least_once")]).await, cluster.admin().await);
+        let start = async |topic| {
+            state_topic::offset(&admin, &TopicPartition::new(topic, 0), OffsetSpec::Earliest).await.unwrap()
+        };
+        sql.execute(&STREAM.replace("'JSON'", "'JSON', PARTITIONS=1, TIMESTAMP='v'").replace("INT", "BIGINT")).await;
+        let select = "AS SELECT k, MAX(v) AS v FROM s WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) \
+            GROUP BY k EMIT FINAL;";
+        let now_ms = time::wall_clock_ms();
+        write_at(cluster, "s", &[(0, 1, now_ms), (0, 2, now_ms), (0, 300_000, now_ms)]).await;
+        for (topic, with, marker_ms) in [("U", "", "604800000"), ("W", "WITH (RETENTION_MS=900000000)", "900000000")] {
+            let created = sql.execute(&format!("CREATE TABLE {topic} {with} {select}")).await;
+            assert_eq!(created[0]["warnings"], json!([]));
+            assert_eq!(values(cluster, topic, 2).await, [1, 2]);
+            let configs = admin.describe_configs(&ConfigResource::Topic(topic.to_owned())).await.unwrap();
+            let found = configs.iter().find(|config| config.name == "delete.retention.ms").unwrap();
+            assert_eq!(found.value.as_deref(), Some(marker_ms));
+        }
+        // The deletion proves that retention has run since the windows were written.
+        cluster.create("plain", 1).await;
+        write_at(cluster, "plain", &[(0, 1, 1)]).await;
+        eventually("an old record expires", async || start("plain").await == 1).await;
+        assert_eq!((start("U").await, start("W").await), (0, 0));
+        sql.has("SELECT v FROM w ORDER BY v;", &[json!([1]), json!([2])]).await;
+        assert_eq!(sql.execute("SHOW QUERIES;").await[0]["warnings"], json!([]));
+
+        // An existing topic keeps its delete.retention.ms of one day.
+        cluster.create("T", 1).await;
+        let policy = [("cleanup.policy".to_owned(), ConfigChange::Set("compact,delete".to_owned()))];
+        admin.alter_configs(&ConfigResource::Topic("T".to_owned()), &policy, false).await.unwrap();
+        let created = sql.execute(&format!("CREATE TABLE t {select}")).await;
+        assert_eq!(created[0]["warnings"][0]["code"], "output_retention");
+        state_becomes(&sql, "RUNNING", "Raise the topic's delete.retention.ms").await;
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn state_from_a_recreated_topic_is_reported_until_its_query_is_created_again() {
+    with_node(async |cluster| {
+        const TABLE: &str =
+            "CREATE SOURCE TABLE tb (k STRING PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON');";
+        for stops in [false, true] {
+            let service = [("ksql.service.id", if stops { "stopped" } else { "running" })];
+            let warned = async |sql: &Sql| {
+                let warnings = sql.execute("SHOW QUERIES;").await[0]["warnings"].take();
+                let replaced = warnings.as_array().unwrap().iter().filter(|found| found["code"] == "source_replaced");
+                let name = |found: &Json| found["message"].as_str().unwrap().split('_').nth(1).unwrap().to_owned();
+                Vec::from_iter(BTreeSet::from_iter(replaced.map(name))).join(" ")
+            };
+            let pulled = async |sql: &Sql, query| crate::server::scans::response(sql, query, &json!({})).await;
+            if !stops {
+                cluster.create("s", 1).await;
+                cluster.create("e", 1).await;
+            }
+            write(&cluster, &[(0, 1)]).await;
+            let mut sql = cluster.sql(&service).await;
+            let count = "TABLE t AS SELECT v, COUNT(*) AS n FROM tb GROUP BY v;";
+            sql.execute(&format!(
+                "{TABLE} {STREAM} {} CREATE {count} CREATE STREAM copied AS SELECT * FROM s;
+                CREATE STREAM joined AS SELECT e.k, tb.v FROM e JOIN tb ON e.k = tb.k;",
+                STREAM.replace(" s ", " e ").replace("'s'", "'e'")
+            ))
+            .await;
+            counts(&sql, &[(1, 1)]).await;
+            assert_eq!(warned(&sql).await, "");
+            if !stops {
+                recreate(&cluster, 1).await;
+                eventually("running queries warn", async || warned(&sql).await == "JOINED T TB").await;
+                sql.execute(&format!("CREATE OR REPLACE {count}")).await;
+            }
+            sql.server.stop().await;
+            if stops {
+                recreate(&cluster, 1).await;
+            }
+            sql = cluster.sql(&service).await;
+            eventually("restarted queries warn", async || warned(&sql).await == "JOINED T TB").await;
+            for query in ["* FROM tb", "* FROM tb WHERE k = '1'", "* FROM t", "* FROM t ORDER BY v"] {
+                eventually(query, async || pulled(&sql, query).await.contains("source_replaced")).await;
+            }
+            sql.execute(&format!("DROP STREAM joined DELETE TOPIC; DROP TABLE t DELETE TOPIC; DROP TABLE tb; {TABLE}"))
+                .await;
+            write(&cluster, &[(0, 1)]).await;
+            sql.has("SELECT v FROM tb;", &[json!([1])]).await;
+            assert_eq!(warned(&sql).await, "");
+            sql.server.stop().await;
+        }
+    });
+}
+
+#[test]
+fn the_warning_about_a_failed_marker_describes_the_past() {
+    with_runtime(async || {
+        let node = Node::start_with(&[
+            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("allow.everyone.if.no.acl.found", "true"),
+            ("ottla.schema.registry.listener", ""),
+        ])
+        .await;
+        let cluster = &node.cluster;
+        let sql = cluster.sql(&[("ksql.streams.processing.guarantee", "at_least_once")]).await;
+        sql.execute(&STREAM.replace("'JSON'", "'JSON', PARTITIONS=1, TIMESTAMP='v'").replace("INT", "BIGINT")).await;
+        let acl = AclBinding {
+            resource_type: ResourceType::TransactionalId.code(),
+            resource_name: "_confluent-ksql-default_query".into(),
+            pattern_type: PatternType::Prefixed.code(),
+            principal: "User:ANONYMOUS".into(),
+            host: "*".into(),
+            operation: Operation::Write.code(),
+            permission_type: PermissionType::Deny.code(),
+        };
+        cluster.admin().await.create_acls(&[acl]).await.unwrap().remove(0).unwrap();
+        sql.execute("CREATE STREAM t AS SELECT * FROM s;").await;
+        write(cluster, &[(0, 1)]).await;
+        state_becomes(&sql, "RUNNING", "earlier writes to T were not protected").await;
         sql.server.stop().await;
     });
 }
