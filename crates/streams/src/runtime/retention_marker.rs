@@ -217,8 +217,8 @@ impl RetentionMarker {
             diagnostics.report("output_retention", topic, |first| {
                 first
                     .with_message(format!(
-                        "earlier writes to {topic} were not protected from retention, which may delete those records by \
-                         their old timestamps. The first failure was: {error}"
+                        "earlier writes to {topic} were not protected from retention, which may delete those records \
+                         by their old timestamps. The first failure was: {error}"
                     ))
                     .with_remedy(
                         "Protection resumes once the server can use transactions. To keep those records, raise \
