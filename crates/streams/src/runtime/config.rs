@@ -458,6 +458,9 @@ fn fixed(client: Client, name: &str) -> Option<&'static str> {
         (Client::Producer, "transactional.id" | "enable.idempotence") => {
             Some("it is determined by processing.guarantee")
         }
+        (Client::Producer, "partitioner") => {
+            Some("joins and key queries rely on the default; set a partitioner on the sink")
+        }
         (Client::Producer, _) => None,
         (_, "enable.auto.commit") => Some("commits are controlled by commit.interval.ms"),
         (_, "group.id") => Some("application.id is used as the group ID"),

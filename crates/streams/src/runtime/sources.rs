@@ -232,9 +232,6 @@ impl Sources {
     }
 }
 
-/// The diagnostic code for source records that were deleted before a task read them.
-pub(crate) const INPUT_DELETED: &str = "input_deleted";
-
 /// The consumer with which tasks read their sources.
 pub(crate) fn source_consumer(config: &StreamsConfig, cluster: &Cluster) -> Result<Consumer, RuntimeError> {
     let consumer = Consumer::with_cluster(config.main_consumer()?, cluster.clone());
