@@ -275,7 +275,8 @@ impl StreamsConfig {
             let Some(own) = name.strip_prefix(prefix) else { continue };
             // The producer has its own connections, and passes this timeout with each request.
             let is_separate = client == Client::Producer && own == "request.timeout.ms";
-            if ClientConfig::names().contains(&own) && !is_separate {
+            let is_alias = matches!(own, "socket.timeout.ms" | "topic.metadata.refresh.interval.ms");
+            if (ClientConfig::names().contains(&own) || is_alias) && !is_separate {
                 let cause = format!("{name} cannot be set: all clients of the application share {own}");
                 return Err(ConfigError::Conflict(cause));
             }
