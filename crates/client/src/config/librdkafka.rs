@@ -1,11 +1,13 @@
 //! Translates librdkafka's names and values of properties into Kafka's.
+//!
+//! `set` does not do this, because connectors and client files may contain such names, which have never had an effect.
 
-use super::ConfigError;
+use super::{ConfigError, ConsumerConfig, ProducerConfig};
 
 pub(super) const MESSAGE_TIMEOUT: &str = "message.timeout.ms";
 
 /// librdkafka's name, and Kafka's.
-const ALIASES: [(&str, &str); 12] = [
+const ALIASES: [(&str, &str); 13] = [
     ("compression.codec", "compression.type"),
     ("fetch.message.max.bytes", "max.partition.fetch.bytes"),
     ("fetch.wait.max.ms", "fetch.max.wait.ms"),
@@ -13,6 +15,7 @@ const ALIASES: [(&str, &str); 12] = [
     ("message.max.bytes", "max.request.size"),
     ("message.send.max.retries", "retries"),
     (MESSAGE_TIMEOUT, "delivery.timeout.ms"),
+    ("metadata.broker.list", "bootstrap.servers"),
     ("queue.buffering.max.kbytes", "buffer.memory"),
     ("queue.buffering.max.ms", "linger.ms"),
     ("request.required.acks", "acks"),
@@ -20,56 +23,87 @@ const ALIASES: [(&str, &str); 12] = [
     ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
 ];
 
-/// A property under its alias, under Kafka's name, and with Kafka's value.
-pub(super) struct Translated {
-    pub(super) alias: &'static str,
-    pub(super) name: &'static str,
-    pub(super) value: String,
+impl ProducerConfig {
+    /// Sets a property by librdkafka's name and value, including `partitioner`. It also takes those of [`Self::set`].
+    ///
+    /// # Errors
+    /// When the property is unknown or unsupported, or the value is invalid.
+    pub fn set_librdkafka(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
+        if name == "partitioner" {
+            let expected = "random, consistent, consistent_random, murmur2, murmur2_random, fnv1a or fnv1a_random";
+            self.partitioner = value.trim().parse().map_err(|_| invalid(name, value, expected))?;
+            return Ok(());
+        }
+        set(name, value, &Self::names(), |name, value| self.set(name, value))?;
+        self.explicit.extend((name == MESSAGE_TIMEOUT).then_some(MESSAGE_TIMEOUT));
+        Ok(())
+    }
 }
 
-/// `None` if the property needs no translation.
-pub(super) fn translate(name: &str, value: &str) -> Result<Option<Translated>, ConfigError> {
-    let value = value.trim();
-    if name == "auto.offset.reset" {
-        let value = match value {
-            "smallest" | "beginning" => "earliest",
-            "largest" | "end" => "latest",
-            "error" => "none",
-            _ => return Ok(None),
-        };
-        return Ok(Some(Translated { alias: "auto.offset.reset", name: "auto.offset.reset", value: value.to_owned() }));
+impl ConsumerConfig {
+    /// Sets a property by librdkafka's name and value. It also takes those of [`Self::set`].
+    ///
+    /// # Errors
+    /// When the property is unknown or unsupported, or the value is invalid.
+    pub fn set_librdkafka(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
+        set(name, value, &Self::names(), |name, value| self.set(name, value))
     }
-    let Some(&(alias, name)) = ALIASES.iter().find(|(alias, _)| *alias == name) else { return Ok(None) };
-    let invalid = || ConfigError::Value {
-        name: alias.to_owned(),
-        value: value.to_owned(),
-        expected: "a number that is not negative",
-    };
-    let value = match alias {
-        // Zero means no limit.
-        MESSAGE_TIMEOUT if value == "0" => i32::MAX.to_string(),
-        "queue.buffering.max.kbytes" => (u64::from(value.parse::<u32>().map_err(|_| invalid())?) * 1024).to_string(),
-        "queue.buffering.max.ms" => {
-            value.parse::<f64>().ok().filter(|ms| *ms >= 0.0).ok_or_else(invalid)?.ceil().to_string()
+}
+
+fn invalid(name: &str, value: &str, expected: &'static str) -> ConfigError {
+    ConfigError::Value { name: name.to_owned(), value: value.to_owned(), expected }
+}
+
+/// Passes a property to `set_kafka` under the name among `names` that it stands for.
+fn set(
+    name: &str,
+    value: &str,
+    names: &[&str],
+    set_kafka: impl FnOnce(&str, &str) -> Result<(), ConfigError>,
+) -> Result<(), ConfigError> {
+    let unsupported = |advice| Err(ConfigError::Conflict(format!("{name}={value} is not supported: {advice}")));
+    let not_a_number = || invalid(name, value, "a number that is not negative");
+    let converted = match (name, value.trim()) {
+        ("enable.auto.offset.store", "true") | ("enable.partition.eof", "false") => return Ok(()),
+        ("enable.auto.offset.store", _) => return unsupported("use Consumer::commit_handle"),
+        ("enable.partition.eof", _) => return unsupported("compare Consumer::position with Consumer::high_watermark"),
+        ("queue.buffering.max.messages", _) => return unsupported("set queue.buffering.max.kbytes"),
+        ("auto.offset.reset", "smallest" | "beginning") => "earliest".to_owned(),
+        ("auto.offset.reset", "largest" | "end") => "latest".to_owned(),
+        ("auto.offset.reset", "error") => "none".to_owned(),
+        // These values mean that there is no limit.
+        (MESSAGE_TIMEOUT, "0") | ("topic.metadata.refresh.interval.ms", "-1") => i32::MAX.to_string(),
+        ("queue.buffering.max.kbytes", size) => {
+            (u64::from(size.parse::<u32>().map_err(|_| not_a_number())?) * 1024).to_string()
+        }
+        ("queue.buffering.max.ms" | "linger.ms", ms) => {
+            ms.parse::<f64>().ok().filter(|ms| *ms >= 0.0).ok_or_else(not_a_number)?.ceil().to_string()
         }
         _ => value.to_owned(),
     };
-    Ok(Some(Translated { alias, name, value }))
+    let alias = ALIASES.iter().find(|(alias, kafka)| *alias == name && names.contains(kafka));
+    set_kafka(alias.map_or(name, |(_, kafka)| kafka), &converted)
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
-    use crate::config::OffsetReset;
+    use crate::config::{OffsetReset, Partitioner};
     use crate::{ConsumerConfig, ProducerConfig};
 
     #[test]
     fn every_alias_sets_a_property_of_its_own_kind_of_client() {
         for (alias, name) in super::ALIASES {
             let value = if alias == "compression.codec" { "lz4" } else { "1" };
-            assert_eq!(ProducerConfig::default().set(alias, value).is_ok(), ProducerConfig::names().contains(&name));
-            assert_eq!(ConsumerConfig::default().set(alias, value).is_ok(), ConsumerConfig::names().contains(&name));
+            assert_eq!(
+                ProducerConfig::default().set_librdkafka(alias, value).is_ok(),
+                ProducerConfig::names().contains(&name)
+            );
+            assert_eq!(
+                ConsumerConfig::default().set_librdkafka(alias, value).is_ok(),
+                ConsumerConfig::names().contains(&name)
+            );
             assert!(ProducerConfig::names().contains(&name) || ConsumerConfig::names().contains(&name), "{name}");
         }
     }
@@ -80,18 +114,21 @@ mod tests {
         for (name, value) in
             [("message.timeout.ms", "5000"), ("queue.buffering.max.ms", "0.5"), ("queue.buffering.max.kbytes", "2")]
         {
-            producer.set(name, value).expect("an alias");
+            producer.set_librdkafka(name, value).expect("an alias");
         }
+        assert!(producer.set("request.required.acks", "1").is_err() && producer.set("partitioner", "random").is_err());
+        producer.set_librdkafka("partitioner", "consistent_random").expect("a partitioner");
+        assert_eq!(producer.partitioner, Partitioner::ConsistentRandom);
         let producer = producer.resolved().expect("a shorter request timeout");
         let times = [producer.linger, producer.delivery_timeout, producer.client.request_timeout];
         assert_eq!((times, producer.buffer_memory), ([1, 5000, 4999].map(Duration::from_millis), 2048));
         let mut consumer = ConsumerConfig::default();
-        consumer.set("auto.offset.reset", "smallest").expect("an alias");
-        consumer.set("enable.partition.eof", "false").expect("what the consumer does");
+        consumer.set_librdkafka("auto.offset.reset", "smallest").expect("an alias");
+        consumer.set_librdkafka("enable.partition.eof", "false").expect("what the consumer does");
         assert_eq!(consumer.auto_offset_reset, OffsetReset::Earliest);
         assert!(
             consumer
-                .set("enable.partition.eof", "true")
+                .set_librdkafka("enable.partition.eof", "true")
                 .expect_err("unsupported")
                 .to_string()
                 .contains("high_watermark")

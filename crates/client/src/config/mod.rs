@@ -94,7 +94,7 @@ impl IsolationLevel {
     }
 }
 
-/// How a producer chooses the partition of a record (`partitioner`). The names are librdkafka's.
+/// How a producer chooses the partition of a record. The names are librdkafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Partitioner {
@@ -189,6 +189,8 @@ settable!(ClientConfig with security: SecurityConfig);
 properties! {
     /// Properties of a [`crate::Producer`].
     pub struct ProducerConfig {
+        /// How keys map to partitions.
+        pub partitioner: Partitioner = Partitioner::Murmur2Random,
         /// The properties that [`Self::set`] passes on.
         pub client: ClientConfig = ClientConfig::default(),
         /// Names of the properties that [`Self::set`] has set. Other properties may adapt to them.
@@ -221,8 +223,6 @@ properties! {
         "The coordinator aborts a transaction after this time.";
     "compression.type": String = "none" where ExactlyOneOf(&["none", "gzip", "snappy", "lz4", "zstd"]), High => compression: Compression as codec,
         "Compression codec for batches.";
-    "partitioner": String = "murmur2_random" where ExactlyOneOf(&["random", "consistent", "consistent_random", "murmur2", "murmur2_random", "fnv1a", "fnv1a_random"]), Medium => partitioner: Partitioner,
-        "How keys map to partitions. The default matches the Java client, and `consistent_random` matches the default of librdkafka. (A librdkafka property.)";
 }
 settable!(ProducerConfig with client: ClientConfig);
 

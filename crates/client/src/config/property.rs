@@ -23,18 +23,11 @@ macro_rules! settable {
                 providers::set_all(properties, |name, value| self.set(name, value))
             }
 
-            /// Sets a property by Kafka's name, or by librdkafka's where that differs.
+            /// Sets a property by Kafka's name.
             ///
             /// # Errors
             /// When the property is unknown or the value invalid.
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
-                if let Some(kafka) = librdkafka::translate(name, value)?
-                    && Self::names().contains(&kafka.name)
-                {
-                    self.set(kafka.name, &kafka.value)?;
-                    self.explicit.insert(kafka.alias);
-                    return Ok(());
-                }
                 match self.set_field(name, value)? {
                     Some(name) => {
                         self.explicit.insert(name);

@@ -6,11 +6,9 @@ use ottla_config::{ConfigError, Unserved};
 use super::ClientConfig;
 
 /// Settings that describe what the client always does.
-const ALWAYS: [(&str, &str); 6] = [
+const ALWAYS: [(&str, &str); 4] = [
     ("api.version.request", "true"),
     ("client.dns.lookup", "use_all_dns_ips"),
-    ("enable.auto.offset.store", "true"),
-    ("enable.partition.eof", "false"),
     ("enable.ssl.certificate.verification", "true"),
     ("socket.keepalive.enable", "true"),
 ];
@@ -37,12 +35,5 @@ pub(super) fn set(name: &str, value: &str, known: Vec<&'static str>) -> Result<(
     if ALWAYS.contains(&(name, value.trim())) || name_in_use(&[ClientConfig::UNSERVED], name, value)?.is_none() {
         return Ok(());
     }
-    let advice = match name {
-        "enable.auto.offset.store" => "use Consumer::commit_handle to commit only finished records",
-        "enable.partition.eof" => "compare Consumer::position with Consumer::high_watermark",
-        "metadata.broker.list" => "set bootstrap.servers",
-        "queue.buffering.max.messages" => "limit the queue in bytes with queue.buffering.max.kbytes",
-        _ => return Err(ConfigError::unknown(name, known)),
-    };
-    Err(ConfigError::Conflict(format!("{name} is not supported: {advice}")))
+    Err(ConfigError::unknown(name, known))
 }

@@ -192,22 +192,23 @@ impl Consumer {
         let mut offsets = self.positions_to_auto_commit();
         self.give_up(&BTreeSet::new(), Rebalance::Revoked);
         let mut committed = Ok(());
-        // Dropping the group ends a join that is in flight.
-        if let Some(mut group) = self.group.take() {
-            offsets.append(&mut group.to_commit);
-            for flush in group.flushes {
-                offsets.extend(flush.await);
-            }
-            // The commits below need the membership.
-            group.heartbeats.leaves_on_drop = false;
-            let tracked = self.commit_revoked_records();
-            if let Some(commit) = tracked {
-                committed = commit.await;
-            }
+        let Some(group) = self.group.take() else { return Ok(()) };
+        // If this future is canceled, dropping the heartbeats still leaves the group.
+        let Group { mut heartbeats, mut to_commit, flushes, in_flight, .. } = group;
+        offsets.append(&mut to_commit);
+        for flush in flushes {
+            offsets.extend(flush.await);
         }
+        if let Some(commit) = self.commit_revoked_records() {
+            committed = commit.await;
+        }
+        // This ends a join that is in flight.
+        drop(in_flight);
         if !offsets.is_empty() {
             committed = committed.and(membership.commit(&offsets).await);
         }
+        heartbeats.leaves_on_drop = false;
+        drop(heartbeats);
         membership.leave("the consumer unsubscribed").await?;
         committed
     }

@@ -59,6 +59,7 @@ impl Phase {
     fn recovery(&self, error: &Error) -> TransactionRecovery {
         use ErrorCode::{ClusterAuthorizationFailed, TransactionalIdAuthorizationFailed, UnsupportedVersion};
         let is_fatal = error.is_fenced() && !matches!(self, Self::Failed(_))
+            || matches!(error, Error::Broker { code: ErrorCode::InvalidTxnState, .. })
             || matches!(error, Error::Closed | Error::Config(_))
             || matches!(
                 error.code(),
@@ -396,6 +397,7 @@ mod tests {
             (Phase::Failed(timeout.clone()), &timeout, Abort),
             (Phase::Open, &broker(ErrorCode::TopicAuthorizationFailed), Abort),
             (Phase::Failed(denied.clone()), &denied, Fatal),
+            (Phase::Failed(timeout.clone()), &broker(ErrorCode::InvalidTxnState), Fatal),
             (Phase::Fenced(fenced.clone()), &fenced, Fatal),
             (Phase::Ready, &Error::IllegalState(String::new()), Fatal),
         ] {

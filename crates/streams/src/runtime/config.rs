@@ -275,8 +275,7 @@ impl StreamsConfig {
             let Some(own) = name.strip_prefix(prefix) else { continue };
             // The producer has its own connections, and passes this timeout with each request.
             let is_separate = client == Client::Producer && own == "request.timeout.ms";
-            let is_alias = matches!(own, "socket.timeout.ms" | "topic.metadata.refresh.interval.ms");
-            if (ClientConfig::names().contains(&own) || is_alias) && !is_separate {
+            if ClientConfig::names().contains(&own) && !is_separate {
                 let cause = format!("{name} cannot be set: all clients of the application share {own}");
                 return Err(ConfigError::Conflict(cause));
             }
@@ -458,9 +457,6 @@ fn fixed(client: Client, name: &str) -> Option<&'static str> {
     match (client, name) {
         (Client::Producer, "transactional.id" | "enable.idempotence") => {
             Some("it is determined by processing.guarantee")
-        }
-        (Client::Producer, "partitioner") => {
-            Some("joins and key queries rely on the default; set a partitioner on the sink")
         }
         (Client::Producer, _) => None,
         (_, "enable.auto.commit") => Some("commits are controlled by commit.interval.ms"),

@@ -194,6 +194,8 @@ fn write(
                 let is_loss = count == 0 || Violation::of_sqlite(&conflict) == Some(Violation::Duplicate);
                 if is_loss && is_in_target(&conflict, &write.sql) {
                     effects.push(Effect::Conflict(place));
+                } else if transaction.total_changes() == changes {
+                    effects.push(Effect::NoRow(place));
                 }
             }
             Err(error) => return Err(failed(write_error(error))),

@@ -1,11 +1,11 @@
 //! [`DeadLetters`]: the topic that gets the records that a sink connector skips.
 
 use ottla_client::admin::NewTopic;
-use ottla_client::{Admin, ConsumerRecord, ErrorCode, Producer, ProducerRecord};
+use ottla_client::{Admin, ConsumerRecord, Error, ErrorCode, Producer, ProducerRecord};
 use ottla_config::secrets::Secrets;
+use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::warnings::Warning;
-use ottla_connect_api::{DataError, ErrorClass};
 
 use super::Failure;
 use crate::runtime::config::group_of;
@@ -13,7 +13,6 @@ use crate::runtime::context::Context;
 use crate::runtime::definitions::{DEAD_LETTERS, DEAD_LETTERS_HEADERS, DEAD_LETTERS_REPLICAS};
 use crate::runtime::state::Unit;
 use crate::runtime::topics::await_brokers;
-use crate::runtime::units::task_error::class_of;
 
 /// The beginning of the headers that say what went wrong.
 const PREFIX: &str = "__connect.errors.";
@@ -22,8 +21,8 @@ const EXCEPTION: &str = "org.apache.kafka.connect.errors.DataException";
 
 const REJECTED: Warning = Warning {
     code: "dead_letter_rejected",
-    message: "skipped an invalid record that the dead letter queue has rejected too; the worker's log has its offset",
-    remedy: "if it was too large, raise producer.override.max.request.size and the queue's max.message.bytes",
+    message: "skipped an invalid record that is too large for the dead letter queue; the worker's log has its offset",
+    remedy: "raise producer.override.max.request.size and the queue's max.message.bytes",
 };
 
 /// The topic that gets the records that a sink connector skips.
@@ -70,7 +69,7 @@ impl DeadLetters {
         Ok(Some(Self { topic, producer, secrets, unit: names_cause.then(|| unit.clone()) }))
     }
 
-    /// Returns when the topic has the record, or has rejected that record itself, for example because of its size.
+    /// Returns when the topic has the record, or has rejected it as too large.
     pub(super) async fn send(&self, failure: &Failure, record: &ConsumerRecord) -> Result<(), DataError> {
         let own = self.unit.as_ref().map(|unit| context(unit, failure, record, &self.secrets)).unwrap_or_default();
         let names: Vec<_> = record.headers.iter().map(|(name, _)| String::from_utf8_lossy(name)).collect();
@@ -86,7 +85,10 @@ impl DeadLetters {
             timestamp_ms: Some(record.timestamp_ms).filter(|timestamp| *timestamp >= 0),
         };
         let Err(error) = async { self.producer.send(letter).await?.wait().await }.await else { return Ok(()) };
-        if class_of(&error) != ErrorClass::InvalidRecord {
+        // Other rejections, such as that of a null key by a compacted topic, can apply to every dead letter.
+        let too_large = [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge];
+        if !matches!(error, Error::RecordTooLarge { .. }) && error.code().is_none_or(|code| !too_large.contains(&code))
+        {
             return Err(failed(error));
         }
         let (partition, offset) = (record.topic_partition(), record.offset);
