@@ -77,6 +77,7 @@ const OF_MODULES: &[&str] = &[
     "ottla_connect_worker.runtime",
     "ottla_connectors",
     "ottla_connectors.database",
+    "ottla_connectors.retry",
     "ottla_console",
     "ottla_console.api",
     "ottla_console.cluster",

@@ -330,7 +330,7 @@ impl ProducerConfig {
         if self.transactional_id.is_some() && !self.enable_idempotence {
             return conflict("transactional.id requires enable.idempotence=true");
         }
-        if self.explicit.contains(librdkafka::MESSAGE_TIMEOUT) && !self.client.explicit.contains("request.timeout.ms") {
+        if self.explicit.contains(librdkafka::MESSAGE_TIMEOUT) {
             // librdkafka allows a message timeout below the request timeout.
             let left = self.delivery_timeout.saturating_sub(self.linger).max(Duration::from_millis(1));
             config.client.request_timeout = self.client.request_timeout.min(left);

@@ -173,6 +173,7 @@ fn group_reconnect() {
         for group in ["default", "opted-in"] {
             let mut consumer = node.consumer(group, &[("session.timeout.ms", "600000")]).await;
             consumer.subscribe(["t"]).unwrap();
+            consumer.stay_after_drop();
             let joined = async || {
                 consumer.poll(Duration::from_millis(50)).await.unwrap();
                 !consumer.assignment().is_empty()

@@ -399,6 +399,8 @@ fn state_from_a_recreated_topic_is_reported_until_its_query_is_created_again() {
             let warned = async |sql: &Sql| {
                 let warnings = sql.execute("SHOW QUERIES;").await[0]["warnings"].take();
                 let replaced = warnings.as_array().unwrap().iter().filter(|found| found["code"] == "source_replaced");
+                // A consumer also reports the change, with a partition as its subject, for queries without state too.
+                let replaced = replaced.filter(|found| found["message"].as_str().unwrap().contains("the topic s was"));
                 let name = |found: &Json| found["message"].as_str().unwrap().split('_').nth(1).unwrap().to_owned();
                 Vec::from_iter(BTreeSet::from_iter(replaced.map(name))).join(" ")
             };

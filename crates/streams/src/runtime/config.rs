@@ -147,8 +147,8 @@ properties! {
         /// Whether repartition topics keep their partition counts when those of the sources change.
         #[doc(hidden)]
         pub keeps_internal_partitions: bool = false,
-        /// Whether windows that emit on close also close by the timestamps of other partitions. No processor before them
-        /// may hold records back or lower their timestamps, except for a stream-stream join.
+        /// Whether windows that emit on close also close by the timestamps of other partitions. No processor before
+        /// them may hold records back or lower their timestamps, except for a stream-stream join.
         #[doc(hidden)]
         pub closes_across_partitions: bool = false,
         /// An output topic whose `retention.ms` counts from the time of the write, even for old timestamps.
