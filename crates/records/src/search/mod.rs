@@ -94,8 +94,8 @@ impl Records {
         Ok((page, coverage))
     }
 
-    /// Adapts the place of a search to changes of the topic since the page with `topic_id`. An added partition is read
-    /// from its start, and a recreated topic anew. Returns a warning for the latter.
+    /// Adapts the place of a search to changes of the topic since the page with `topic_id`. An added partition or a
+    /// recreated topic is read from its start. Returns a warning if the topic was recreated.
     #[doc(hidden)]
     pub async fn resume(&self, topic: &str, topic_id: &str, wanted: &mut Wanted) -> Result<Option<String>, Error> {
         let Some(mut places) = wanted.place.as_deref().map(Places::parse).transpose()? else { return Ok(None) };
