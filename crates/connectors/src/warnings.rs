@@ -141,6 +141,11 @@ pub(crate) const QUERY_MICROSECONDS: Warning = Warning {
     message: "truncated a time to milliseconds",
     remedy: "cast the column to text with the query property",
 };
+pub(crate) const PARTIAL_WINDOW: Warning = Warning {
+    code: "window_incomplete",
+    message: "the query cannot run as a subquery, so its window functions may see only the new rows",
+    remedy: "define a view with the query and read that, or remove table names from query.suffix",
+};
 pub(crate) const CAPTURE_MICROSECONDS: Warning = Warning {
     code: "digits_dropped",
     message: "microseconds are dropped",

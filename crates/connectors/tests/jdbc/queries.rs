@@ -76,7 +76,10 @@ async fn keeps_the_values_of_window_functions(target: &Target<'_>) {
     assert_eq!(poll(&mut *source(&JdbcSource, &properties, None)).await.unwrap().len(), 5);
     // The suffix is invalid for a subquery, so the condition is in the query's WHERE clause, without an upper bound.
     let extended = [&properties[..], &[("query.suffix", ", events.id LIMIT 5")]].concat();
-    assert_eq!(poll(&mut *source(&JdbcSource, &extended, None)).await.unwrap().len(), ROWS as usize);
+    let warns = || diagnostics.list().iter().any(|entry| entry.code == "window_incomplete");
+    assert!(!warns());
+    assert_eq!(diagnostics.scope(poll(&mut *source(&JdbcSource, &extended, None))).await.unwrap().len(), ROWS as usize);
+    assert!(warns());
 }
 
 async fn reads_rows_before_zero(target: &Target<'_>, timestamp: &str) {

@@ -63,6 +63,33 @@ async fn skips_what_a_trigger_rejects(target: &Target<'_>, trigger: &str) {
     target.has(3, "checked");
 }
 
+/// `trigger` creates a trigger on the table `filtered`, which discards the rows with the value 0.
+async fn counts_rows_that_a_trigger_discards(target: &Target<'_>, trigger: &str) {
+    (target.run)("CREATE TABLE filtered (id int PRIMARY KEY, v int)");
+    (target.run)(trigger);
+    for mode in ["insert", "upsert"] {
+        let records = rows("filtered", &[(1, 1), (2, 0), (3, 3), (4, 0)]);
+        assert_eq!(count("row_discarded", &mut target.sink(&[("insert.mode", mode)]), records).await, 2, "{mode}");
+        target.has(2, "filtered");
+    }
+    let mut records = rows("filtered", &[(1, 1), (9, 9)]);
+    records[1].record.value = Data::NULL;
+    assert_eq!(count("row_discarded", &mut target.sink(&[("fields.whitelist", "id")]), records).await, 0);
+}
+
+async fn waits_for_a_wider_sequence_column(target: &Target<'_>) {
+    for (kind, limit) in [("int2", i64::from(i16::MAX)), ("int4", i64::from(i32::MAX))] {
+        let table = &format!("numbered_{kind}");
+        (target.run)(&format!(
+            "CREATE SEQUENCE {table}_ids; CREATE TABLE {table} (n {kind} DEFAULT nextval('{table}_ids'), v {kind})"
+        ));
+        assert_eq!(rejected(target.sink(&ONLY_VALUES), rows(table, &[(0, 1), (0, limit + 1)])).await, Ok(vec![1]));
+        (target.run)(&format!("ALTER SEQUENCE {table}_ids RESTART WITH {}", limit + 1));
+        let error = rejected(target.sink(&ONLY_VALUES), rows(table, &[(0, 2), (0, 3)])).await.unwrap_err();
+        assert!(error.contains("out of range"), "{error}");
+    }
+}
+
 async fn counts_conflicts_that_a_table_resolves(target: &Target<'_>) {
     for (action, kept) in [("replace", 2), ("ignore", 1)] {
         for (mode, initial) in [("upsert", ""), ("insert", ""), ("update", "(1, 7), (2, 8), (3, 9),")] {
@@ -166,6 +193,8 @@ fn sqlite_accounts_for_each_record() {
         let target = Target::new(&url, &[], &run);
         counts_unmatched_updates(&target).await;
         counts_conflicts_that_a_table_resolves(&target).await;
+        let trigger = "CREATE TRIGGER f BEFORE INSERT ON filtered WHEN new.v = 0 BEGIN SELECT RAISE(IGNORE); END";
+        counts_rows_that_a_trigger_discards(&target, trigger).await;
         let trigger = "CREATE TRIGGER g BEFORE INSERT ON checked BEGIN \
                        SELECT CASE new.v WHEN 1 THEN RAISE(ABORT, 'no') \
                        WHEN 2 THEN RAISE(FAIL, 'no') WHEN 3 THEN RAISE(ROLLBACK, 'no') END; END";
@@ -182,6 +211,11 @@ fn postgresql_accounts_for_each_record() {
         let (url, run) = (server.url(), |sql: &str| server.run(sql));
         let target = Target::new(&url, &server.login(), &run);
         counts_unmatched_updates(&target).await;
+        waits_for_a_wider_sequence_column(&target).await;
+        let trigger = "CREATE FUNCTION discard_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'; \
+                       CREATE TRIGGER f BEFORE INSERT ON filtered FOR EACH ROW WHEN (new.v = 0) \
+                       EXECUTE FUNCTION discard_row()";
+        counts_rows_that_a_trigger_discards(&target, trigger).await;
         waits_for_a_privilege(&target, "PASSWORD").await;
         waits_for_a_partition(&target, "; CREATE TABLE early PARTITION OF parted FOR VALUES FROM (0) TO (5)").await;
         let trigger = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ASSERT new.v <> 1; \

@@ -55,6 +55,8 @@ fn is_of_postgres_record(state: &str, routine: Option<&str>) -> bool {
     match state {
         // A sequence has reached its limit.
         "2200H" => false,
+        // A bigint that the server computed, typically the next value of a sequence, does not fit a narrower column.
+        "22003" if matches!(routine, Some("int84" | "int82")) => false,
         // The table lacks a partition, typically for all new rows.
         "23514" if routine == Some("ExecFindPartition") => false,
         // A view's CHECK OPTION, a trigger's RAISE, a repeated field name, and too many fields.

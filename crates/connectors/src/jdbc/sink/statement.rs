@@ -31,6 +31,11 @@ const CONFLICT_RESOLVED: Warning = Warning {
     remedy: "remove ON CONFLICT REPLACE or IGNORE from the table to reject such records",
     ..ROW_OVERWRITTEN
 };
+const ROW_DISCARDED: Warning = Warning {
+    code: "row_discarded",
+    message: "a trigger or rule discarded a record, or stored it in another table",
+    remedy: "if that is not intended, change the table's triggers or rules, and copy the rows again",
+};
 const NOT_COMPARED: Warning =
     Warning { remedy: "grant USAGE on the schemas of the key's types and collations", ..KEY_UNCHECKED };
 const UNKNOWN_COLLATIONS: Warning =
@@ -49,7 +54,8 @@ pub(super) struct Statement {
     /// See [`Write::multi_row_key`].
     multi_row_key: Option<usize>,
     pub(super) probe: Option<Arc<Probe>>,
-    is_update: bool,
+    /// What to report if the statement changes no row. `None` if that is normal.
+    no_row: Option<Warning>,
 }
 
 impl Statement {
@@ -84,8 +90,14 @@ impl Statement {
             InsertMode::Upsert => Some(keys.len()),
             InsertMode::Update => None,
         };
-        let is_update = !deletes && settings.insert_mode == InsertMode::Update;
-        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe: None, is_update })
+        let no_row = match settings.insert_mode {
+            _ if deletes => None,
+            InsertMode::Update => Some(UPDATE_UNMATCHED),
+            // An upsert of only key columns leaves an existing row unchanged. MySQL's triggers cannot discard a row.
+            InsertMode::Upsert if others.is_empty() => None,
+            InsertMode::Insert | InsertMode::Upsert => (sql.dialect != Dialect::Mysql).then_some(ROW_DISCARDED),
+        };
+        Ok(Self { table, name, layout, types, sql: text.into(), multi_row_key, probe: None, no_row })
     }
 
     /// Adds a probe if the table can treat different strings in the key as equal.
@@ -139,8 +151,11 @@ impl Statement {
     /// Reports a committed write that has not stored its record under its key.
     pub(super) fn report(&self, effect: Effect) {
         match effect {
-            Effect::NoRow(_) if self.is_update => UPDATE_UNMATCHED.report(&self.name),
-            Effect::NoRow(_) => {}
+            Effect::NoRow(_) => {
+                if let Some(warning) = &self.no_row {
+                    warning.report(&self.name);
+                }
+            }
             Effect::OtherRows(_, count) => ROW_OVERWRITTEN.report_many(&self.name, count),
             Effect::Conflict(_) => CONFLICT_RESOLVED.report(&self.name),
         }

@@ -18,6 +18,7 @@ use super::position::{self, Position};
 use super::query::{self, Form, Suffix};
 use super::settings::Settings;
 use crate::renamed::{self, Renamed, Stored};
+use crate::warnings::PARTIAL_WINDOW;
 
 /// A table or a query, and how far it is read.
 #[derive(Debug)]
@@ -118,7 +119,7 @@ impl Reader {
         // therefore only determines the last position.
         let mut last = None;
         let text = settings.query.as_deref().unwrap_or_default();
-        // An upper bound in the query's own WHERE clause would hide rows from its window functions.
+        // A bound in the query's own WHERE clause hides rows from its window functions.
         let hides_rows = |reader: &Self| {
             reader.form.as_ref().is_some_and(|form| !form.is_subquery) && query::has_window(text, dialect)
         };
@@ -138,7 +139,11 @@ impl Reader {
             last = last.filter(|_| !hides_rows(self));
         }
         let clauses = |reader: &Self, sql| reader.condition(sql, settings, (position, last), until);
-        self.select(database, settings, clauses, &format!("{} {}", suffix.order, suffix.locks)).await
+        let selected = self.select(database, settings, clauses, &format!("{} {}", suffix.order, suffix.locks)).await?;
+        if hides_rows(self) {
+            PARTIAL_WINDOW.report(&self.topic);
+        }
+        Ok(selected)
     }
 
     /// Runs the first form of the query that the database accepts, with a condition and a suffix.
