@@ -17,6 +17,8 @@ pub use crate::platform::fs::{
 };
 pub use crate::platform::lock::{FileLock, lock, lock_holder};
 #[doc(hidden)]
+pub use crate::real::ownership::inherit_owners;
+#[doc(hidden)]
 pub use crate::real::refusals::with_reserved_descriptors;
 
 /// An entry of a directory, from [`read_dir`].

@@ -7,6 +7,7 @@ mod direct;
 pub(crate) mod fs;
 pub(crate) mod lock;
 pub(crate) mod net;
+pub(crate) mod ownership;
 mod page_cache;
 pub(crate) mod port;
 pub(crate) mod process;

@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
+use super::ownership;
 use super::refusals::{patiently, with_spare_descriptors};
 use super::watchdog::watched;
 use crate::fs::{DirEntry, Space, named, named_sync, with_text};
@@ -64,7 +65,7 @@ impl File {
     /// # Errors
     /// Errors of open(2).
     pub fn create(path: impl AsRef<Path>) -> io::Result<Self> {
-        Self::open_with(path.as_ref(), OpenOptions::new().read(true).write(true).create(true).truncate(false))
+        Self::create_with(path.as_ref(), OpenOptions::new().read(true).write(true).create(true).truncate(false))
     }
 
     /// Creates a file like [`File::create`], for a caller that closes it soon. Waits for a moment while the system
@@ -81,7 +82,11 @@ impl File {
     /// # Errors
     /// Errors of open(2), such as `AlreadyExists`.
     pub fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
-        Self::open_with(path.as_ref(), OpenOptions::new().read(true).write(true).create_new(true))
+        Self::create_with(path.as_ref(), OpenOptions::new().read(true).write(true).create_new(true))
+    }
+
+    fn create_with(path: &Path, options: &OpenOptions) -> io::Result<Self> {
+        Self::open_with(path, options).inspect(|created| ownership::of_new_file(&created.file, path))
     }
 
     fn open_with(path: &Path, options: &OpenOptions) -> io::Result<Self> {
@@ -326,7 +331,7 @@ pub fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 /// Errors of mkdir(2). An existing directory is not an error.
 pub fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path.as_ref();
-    patiently(|| std::fs::create_dir_all(path)).map_err(|error| named("create", path, error))
+    patiently(|| ownership::create_dir_all(path)).map_err(|error| named("create", path, error))
 }
 
 /// Lists a directory, sorted by name. Skips names that are removed meanwhile.
