@@ -3,6 +3,7 @@
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Plugin as _;
 use ottla_connectors::debezium::mysql::MYSQL;
+use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 
 use crate::systems::mysql::{Make, Mysql};
@@ -27,7 +28,10 @@ fn verify_ca_checks_the_chain_but_not_the_name() {
             config.0.remove("database.ssl.truststore");
             config.0.extend(truststore.map(|path| ("database.ssl.truststore".to_owned(), path.clone())));
             assert_eq!(MYSQL.check(&config), []);
-            let refused = MYSQL.login(&config).await;
+            let diagnostics = Diagnostics::default();
+            let refused = diagnostics.scope(MYSQL.login(&config)).await;
+            let is_reported = diagnostics.list().iter().any(|diagnostic| diagnostic.code == "host_name_unchecked");
+            assert_eq!(is_reported, mode == "verify_ca" && truststore.is_some());
             assert!(
                 error.map_or(refused.is_empty(), |error| format!("{refused:?}").contains(error)),
                 "{mode}: {refused:?}"

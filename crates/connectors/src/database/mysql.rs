@@ -6,6 +6,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{ClientIdentity, Conn, DriverError, Error, IoError, OptsBuilder, SslOpts};
 use ottla_connect_api::ClassifiedError;
+use ottla_env::diagnostic::Severity;
 use ottla_env::{fs, time};
 use ottla_security::ssl::anchors;
 
@@ -104,6 +105,14 @@ impl Login {
             SslMode::Disabled => return open(options).await,
             _ => options.clone().ssl_opts(self.ssl()?),
         };
+        if self.ignores_host() {
+            ottla_connect_api::warnings::diagnostics().report("host_name_unchecked", host, |diagnostic| {
+                diagnostic
+                    .with_severity(Severity::Advice)
+                    .with_message(format!("verify_ca does not check that the certificate belongs to {host}"))
+                    .with_remedy("use verify_identity, unless the truststore's authority signs only for this server")
+            });
+        }
         match open(encrypted).await {
             Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) if self.ssl_mode == SslMode::Preferred => {
                 open(options).await
