@@ -6,11 +6,14 @@ mod bearer;
 #[doc(hidden)]
 pub mod decision;
 pub(crate) mod groups;
+pub(crate) mod listener_security;
 mod logins;
 pub mod node_security;
 mod reloading;
 pub mod sasl_session;
 pub mod standard_authorizer;
+mod state;
+mod tls;
 mod token_credentials;
 
 pub use ottla_metadata::acl_ruling as ruling;

@@ -158,6 +158,11 @@ pub(crate) fn check(expected: &Expected) -> Result<CheckedLog, ControllerError> 
     Ok(checked)
 }
 
+/// As [`check`], for a caller that does not truncate the log.
+pub(crate) fn inspect(expected: &Expected) -> Result<CheckedLog, ControllerError> {
+    Ok(judge(expected, &read_extent(expected)?)?)
+}
+
 fn read_extent(expected: &Expected) -> Result<Extent, ControllerError> {
     let (folder, needed) = (&expected.folder, expected.loaded);
     if !exists(folder)? {

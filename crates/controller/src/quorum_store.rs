@@ -64,6 +64,9 @@ pub(crate) fn open(
 ) -> Result<Opened, ControllerError> {
     let dir = MetadataLog::folder(&quorum.dir);
     let mut voters = VoterHistory::new(quorum.voters);
+    if exists(&dir)? {
+        snapshot_file::remove_partial(&dir)?;
+    }
     let newest = load_newest(&dir, &mut voters, loader)?;
     let loaded = newest.map_or(0, |id| id.end_offset);
     let (election, is_newcomer) = read_election(&dir)?;
@@ -102,7 +105,7 @@ pub(crate) fn open(
 }
 
 /// Loads the newest snapshot and returns its id. The bootstrap snapshot has no state to load.
-fn load_newest(
+pub(crate) fn load_newest(
     dir: &Path,
     voters: &mut VoterHistory,
     loader: &MetadataLoader,
@@ -110,7 +113,6 @@ fn load_newest(
     if !exists(dir)? {
         return Ok(None);
     }
-    snapshot_file::remove_partial(dir)?;
     let newest = snapshot_file::list(dir)?.last().copied();
     if let Some(id) = newest {
         let snapshot = snapshot_file::read(dir, id).map_err(|error| match error {

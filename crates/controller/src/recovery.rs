@@ -33,6 +33,7 @@ use crate::metadata_log::{METADATA_FOLDER, MetadataLog};
 use crate::quorum_store::{self, EXISTING_QUORUM_FILE};
 use crate::raft::{ElectionState, Endpoint, ReplicaKey, SnapshotId, Voter, VoterSet};
 use crate::snapshot_file::{self, SnapshotHead};
+pub use log_copy::LocalMetadata;
 use log_copy::LogCopy;
 pub use nodes::NodeState;
 pub use probe::{LogEnd, QuorumReport, describe};

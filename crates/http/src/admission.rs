@@ -35,6 +35,23 @@ pub(crate) struct Users {
     reason: String,
 }
 
+/// Tells for each request why a server without users is closed, if it is.
+#[derive(Clone)]
+pub(crate) struct Gate(pub(crate) Arc<dyn Fn() -> Option<String> + Send + Sync>);
+
+impl Gate {
+    /// The users of the server while it is closed: none.
+    pub(crate) fn users(&self) -> Option<Users> {
+        self.0().map(|reason| Users::nobody(&reason))
+    }
+}
+
+impl std::fmt::Debug for Gate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Gate").finish_non_exhaustive()
+    }
+}
+
 /// Who has the passwords.
 #[derive(Debug, Clone)]
 pub(crate) enum Source {

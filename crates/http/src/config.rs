@@ -13,7 +13,7 @@ use ottla_config::{Row, Unserved};
 use ottla_security::Secret;
 use ottla_security::ssl::{ClientAuth, PrincipalMapper, SslConfig, SslError};
 
-use crate::admission::Users;
+use crate::admission::{Gate, Users};
 use crate::budget::Budget;
 use crate::hosts::Hosts;
 use crate::listener::Listener;
@@ -75,6 +75,7 @@ pub struct Sockets {
     pub(crate) listeners: Vec<(Vec<SocketAddr>, bool)>,
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) users: Option<Arc<Users>>,
+    pub(crate) gate: Option<Gate>,
     /// Whether clients in this process need a listener of their own.
     pub(crate) has_own: bool,
     pub(crate) hosts: Hosts,
@@ -111,6 +112,13 @@ impl Sockets {
         Self { users: Some(Arc::new(Users::nobody(reason))), ..self }
     }
 
+    /// As [`Self::for_nobody`], but only while the function returns a reason. It is called for each request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn closed_while(self, reason: impl Fn() -> Option<String> + Send + Sync + 'static) -> Self {
+        Self { gate: Some(Gate(Arc::new(reason))), ..self }
+    }
+
     /// What the server may use.
     #[must_use]
     pub fn budget(&self) -> &Arc<Budget> {
@@ -128,7 +136,7 @@ impl Sockets {
     /// password.
     #[must_use]
     pub fn with_own_clients(self) -> Self {
-        let has_own = self.tls.is_some() || self.users.is_some();
+        let has_own = self.tls.is_some() || self.users.is_some() || self.gate.is_some();
         Self { has_own, ..self }
     }
 }
@@ -141,6 +149,7 @@ impl From<Vec<SocketAddr>> for Sockets {
             tls: None,
             users: None,
             audit: AuditLog::default(),
+            gate: None,
             has_own: false,
             hosts: Hosts::default(),
             budget: Budget::whole_process(),
@@ -291,6 +300,7 @@ impl HttpConfig {
             tls,
             users: self.authentication.users()?.map(Arc::new),
             audit: self.audit.clone(),
+            gate: None,
             has_own: false,
             hosts: self.hosts.with(self.listeners().map(|listener| listener.host.clone())),
             budget: Budget::whole_process(),

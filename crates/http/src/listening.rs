@@ -12,7 +12,7 @@ use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::random;
 use ottla_security::Secret;
 
-use crate::admission::Users;
+use crate::admission::{Gate, Users};
 use crate::budget::Budget;
 use crate::caller::OWN_USER;
 use crate::config::Sockets;
@@ -66,6 +66,7 @@ pub(crate) struct Socket {
     pub(crate) bound: Bound,
     /// Who may send requests.
     pub(crate) users: Option<Arc<Users>>,
+    pub(crate) gate: Option<Gate>,
     listener: TcpListener,
     /// A connection that [`Listening::connected`] has seen.
     first: Option<(TcpStream, SocketAddr)>,
@@ -77,10 +78,10 @@ impl Listening {
     /// # Errors
     /// When an address cannot be bound.
     pub async fn bind(listen: impl Into<Sockets>) -> io::Result<Self> {
-        let Sockets { listeners, tls, users, has_own, hosts, budget, audit } = listen.into();
+        let Sockets { listeners, tls, users, gate, has_own, hosts, budget, audit } = listen.into();
         let mut sockets = Vec::new();
         for (addresses, is_secure) in &listeners {
-            sockets.push(Socket::bind(addresses, *is_secure, users.clone()).await?);
+            sockets.push(Socket { gate: gate.clone(), ..Socket::bind(addresses, *is_secure, users.clone()).await? });
         }
         let bound: Vec<Bound> = sockets.iter().map(|socket| socket.bound).collect();
         let first = *bound.first().ok_or(io::ErrorKind::AddrNotAvailable)?;
@@ -141,7 +142,13 @@ impl Socket {
             }
         }
         let listener = outcome?;
-        Ok(Self { bound: Bound { is_secure, address: listener.local_addr()? }, users, listener, first: None })
+        Ok(Self {
+            bound: Bound { is_secure, address: listener.local_addr()? },
+            users,
+            gate: None,
+            listener,
+            first: None,
+        })
     }
 
     async fn connected(&mut self) -> io::Result<()> {

@@ -26,7 +26,7 @@ use ottla_security::Transport;
 use ottla_security::http::HyperStream;
 use tokio::sync::oneshot;
 
-use crate::admission::{Admitted, Failure, Refused, Users, refusal};
+use crate::admission::{Admitted, Failure, Gate, Refused, Users, refusal};
 use crate::auditor::Auditor;
 use crate::bearer::Groups;
 use crate::body::BODIES;
@@ -106,6 +106,7 @@ pub struct HttpServer {
 struct Shared<H> {
     handler: Arc<H>,
     users: Option<Arc<Users>>,
+    gate: Option<Gate>,
     hosts: Hosts,
     /// The loopback names in the hosts file, which is read at the first request for an unknown host.
     aliases: OnceLock<Hosts>,
@@ -142,7 +143,8 @@ impl<H: Handler> Shared<H> {
         if let Some(reply) = self.handler.preflight(request) {
             return Err(reply);
         }
-        let Some(users) = &self.users else { return Ok(client.into()) };
+        let closed = self.gate.as_ref().and_then(Gate::users);
+        let Some(users) = closed.as_ref().or(self.users.as_deref()) else { return Ok(client.into()) };
         match users.admit(peer.to_canonical(), request.uri().path(), request.headers()).await {
             Ok(admitted) => Ok(admitted),
             Err(Refused { reply, failure }) => {
@@ -328,6 +330,7 @@ fn accept_all<H: Handler>(listening: Listening, handler: &Arc<H>) -> Vec<JoinHan
         let shared = Shared {
             handler,
             users,
+            gate: socket.gate.clone(),
             hosts: hosts.clone(),
             aliases: OnceLock::new(),
             is_guarded,

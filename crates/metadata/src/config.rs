@@ -20,6 +20,7 @@
 //! | [`of_listener`] | properties with the prefix of a listener |
 //! | [`document`] | `docs/reference/configuration.md` |
 //! | [`dynamic`], [`broker_change`] | the typed dynamic configuration of a broker; the check of its changes |
+//! | `effective` | the settings of each listener, from the file and the stored properties |
 //! | `migration` | the check of stored properties before a node replaces Apache Kafka |
 //! | [`group_change`] | the check of changed group properties |
 //! | [`remote_storage`] | rules between the remote storage properties of a topic |
@@ -38,6 +39,8 @@ mod defaults;
 pub mod describe;
 pub mod document;
 pub mod dynamic;
+#[doc(hidden)]
+pub mod effective;
 mod environment;
 #[doc(hidden)]
 pub mod extensions;

@@ -201,6 +201,21 @@ pub fn range(name: &str) -> Option<(i16, i16)> {
     Feature::named(name).map(|feature| (0, feature.max))
 }
 
+/// Describes each finalized level that this release does not support.
+#[doc(hidden)]
+pub fn unsupported<'f>(finalized: impl IntoIterator<Item = (&'f str, i16)>) -> Vec<String> {
+    let describe = |(name, level): (&str, i16)| {
+        let (min, max) = range(name).unwrap_or((0, 0));
+        let named = |level: i16| match name {
+            METADATA_VERSION => format!("{level} ({})", metadata_version_name(level)),
+            _ => level.to_string(),
+        };
+        (!(min..=max).contains(&level))
+            .then(|| format!("the cluster has {name} {level}, but Ottla supports {} to {}", named(min), named(max)))
+    };
+    finalized.into_iter().filter_map(describe).collect()
+}
+
 /// The features of a registration, with their ranges.
 pub fn registered() -> impl Iterator<Item = (&'static str, i16, i16)> {
     supported().chain([OTTLA_SUPPORTED])

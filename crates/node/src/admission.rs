@@ -5,6 +5,8 @@
 //! listener without a login, and only while no authorizer protects the cluster. Otherwise it answers 401, and names the
 //! way out.
 
+use std::sync::Arc;
+
 use ottla_broker::ServerContext;
 use ottla_broker::security::node_security::NodeSecurity;
 use ottla_console::{Access, Options};
@@ -37,13 +39,30 @@ pub(crate) fn guarded(
              required client certificates, or set {key}.authentication.method=BASIC without a user file"
         ),
         true => return sockets,
-        false => match refusal(config, &server.security, &listener.bind) {
-            Some(cause) => format!("{cause}: {}", users(config, key)),
-            None => return sockets,
-        },
+        false => return following_listeners(sockets, server, key, listener),
     };
-    tracing::warn!(event = "http_server_closed", listener = key, address = %listener.bind, "requests are rejected with 401 because {way_out}");
+    warn_of_closed(key, listener, &way_out);
     sockets.for_nobody(&way_out)
+}
+
+/// Keeps a server without users closed whenever the Kafka listeners admit no such client.
+fn following_listeners(sockets: Sockets, server: &ServerContext, key: &str, listener: &HttpListener) -> Sockets {
+    let (config, security, address) = (Arc::clone(&server.config), Arc::clone(&server.security), listener.bind.clone());
+    let remedy = users(&config, key);
+    let way_out = move || refusal(&config, &security, &address).map(|cause| format!("{cause}: {remedy}"));
+    // A running listener changes whom it admits only through `ssl.client.auth`, or by opening.
+    let can_change = server.config.authorizer_class_name.is_empty()
+        && (server.config.broker_listeners().any(|listener| listener.protocol == SecurityProtocol::Ssl)
+            || !server.security.closed_listeners().is_empty());
+    match way_out().inspect(|way_out| warn_of_closed(key, listener, way_out)) {
+        _ if can_change => sockets.closed_while(way_out),
+        Some(way_out) => sockets.for_nobody(&way_out),
+        None => sockets,
+    }
+}
+
+fn warn_of_closed(key: &str, listener: &HttpListener, way_out: &str) {
+    tracing::warn!(event = "http_server_closed", listener = key, address = %listener.bind, "requests are rejected with 401 because {way_out}");
 }
 
 /// Warns if remote browsers can use the permissions that `User:ANONYMOUS` has on a private listener.
@@ -102,20 +121,14 @@ fn refusal(config: &BrokerConfig, security: &NodeSecurity, address: &Address) ->
     if !config.authorizer_class_name.is_empty() {
         return Some("authorizer.class.name is set, but this server does not authenticate users");
     }
-    let mut open = config.broker_listeners().filter(|listener| admits_strangers_to(config, security, listener));
+    let mut open = config.broker_listeners().filter(|listener| security.admits_anonymous(&listener.name));
     let reaches_as_far = open.any(|listener| address.is_loopback() || !listener.bind.is_loopback());
     (!reaches_as_far).then_some("no Kafka listener accepts unauthenticated clients from that network")
 }
 
 /// Whether a client without a login and without a certificate reaches the node by Kafka's protocol.
 pub(crate) fn admits_strangers(config: &BrokerConfig, security: &NodeSecurity) -> bool {
-    config.broker_listeners().any(|listener| admits_strangers_to(config, security, listener))
-}
-
-/// A dynamic `ssl.client.auth` can restrict access to the HTTP servers, but does not open them.
-fn admits_strangers_to(config: &BrokerConfig, security: &NodeSecurity, listener: &Listener) -> bool {
-    authentication(config, listener) != ClientAuth::Required
-        && security.requires_certificates(&listener.name) != Some(true)
+    config.broker_listeners().any(|listener| security.admits_anonymous(&listener.name))
 }
 
 /// Whether the clients of a Kafka listener prove who they are, by a login or by a certificate.

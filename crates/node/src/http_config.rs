@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
 use ottla_env::net;
-use ottla_http::{HttpConfig, Sockets};
+use ottla_http::{HttpConfig, Listening, Sockets};
 use ottla_metadata::config::listeners::{Address, HttpListener};
 use ottla_metadata::config::settings::Setting;
 use ottla_metadata::config::{BrokerConfig, broker};
@@ -59,12 +59,38 @@ pub(crate) async fn sockets(
     let addresses = addresses(&listener.bind).await.with_context(|| format!("{key}: {}", listener.bind))?;
     let mut http = http.clone();
     anyhow::ensure!(
-        !http.authentication.is_bearer || users.status.token_verifiers().next().is_some(),
+        !http.authentication.is_bearer || users.status.may_verify_tokens(),
         "{key}.authentication.method: BEARER requires a broker listener with OAUTHBEARER"
     );
     http.audit = users.status.audit.clone();
     http.authentication.set_logins(Arc::clone(users) as _);
     http.at(addresses).with_context(|| key.to_owned())
+}
+
+/// The HTTP listeners that the operator has configured, with their properties.
+pub(crate) fn chosen(config: &BrokerConfig) -> impl Iterator<Item = (&'static str, &HttpListener)> {
+    let all = [
+        ("ottla.http.listener", config.ottla_http_listener.as_ref()),
+        (
+            "ottla.schema.registry.listener",
+            config.ottla_schema_registry_listener.as_ref().filter(|_| config.roles.broker),
+        ),
+        ("ottla.rest.listener", config.ottla_rest_listener.as_ref().filter(|_| config.roles.broker)),
+        ("ottla.sql.listener", config.ottla_sql_listener.as_ref().filter(|_| config.roles.broker)),
+    ];
+    all.into_iter().filter_map(|(key, listener)| Some((key, listener.filter(|_| !is_default(config, key))?)))
+}
+
+/// Reads the files of a server and binds its address, without serving it.
+pub(crate) async fn check(config: &BrokerConfig, key: &str, listener: &HttpListener) -> anyhow::Result<()> {
+    let mut http = http_config(config, key, listener)?;
+    // Only a running node can check the users of the cluster.
+    if http.authentication.needs_logins() || http.authentication.is_bearer {
+        http.authentication = HttpConfig::new(listener.bind.port).authentication;
+    }
+    let addresses = addresses(&listener.bind).await.with_context(|| format!("{key}: {}", listener.bind))?;
+    let sockets = http.at(addresses).with_context(|| key.to_owned())?;
+    Listening::bind(sockets).await.map(drop).with_context(|| format!("cannot start {key}"))
 }
 
 /// A server whose listener was bound. A node without a properties file starts also if the port is taken, without the

@@ -23,6 +23,7 @@ mod metrics;
 mod node;
 #[cfg(any(feature = "rest-proxy", feature = "sql"))]
 mod on_demand;
+mod preflight;
 mod remote_log;
 #[cfg(feature = "rest-proxy")]
 mod rest_proxy;
@@ -39,6 +40,8 @@ mod users;
 #[doc(hidden)]
 pub use connect::{CONNECT_CONFIG_TOPIC, ConnectHost, EmbeddedConnect};
 pub use node::Node;
+#[doc(hidden)]
+pub use preflight::Preflight;
 #[cfg(feature = "sql")]
 #[doc(hidden)]
 pub use sql::state_dir as sql_state_dir;

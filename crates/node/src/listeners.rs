@@ -42,7 +42,7 @@ pub(crate) fn describe(bound: &[BoundListener]) -> anyhow::Result<String> {
     Ok(described.join(", "))
 }
 
-async fn bind_one(listener: &Listener, receive_buffer: Option<usize>) -> anyhow::Result<BoundListener> {
+pub(crate) async fn bind_one(listener: &Listener, receive_buffer: Option<usize>) -> anyhow::Result<BoundListener> {
     let name = &listener.name;
     let port = listener.bind.port;
     let socket = if listener.bind.is_wildcard() {

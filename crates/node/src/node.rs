@@ -12,7 +12,6 @@ use ottla_broker::ServerContext;
 use ottla_broker::lifecycle::BoundListener;
 use ottla_broker::quota::ClientQuotas;
 use ottla_broker::security::authorizer::AllowAll;
-use ottla_broker::security::node_security::NodeSecurity;
 use ottla_broker::security::standard_authorizer::StandardAuthorizer;
 use ottla_broker::server_context::{Parts, SupportedFeature};
 use ottla_console::{Neighbour, Node as _, Servers};
@@ -107,7 +106,7 @@ impl Node {
         cargo_features::check(config)?;
         // Take the directory's lock before any port: clients must not find a second node on the same directory.
         let metadata_dir = LogDir::open(Path::new(&config.metadata_log_dir))?;
-        let security = NodeSecurity::new(config)?;
+        let security = task::blocking_here(|| stored_security::load(config))?;
         let control = ControlPlane::start().context("cannot start threads")?;
         let bound = listeners::bind(config, &control).await?;
         let mut listening = listeners::describe(&bound)?;
@@ -165,7 +164,7 @@ impl Node {
             controller.ended().await?;
             anyhow::bail!("the controller stopped before loading the metadata");
         }
-        if let Err(refusal) = stored_security::follow(&server, &loader) {
+        if let Err(refusal) = check_features(&loader).and_then(|()| stored_security::follow(&server, &loader)) {
             // The refusal is the error that the operator needs, even if the controller fails to stop.
             let _ = time::timeout(CONTROLLER_PATIENCE, controller.stop()).await;
             return Err(refusal);
@@ -357,6 +356,13 @@ fn within(bound: &[Bound], own_url: &str) -> Option<Neighbour> {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
     Some(Neighbour::within(Bound { address, ..*first }.to_string(), own_url.to_owned()))
+}
+
+/// The controller would reject the registration of this node without naming the feature.
+fn check_features(loader: &MetadataLoader) -> anyhow::Result<()> {
+    let unsupported = features::unsupported(loader.current().features.iter());
+    anyhow::ensure!(unsupported.is_empty(), "{}; `ottla migrate check` shows the remedy", unsupported.join("; "));
+    Ok(())
 }
 
 /// Creates the authorizer that `authorizer.class.name` names. It follows the metadata from the first record on.

@@ -219,14 +219,25 @@ impl Status {
 
     /// The broker listeners with OAUTHBEARER, with their verifiers. One that ignores groups is omitted if another reads
     /// them from the same issuer, because it would bypass ACLs that deny a group.
-    pub(crate) fn token_verifiers(&self) -> impl Iterator<Item = (&str, &TokenVerifier)> {
+    pub(crate) fn token_verifiers(&self) -> impl Iterator<Item = (&str, Arc<TokenVerifier>)> {
         let all =
             self.entrances.iter().filter_map(|(_, name, _)| Some((name.as_str(), self.security.token_verifier(name)?)));
         let (with_groups, mut others): (Vec<_>, Vec<_>) =
             all.partition(|(_, verifier)| verifier.groups_claim.is_some());
         let differ = |a: &TokenVerifier, b: &TokenVerifier| matches!((&a.policy.issuer, &b.policy.issuer), (Some(a), Some(b)) if a != b);
         others.retain(|(_, other)| with_groups.iter().all(|(_, verifier)| differ(verifier, other)));
+        // A closed listener may be the one that reads the groups.
+        if self.config.settings.iter().any(|(name, _)| name.ends_with("oauthbearer.groups.claim.name"))
+            && !self.security.closed_listeners().is_empty()
+        {
+            others.clear();
+        }
         with_groups.into_iter().chain(others)
+    }
+
+    /// Whether a listener has OAUTHBEARER, or may have it once it opens.
+    pub(crate) fn may_verify_tokens(&self) -> bool {
+        self.token_verifiers().next().is_some() || !self.security.closed_listeners().is_empty()
     }
 
     /// The address and the TLS configuration of a listener; `None` if a client in this process cannot use it.
@@ -285,6 +296,11 @@ impl Status {
                 Some(_) => (true, "serving"),
             };
             checks.push(Check { name: "broker", ok, detail: detail.to_owned() });
+        }
+        let closed = self.security.closed_listeners();
+        if !closed.is_empty() {
+            let detail = format!("cannot use their dynamic properties: {}", closed.join(", "));
+            checks.push(Check { name: "listeners", ok: false, detail });
         }
         if self.is_stopping.load(Ordering::Relaxed) {
             checks.push(Check { name: "node", ok: false, detail: "shutting down".to_owned() });

@@ -1,18 +1,22 @@
-//! Applies the dynamic TLS and SASL properties on nodes of every role, once they have loaded the metadata. A
-//! controller-only node also gets its connection limits here.
+//! Keeps TLS and SASL in step with the stored properties, on nodes of every role. A controller-only node also gets its
+//! connection limits here.
 //!
-//! The earlier values of the metadata log are skipped: they may name certificates and users that have been retired.
+//! ```text
+//!   before any listener opens     the end of the local metadata log
+//!   once the node has caught up   the current metadata; earlier values may name retired certificates and users
+//!   while it runs                 each change
+//! ```
 
 use std::sync::{Arc, Weak};
 
-use anyhow::bail;
 use ottla_broker::ServerContext;
-use ottla_metadata::config::dynamic::in_effect;
-use ottla_metadata::config::listeners::Listener;
-use ottla_metadata::config::{BrokerConfig, DynamicBrokerConfig, Layers, Settings, migration, stored};
+use ottla_broker::security::node_security::NodeSecurity;
+use ottla_controller::recovery::LocalMetadata;
+use ottla_metadata::config::effective::{EffectiveConfig, IGNORING};
+use ottla_metadata::config::listeners::SecurityProtocol;
+use ottla_metadata::config::{BrokerConfig, DynamicBrokerConfig, Layers, migration, stored};
 use ottla_metadata::image::{ConfigResource, MetadataImage};
 use ottla_metadata::{MetadataDelta, MetadataLoader, MetadataPublisher};
-use ottla_security::ssl::ClientAuth;
 
 /// The reference is weak, because the server owns the controller, which owns the loader and its publishers.
 #[derive(Debug)]
@@ -29,7 +33,7 @@ impl MetadataPublisher for Publisher {
         let config = &server.config;
         let own = [None, Some(config.node_id)].map(ConfigResource::broker);
         if own.iter().any(|resource| delta.configs().contains(resource)) {
-            server.security.reload(&settings(config, image));
+            server.security.follow(effective(config, image));
             if !config.roles.broker {
                 server.limit_connections(&DynamicBrokerConfig::resolve(config, &image.configs), None);
             }
@@ -37,39 +41,25 @@ impl MetadataPublisher for Publisher {
     }
 }
 
-/// Applies the stored properties and their later changes.
-///
-/// # Errors
-/// If the node must not start, because it could admit clients that the stored properties reject.
+/// Builds TLS and SASL from the file and the local metadata. This reads files.
+pub(crate) fn load(config: &BrokerConfig) -> anyhow::Result<Arc<NodeSecurity>> {
+    let security = NodeSecurity::new(config)?;
+    let of_file = EffectiveConfig::of_file(config);
+    for listener in config.listeners.iter().filter(|listener| of_file.ignores_stored(&listener.name)) {
+        tracing::warn!(listener = listener.name, "the listener ignores its dynamic properties, because of {IGNORING}");
+    }
+    // Only the connections between controllers and to them exist before the node has caught up.
+    let mut early = config.controller_listeners().map(|listener| listener.protocol).chain([config.controller_protocol]);
+    if early.any(|protocol| protocol != SecurityProtocol::Plaintext) {
+        start(config, &security, &LocalMetadata::read(config)?.image)?;
+    }
+    Ok(security)
+}
+
+/// Applies the current stored properties and their later changes.
 pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> anyhow::Result<()> {
     let (config, image) = (&server.config, loader.current());
-    migration::check(config, &image)?;
-    let settings = settings(config, &image);
-    // A listener keeps the values of the file if it cannot use the stored ones.
-    if migration::is_first_startup(config, &image)
-        && let Err(cause) = server.security.check(&settings)
-    {
-        bail!(
-            "node {} cannot use its dynamic TLS or SASL properties, and could admit other clients without them: \
-             {cause}. Correct this, or set the values that should apply in the properties file and delete all dynamic \
-             ones of that listener under Kafka with one `kafka-configs.sh --delete-config`",
-            config.node_id
-        );
-    }
-    server.security.reload(&settings);
-    let lacks_client_auth = |listener: &&Listener| {
-        let wanted = ClientAuth::of(settings.of_listener(&listener.name).get("ssl.client.auth").unwrap_or_default());
-        wanted == ClientAuth::Required && server.security.requires_certificates(&listener.name) == Some(false)
-    };
-    if let Some(Listener { name, .. }) = config.listeners.iter().find(lacks_client_auth) {
-        bail!(
-            "listener {name} cannot use its dynamic TLS properties, and would lose ssl.client.auth=required. Correct \
-             the cause that was logged as certificates_refused, or set ssl.client.auth=required and the current \
-             keystore and truststore in the properties file, with the prefix `listener.name.{}.`. Do not omit the \
-             truststore: the listener would trust the system's public certificate authorities",
-            name.to_ascii_lowercase()
-        );
-    }
+    start(config, &server.security, &image)?;
     if !config.roles.broker {
         // The limits so far are those of the last snapshot, which may have been deleted since.
         server.limit_connections(&DynamicBrokerConfig::resolve(config, &image.configs), None);
@@ -78,6 +68,12 @@ pub(crate) fn follow(server: &Arc<ServerContext>, loader: &MetadataLoader) -> an
     Ok(())
 }
 
-fn settings(config: &BrokerConfig, image: &MetadataImage) -> Settings {
-    in_effect(config, &Layers::of_broker(config, &image.configs))
+fn start(config: &BrokerConfig, security: &NodeSecurity, image: &MetadataImage) -> anyhow::Result<()> {
+    migration::check(config, image)?;
+    security.start_with(effective(config, image));
+    Ok(())
+}
+
+pub(crate) fn effective(config: &BrokerConfig, image: &MetadataImage) -> EffectiveConfig {
+    EffectiveConfig::new(config, &Layers::of_broker(config, &image.configs))
 }

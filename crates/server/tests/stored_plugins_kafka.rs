@@ -54,7 +54,7 @@ fn a_stored_principal_builder_must_be_deleted_before_ottla_replaces_kafka() {
         // The first refusal must not count as a startup of Ottla.
         for refusals in 1..=2 {
             let log = refused(&mut ours).await;
-            assert_eq!(log.matches(&format!("--entity-name 1 --delete-config {PROPERTY}")).count(), refusals, "{log}");
+            assert_eq!(log.matches(&format!("the dynamic `{PROPERTY}={CLASS}` differs")).count(), refusals, "{log}");
         }
 
         original.start().await.unwrap();

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_metadata::config::broker_change::{check_in_effect, check_rows};
 use ottla_metadata::config::client_metrics::patterns;
-use ottla_metadata::config::dynamic::in_effect;
+use ottla_metadata::config::effective::EffectiveConfig;
 use ottla_metadata::config::policy::Policy;
 use ottla_metadata::config::{Layers, extensions};
 use ottla_metadata::image::ConfigResourceType;
@@ -181,7 +181,7 @@ pub(super) fn check_broker(
     let checked = checked.and_then(|()| check_in_effect(config, &image.configs, per_broker, &new));
     checked.map_err(|cause| invalid(cause.to_string()))?;
     let layers = Layers::of_broker(config, &image.configs).with_dynamic(per_broker, &new);
-    cx.server.security.check(&in_effect(config, &layers)).map_err(invalid)
+    cx.server.security.check_change(EffectiveConfig::new(config, &layers)).map_err(invalid)
 }
 
 /// A controller does not know the paths of a broker's log directories, so its clients cannot cordon any.

@@ -31,14 +31,14 @@ use ottla_security::sasl::{Authenticated, Credentials, Mechanism, SaslError, Sas
 use crate::audit;
 use crate::context::{CloseReason, HandlerResult, RequestContext};
 use crate::dispatch::RAW_SASL_VERSION;
-use crate::security::node_security::{ListenerSasl, NodeSecurity};
+use crate::security::listener_security::ListenerSasl;
+use crate::security::node_security::NodeSecurity;
 use crate::security::sasl_session::{Exchange, Identity, SaslSession};
 use crate::security::{Authentication, Principal, groups};
 
 pub(crate) async fn handle(cx: &RequestContext) -> Result<HandlerResult, CloseReason> {
-    let listener = cx.server.security.listener(&cx.connection.listener.name);
-    let (Some(session), Some(sasl)) = (&cx.connection.sasl, listener.and_then(|listener| listener.sasl.as_ref()))
-    else {
+    let listener = cx.server.security.listener(&cx.connection.listener.name).ok_or(CloseReason::NotAuthenticated)?;
+    let (Some(session), Some(sasl)) = (&cx.connection.sasl, listener.sasl.as_ref()) else {
         return illegal_state(cx, "the listener does not use SASL; use security.protocol=PLAINTEXT or SSL");
     };
     match cx.api {
@@ -85,7 +85,7 @@ async fn handshake(
         let response = SaslHandshakeResponse { error_code: code.code(), mechanisms, ..Default::default() };
         return cx.answer(&response).map(HandlerResult::last);
     };
-    let kerberos = if mechanism == Mechanism::Gssapi { sasl.kerberos.read().clone() } else { None };
+    let kerberos = if mechanism == Mechanism::Gssapi { sasl.kerberos.clone() } else { None };
     let server = kerberos.map_or_else(|| SaslServer::new(mechanism), |service| SaslServer::kerberos(&service));
     session.begin(Exchange { server, is_raw: cx.version == 0 && current.is_none(), user: None });
     cx.answer(&SaslHandshakeResponse { mechanisms, ..SaslHandshakeResponse::default() })
@@ -241,8 +241,7 @@ struct KnownUsers<'a> {
 impl Credentials for KnownUsers<'_> {
     fn is_password(&self, user: &str, password: &Secret) -> bool {
         // Compare with something for an unknown user too, so that it takes as long.
-        let users = self.sasl.users.read();
-        let expected = users.get(user);
+        let expected = self.sasl.users.get(user);
         let matches = *password == *expected.unwrap_or(&Secret::default());
         if expected.is_some() {
             let _ = self.user.set(user.to_owned());
@@ -267,7 +266,7 @@ impl Credentials for KnownUsers<'_> {
     }
 
     fn bearer(&self, token: &str) -> Result<TokenIdentity, TokenError> {
-        let (identity, groups) = self.sasl.bearer.as_ref().ok_or(TokenError::UnknownKey)?.0.verify(token)?;
+        let (identity, groups) = self.sasl.bearer.as_ref().ok_or(TokenError::UnknownKey)?.verifier.verify(token)?;
         let _ = self.groups.set(groups);
         Ok(identity)
     }

@@ -43,9 +43,9 @@ use crate::broker::Broker;
 use crate::context::{CloseReason, ConnectionInfo, HandlerResult, Response};
 use crate::dispatch::{self, Request};
 use crate::request_times::Stopwatch;
+use crate::security::Authentication;
 use crate::security::node_security::HANDSHAKE_TIMEOUT;
 use crate::security::sasl_session::Identity;
-use crate::security::{Authentication, Principal};
 use crate::server_context::ServerContext;
 
 /// Largest frame that is copied out of the read buffer.
@@ -155,19 +155,14 @@ pub(super) async fn serve(
     }
 }
 
-/// Does the TLS handshake if the listener has TLS. Returns `None` if it fails.
+/// Does the TLS handshake if the listener has TLS. Returns `None` if it fails, or if the listener is closed.
 async fn secure(
     stream: TcpStream,
     peer: SocketAddr,
     listener: Arc<Listener>,
     server: &ServerContext,
 ) -> Option<(Transport, ConnectionInfo)> {
-    let Some(security) = server.security.listener(&listener.name) else {
-        let (principal, authentication) = (Principal::anonymous(), Authentication::None);
-        let (software, stream_ended) = (OnceLock::new(), Arc::default());
-        let info = ConnectionInfo { peer, listener, principal, authentication, software, sasl: None, stream_ended };
-        return Some((Transport::from(stream), info));
-    };
+    let security = server.security.listener(&listener.name)?;
     match security.accept(stream).await {
         Ok((transport, principal, authentication)) => {
             if authentication != Authentication::None {

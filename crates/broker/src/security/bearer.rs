@@ -1,9 +1,10 @@
 //! OAUTHBEARER on a listener: which tokens of an identity provider are accepted (KIP-768).
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_env::supervisor;
+use ottla_env::task::AbortOnDrop;
 use ottla_metadata::config::Settings;
 use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::jaas::JaasConfig;
@@ -11,18 +12,21 @@ use ottla_security::sasl::jwt::TokenPolicy;
 use ottla_security::sasl::provider_keys::ProviderKeys;
 use ottla_security::sasl::token_source::TokenSource;
 use ottla_security::sasl::token_verifier::TokenVerifier;
-use ottla_security::ssl::SslConfig;
 use ottla_security::{Secret, TlsClientConfig};
 
 use super::logins::optional_jaas;
 use super::node_security::Cause;
+use super::tls::ssl_config;
 
 const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const TOKENS: &str = "sasl.oauthbearer.token.endpoint.url";
 
 /// Checks the OAUTHBEARER tokens that clients of a listener send.
 #[derive(Debug)]
-pub(crate) struct BearerTokens(pub(crate) TokenVerifier);
+pub(crate) struct BearerTokens {
+    pub(crate) verifier: Arc<TokenVerifier>,
+    fetching: OnceLock<AbortOnDrop>,
+}
 
 /// The value of a property for OAUTHBEARER on a listener, with the prefix of the mechanism or without it.
 fn value<'s>(settings: &'s Settings, listener: &str, name: &str) -> Option<&'s str> {
@@ -36,8 +40,7 @@ fn ssl(settings: &Settings, listener: &str, url: &str) -> Result<Option<Arc<TlsC
     if !url.starts_with("https:") {
         return Ok(None);
     }
-    let of_listener = settings.of_listener(listener);
-    let ssl = SslConfig::read(|name| of_listener.or_default(name).map(str::to_owned));
+    let ssl = ssl_config(settings, listener);
     Ok(Some(ssl.client_of_provider(optional_jaas(settings, listener, Mechanism::OAuthBearer)?.as_ref())?))
 }
 
@@ -59,7 +62,7 @@ impl BearerTokens {
         let issuer = expected("sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.allow.unverified.issuer")?;
         let retry =
             ("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms");
-        Ok(Self(TokenVerifier {
+        let verifier = Arc::new(TokenVerifier {
             groups_claim: text(super::groups::CLAIM).map(str::to_owned),
             policy: TokenPolicy {
                 audiences: audiences
@@ -78,12 +81,14 @@ impl BearerTokens {
                 millis("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
                 (millis(retry.0), millis(retry.1)),
             )),
-        }))
+        });
+        Ok(Self { verifier, fetching: OnceLock::new() })
     }
 
-    /// Fetches the keys, and renews them.
+    /// Fetches the keys, and renews them until this is dropped.
     pub(super) fn start(&self, listener: &str) {
-        supervisor::spawn("jwks", self.0.fetch_keys(listener.to_owned()));
+        let fetch = || supervisor::spawn("jwks", self.verifier.fetch_keys(listener.to_owned())).abort_on_drop();
+        self.fetching.get_or_init(fetch);
     }
 }
 

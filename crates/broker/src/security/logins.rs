@@ -39,8 +39,17 @@ pub(super) fn optional_jaas(
         let property = jaas_property(listener, mechanism);
         return JaasConfig::parse(text).map(Some).map_err(|error| Cause::Jaas { property, error });
     }
-    let sections = [&*format!("{}.KafkaServer", listener.to_ascii_lowercase()), "KafkaServer"];
-    login_file::module(&sections, mechanism).map_err(Cause::Sasl)
+    let modules = file_modules(listener).map_err(Cause::Sasl)?;
+    Ok(modules.into_iter().find(|module| module.simple_module() == mechanism.login_module()))
+}
+
+/// The login modules of a listener in the JAAS file.
+///
+/// # Errors
+/// If the file cannot be read or parsed.
+#[doc(hidden)]
+pub fn file_modules(listener: &str) -> Result<Vec<JaasConfig>, String> {
+    login_file::modules(&[&format!("{}.KafkaServer", listener.to_ascii_lowercase()), "KafkaServer"])
 }
 
 fn jaas(settings: &Settings, listener: &str, mechanism: Mechanism) -> Result<JaasConfig, Cause> {
@@ -48,15 +57,15 @@ fn jaas(settings: &Settings, listener: &str, mechanism: Mechanism) -> Result<Jaa
         let property = jaas_property(listener, mechanism);
         let hint =
             if mechanism == Mechanism::Gssapi { " (GSSAPI is the default of `sasl.enabled.mechanisms`)" } else { "" };
-        Cause::Sasl(format!("`{property}` is not set{hint}"))
+        let file = match login_file::path() {
+            Some(path) => format!("{path} has no {} for this listener", mechanism.login_module()),
+            None => "KAFKA_OPTS names no JAAS file with -Djava.security.auth.login.config".to_owned(),
+        };
+        Cause::Sasl(format!("`{property}` is not set{hint}, and {file}"))
     })
 }
 
-/// The text of the property with the users of PLAIN.
-pub(super) fn plain_module<'s>(settings: &'s Settings, listener: &str) -> Option<&'s str> {
-    settings.of_listener(listener).of_mechanism(Mechanism::Plain.name(), "sasl.jaas.config")
-}
-
+/// The users of PLAIN. As in Kafka, all modules of a JAAS file count, and the first one with a user has the password.
 pub(super) fn plain_users(
     settings: &Settings,
     listener: &str,
@@ -65,8 +74,13 @@ pub(super) fn plain_users(
     if !mechanisms.contains(&Mechanism::Plain) {
         return Ok(BTreeMap::new());
     }
-    let jaas = jaas(settings, listener, Mechanism::Plain)?;
-    Ok(jaas.users().map(|(user, password)| (user.to_owned(), password.clone())).collect())
+    let mut modules = vec![jaas(settings, listener, Mechanism::Plain)?];
+    if settings.of_listener(listener).of_mechanism(Mechanism::Plain.name(), "sasl.jaas.config").is_none() {
+        modules = file_modules(listener).map_err(Cause::Sasl)?;
+        modules.retain(|module| module.simple_module() == Mechanism::Plain.login_module());
+    }
+    let users = modules.iter().rev().flat_map(JaasConfig::users);
+    Ok(users.map(|(user, password)| (user.to_owned(), password.clone())).collect())
 }
 
 /// Reads the keytab of a listener; `None` if it has no GSSAPI.
@@ -94,9 +108,14 @@ fn ticket_settings(settings: &Settings, listener: &str) -> Result<TicketSettings
     Ok(TicketSettings::read(login, |name| of_kerberos(settings, listener, name))?)
 }
 
+/// The mechanism with which this node logs in to others on a listener.
+pub(super) fn own_mechanism(settings: &Settings, listener: &str, property: &str) -> Result<Mechanism, Cause> {
+    mechanism(settings.of_listener(listener).or_default(property).unwrap_or_default().trim())
+}
+
 /// How this node logs in to others on a listener. `property` names the mechanism.
 pub(super) fn login(settings: &Settings, listener: &str, property: &str) -> Result<LoginSource, Cause> {
-    let mechanism = mechanism(settings.of_listener(listener).or_default(property).unwrap_or_default().trim())?;
+    let mechanism = own_mechanism(settings, listener, property)?;
     let missing = || {
         Cause::Sasl(format!(
             "the {mechanism} login module requires `username` and `password`: this node uses them to authenticate to other nodes"

@@ -1,43 +1,44 @@
 //! TLS and SASL of this node: on its listeners, and on its connections to other nodes.
 //!
 //! ```text
-//!   settings ── listener.name.<name>.ssl.*   ──> ListenerSecurity ── accept ──> Transport, principal
-//!            └─ listener.name.<name>.sasl.*  ──> ClientSecurity   ── connect to brokers, to controllers
+//!   file + stored properties ──> EffectiveConfig ──> State ─┬─> ListenerSecurity ── accept ──> Transport, principal
+//!                                                           └─> ClientSecurity   ── connect to brokers, to controllers
 //! ```
 //!
-//! Certificates are read again when a dynamic configuration changes, and when their files do; users and passwords when
-//! a dynamic configuration changes. Open connections keep theirs.
+//! The state follows the stored properties and the files of the stores. Open connections keep their identity.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use ottla_env::log_limit::LogLimit;
-use ottla_env::net::TcpStream;
 use ottla_env::{random, task, time};
-use ottla_metadata::config::listeners::{Listener, SecurityProtocol};
+use ottla_metadata::config::effective::{EffectiveConfig, IGNORING};
+use ottla_metadata::config::listeners::SecurityProtocol;
 use ottla_metadata::config::{BrokerConfig, Settings};
-use ottla_security::sasl::Mechanism;
 use ottla_security::sasl::jaas::JaasError;
-use ottla_security::sasl::kerberos::{InvalidLogin, KerberosService};
+use ottla_security::sasl::kerberos::InvalidLogin;
 use ottla_security::sasl::token_verifier::TokenVerifier;
 use ottla_security::ssl::principal::InvalidRule;
-use ottla_security::ssl::{PrincipalMapper, SslError};
-use ottla_security::{ClientSecurity, Secret, TlsClientConfig, Transport};
-use parking_lot::{Mutex, RwLock};
+use ottla_security::ssl::reloadable::ClientStores;
+use ottla_security::ssl::{SslConfig, SslError};
+use ottla_security::{ClientSecurity, TlsClientConfig};
+use parking_lot::Mutex;
 
-use super::bearer::BearerTokens;
-use super::logins::{kerberos, login, mechanism, plain_module, plain_users};
-use super::reloading::ReloadingSsl;
+pub(crate) use super::listener_security::HANDSHAKE_TIMEOUT;
+use super::listener_security::ListenerSecurity;
+use super::reloading::{Phase, Reloading};
+use super::state::{Incoming, Outgoing, State};
+use super::tls::{self, TlsInputs};
 use super::token_credentials::TokenCredentials;
-use super::{Authentication, Principal};
+#[doc(hidden)]
+pub use super::{logins::file_modules, tls::ssl_config};
 use crate::counters::Counters;
 
-/// Longest TLS handshake, and longest time until a client has authenticated with SASL.
-pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval at which files of certificates are compared with those in use.
+/// Interval at which files of certificates are compared with those in use, and failures are retried.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The security of a listener cannot be set up.
@@ -45,7 +46,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 #[error("listener {listener}: {cause}")]
 pub struct SecurityError {
     listener: String,
-    cause: Cause,
+    cause: String,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -62,42 +63,24 @@ pub(super) enum Cause {
     Sasl(String),
 }
 
-/// TLS and SASL of one listener.
-#[derive(Debug)]
-pub(crate) struct ListenerSecurity {
-    ssl: Option<(Arc<ReloadingSsl>, PrincipalMapper)>,
-    pub(crate) sasl: Option<ListenerSasl>,
-}
-
-/// SASL of one listener.
-#[derive(Debug)]
-pub(crate) struct ListenerSasl {
-    pub(crate) mechanisms: Vec<Mechanism>,
-    /// Users of PLAIN with their passwords.
-    pub(crate) users: RwLock<BTreeMap<String, Secret>>,
-    /// `connections.max.reauth.ms` by mechanism; 0 for no limit.
-    pub(crate) max_reauth_ms: BTreeMap<Mechanism, i64>,
-    /// Verifies the tokens of OAUTHBEARER.
-    pub(crate) bearer: Option<BearerTokens>,
-    /// Accepts the tickets of GSSAPI.
-    pub(crate) kerberos: RwLock<Option<Arc<KerberosService>>>,
-}
-
-/// How this node authenticates to others on a listener.
-#[derive(Debug)]
-struct OwnLogin {
-    client: Arc<ClientSecurity>,
-    listener: String,
-    /// The property that names the mechanism.
-    mechanism: &'static str,
+/// TLS of the clients in this node that connect to one of its listeners.
+#[derive(Debug, Default)]
+struct Within {
+    config: Option<Arc<TlsClientConfig>>,
+    /// Shared by all values of `config`, because the clients of HTTP users keep theirs through a reload.
+    stores: ClientStores,
 }
 
 /// TLS and SASL of the node, on its listeners and on its connections to other nodes.
 #[derive(Debug)]
 pub struct NodeSecurity {
-    listeners: BTreeMap<String, ListenerSecurity>,
-    reloading: Vec<Arc<ReloadingSsl>>,
-    logins: Vec<OwnLogin>,
+    state: ArcSwap<State>,
+    /// Held while the next state is built and put into use.
+    updating: Mutex<()>,
+    within: BTreeMap<String, Mutex<Within>>,
+    /// One for each of `State::clients`.
+    clients: Vec<Arc<ClientSecurity>>,
+    fetches_keys: AtomicBool,
     /// For connections to other brokers; `None` for PLAINTEXT.
     pub inter_broker: Option<Arc<ClientSecurity>>,
     /// For connections to controllers; `None` for PLAINTEXT.
@@ -108,8 +91,6 @@ pub struct NodeSecurity {
     pub(crate) server_secret: [u8; 32],
     /// Log lines about failed authentications.
     pub(crate) failures: LogLimit,
-    /// The settings in effect, to read the files again.
-    settings: Mutex<Option<Settings>>,
 }
 
 impl Default for NodeSecurity {
@@ -118,180 +99,206 @@ impl Default for NodeSecurity {
         let mut server_secret = [0; 32];
         random::fill(&mut server_secret);
         Self {
-            listeners: BTreeMap::new(),
-            reloading: Vec::new(),
-            logins: Vec::new(),
+            state: ArcSwap::default(),
+            updating: Mutex::default(),
+            within: BTreeMap::new(),
+            clients: Vec::new(),
+            fetches_keys: AtomicBool::new(false),
             inter_broker: None,
             controller: None,
             tokens: TokenCredentials::default(),
             server_secret,
             failures: LogLimit::default(),
-            settings: Mutex::new(None),
         }
     }
 }
 
 impl NodeSecurity {
+    /// Reads the stores and login modules that the properties file names for all listeners.
+    ///
+    /// # Errors
+    /// [`SecurityError`] with a sentence for the operator.
+    pub fn new(config: &BrokerConfig) -> Result<Arc<Self>, SecurityError> {
+        let mut security = Self { tokens: TokenCredentials::read(&config.settings), ..Self::default() };
+        let mut empty = State::default();
+        for listener in &config.listeners {
+            empty.listeners.insert(listener.name.clone(), Incoming::new(listener.protocol));
+            if has_ssl(listener.protocol) {
+                security.within.insert(listener.name.clone(), Mutex::default());
+                tls::warn_of_differences(&config.settings, &listener.name, has_sasl(listener.protocol));
+            }
+        }
+        let mut connect = |listener: &str, protocol, mechanism| {
+            (protocol != SecurityProtocol::Plaintext).then(|| {
+                empty.clients.push(Outgoing::new(listener, protocol, mechanism));
+                Arc::new(ClientSecurity::default())
+            })
+        };
+        let between_brokers = config.broker_listeners().find(|own| own.name == config.inter_broker_listener_name);
+        security.inter_broker =
+            between_brokers.and_then(|own| connect(&own.name, own.protocol, "sasl.mechanism.inter.broker.protocol"));
+        let to_controllers = config.controller_listener_names.first();
+        security.controller = to_controllers
+            .and_then(|name| connect(name, config.controller_protocol, "sasl.mechanism.controller.protocol"));
+        security.clients = security.inter_broker.iter().chain(&security.controller).cloned().collect();
+        let state = empty.next(EffectiveConfig::of_file(config), Phase::Startup);
+        if let Some((listener, cause)) = state.failures().next() {
+            return Err(SecurityError { listener: listener.to_owned(), cause: cause.to_owned() });
+        }
+        security.activate(state, &empty);
+        for listener in config.listeners.iter().map(|listener| &listener.name).filter(|_| security.reads_groups()) {
+            if security.token_verifier(listener).is_some_and(|tokens| tokens.groups_claim.is_none()) {
+                tracing::warn!(
+                    event = "group_acls_ignored",
+                    listener,
+                    property = super::groups::CLAIM,
+                    "this listener ignores ACLs for groups, because the property is set only for others"
+                );
+            }
+        }
+        Ok(Arc::new(security))
+    }
+
+    /// Uses the configuration of a starting node. A listener that cannot use it is closed until a retry succeeds.
+    #[doc(hidden)]
+    pub fn start_with(&self, config: EffectiveConfig) {
+        self.update(Phase::Startup, |_| config);
+    }
+
+    /// What [`Self::start_with`] could not use: the listener and the cause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failures_with(&self, config: EffectiveConfig) -> BTreeMap<String, String> {
+        let next = self.state.load().next(config, Phase::Startup);
+        let failures = Vec::from_iter(next.failures());
+        failures.into_iter().rev().map(|(listener, cause)| (listener.to_owned(), cause.to_owned())).collect()
+    }
+
+    /// Uses a changed configuration for later connections. What cannot be used keeps its previous value.
+    #[doc(hidden)]
+    pub fn follow(&self, config: EffectiveConfig) {
+        self.update(Phase::Running, |_| config);
+    }
+
+    /// Reads the properties and stores of all listeners again, and uses what changed for later connections.
+    pub fn reload(&self, settings: &Settings) {
+        self.update(Phase::Running, |config| config.clone().with_settings(settings.clone()));
+    }
+
+    /// Whether the changed settings of this node are usable: the stores can be read, the certificates have the same
+    /// names, and the login modules have users.
+    ///
+    /// # Errors
+    /// A sentence for the operator.
+    pub fn check(&self, settings: &Settings) -> Result<(), String> {
+        self.check_change(self.state.load().config.clone().with_settings(settings.clone()))
+    }
+
+    /// Whether [`Self::follow`] would apply everything that has changed.
+    pub(crate) fn check_change(&self, config: EffectiveConfig) -> Result<(), String> {
+        let before = self.state.load_full();
+        before.next(config, Phase::Running).refusal(&before).map_or(Ok(()), Err)
+    }
+
+    fn update(&self, phase: Phase, config: impl FnOnce(&EffectiveConfig) -> EffectiveConfig) {
+        let _updating = self.updating.lock();
+        let before = self.state.load_full();
+        let next = before.next(config(&before.config), phase);
+        log_changes(&next, &before);
+        self.activate(next, &before);
+    }
+
+    /// Puts a state into use.
+    fn activate(&self, state: State, before: &State) {
+        for (client, (new, old)) in self.clients.iter().zip(state.clients.iter().zip(&before.clients)) {
+            let is_closed = new.tls.value.is_none() && old.tls.value.is_some();
+            let trusting_nobody =
+                || is_closed.then(SslConfig::client_of_no_server).map(|tls| tls.expect("no file is read"));
+            if let Some(tls) = new.tls.replacement(&old.tls).map(|tls| Arc::clone(&tls.side)).or_else(trusting_nobody) {
+                client.replace_ssl(tls);
+            }
+            if new.login.replacement(&old.login).is_some()
+                && new.read_login(&state.config).is_ok_and(|login| client.replace_login(login))
+                && old.login.value.is_some()
+            {
+                tracing::info!(
+                    event = "login_changed",
+                    listener = new.listener,
+                    "new connections to other nodes use the updated login module"
+                );
+            }
+        }
+        for ((name, new), old) in state.listeners.iter().zip(before.listeners.values()) {
+            if let Some((tls, within)) = new.tls.replacement(&old.tls).zip(self.within.get(name)) {
+                let (has_sasl, stores) = (has_sasl(new.protocol), within.lock().stores.clone());
+                let is_usable = has_sasl || !tls.requires_certificates();
+                // If the files have changed again, the next reload replaces this configuration.
+                if let Ok(config) = is_usable.then(|| tls.config.reload_client_within(has_sasl, &stores)).transpose() {
+                    within.lock().config = config;
+                }
+            }
+        }
+        self.state.store(Arc::new(state));
+        if self.fetches_keys.load(Ordering::SeqCst) {
+            self.fetch_keys();
+        }
+    }
+
+    /// TLS and SASL for a new connection; `None` while the listener is closed.
+    pub(crate) fn listener(&self, name: &str) -> Option<ListenerSecurity> {
+        self.state.load().listeners.get(name).map_or(Some(ListenerSecurity::default()), |listener| listener.open().ok())
+    }
+
+    /// The listeners that accept no connections, because they cannot use their dynamic properties.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn closed_listeners(&self) -> Vec<String> {
+        let state = self.state.load();
+        state.listeners.iter().filter(|(_, listener)| listener.open().is_err()).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Whether a listener currently admits clients without a login and without a certificate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn admits_anonymous(&self, listener: &str) -> bool {
+        self.listener(listener)
+            .is_some_and(|open| open.sasl.is_none() && open.tls.is_none_or(|tls| !tls.requires_certificates()))
+    }
+
     /// Names of the SASL mechanisms of a listener.
     #[must_use]
     pub fn mechanisms(&self, listener: &str) -> Vec<&'static str> {
-        let sasl = self.listeners.get(listener).and_then(|listener| listener.sasl.as_ref());
+        let sasl = self.listener(listener).and_then(|listener| listener.sasl);
         sasl.map_or_else(Vec::new, |sasl| sasl.mechanisms.iter().map(|mechanism| mechanism.name()).collect())
     }
 
-    /// The verifier of a listener with OAUTHBEARER.
+    /// The verifier of an open listener with OAUTHBEARER.
     #[doc(hidden)]
     #[must_use]
-    pub fn token_verifier(&self, listener: &str) -> Option<&TokenVerifier> {
-        Some(&self.listeners.get(listener)?.sasl.as_ref()?.bearer.as_ref()?.0)
+    pub fn token_verifier(&self, listener: &str) -> Option<Arc<TokenVerifier>> {
+        Some(Arc::clone(&self.listener(listener)?.sasl?.bearer.as_ref()?.verifier))
+    }
+
+    fn any_verifier(&self, matches: impl Fn(&TokenVerifier) -> bool) -> bool {
+        self.state.load().listeners.keys().filter_map(|name| self.token_verifier(name)).any(|tokens| matches(&tokens))
     }
 
     /// Whether a listener rejects all tokens, because it has no keys of its identity provider.
     pub(crate) fn lacks_provider_keys(&self) -> bool {
-        self.listeners
-            .keys()
-            .filter_map(|name| self.token_verifier(name))
-            .any(|tokens| tokens.keys.current().is_empty())
+        self.any_verifier(|tokens| tokens.keys.current().is_empty())
     }
 
     /// Whether any listener reads the groups of tokens.
     pub(crate) fn reads_groups(&self) -> bool {
-        self.listeners.keys().filter_map(|name| self.token_verifier(name)).any(|tokens| tokens.groups_claim.is_some())
+        self.any_verifier(|tokens| tokens.groups_claim.is_some())
     }
 
     /// TLS of a client in this node that connects to one of its listeners; `None` if the listener has no TLS, or wants
     /// a certificate as the identity of its clients.
     #[must_use]
     pub fn client_within(&self, listener: &str) -> Option<Arc<TlsClientConfig>> {
-        self.listeners.get(listener)?.ssl.as_ref()?.0.client_within()
-    }
-
-    /// Whether a listener currently requires client certificates; `None` if it has no TLS.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn requires_certificates(&self, listener: &str) -> Option<bool> {
-        Some(self.listeners.get(listener)?.ssl.as_ref()?.0.requires_certificates())
-    }
-
-    /// Reads the stores and login modules of all listeners.
-    ///
-    /// # Errors
-    /// [`SecurityError`] with a sentence for the operator.
-    pub fn new(config: &BrokerConfig) -> Result<Arc<Self>, SecurityError> {
-        let settings = &config.settings;
-        let mut security = Self {
-            tokens: TokenCredentials::read(settings),
-            settings: Mutex::new(Some(Settings::clone(settings))),
-            ..Self::default()
-        };
-        for listener in &config.listeners {
-            let named = |cause| SecurityError { listener: listener.name.clone(), cause };
-            let ssl = match has_ssl(listener.protocol) {
-                true => Some(security.serve_ssl(settings, listener).map_err(named)?),
-                false => None,
-            };
-            let sasl = match has_sasl(listener.protocol) {
-                true => Some(ListenerSasl::read(settings, &listener.name).map_err(named)?),
-                false => None,
-            };
-            security.listeners.insert(listener.name.clone(), ListenerSecurity { ssl, sasl });
-        }
-        if config.roles.broker {
-            let name = &config.inter_broker_listener_name;
-            let protocol = config.listeners.iter().find(|listener| listener.name == *name).map(|l| l.protocol);
-            let protocol = protocol.unwrap_or(SecurityProtocol::Plaintext);
-            let mechanism = "sasl.mechanism.inter.broker.protocol";
-            let client = security.connect(settings, name, protocol, mechanism);
-            security.inter_broker = client.map_err(|cause| SecurityError { listener: name.clone(), cause })?;
-        }
-        if let Some(name) = config.controller_listener_names.first() {
-            let mechanism = "sasl.mechanism.controller.protocol";
-            let client = security.connect(settings, name, config.controller_protocol, mechanism);
-            security.controller = client.map_err(|cause| SecurityError { listener: name.clone(), cause })?;
-        }
-        let ignores_groups =
-            |name: &&String| security.token_verifier(name).is_some_and(|tokens| tokens.groups_claim.is_none());
-        for listener in security.listeners.keys().filter(|_| security.reads_groups()).filter(ignores_groups) {
-            tracing::warn!(
-                event = "group_acls_ignored",
-                listener,
-                property = super::groups::CLAIM,
-                "this listener ignores ACLs for groups, because the property is set only for others"
-            );
-        }
-        Ok(Arc::new(security))
-    }
-
-    fn serve_ssl(
-        &mut self,
-        settings: &Settings,
-        listener: &Listener,
-    ) -> Result<(Arc<ReloadingSsl>, PrincipalMapper), Cause> {
-        let rules = settings.of_listener(&listener.name).get("ssl.principal.mapping.rules").unwrap_or_default();
-        let mapper = PrincipalMapper::parse(rules)?;
-        let ssl = ReloadingSsl::server(&listener.name, settings, has_sasl(listener.protocol))?;
-        self.reloading.push(Arc::clone(&ssl));
-        Ok((ssl, mapper))
-    }
-
-    /// How this node connects to others on a listener; `None` for PLAINTEXT. As in Kafka, it uses the stores and the
-    /// login module of the listener itself.
-    fn connect(
-        &mut self,
-        settings: &Settings,
-        listener: &str,
-        protocol: SecurityProtocol,
-        mechanism: &'static str,
-    ) -> Result<Option<Arc<ClientSecurity>>, Cause> {
-        if protocol == SecurityProtocol::Plaintext {
-            return Ok(None);
-        }
-        let login = match has_sasl(protocol) {
-            true => Some(login(settings, listener, mechanism)?),
-            false => None,
-        };
-        let client = match has_ssl(protocol) {
-            true => {
-                let (ssl, client) = ReloadingSsl::client(listener, settings, login)?;
-                self.reloading.push(ssl);
-                client
-            }
-            false => Arc::new(ClientSecurity::new(None, login)),
-        };
-        if has_sasl(protocol) {
-            self.logins.push(OwnLogin { client: Arc::clone(&client), listener: listener.to_owned(), mechanism });
-        }
-        Ok(Some(client))
-    }
-
-    pub(crate) fn listener(&self, name: &str) -> Option<&ListenerSecurity> {
-        self.listeners.get(name)
-    }
-
-    /// Reads the properties and stores of all listeners again, and uses what changed for later connections.
-    pub fn reload(&self, settings: &Settings) {
-        self.reloading.iter().for_each(|ssl| ssl.reload(settings));
-        for (listener, security) in &self.listeners {
-            let Some(sasl) = &security.sasl else { continue };
-            let users = plain_users(settings, listener, &sasl.mechanisms).map(|users| *sasl.users.write() = users);
-            let service =
-                kerberos(settings, listener, &sasl.mechanisms).map(|service| *sasl.kerberos.write() = service);
-            for cause in [users, service].into_iter().filter_map(Result::err) {
-                tracing::error!(listener, %cause, "the updated login module cannot be used; the previous one stays in effect");
-            }
-        }
-        for OwnLogin { client, listener, mechanism } in &self.logins {
-            if let Ok(login) = login(settings, listener, mechanism)
-                && client.replace_login(login)
-            {
-                tracing::info!(
-                    event = "login_changed",
-                    listener,
-                    "new connections to other nodes use the updated login module"
-                );
-            }
-        }
-        *self.settings.lock() = Some(settings.clone());
+        self.listener(listener)?;
+        self.within.get(listener)?.lock().config.clone()
     }
 
     /// Counts a failed authentication and logs it, a few each second. `cause` has no secrets.
@@ -309,106 +316,82 @@ impl NodeSecurity {
         }
     }
 
-    /// Whether the changed settings of this node are usable: the stores can be read, the certificates have the same
-    /// names, and the login modules have users.
-    ///
-    /// # Errors
-    /// A sentence for the operator.
-    pub fn check(&self, settings: &Settings) -> Result<(), String> {
-        self.reloading.iter().try_for_each(|ssl| ssl.check(settings))?;
-        let current = self.settings.lock().clone();
-        for (listener, security) in &self.listeners {
-            let mechanisms = security.sasl.as_ref().map_or(&[][..], |sasl| &sasl.mechanisms);
-            let named = |cause| format!("listener {listener}: {cause}");
-            kerberos(settings, listener, mechanisms).map_err(named)?;
-            // A malformed module that is already stored must not block the changes of other properties.
-            if current
-                .as_ref()
-                .is_none_or(|current| plain_module(current, listener) != plain_module(settings, listener))
-            {
-                plain_users(settings, listener, mechanisms).map_err(named)?;
-            }
-        }
-        self.logins.iter().try_for_each(|OwnLogin { listener, mechanism, .. }| {
-            login(settings, listener, mechanism).map(drop).map_err(|cause| format!("listener {listener}: {cause}"))
-        })
-    }
-
-    /// Starts the tasks that fetch the keys of identity providers.
+    /// Starts the tasks that fetch the keys of identity providers, also for later configurations.
     pub(crate) fn fetch_keys(&self) {
-        for (listener, security) in &self.listeners {
-            if let Some(bearer) = security.sasl.as_ref().and_then(|sasl| sasl.bearer.as_ref()) {
-                bearer.start(listener);
+        self.fetches_keys.store(true, Ordering::SeqCst);
+        for (name, listener) in &self.state.load().listeners {
+            if let Some(bearer) = listener.sasl.value.as_ref().and_then(|sasl| sasl.bearer.as_ref()) {
+                bearer.start(name);
             }
         }
     }
 
-    /// Uses renewed certificates when their files change. Returns at once for a node without TLS.
+    /// Uses renewed certificates when their files change, and retries what could not be used. Returns at once for a
+    /// node without TLS and SASL.
     pub async fn watch_files(self: Arc<Self>) {
-        while !self.reloading.is_empty() {
-            ReloadingSsl::warn_of_expiries(&self.reloading);
+        let is_secured = |listener: &Incoming| listener.protocol != SecurityProtocol::Plaintext;
+        while !self.clients.is_empty() || self.state.load().listeners.values().any(is_secured) {
+            warn_of_expiries(&self.state.load());
             time::sleep(RENEWAL_INTERVAL).await;
             let security = Arc::clone(&self);
-            task::blocking("certificates", move || {
-                let settings = security.settings.lock().clone();
-                if let Some(settings) = settings {
-                    security.reloading.iter().for_each(|ssl| ssl.reload(&settings));
-                }
-            })
-            .await;
+            task::blocking("certificates", move || security.update(Phase::Running, EffectiveConfig::clone)).await;
         }
     }
 }
 
-impl ListenerSecurity {
-    /// Does the TLS handshake, if the listener has TLS. Returns the principal of the client's certificate.
-    ///
-    /// # Errors
-    /// Errors of the connection and of the handshake.
-    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<(Transport, Principal, Authentication)> {
-        let anonymous = |transport| (transport, Principal::anonymous(), Authentication::None);
-        let Some((ssl, mapper)) = &self.ssl else { return Ok(anonymous(stream.into())) };
-        // A client that sends nothing is no failed handshake.
-        let began = time::timeout(HANDSHAKE_TIMEOUT, stream.readable()).await;
-        began.map_err(|_| io::Error::from(io::ErrorKind::ConnectionAborted))??;
-        let accepting = Transport::accept(stream, ssl.server_config()?);
-        let transport = time::timeout(HANDSHAKE_TIMEOUT, accepting).await;
-        let transport =
-            transport.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out"))??;
-        match transport.peer_certificate() {
-            // With SASL, the certificate is not the identity.
-            Some(certificate) if self.sasl.is_none() => {
-                let name = mapper.name_of(&certificate);
-                let name = name.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-                Ok((transport, Principal::user(&name), Authentication::Credentials))
-            }
-            _ => Ok(anonymous(transport)),
+/// Logs the certificates that expire soon. A listener and the connections through it share theirs.
+fn warn_of_expiries(state: &State) {
+    let outgoing = state.clients.iter().filter_map(|it| Some((&it.listener, &it.tls.value.as_ref()?.expiries)));
+    let incoming = state.listeners.iter().filter_map(|(name, it)| Some((name, &it.tls.value.as_ref()?.expiries)));
+    outgoing.chain(incoming).collect::<BTreeMap<_, _>>().values().for_each(|expiries| expiries.warn());
+}
+
+fn log_changes(state: &State, before: &State) {
+    for ((listener, new), old) in state.listeners.iter().zip(before.listeners.values()) {
+        log_tls(listener, &new.tls, &old.tls);
+        if let Some(cause) = new.sasl.new_failure(&old.sasl).filter(|_| new.sasl.is_outdated()) {
+            tracing::error!(
+                listener,
+                cause,
+                "the updated login module cannot be used; the previous one stays in effect"
+            );
+        }
+        match (new.open(), old.open()) {
+            (Err(cause), old) if old.as_ref().err() != Some(&cause) => tracing::error!(
+                event = "listener_closed",
+                listener,
+                cause,
+                "the listener accepts no connections until it can use its dynamic properties; correct or delete \
+                 them, or restart with the listener in {IGNORING}"
+            ),
+            (Ok(_), Err(_)) => tracing::info!(event = "listener_opened", listener, "the listener accepts connections"),
+            _ => {}
+        }
+    }
+    for (new, old) in state.clients.iter().zip(&before.clients) {
+        let listener = &new.listener;
+        log_tls(listener, &new.tls, &old.tls);
+        if let Some(cause) = new.login.new_failure(&old.login) {
+            tracing::error!(listener, cause, "the updated login module cannot be used; this node keeps its login");
         }
     }
 }
 
-impl ListenerSasl {
-    fn read(settings: &Settings, listener: &str) -> Result<Self, Cause> {
-        let of_listener = settings.of_listener(listener);
-        let names = of_listener.or_default("sasl.enabled.mechanisms").unwrap_or_default();
-        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
-        let mechanisms = names.map(mechanism).collect::<Result<Vec<_>, _>>()?;
-        let max_reauth_ms = |mechanism: &Mechanism| {
-            let name = "connections.max.reauth.ms";
-            let text = of_listener.of_mechanism(mechanism.name(), name).or_else(|| of_listener.get(name));
-            (*mechanism, text.and_then(|text| text.trim().parse().ok()).unwrap_or(0))
+fn log_tls<T>(listener: &str, new: &Reloading<TlsInputs, T>, old: &Reloading<TlsInputs, T>) {
+    if let Some(cause) = new.new_failure(old) {
+        let effect = match new.value {
+            None => "no connections can be made",
+            Some(_) if new.is_outdated() => "new connections use the previous one",
+            Some(_) => "new connections use the keystore of the properties file",
         };
-        let bearer = match mechanisms.contains(&Mechanism::OAuthBearer) {
-            true => Some(BearerTokens::read(settings, listener)?),
-            false => None,
-        };
-        Ok(Self {
-            bearer,
-            max_reauth_ms: mechanisms.iter().map(max_reauth_ms).collect(),
-            users: RwLock::new(plain_users(settings, listener, &mechanisms)?),
-            kerberos: RwLock::new(kerberos(settings, listener, &mechanisms)?),
-            mechanisms,
-        })
+        tracing::error!(
+            event = "certificates_refused",
+            listener,
+            cause,
+            "the updated TLS configuration cannot be used; {effect}"
+        );
+    } else if new.replacement(old).is_some() {
+        tracing::info!(event = "certificates_reloaded", listener, "new connections use the updated TLS configuration");
     }
 }
 
@@ -416,7 +399,7 @@ pub(crate) fn has_ssl(protocol: SecurityProtocol) -> bool {
     matches!(protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
 }
 
-fn has_sasl(protocol: SecurityProtocol) -> bool {
+pub(super) fn has_sasl(protocol: SecurityProtocol) -> bool {
     matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
 }
 

@@ -1,219 +1,114 @@
-//! [`ReloadingSsl`]: the TLS configuration of one listener, which follows its properties and files.
+//! [`Reloading`]: a part of the node's security that is built again when its properties or files change.
 
-use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 
-use ottla_metadata::config::Settings;
-use ottla_security::ssl::expiry::Expiries;
-use ottla_security::ssl::reloadable::ClientStores;
-use ottla_security::ssl::{CertificateNames, ClientAuth, SslConfig, SslError};
-use ottla_security::{ClientSecurity, LoginSource, TlsClientConfig, TlsServerConfig};
-use parking_lot::Mutex;
+/// What happens to a part that cannot be built.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The part is unavailable. Its earlier value is from the file or from outdated metadata.
+    Startup,
+    /// The part keeps its value, as in Kafka.
+    Running,
+}
 
-/// The TLS configuration of one listener, which follows its properties and files.
+/// A value, with the error of a keystore that the one of the properties file has replaced.
+pub(super) type Built<T> = (T, Option<String>);
+
+/// A value that is built from inputs of type `I`.
 #[derive(Debug)]
-pub(super) struct ReloadingSsl {
-    listener: String,
-    state: Mutex<State>,
-    /// Connections of this node to others. `None` for the configuration of a server.
-    client: Option<Arc<ClientSecurity>>,
-    /// Whether clients are identified by SASL, not by their certificate.
-    has_sasl: bool,
+pub(super) struct Reloading<I, T> {
+    /// The inputs of the last attempt; an error if there were none.
+    inputs: Result<I, String>,
+    pub(super) value: Option<Arc<T>>,
+    /// Why `value` is missing, or does not match the inputs.
+    pub(super) failure: Option<String>,
+    /// Whether `value` is from an earlier attempt.
+    is_outdated: bool,
 }
 
-#[derive(Debug)]
-struct State {
-    config: SslConfig,
-    fingerprint: [u8; 32],
-    server: Option<Arc<TlsServerConfig>>,
-    /// For the console, which connects to this listener.
-    within: Option<Arc<TlsClientConfig>>,
-    /// Shared by all values of `within`, because the clients of HTTP users keep theirs through a reload.
-    stores: ClientStores,
-    names: Option<CertificateNames>,
-    expiries: Arc<Expiries>,
-}
-
-impl ReloadingSsl {
-    /// For a listener of this node.
-    pub(super) fn server(listener: &str, settings: &Settings, has_sasl: bool) -> Result<Arc<Self>, SslError> {
-        let config = read(settings, listener);
-        let unsupported = config.unsupported().join(", ");
-        if !unsupported.is_empty() {
-            tracing::warn!(listener, unsupported, "ignoring unsupported TLS versions and cipher suites");
-        }
-        let property = format!("listener.name.{}.ssl.client.auth", listener.to_ascii_lowercase());
-        if has_sasl && config.client_auth != ClientAuth::None && settings.get(&property).is_none() {
-            tracing::warn!(
-                listener,
-                property,
-                "ssl.client.auth applies to this SASL_SSL listener, whereas Apache Kafka \
-                ignores it without the listener prefix; set the prefixed property to required, requested or none"
-            );
-        }
-        let stores = ClientStores::default();
-        let state = State {
-            expiries: Expiries::register(listener, config.expiries().0),
-            fingerprint: config.fingerprint(),
-            server: Some(config.server()?),
-            within: within(&config, has_sasl, &stores)?,
-            stores,
-            names: config.certificate_names()?,
-            config,
-        };
-        Ok(Arc::new(Self { listener: listener.to_owned(), state: Mutex::new(state), client: None, has_sasl }))
-    }
-
-    /// For connections of this node to others on a listener.
-    pub(super) fn client(
-        listener: &str,
-        settings: &Settings,
-        login: Option<LoginSource>,
-    ) -> Result<(Arc<Self>, Arc<ClientSecurity>), SslError> {
-        let config = read(settings, listener);
-        let client = Arc::new(ClientSecurity::new(Some(config.client()?), login));
-        let expiries = Expiries::register(listener, config.expiries().0);
-        let state = State {
-            expiries,
-            fingerprint: config.fingerprint(),
-            server: None,
-            within: None,
-            stores: ClientStores::default(),
-            names: None,
-            config,
-        };
-        let ssl = Self {
-            listener: listener.to_owned(),
-            state: Mutex::new(state),
-            client: Some(Arc::clone(&client)),
-            has_sasl: false,
-        };
-        Ok((Arc::new(ssl), client))
-    }
-
-    /// The configuration for the next connection.
-    pub(super) fn server_config(&self) -> io::Result<Arc<TlsServerConfig>> {
-        self.state.lock().server.clone().ok_or_else(|| io::Error::other("the listener has no TLS configuration"))
-    }
-
-    /// The configuration of a client in this node; `None` if the listener wants a certificate as the identity of its
-    /// clients.
-    pub(super) fn client_within(&self) -> Option<Arc<TlsClientConfig>> {
-        self.state.lock().within.clone()
-    }
-
-    /// Whether new connections need a client certificate.
-    pub(super) fn requires_certificates(&self) -> bool {
-        self.state.lock().config.client_auth == ClientAuth::Required
-    }
-
-    /// Reads properties and files again, and replaces the configuration if they changed. A failure keeps the old one.
-    pub(super) fn reload(&self, settings: &Settings) {
-        let config = read(settings, &self.listener);
-        let fingerprint = config.fingerprint();
-        let mut state = self.state.lock();
-        if state.config == config && state.fingerprint == fingerprint {
-            return;
-        }
-        // A file that cannot be used is reported once, not at every look.
-        state.fingerprint = fingerprint;
-        let replaced = match &self.client {
-            Some(client) => config.client().map(|ssl| client.replace_ssl(ssl)).map_err(|error| error.to_string()),
-            None => replace(&mut state, &config, settings, &self.listener, self.has_sasl),
-        };
-        match replaced {
-            Ok(()) => {
-                state.config = config.clone();
-                drop(state);
-                let expiries = Expiries::register(&self.listener, config.expiries().0);
-                self.state.lock().expiries = expiries;
-                tracing::info!(
-                    event = "certificates_reloaded",
-                    listener = self.listener,
-                    "new connections use the updated TLS configuration"
-                );
-            }
-            Err(cause) => tracing::error!(event = "certificates_refused", listener = self.listener, %cause,
-                "the updated TLS configuration cannot be used; new connections use the previous one"),
-        }
-    }
-
-    /// Logs the certificates that expire soon. The server and the client of a listener share theirs.
-    pub(super) fn warn_of_expiries(all: &[Arc<Self>]) {
-        let mut listeners = BTreeSet::new();
-        for ssl in all.iter().filter(|ssl| listeners.insert(ssl.listener.clone())) {
-            ssl.state.lock().expiries.warn();
-        }
-    }
-
-    /// Whether changed settings can be used.
-    pub(super) fn check(&self, settings: &Settings) -> Result<(), String> {
-        let config = read(settings, &self.listener);
-        let state = self.state.lock();
-        if state.config == config && state.fingerprint == config.fingerprint() {
-            return Ok(());
-        }
-        let checked = match &self.client {
-            Some(_) => config.client().map(drop).map_err(|error| error.to_string()),
-            None => usable(&state, &config, settings, &self.listener).map(drop),
-        };
-        checked.map_err(|cause| format!("listener {}: {cause}", self.listener))
+impl<I, T> Default for Reloading<I, T> {
+    fn default() -> Self {
+        Self { inputs: Err(String::new()), value: None, failure: None, is_outdated: false }
     }
 }
 
-fn read(settings: &Settings, listener: &str) -> SslConfig {
-    let of_listener = settings.of_listener(listener);
-    SslConfig::read(|name| of_listener.or_default(name).map(str::to_owned))
-}
+impl<I: PartialEq, T> Reloading<I, T> {
+    /// The state for these inputs. `build` gets the value in use, except during startup. A failure is retried.
+    pub(super) fn next(
+        &self,
+        inputs: Result<I, String>,
+        phase: Phase,
+        build: impl FnOnce(&I, Option<&T>) -> Result<Built<T>, String>,
+    ) -> Self {
+        if self.failure.is_none() && inputs == self.inputs {
+            return Self { inputs, value: self.value.clone(), failure: None, is_outdated: false };
+        }
+        let in_use = self.value.clone().filter(|_| phase == Phase::Running);
+        match inputs.as_ref().map_err(String::clone).and_then(|inputs| build(inputs, in_use.as_deref())) {
+            Ok((value, failure)) => Self { inputs, value: Some(Arc::new(value)), failure, is_outdated: false },
+            Err(cause) => Self { inputs, is_outdated: in_use.is_some(), value: in_use, failure: Some(cause) },
+        }
+    }
 
-fn replace(
-    state: &mut State,
-    config: &SslConfig,
-    settings: &Settings,
-    listener: &str,
-    has_sasl: bool,
-) -> Result<(), String> {
-    let (server, names) = usable(state, config, settings, listener)?;
-    let within = within(config, has_sasl, &state.stores).map_err(|error| error.to_string())?;
-    (state.server, state.within, state.names) = (Some(server), within, names);
-    Ok(())
-}
+    /// Why a change from `before` to this state must be refused. An old failure does not block unrelated changes.
+    pub(super) fn refusal(&self, before: &Self) -> Option<&str> {
+        let is_applied = self.value.is_some() && !self.is_outdated && self.failure == before.failure;
+        self.failure.as_deref().filter(|_| self.inputs != before.inputs && !is_applied)
+    }
 
-/// See [`ReloadingSsl::client_within`].
-fn within(config: &SslConfig, has_sasl: bool, stores: &ClientStores) -> Result<Option<Arc<TlsClientConfig>>, SslError> {
-    match has_sasl || config.client_auth != ClientAuth::Required {
-        true => config.reload_client_within(has_sasl, stores).map(Some),
-        false => Ok(None),
+    /// The value, if it has been built since `before` from other inputs or with another outcome.
+    pub(super) fn replacement(&self, before: &Self) -> Option<&T> {
+        let is_new = !self.is_outdated && (self.inputs != before.inputs || self.failure != before.failure);
+        self.value.as_deref().filter(|_| is_new)
+    }
+
+    /// The failure, unless `before` had the same with the same consequence.
+    pub(super) fn new_failure(&self, before: &Self) -> Option<&str> {
+        let is_new = self.failure != before.failure || self.value.is_some() != before.value.is_some();
+        self.failure.as_deref().filter(|_| is_new)
+    }
+
+    pub(super) fn is_outdated(&self) -> bool {
+        self.is_outdated
     }
 }
 
-/// Builds the configuration. A certificate with other names could let clients connect to a host that they do not mean,
-/// so it needs `ssl.allow.dn.changes` or `ssl.allow.san.changes`.
-fn usable(
-    state: &State,
-    config: &SslConfig,
-    settings: &Settings,
-    listener: &str,
-) -> Result<(Arc<TlsServerConfig>, Option<CertificateNames>), String> {
-    let server = config.server().map_err(|error| error.to_string())?;
-    let names = config.certificate_names().map_err(|error| error.to_string())?;
-    let may = |property: &str| {
-        settings.of_listener(listener).get(property).is_some_and(|v| v.trim().eq_ignore_ascii_case("true"))
-    };
-    if let (Some(old), Some(new)) = (&state.names, &names) {
-        if old.distinguished_name != new.distinguished_name && !may("ssl.allow.dn.changes") {
-            let (old, new) = (&old.distinguished_name, &new.distinguished_name);
-            return Err(format!(
-                "the new certificate belongs to {new}, not to {old}; set `ssl.allow.dn.changes` to allow this"
-            ));
-        }
-        if !new.alternative_names.is_superset(&old.alternative_names) && !may("ssl.allow.san.changes") {
-            return Err(
-                "the new certificate is missing a subject alternative name of the old one; set `ssl.allow.san.changes` to allow this"
-                    .into(),
-            );
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type Part = Reloading<&'static str, u8>;
+
+    fn next(part: &Part, input: &'static str, phase: Phase) -> Part {
+        part.next(Ok(input), phase, |input, _| {
+            input.parse().map(|value| (value, None)).map_err(|_| (*input).to_owned())
+        })
     }
-    Ok((server, names))
+
+    fn value(part: &Part) -> Option<u8> {
+        part.value.as_deref().copied()
+    }
+
+    #[test]
+    fn only_a_running_node_keeps_its_value_after_a_failure() {
+        let of_file = next(&Part::default(), "1", Phase::Startup);
+        assert_eq!(value(&next(&of_file, "x", Phase::Running)), Some(1));
+        let closed = next(&of_file, "x", Phase::Startup);
+        assert_eq!((value(&closed), closed.new_failure(&of_file)), (None, Some("x")));
+        let retried = next(&closed, "x", Phase::Running);
+        assert_eq!((value(&retried), retried.new_failure(&closed)), (None, None));
+        let repaired = retried.next(Ok("x"), Phase::Running, |_, _| Ok((2, None)));
+        assert_eq!((repaired.replacement(&retried), &repaired.failure), (Some(&2), &None));
+    }
+
+    #[test]
+    fn a_change_is_refused_unless_it_takes_effect() {
+        let working = next(&Part::default(), "1", Phase::Startup);
+        let failing = next(&working, "x", Phase::Running);
+        assert_eq!(failing.refusal(&working), Some("x"));
+        assert_eq!(next(&failing, "x", Phase::Running).refusal(&failing), None);
+        let same_failure = failing.next(Ok("y"), Phase::Running, |_, _| Err("x".to_owned()));
+        assert_eq!(same_failure.refusal(&failing), Some("x"));
+        assert_eq!(next(&failing, "2", Phase::Running).refusal(&failing), None);
+    }
 }

@@ -70,7 +70,6 @@ fn properties_without_effect_are_refused_with_a_reason() {
     for (name, value, why) in [
         ("listeners", "PLAINTEXT://127.0.0.1:1", "sockets are opened only at startup"),
         ("num.network.threads", "4", "threads are created only at startup"),
-        ("sasl.enabled.mechanisms", "PLAIN", "mechanisms are enabled only at startup"),
         ("sasl.kerberos.kinit.cmd", "/tmp/x", "it can be set only in the properties file"),
         ("listener.name.clients.gssapi.sasl.kerberos.kinit.cmd", "/tmp/x", "it can be set only in the properties file"),
         ("ssl.keystore.location", "/k", "only per-listener using the listener prefix"),

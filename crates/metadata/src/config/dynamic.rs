@@ -10,17 +10,21 @@
 use crate::config::broker;
 use crate::config::broker_config::BrokerConfig;
 use crate::config::layers::Layers;
-use crate::config::of_listener::{self, LISTENER};
+use crate::config::of_listener;
 use crate::config::reader::Reader;
-use crate::config::row::{Row, Scope};
+use crate::config::row::{ConfigType, Row, Scope};
 use crate::config::settings::{Origin, Settings, has_reference};
+use crate::config::stored::{is_malformed, refusal};
 use crate::image::ConfigsImage;
 
 /// The connection limits of single hosts.
 pub(super) const OVERRIDES: &str = "max.connections.per.ip.overrides";
 
+/// The properties that define the listeners.
+pub(super) const LISTENER_LISTS: [&str; 2] = ["listeners", "listener.security.protocol.map"];
+
 /// Properties that are dynamic in Kafka, but that Ottla reads at startup only.
-pub(crate) const AT_THE_START: [(&str, &str); 6] = [
+pub(crate) const AT_THE_START: [(&str, &str); 5] = [
     (
         "config.providers",
         "providers read files and environment variables, so it can be set only in the properties file",
@@ -33,10 +37,6 @@ pub(crate) const AT_THE_START: [(&str, &str); 6] = [
     (
         "num.network.threads",
         "threads are created only at startup; set it in the properties file and restart the broker",
-    ),
-    (
-        "sasl.enabled.mechanisms",
-        "mechanisms are enabled only at startup; set it in the properties file and restart the broker",
     ),
     (
         "sasl.kerberos.kinit.cmd",
@@ -165,25 +165,55 @@ impl DynamicBrokerConfig {
     }
 }
 
-/// Overlays the settings with the stored dynamic values; on a controller-only node, with those of listeners and the
+/// Overlays the settings with the stored dynamic values; on a controller-only node, with those of TLS and SASL and the
 /// connection limits.
 #[must_use]
 pub fn in_effect(broker: &BrokerConfig, layers: &Layers<'_>) -> Settings {
     let mut settings = Settings::clone(&broker.settings);
-    let has_providers = settings.get("config.providers").is_some()
-        || layers.dynamic().any(|(_, values)| values.contains_key("config.providers"));
-    let is_for_role =
-        |name: &str| broker.roles.broker || name.starts_with(LISTENER) || name.starts_with("max.connection");
-    for (id, values) in layers.dynamic() {
-        for (name, text) in values.iter().filter(|(name, _)| is_for_role(name)) {
-            let row = broker::dynamic_row(name).or_else(|| of_listener::row(name)).filter(|row| is_dynamic(row));
-            // Kafka may have stored a reference, whose text must not become a password.
-            if row.is_some_and(|row| row.parse(text).is_ok()) && !(has_providers && has_reference(text)) {
-                settings.insert(name, text, Origin::Dynamic { broker: id });
-            }
-        }
+    for value in stored_values(broker, layers).filter(|value| value.ignored_because.is_none()) {
+        settings.insert(value.name, value.text, Origin::Dynamic { broker: value.broker });
     }
     settings
+}
+
+/// A dynamic value that is meant for a node.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct StoredValue<'a> {
+    pub(super) name: &'a str,
+    pub(super) text: &'a str,
+    pub(super) row: &'static Row,
+    /// `None` for a cluster-wide value.
+    pub(super) broker: Option<i32>,
+    pub(super) ignored_because: Option<&'static str>,
+}
+
+/// The dynamic values of a node, weakest first. As in Kafka, a cluster-wide value of TLS or SASL is meant for no node.
+pub(super) fn stored_values<'a>(broker: &BrokerConfig, layers: &Layers<'a>) -> impl Iterator<Item = StoredValue<'a>> {
+    let has_providers = broker.settings.get("config.providers").is_some()
+        || layers.dynamic().any(|(_, values)| values.contains_key("config.providers"));
+    let is_broker = broker.roles.broker;
+    let all = layers.dynamic().flat_map(|(id, values)| values.iter().map(move |(name, text)| (id, name, text)));
+    all.filter_map(move |(id, name, text)| {
+        let row = broker::dynamic_row(name).or_else(|| of_listener::row(name))?;
+        let is_secure = of_listener::is_secure(row.name);
+        let is_for_node = match id {
+            None if is_secure || LISTENER_LISTS.contains(&row.name) => false,
+            _ => is_broker || is_secure || name.starts_with("max.connection"),
+        };
+        // Kafka may have stored a reference, whose text must not become a password.
+        let ignored_because = if has_providers && has_reference(text) {
+            Some("it refers to a config provider, which Ottla does not resolve in dynamic values")
+        } else if row.kind == ConfigType::Class && (row.parse(text).is_err() || refusal(row, text).is_some()) {
+            Some("Ottla cannot load a Java class")
+        } else if row.parse(text).is_err() || is_malformed(row, text) {
+            Some("the value is invalid")
+        } else if is_secure && refusal(row, text).is_some() {
+            refusal(row, text)
+        } else {
+            (!is_dynamic(row)).then_some("Ottla reads it only from the properties file")
+        };
+        is_for_node.then_some(StoredValue { name, text, row, broker: id, ignored_because })
+    })
 }
 
 /// `ottla.log.scrub.interval.ms`; `None` if `ottla.log.scrub.enable` is false.
@@ -211,12 +241,12 @@ pub(crate) fn names_log_dir(path: &str, log_dir: &str) -> bool {
 }
 
 /// Parses `max.connections.per.ip.overrides`. The limit follows the last colon, so IPv6 addresses need no brackets, as
-/// in Kafka (`AbstractKafkaConfig.getMap`).
+/// in Kafka (`AbstractKafkaConfig.getMap`). A negative limit blocks the host, like 0.
 pub(crate) fn parse_overrides(text: &str) -> Result<Vec<(String, u32)>, String> {
     let mut overrides = Vec::new();
     for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
         let parsed = item.rsplit_once(':').and_then(|(host, limit)| {
-            let limit = limit.trim().parse::<u32>().ok().filter(|limit| i32::try_from(*limit).is_ok())?;
+            let limit = limit.trim().parse::<i32>().ok()?.max(0).unsigned_abs();
             Some((host.trim().to_owned(), limit)).filter(|(host, _)| !host.is_empty())
         });
         overrides.push(parsed.ok_or_else(|| format!("`{item}` is not host:limit, such as 127.0.0.1:20"))?);

@@ -77,10 +77,10 @@ fn directories_are_cordoned_by_their_paths_or_all_at_once() {
 
 #[test]
 fn hosts_have_limits_of_their_own() {
-    let parsed = parse_overrides("127.0.0.1:5, host:0,::1:7").unwrap();
+    let parsed = parse_overrides("127.0.0.1:5, host:-1,::1:7").unwrap();
     assert_eq!(parsed, [("127.0.0.1".into(), 5), ("host".into(), 0), ("::1".into(), 7)]);
     assert_eq!(parse_overrides(""), Ok(vec![]));
-    for bad in ["host", "host:", ":5", "host:-1", "host:x", "host:3000000000"] {
+    for bad in ["host", "host:", ":5", "host:x", "host:3000000000"] {
         assert!(parse_overrides(bad).unwrap_err().contains(bad), "{bad}");
     }
 }

@@ -12,7 +12,7 @@ use crate::config::http_checks;
 use crate::config::row::Row;
 use crate::config::settings::Settings;
 
-pub(super) const LISTENER: &str = "listener.name.";
+const LISTENER: &str = "listener.name.";
 /// The mechanisms that can be a prefix.
 const MECHANISMS: [&str; 5] = ["plain.", "scram-sha-256.", "scram-sha-512.", "oauthbearer.", "gssapi."];
 
@@ -43,6 +43,15 @@ impl<'s> OfListener<'s> {
     #[must_use]
     pub fn or_default(&self, property: &str) -> Option<&'s str> {
         self.get(property).or_else(|| broker::row(property)?.default)
+    }
+
+    /// All settings but those of other listeners, without the prefix of this one.
+    #[doc(hidden)]
+    pub fn iter(&self) -> impl Iterator<Item = (&'s str, &'s str)> {
+        self.settings.iter().filter_map(|(key, setting)| {
+            let key = if key.starts_with(LISTENER) { key.strip_prefix(&self.prefix)? } else { key };
+            Some((key, setting.value.as_str()))
+        })
     }
 
     /// The value for a mechanism on this listener, else that for the mechanism on all listeners. As in Kafka, a value
@@ -81,9 +90,18 @@ pub fn row(key: &str) -> Option<&'static Row> {
     let after_mechanism = MECHANISMS.into_iter().find_map(|mechanism| inner.strip_prefix(mechanism));
     let is_prefixed = after_listener.is_some() || after_mechanism.is_some();
     let property = after_mechanism.unwrap_or(inner);
-    let is_secure = ["ssl.", "sasl.", "ottla.oauthbearer."].iter().any(|prefix| property.starts_with(prefix))
-        || matches!(property, "connections.max.reauth.ms" | "principal.builder.class");
-    (is_prefixed && is_secure).then(|| broker::row(property)).flatten()
+    (is_prefixed && is_secure(property)).then(|| broker::row(property)).flatten()
+}
+
+/// Whether a property without a prefix belongs to TLS or SASL.
+pub(super) fn is_secure(property: &str) -> bool {
+    ["ssl.", "sasl.", "ottla.oauthbearer."].iter().any(|prefix| property.starts_with(prefix))
+        || matches!(property, "connections.max.reauth.ms" | "principal.builder.class")
+}
+
+/// The listener in the prefix of a key, in lower case.
+pub(super) fn listener_of(key: &str) -> Option<&str> {
+    Some(key.strip_prefix(LISTENER)?.split_once('.')?.0)
 }
 
 #[cfg(test)]

@@ -103,6 +103,13 @@ impl<'s> Reader<'s> {
     /// Checks properties of one listener, such as `listener.name.external.ssl.keystore.location`, and of plugins.
     fn check_prefixed(&mut self, key: &str, setting: &Setting, ignored: &mut Ignored) {
         match of_listener::row(key) {
+            Some(row) if of_listener::listener_of(key).is_some_and(|name| !self.uses_listener(name)) => {
+                let known = self.findings.problems.len();
+                self.check(key, row, setting, ignored);
+                for problem in self.findings.problems.split_off(known) {
+                    self.warn(CONFIGURATION_REMARK, key, format!("{problem} (this node has no such listener)"));
+                }
+            }
             Some(row) => self.check(key, row, setting, ignored),
             None if self.is_of_remote_storage(key) => {}
             None if key.starts_with("config.providers.") && PROVIDER_SUFFIXES.iter().any(|end| key.ends_with(end)) => {}
@@ -112,6 +119,12 @@ impl<'s> Reader<'s> {
                 format!("{}: `{key}` is not supported yet and has no effect", setting.origin),
             ),
         }
+    }
+
+    /// Whether the node has a listener, or connects to the controllers through it.
+    fn uses_listener(&self, name: &str) -> bool {
+        let mut named = self.list("listeners").into_iter().chain(self.list("controller.listener.names"));
+        named.any(|item| item.split("://").next().is_some_and(|own| own.trim().eq_ignore_ascii_case(name)))
     }
 
     /// Whether the key belongs to the remote storage manager or to the remote log metadata manager. They check it.

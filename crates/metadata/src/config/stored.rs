@@ -1,7 +1,7 @@
 //! Stored configs that this release does not accept, for example because Kafka has raised a minimum. Their defaults
 //! apply.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::alter::row_of;
 use crate::config::dynamic::{OVERRIDES, only_at_the_start, parse_overrides};
@@ -9,7 +9,7 @@ use crate::config::refusals::REFERENCE;
 use crate::config::row::{Row, Scope, Served};
 use crate::config::settings::has_reference;
 use crate::config::value::InvalidValue;
-use crate::config::{link, of_listener};
+use crate::config::{link, of_listener, removed};
 use crate::image::{ConfigResource, ConfigResourceType, ConfigsImage};
 
 /// Logs the invalid configs of the changed resources: one warning for each, whenever its resource changes.
@@ -19,7 +19,7 @@ pub fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResou
         for invalid in invalid(configs, resource) {
             tracing::warn!(kind, name = resource.name, "ignoring an invalid stored config: {invalid}");
         }
-        for (property, reason) in unsupported(configs, resource) {
+        for (property, reason) in unsupported(configs, resource).into_iter().chain(removed(configs, resource)) {
             tracing::warn!(kind, name = resource.name, property, reason, "ignoring a stored config; delete it");
         }
         let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
@@ -35,6 +35,39 @@ pub fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResou
     }
 }
 
+/// The stored properties of a resource that have no effect, each with the reason.
+#[must_use]
+pub fn ignored<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<(&'a str, String)> {
+    let known = unsupported(configs, resource).into_iter().chain(removed(configs, resource));
+    let mut ignored: BTreeMap<&str, String> = known.map(|(name, reason)| (name, reason.to_owned())).collect();
+    for (name, text) in configs.of(resource).into_iter().flat_map(|values| values.iter()) {
+        let reason = match stored_row(resource.kind, name).map(|row| (row, row.parse(text))) {
+            _ if has_reference(text) && link::row(name).is_none() => REFERENCE.to_owned(),
+            Some((_, Err(invalid))) => invalid.to_string(),
+            Some((row, _)) if row.served == Served::Warn && !row.is_default(text) => "it is not supported".to_owned(),
+            None if !name.starts_with("ottla.") => "Ottla does not have this property".to_owned(),
+            _ => continue,
+        };
+        ignored.entry(name).or_insert(reason);
+    }
+    ignored.into_iter().collect()
+}
+
+/// The properties that only releases before Kafka 4 apply.
+fn removed<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<(&'a str, &'static str)> {
+    let list = match resource.kind {
+        ConfigResourceType::Topic => removed::TOPIC,
+        ConfigResourceType::Broker => removed::BROKER,
+        _ => &[],
+    };
+    let names = configs.of(resource).into_iter().flat_map(|values| values.keys());
+    let reason = |name: &str| match name.ends_with("timestamp.difference.max.ms") {
+        true => "Kafka 4 has replaced it with the limits `before.max.ms` and `after.max.ms`",
+        false => "Kafka 4 has removed it",
+    };
+    names.filter(|name| removed::find(list, name).is_some()).map(|name| (name.as_str(), reason(name))).collect()
+}
+
 fn invalid(configs: &ConfigsImage, resource: &ConfigResource) -> Vec<InvalidValue> {
     let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
     values.filter_map(|(name, text)| stored_row(resource.kind, name)?.parse(text).err()).collect()
@@ -46,7 +79,7 @@ fn unsupported<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<
     let refused = |(name, text): (&'a String, &String)| {
         let row = stored_row(resource.kind, name).filter(|row| row.parse(text).is_ok())?;
         let read_only = || is_read_only_of_listener(name).then_some("it can be set only in the properties file");
-        let malformed = || is_malformed(row, text).then_some("each item must be a host and a limit of at least 0");
+        let malformed = || is_malformed(row, text).then_some("each item must be a host and a limit");
         let reason = only_at_the_start(row.name).or_else(|| refusal(row, text)).or_else(read_only).or_else(malformed);
         Some((name.as_str(), reason?))
     };

@@ -102,6 +102,10 @@ impl JaasConfig {
         self.options.iter().map(|(name, value)| (name.as_str(), value))
     }
 
+    pub(super) fn map_values(&mut self, map: impl Fn(&str) -> String) {
+        self.options.values_mut().for_each(|value| *value = Secret::from(map(value.reveal())));
+    }
+
     /// The users of PlainLoginModule: an option `user_alice` has the password of alice.
     pub fn users(&self) -> impl Iterator<Item = (&str, &Secret)> {
         self.options.iter().filter_map(|(key, password)| Some((key.strip_prefix("user_")?, password)))

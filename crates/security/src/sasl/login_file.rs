@@ -41,21 +41,55 @@ pub fn module(sections: &[&str], mechanism: Mechanism) -> Result<Option<JaasConf
 /// As [`module`], by the name of the class without its package.
 #[doc(hidden)]
 pub fn module_of_class(sections: &[&str], class: &str) -> Result<Option<JaasConfig>, String> {
-    let Some(path) = java_option(FILE) else { return Ok(None) };
-    let path = path.strip_prefix("file:").unwrap_or(&path);
+    Ok(modules(sections)?.into_iter().find(|module| module.simple_module() == class))
+}
+
+/// All login modules in the first of these sections that the file has. As in Java, `${name}` in a value is replaced
+/// with the system property.
+#[doc(hidden)]
+pub fn modules(sections: &[&str]) -> Result<Vec<JaasConfig>, String> {
+    let Some(path) = path() else { return Ok(Vec::new()) };
     let refused = |cause: &dyn std::fmt::Display| format!("{path}, specified by `{FILE}` in KAFKA_OPTS: {cause}");
-    let text = ottla_config::text::read(path, fs::read).map_err(|error| refused(&error))?;
+    let text = ottla_config::text::read(&path, fs::read).map_err(|error| refused(&error))?;
     for section in sections {
-        if let Some(modules) = JaasConfig::modules(&text, section).map_err(|error| refused(&error))? {
-            return Ok(modules.into_iter().find(|module| module.simple_module() == class));
+        if let Some(mut modules) = JaasConfig::modules(&text, section).map_err(|error| refused(&error))? {
+            modules.iter_mut().for_each(|module| module.map_values(|value| expand(value, java_option)));
+            return Ok(modules);
         }
     }
-    Ok(None)
+    Ok(Vec::new())
+}
+
+/// The path of the file, if `KAFKA_OPTS` names one.
+#[doc(hidden)]
+#[must_use]
+pub fn path() -> Option<String> {
+    java_option(FILE).map(|path| path.strip_prefix("file:").unwrap_or(&path).to_owned())
+}
+
+/// Replaces each `${name}` whose property is set.
+fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> String {
+    let mut parts = value.split("${");
+    let mut expanded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_once('}').and_then(|(name, rest)| Some((property(name)?, rest))) {
+            Some((found, rest)) => expanded.extend([&found, rest]),
+            None => expanded.extend(["${", part]),
+        }
+    }
+    expanded
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn system_properties_are_expanded() {
+        let expanded = |value| expand(value, |name| option_of("-Da=1 -Db.c=${a}", name));
+        assert_eq!(expanded("x${a}y${b.c}"), "x1y${a}");
+        assert_eq!(expanded("${other}$a${a"), "${other}$a${a");
+    }
 
     #[test]
     fn options_are_found_among_those_of_java() {

@@ -213,6 +213,15 @@ impl SslConfig {
         self.client_with(verifier, self.certified_key()?)
     }
 
+    /// The configuration of a client that trusts no server, so that every handshake fails.
+    ///
+    /// # Errors
+    /// [`SslError`].
+    #[doc(hidden)]
+    pub fn client_of_no_server() -> Result<Arc<ClientConfig>, SslError> {
+        Self::default().client_with(ClientStores::default(), None)
+    }
+
     /// The configuration with which a listener connects to its identity provider. As in Kafka, the `ssl.*` options of
     /// the login module apply if it has any. Otherwise, both the listener's and the system's authorities are trusted.
     ///

@@ -37,7 +37,7 @@ mod secured_cluster;
 mod segments;
 mod share_retries;
 mod sql;
-mod stored_security;
+pub(crate) mod stored_security;
 mod tls;
 mod topics;
 mod transactions;

@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use ottla_client::admin::{ConfigChange, ConfigResource};
-use ottla_client::{Admin, Error};
+use ottla_client::connection::{Address, Connection, ConnectionOptions};
+use ottla_client::{Admin, ClientConfig, Error};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
+use ottla_security::sasl::scram::ScramMechanism;
+use ottla_testkit::process::{Program, Server, free_port};
 
 use super::schema_registry;
 use super::tls::{client, secured};
@@ -23,18 +25,18 @@ const TRUSTSTORE: &str = "listener.name.clients.ssl.truststore.location";
 const CONTROLLER_TRUSTSTORE: &str = "listener.name.controller.ssl.truststore.location";
 
 /// A certificate authority and a certificate that it has issued, as PEM files.
-struct Authority {
-    keystore: String,
-    truststore: String,
+pub(crate) struct Authority {
+    pub(crate) keystore: String,
+    pub(crate) truststore: String,
 }
 
 impl Authority {
-    fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path) -> Self {
         let [(_, keystore), (_, truststore)] = certificates(dir, "127.0.0.1");
         Self { keystore, truststore }
     }
 
-    fn stores(&self) -> [(&str, &str); 4] {
+    pub(crate) fn stores(&self) -> [(&str, &str); 4] {
         [
             ("ssl.keystore.type", "PEM"),
             ("ssl.keystore.location", &self.keystore),
@@ -166,7 +168,7 @@ fn a_controller_does_not_replace_kafka_if_it_would_ignore_a_stored_truststore() 
         // The first refusal must not count as a startup of Ottla.
         for refusals in 1..=2 {
             let log = refused(&mut ours).await;
-            assert_eq!(log.matches(&format!("would ignore: `{CONTROLLER_TRUSTSTORE}=")).count(), refusals, "{log}");
+            assert_eq!(log.matches(&format!("the dynamic `{CONTROLLER_TRUSTSTORE}=")).count(), refusals, "{log}");
         }
 
         store(&mut original, &after).await;
@@ -176,64 +178,185 @@ fn a_controller_does_not_replace_kafka_if_it_would_ignore_a_stored_truststore() 
     });
 }
 
+/// The truststore of the file would admit the replaced authority until the node has caught up, which it never does here.
 #[test]
-fn stored_client_authentication_closes_the_http_servers() {
+fn a_controller_uses_its_stored_truststore_before_it_reaches_the_quorum() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, new] = ["old", "new"].map(|name| Authority::new(&root.path().join(name)));
+    Runtime::new(2).unwrap().block_on(async {
+        let mut server = controller(Program::Ottla(binary()), &old, &[]).await;
+        server.start().await.unwrap();
+        server.ready().await;
+        let change = format!("{CONTROLLER_TRUSTSTORE}={}", new.truststore);
+        assert!(old.alters(server.address(), &old, &["--add-config", &change]));
+        server.stop().await.unwrap();
+        let voters = format!(
+            "controller.quorum.voters=1@{},2@127.0.0.1:{}",
+            server.address(),
+            server.controller_address().port()
+        );
+        let mut server = server.with_flags(&["--set", &voters]);
+        server.start().await.unwrap();
+        eventually("the new authority is trusted", async || connects(server.address(), &new, &old).await).await;
+        assert!(!connects(server.address(), &old, &old).await);
+    });
+}
+
+/// Whether a listener answers a client with the certificate of `authority`. `own` has issued that of the listener.
+async fn connects(address: SocketAddr, authority: &Authority, own: &Authority) -> bool {
+    let properties = [
+        ("security.protocol", "SSL"),
+        ("ssl.keystore.location", &*authority.keystore),
+        ("ssl.truststore.location", &*own.truststore),
+    ];
+    connection(address, &properties).await.is_some()
+}
+
+/// Makes one attempt to connect.
+pub(crate) async fn connection(address: SocketAddr, properties: &[(&str, &str)]) -> Option<Connection> {
+    let mut config = ClientConfig::default();
+    properties.iter().for_each(|(name, value)| config.set(name, value).unwrap());
+    let options = ConnectionOptions { security: config.security.resolve().unwrap(), ..ConnectionOptions::default() };
+    Connection::connect(&Address { host: address.ip().to_string(), port: address.port() }, &options).await.ok()
+}
+
+/// A node whose first listener requires certificates of `authority`, and whose second one is PLAINTEXT.
+fn with_two_listeners<'a>(authority: &'a Authority, listeners: &'a str) -> Vec<(&'a str, &'a str)> {
+    let more = [
+        ("listeners", listeners),
+        ("advertised.listeners", listeners.rsplit_once(',').unwrap().0),
+        ("listener.security.protocol.map", "CLIENTS:SSL,ADMIN:PLAINTEXT,CONTROLLER:PLAINTEXT"),
+        ("inter.broker.listener.name", "ADMIN"),
+        ("ssl.client.auth", "required"),
+    ];
+    [&authority.stores()[..], &more].concat()
+}
+
+/// Runs a scenario with the address of the PLAINTEXT listener, after `changes` have been stored.
+fn with_stored<F: Future<Output = ()>>(
+    own: &Authority,
+    changes: &[(&str, &str)],
+    scenario: impl FnOnce(Node, String) -> F,
+) {
+    let admin = format!("127.0.0.1:{}", Runtime::new(1).unwrap().block_on(free_port()).unwrap());
+    let listeners = format!("CLIENTS://127.0.0.1:{{port}},ADMIN://{admin},CONTROLLER://127.0.0.1:{{controller_port}}");
+    with_node(&with_two_listeners(own, &listeners), |node| async move {
+        set(&node, &[("bootstrap.servers", &admin)], changes).await.unwrap();
+        scenario(node, admin).await;
+    });
+}
+
+fn copy_of(file: &str) -> String {
+    let copy = format!("{file}.copy");
+    fs::write_atomically(&copy, fs::read(file).unwrap()).unwrap();
+    copy
+}
+
+#[test]
+fn the_http_servers_follow_stored_client_authentication() {
     let dir = tempfile::tempdir().unwrap();
     let authority = Authority::new(dir.path());
-    let trusting = [("security.protocol", "SSL"), ("ssl.truststore.location", &*authority.truststore)];
+    let client = [
+        ("security.protocol", "SSL"),
+        ("ssl.truststore.location", &*authority.truststore),
+        ("ssl.keystore.location", &*authority.keystore),
+    ];
     let properties = [&authority.stores()[..], &[("ottla.schema.registry.listener", "127.0.0.1:0")]].concat();
     with_node(&secured(SSL, &properties), |mut node| async move {
-        assert_eq!(get(schema_registry::address(&node).unwrap(), "/subjects").await.status, 200);
-        set(&node, &trusting, &[(CLIENT_AUTH, "required")]).await.unwrap();
+        let status = async |node: &Node| get(schema_registry::address(node).unwrap(), "/subjects").await.status;
+        assert_eq!(status(&node).await, 200);
+        set(&node, &client, &[(CLIENT_AUTH, "required")]).await.unwrap();
+        assert_eq!(status(&node).await, 401);
         restart(&mut node.server).await;
-        assert_eq!(get(schema_registry::address(&node).unwrap(), "/subjects").await.status, 401);
+        assert_eq!(status(&node).await, 401);
+        set(&node, &client, &[(CLIENT_AUTH, "none")]).await.unwrap();
+        assert_eq!(status(&node).await, 200);
     });
 }
 
 #[test]
-fn an_unusable_truststore_does_not_disable_client_authentication() {
-    let dir = tempfile::tempdir().unwrap();
-    let authority = Authority::new(dir.path());
-    let trusting = [("security.protocol", "SSL"), ("ssl.truststore.location", &*authority.truststore)];
-    let (copy, trusted) = (&*format!("{}.copy", authority.truststore), &fs::read(&authority.truststore).unwrap());
-    for client_auth in ["none", "required"] {
-        with_node(&secured(SSL, &authority.stores()), |mut node| async move {
-            fs::write_atomically(copy, trusted).unwrap();
-            set(&node, &trusting, &[(TRUSTSTORE, copy), (CLIENT_AUTH, client_auth)]).await.unwrap();
-            node.server.stop().await.unwrap();
-            fs::write_atomically(copy, "empty").unwrap();
-            if client_auth == "required" {
-                let log = refused(&mut node.server).await;
-                assert!(log.contains("listener CLIENTS cannot use its dynamic TLS properties"), "{log}");
-                assert!(log.contains("event=\"certificates_refused\" listener=\"CLIENTS\""), "{log}");
-                assert!(!log.contains("controller failed"), "{log}");
-                fs::write_atomically(copy, trusted).unwrap();
-            }
-            node.server.start().await.unwrap();
-            node.server.ready().await;
-            assert_eq!(Admin::connect(&client(&node, &trusting)).await.is_ok(), client_auth == "none");
-        });
-    }
+fn a_listener_stays_closed_until_its_stored_truststore_is_usable() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, new] = &["old", "new"].map(|name| Authority::new(&root.path().join(name)));
+    let stored = &copy_of(&new.truststore);
+    with_stored(old, &[(TRUSTSTORE, stored)], |mut node, admin| async move {
+        let address = node.server.address();
+        fs::write_atomically(stored, "empty").unwrap();
+        restart(&mut node.server).await;
+        assert!(node.server.log().contains("event=\"listener_closed\" listener=\"CLIENTS\""), "{}", node.server.log());
+        assert!(!connects(address, old, old).await && !connects(address, new, old).await);
+        let doctor = ottla(["doctor".as_ref(), node.server.properties_file().as_os_str()]);
+        assert!(
+            doctor.code == Some(8) && doctor.stdout.contains("CLIENTS cannot use its dynamic"),
+            "{}",
+            doctor.stdout
+        );
+        set(&node, &[("bootstrap.servers", &admin)], &[("log.cleaner.threads", "2")]).await.unwrap();
+        copy_of(&new.truststore);
+        eventually("the listener opens", async || connects(address, new, old).await).await;
+        assert!(!connects(address, old, old).await);
+    });
 }
 
 #[test]
-fn an_unusable_keystore_of_another_listener_does_not_prevent_a_restart() {
-    let dir = tempfile::tempdir().unwrap();
-    let authority = Authority::new(dir.path());
-    let trusting = [("security.protocol", "SSL"), ("ssl.truststore.location", &*authority.truststore)];
-    let copy = &*format!("{}.copy", authority.keystore);
-    fs::write_atomically(copy, fs::read(&authority.keystore).unwrap()).unwrap();
-    let listeners = [
-        ("listeners", "CLIENTS://127.0.0.1:{port},OTHER://127.0.0.1:0,CONTROLLER://127.0.0.1:{controller_port}"),
-        ("listener.security.protocol.map", "CLIENTS:SSL,OTHER:SSL,CONTROLLER:PLAINTEXT"),
-    ];
-    with_node(&secured(SSL, &[&authority.stores()[..], &listeners].concat()), |mut node| async move {
-        let changes = [("listener.name.other.ssl.keystore.location", copy), (CLIENT_AUTH, "required")];
-        set(&node, &trusting, &changes).await.unwrap();
-        fs::write_atomically(copy, "empty").unwrap();
+fn a_listener_can_ignore_its_dynamic_properties() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, new] = &["old", "new"].map(|name| Authority::new(&root.path().join(name)));
+    with_stored(old, &[(TRUSTSTORE, &new.truststore)], |node, _| async move {
+        let mut server = node.server.with_flags(&["--set", "ottla.ignore.dynamic.config.listeners=clients"]);
+        restart(&mut server).await;
+        assert!(connects(server.address(), old, old).await && !connects(server.address(), new, old).await);
+    });
+}
+
+#[test]
+fn an_unusable_keystore_falls_back_to_the_file_without_the_truststore() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, new] = &["old", "new"].map(|name| Authority::new(&root.path().join(name)));
+    let stored = &copy_of(&new.keystore);
+    let changes = [(TRUSTSTORE, &*new.truststore), ("listener.name.clients.ssl.keystore.location", stored)];
+    with_stored(old, &changes, |mut node, _| async move {
+        let address = node.server.address();
+        fs::write_atomically(stored, "empty").unwrap();
         restart(&mut node.server).await;
-        assert!(node.server.log().contains("certificates_refused"));
-        assert!(Admin::connect(&client(&node, &trusting)).await.is_err());
+        assert!(connects(address, new, old).await && !connects(address, old, old).await);
+        // Certificate names are compared only when a working one is replaced.
+        let issued = ottla([
+            "security".as_ref(),
+            "issue".as_ref(),
+            root.path().join("new").as_os_str(),
+            "other".as_ref(),
+            "--host".as_ref(),
+            "127.0.0.1".as_ref(),
+        ]);
+        assert_eq!(issued.code, Some(0), "{}", issued.stderr);
+        fs::rename(root.path().join("new/other.pem"), stored).unwrap();
+        eventually("the stored keystore is used", async || connects(address, new, new).await).await;
+        restart(&mut node.server).await;
+        assert!(connects(address, new, new).await && !connects(address, old, new).await);
+    });
+}
+
+#[test]
+fn stored_mechanisms_apply_but_cannot_lock_out_the_brokers() {
+    const MECHANISMS: &str = "sasl.enabled.mechanisms";
+    let login = "PlainLoginModule required username=a password=b user_a=b;";
+    let properties =
+        [(MECHANISMS, "PLAIN"), ("sasl.mechanism.inter.broker.protocol", "PLAIN"), ("plain.sasl.jaas.config", login)];
+    with_node(&secured("CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", &properties), |mut node| async move {
+        let plain = [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", login)];
+        let admin = Admin::connect(&client(&node, &plain)).await.unwrap();
+        admin.set_password("c", &"d".into(), &[ScramMechanism::Sha256], 4096).await.unwrap();
+        let scram =
+            [plain[0], ("sasl.mechanism", "SCRAM-SHA-256"), ("sasl.jaas.config", "M required username=c password=d;")];
+        set(&node, &plain, &[(MECHANISMS, "PLAIN")]).await.unwrap();
+        assert!(connection(node.server.address(), &scram).await.is_none());
+        set(&node, &plain, &[(MECHANISMS, "PLAIN,SCRAM-SHA-256")]).await.unwrap();
+        assert!(connection(node.server.address(), &scram).await.is_some());
+        let refused = set(&node, &plain, &[(MECHANISMS, "SCRAM-SHA-256")]).await.unwrap_err().to_string();
+        assert!(refused.contains("the mechanism of the nodes"), "{refused}");
+        restart(&mut node.server).await;
+        assert!(connection(node.server.address(), &scram).await.is_some());
     });
 }
 

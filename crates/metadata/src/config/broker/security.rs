@@ -25,6 +25,9 @@ rows! {
     "delegation.token.expiry.check.interval.ms": Long = "3600000" where AtLeast(1), Low, ReadOnly,
         yes("server::config_effects::delegation_tokens::expired_tokens_are_removed"),
         "Interval between checks for expired delegation tokens.";
+    "ottla.ignore.dynamic.config.listeners": List = "" where Any, Low, ReadOnly,
+        yes("server::config_effects::stored_security::a_listener_can_ignore_its_dynamic_properties"),
+        "Listeners that use only the TLS and SASL properties of the file, so that you can correct the dynamic ones.";
     "ssl.allow.dn.changes": Boolean = "false" where Any, Low, ReadOnly,
         yes("server::config_effects::a_renewed_certificate_is_served_at_once"),
         "Whether a new certificate can have a different distinguished name.";

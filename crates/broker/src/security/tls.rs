@@ -1,0 +1,150 @@
+//! The TLS configurations of a listener, and of this node's connections to other nodes.
+
+use std::sync::Arc;
+
+use ottla_metadata::config::Settings;
+use ottla_security::ssl::expiry::Expiries;
+use ottla_security::ssl::{CertificateNames, ClientAuth, PrincipalMapper, SslConfig};
+use ottla_security::{TlsClientConfig, TlsServerConfig};
+
+use super::node_security::Cause;
+use super::reloading::Built;
+
+/// The properties of TLS, and a digest of their files.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TlsInputs {
+    config: SslConfig,
+    fingerprint: [u8; 32],
+}
+
+impl TlsInputs {
+    pub(super) fn read(settings: &Settings, listener: &str) -> Self {
+        let config = ssl_config(settings, listener);
+        Self { fingerprint: config.fingerprint(), config }
+    }
+}
+
+/// The TLS properties of a listener.
+#[doc(hidden)]
+#[must_use]
+pub fn ssl_config(settings: &Settings, listener: &str) -> SslConfig {
+    let of_listener = settings.of_listener(listener);
+    SslConfig::read(|name| of_listener.or_default(name).map(str::to_owned))
+}
+
+/// A TLS configuration with the properties that it was built from.
+#[derive(Debug)]
+pub(super) struct Tls<C> {
+    pub(super) side: C,
+    pub(super) config: SslConfig,
+    pub(super) expiries: Arc<Expiries>,
+    /// Whether the keystore of the properties file has replaced an unusable one.
+    has_file_keystore: bool,
+}
+
+/// What a listener needs to accept TLS connections.
+#[derive(Debug)]
+pub(super) struct Accepting {
+    pub(super) server: Arc<TlsServerConfig>,
+    pub(super) mapper: PrincipalMapper,
+    names: Option<CertificateNames>,
+}
+
+pub(super) type ServerTls = Tls<Accepting>;
+pub(super) type ClientTls = Tls<Arc<TlsClientConfig>>;
+
+impl<C> Tls<C> {
+    /// Builds one side of a connection. Unless a working configuration is in use, the keystore of the file replaces an
+    /// unusable one: it identifies this node, but does not decide whom the node trusts.
+    fn build(
+        listener: &str,
+        inputs: &TlsInputs,
+        file: &Settings,
+        in_use: Option<&Self>,
+        build: impl Fn(&SslConfig) -> Result<C, Cause>,
+    ) -> Result<Built<Self>, String> {
+        let complete = |config: SslConfig, has_file_keystore| {
+            let side = build(&config).map_err(|cause| cause.to_string())?;
+            Ok(Self { side, expiries: Expiries::register(listener, config.expiries().0), config, has_file_keystore })
+        };
+        let cause: String = match complete(inputs.config.clone(), false) {
+            Ok(tls) => return Ok((tls, None)),
+            Err(cause) if in_use.is_some_and(|tls| !tls.has_file_keystore) => return Err(cause),
+            Err(cause) => cause,
+        };
+        let SslConfig { key_store, key, key_password, .. } = ssl_config(file, listener);
+        let tls = complete(SslConfig { key_store, key, key_password, ..inputs.config.clone() }, true)?;
+        Ok((tls, Some(cause)))
+    }
+}
+
+impl ClientTls {
+    pub(super) fn connecting(
+        listener: &str,
+        inputs: &TlsInputs,
+        file: &Settings,
+        in_use: Option<&Self>,
+    ) -> Result<Built<Self>, String> {
+        Self::build(listener, inputs, file, in_use, |config| Ok(config.client()?))
+    }
+}
+
+impl ServerTls {
+    pub(super) fn accepting(
+        listener: &str,
+        inputs: &TlsInputs,
+        file: &Settings,
+        in_use: Option<&Self>,
+    ) -> Result<Built<Self>, String> {
+        let of_file = file.of_listener(listener);
+        let (tls, failure) = Self::build(listener, inputs, file, in_use, |config| {
+            let mapper = PrincipalMapper::parse(of_file.get("ssl.principal.mapping.rules").unwrap_or_default())?;
+            Ok(Accepting { server: config.server()?, mapper, names: config.certificate_names()? })
+        })?;
+        let old = in_use.filter(|old| !old.has_file_keystore).and_then(|old| old.side.names.as_ref());
+        if let Some((old, new)) = old.zip(tls.side.names.as_ref()) {
+            let allows = |name: &str| of_file.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+            check_names(old, new, allows)?;
+        }
+        Ok((tls, failure))
+    }
+
+    pub(super) fn requires_certificates(&self) -> bool {
+        self.config.client_auth == ClientAuth::Required
+    }
+}
+
+/// A running listener must not change to a certificate that its clients may reject.
+fn check_names(old: &CertificateNames, new: &CertificateNames, allows: impl Fn(&str) -> bool) -> Result<(), String> {
+    if old.distinguished_name != new.distinguished_name && !allows("ssl.allow.dn.changes") {
+        let (old, new) = (&old.distinguished_name, &new.distinguished_name);
+        return Err(format!(
+            "the new certificate belongs to {new}, not to {old}; set `ssl.allow.dn.changes` to allow this"
+        ));
+    }
+    if !new.alternative_names.is_superset(&old.alternative_names) && !allows("ssl.allow.san.changes") {
+        return Err(
+            "the new certificate is missing a subject alternative name of the old one; set `ssl.allow.san.changes` to allow this"
+                .into(),
+        );
+    }
+    Ok(())
+}
+
+/// Logs the TLS properties of a listener that have another effect than in Kafka.
+pub(super) fn warn_of_differences(settings: &Settings, listener: &str, has_sasl: bool) {
+    let config = ssl_config(settings, listener);
+    let unsupported = config.unsupported().join(", ");
+    if !unsupported.is_empty() {
+        tracing::warn!(listener, unsupported, "ignoring unsupported TLS versions and cipher suites");
+    }
+    let property = format!("listener.name.{}.ssl.client.auth", listener.to_ascii_lowercase());
+    if has_sasl && config.client_auth != ClientAuth::None && settings.get(&property).is_none() {
+        tracing::warn!(
+            listener,
+            property,
+            "ssl.client.auth applies to this SASL_SSL listener, whereas Apache Kafka \
+            ignores it without the listener prefix; set the prefixed property to required, requested or none"
+        );
+    }
+}
