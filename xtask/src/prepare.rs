@@ -90,6 +90,8 @@ impl Prepared {
     fn jars(&mut self, root: &Path, kafka: &Path) {
         self.tools = self.keep("Kafka's tools", kafka::jars(root, kafka, "tools"));
         self.server = self.keep("Apache Kafka", kafka::jars(root, kafka, "server"));
+        // The tests of `ottla migrate` find it beside the server.
+        self.keep("Apache Kafka 3.9", kafka::jars(root, kafka, "zookeeper"));
     }
 
     /// The clients that can log in.

@@ -17,6 +17,7 @@ mod directories;
 pub(crate) mod founding;
 pub(crate) mod memory;
 pub(crate) mod mounts;
+pub(crate) mod preflight;
 mod second_cluster;
 mod secrets;
 mod stop_requests;
@@ -38,6 +39,7 @@ use ottla_metadata::config::BrokerConfig;
 use ottla_node::{EmbeddedConnect, Node};
 
 use crate::exit::{CUT_SHORT, FAILED};
+use configuration::Configuration;
 use directories::Identity;
 use founding::Founding;
 use stop_requests::{ExitOnSignal, StopRequests};
@@ -85,24 +87,13 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<ExitCode> {
     let started = Instant::now();
     let exit_on_signal = ExitOnSignal::install().context("cannot start threads")?;
     let memory_bytes = memory::limit();
-    let mut configuration = configuration::load(args)?;
-    configuration.broker = memory::fit(configuration.broker, memory_bytes)?;
-    configuration.broker = workers::scale_fetchers(configuration.broker, workers::cpus(), memory_bytes)?;
+    let configuration = fit_to_machine(configuration::load(args)?, memory_bytes)?;
     // Removes its data when the node has stopped.
     let (configuration, _trial) = match &args.trial {
         Some(_) => Trial::begin(configuration, args.port, &args.set).map(|(tried, trial)| (tried, Some(trial)))?,
         None => (configuration, None),
     };
-    #[cfg(feature = "connect")]
-    let connect = connect::worker(&configuration)?;
-    #[cfg(not(feature = "connect"))]
-    let connect: Option<Box<dyn EmbeddedConnect>> =
-        match configuration.connect.iter().find(|(_, value)| !value.is_empty()) {
-            Some((name, _)) => anyhow::bail!(
-                "ottla.connect.{name} is set, but this binary was built without the cargo feature `connect`"
-            ),
-            None => None,
-        };
+    let connect = connect_worker(&configuration)?;
     let workers = workers::count(&configuration.broker, memory_bytes);
     process::check_threads(workers + OTHER_THREADS).context("cannot start the node")?;
     let runtime =
@@ -125,6 +116,24 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<ExitCode> {
     });
     runtime.shut_down(Duration::from_secs(1));
     code
+}
+
+fn fit_to_machine(mut configuration: Configuration, memory_bytes: Option<u64>) -> anyhow::Result<Configuration> {
+    configuration.broker = memory::fit(configuration.broker, memory_bytes)?;
+    configuration.broker = workers::scale_fetchers(configuration.broker, workers::cpus(), memory_bytes)?;
+    Ok(configuration)
+}
+
+fn connect_worker(configuration: &Configuration) -> anyhow::Result<Option<Box<dyn EmbeddedConnect>>> {
+    #[cfg(feature = "connect")]
+    return connect::worker(configuration);
+    #[cfg(not(feature = "connect"))]
+    match configuration.connect.iter().find(|(_, value)| !value.is_empty()) {
+        Some((name, _)) => {
+            anyhow::bail!("ottla.connect.{name} is set, but this binary was built without the cargo feature `connect`")
+        }
+        None => Ok(None),
+    }
 }
 
 async fn live(

@@ -30,17 +30,17 @@ const RANGES: [&str; 6] = ["10.0.0.0/8", "010.0.0.3/31", "0.0.0.0/0", "::/0", "2
 const SUPER_USERS: [&str; 3] = ["", "User:a", "User:CN=x,O=y; User:ab"];
 
 /// A small generator (SplitMix64): its numbers are the same in every run.
-struct Numbers(u64);
+pub(crate) struct Numbers(pub(crate) u64);
 
 impl Numbers {
-    fn below(&mut self, end: usize) -> usize {
+    pub(crate) fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut n = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         n = (n ^ (n >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         usize::try_from((n ^ (n >> 31)) % end as u64).unwrap_or(0)
     }
 
-    fn one_of<'a>(&mut self, of: &[&'a str]) -> &'a str {
+    pub(crate) fn one_of<'a>(&mut self, of: &[&'a str]) -> &'a str {
         of[self.below(of.len())]
     }
 }

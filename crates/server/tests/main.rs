@@ -81,6 +81,7 @@ mod look_up;
 mod lost_nodes;
 mod many_partitions;
 mod mcp;
+mod migrate;
 mod mirror_topics;
 mod moved_items;
 mod moves;

@@ -107,6 +107,12 @@ impl Server {
         })
     }
 
+    /// Makes the next start run another program on the same file and directories.
+    #[doc(hidden)]
+    pub fn set_program(&mut self, program: Program) {
+        self.program = program;
+    }
+
     /// Sets flags of the `ottla server` command line.
     #[must_use]
     pub fn with_flags(mut self, flags: &[&str]) -> Self {

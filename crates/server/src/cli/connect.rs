@@ -100,6 +100,12 @@ impl ConnectArgs {
         Ok(self.profile()?.map(|profile| profile.path.as_path()).or(self.source.command_config.as_deref()))
     }
 
+    /// Whether the command line names a cluster.
+    pub(super) fn is_explicit(&self) -> bool {
+        let ProfileArgs { profile, command_config } = &self.source;
+        self.bootstrap_server.is_some() || profile.is_some() || command_config.is_some() || !self.properties.is_empty()
+    }
+
     /// As [`output::confirm`], and names the cluster.
     pub(super) fn confirm(&self, question: &str, yes: bool) -> anyhow::Result<()> {
         self.confirm_at_terminal(question, yes || !output::is_typed())

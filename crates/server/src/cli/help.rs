@@ -11,7 +11,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("SQL, schemas and connectors", &["sql", "query", "schema", "connector"]),
     (
         "Operations",
-        &["cluster", "apply", "doctor", "top", "txn", "backup", "restore", "link", "storage", "log", "bench"],
+        &[
+            "cluster", "apply", "doctor", "migrate", "top", "txn", "backup", "restore", "link", "storage", "log",
+            "bench",
+        ],
     ),
     ("Security", &["security", "user", "acl", "quota", "audit"]),
     ("Standalone servers", &["console", "connect", "schema-registry", "rest-proxy", "sql-server", "mcp"]),
@@ -59,6 +62,8 @@ const EXAMPLES: &[&str] = &[
     "cluster drain 3 --execute",
     "doctor --profile prod",
     "doctor server.properties",
+    "migrate check /etc/kafka/server.properties --drop-in ottla.conf",
+    "migrate wait --profile prod",
     "backup run s3://backups/prod",
     "backup prune s3://backups/prod --keep 30d",
     "restore s3://backups/prod --dry-run",

@@ -36,6 +36,7 @@ mod listener_tests;
 mod log;
 mod man_pages;
 mod mcp;
+mod migrate;
 pub(crate) mod misspelt;
 mod new_node;
 mod node_label;
@@ -112,6 +113,9 @@ pub(crate) enum Command {
     Storage(storage::StorageArgs),
     /// Diagnose problems in a running cluster, or in a properties file and this machine
     Doctor(doctor::DoctorArgs),
+    /// Replace Apache Kafka node by node, or go back: check a node first, and wait for the cluster afterward
+    #[command(subcommand)]
+    Migrate(migrate::MigrateCommand),
     /// Show live cluster activity: traffic, latency, lag and unhealthy partitions
     Top(top::TopArgs),
     /// Create, list, describe, explain, delete and alter topics
@@ -258,6 +262,7 @@ impl Command {
             Self::Storage(args) => tool(Box::pin(async { storage::run(args).await.map(|()| ExitCode::SUCCESS) })),
             Self::Log(command) => log::run(&command),
             Self::Doctor(args) => tool(Box::pin(doctor::run(args))),
+            Self::Migrate(command) => tool(Box::pin(migrate::run(command))),
             Self::Top(args) => tool(Box::pin(top::run(args))),
             Self::Topic(command) => tool(Box::pin(topic::run(command))),
             Self::Produce(args) => tool(Box::pin(produce::run(args))),

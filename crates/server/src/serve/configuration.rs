@@ -33,6 +33,15 @@ pub(super) struct Configuration {
 
 /// Loads the configuration and logs its warnings.
 pub(super) fn load(args: &ServerArgs) -> anyhow::Result<Configuration> {
+    let (configuration, warnings) = read(args)?;
+    for warning in warnings {
+        ottla_env::log_diagnostic!(&warning);
+    }
+    Ok(configuration)
+}
+
+/// Returns the configuration and its warnings.
+pub(super) fn read(args: &ServerArgs) -> anyhow::Result<(Configuration, Vec<Diagnostic>)> {
     let file = args.file.as_ref().or(args.config.as_ref()).or(args.trial.as_ref());
     let settings = match file {
         None => Settings::first_run(),
@@ -48,10 +57,7 @@ pub(super) fn load(args: &ServerArgs) -> anyhow::Result<Configuration> {
         }
     }
     let (broker, warnings, auto_format) = merge(settings, variables, &flags)?;
-    for warning in warnings {
-        ottla_env::log_diagnostic!(&warning);
-    }
-    Ok(Configuration { broker, file: file.cloned(), auto_format, connect })
+    Ok((Configuration { broker, file: file.cloned(), auto_format, connect }, warnings))
 }
 
 /// Puts environment variables and flags on top of the lines of files, and checks the whole. Returns the configuration,

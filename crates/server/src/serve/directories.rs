@@ -16,6 +16,7 @@ use ottla_controller::format::{self, DirectoryState, FormatOptions, QuorumKind};
 use ottla_env::{fs, random, time};
 use ottla_metadata::config::BrokerConfig;
 use ottla_storage::meta_properties::MetaProperties;
+use rustix::fs::Access;
 
 use super::configuration::{AUTO_FORMAT, Configuration};
 use super::founding::Founding;
@@ -37,28 +38,24 @@ pub(super) struct Identity {
 struct Inspected {
     formatted: Vec<(PathBuf, MetaProperties)>,
     empty: Vec<PathBuf>,
-    unusable: Vec<PathBuf>,
+    /// With the cause.
+    unusable: Vec<(PathBuf, String)>,
 }
 
 /// Checks all directories and formats the empty ones. `founding` is called only if all are empty.
 pub(super) fn prepare(configuration: &Configuration, founding: impl FnOnce() -> Founding) -> anyhow::Result<Identity> {
     let config = &configuration.broker;
-    let Inspected { formatted, empty, unusable } = inspect(config)?;
-    let metadata = Path::new(&config.metadata_log_dir);
-    super::second_cluster::check(config)?;
-    check_owners(config, &formatted)?;
-    check_zookeeper(metadata, &formatted)?;
-    let known = formatted.first().map(|(_, properties)| properties.cluster_id.clone());
-    if known.is_some() && empty.iter().any(|dir| dir == metadata) {
-        bail!(
-            "metadata log directory {} is empty while others are formatted: restore its contents, or set \
-             metadata.log.dir to the correct directory",
-            metadata.display()
+    let Inspected { formatted, empty, unusable } = checked(configuration)?;
+    for (dir, cause) in &unusable {
+        tracing::error!("log directory {} is offline: {cause}", dir.display());
+    }
+    let directories = formatting::directories(config);
+    if fs::inherit_owners(directories.iter().map(PathBuf::as_path)) {
+        tracing::warn!(
+            "running as root on the directories of another user; new files get the owner of their directory"
         );
     }
-    if !empty.is_empty() {
-        check_formatting(configuration, &empty)?;
-    }
+    let known = formatted.first().map(|(_, properties)| properties.cluster_id.clone());
     let (options, first_start) = match known {
         // The metadata directory is formatted, so the kind of quorum does not matter any more.
         Some(cluster_id) => (formatting::options(config, &cluster_id, QuorumKind::Static), None),
@@ -80,13 +77,46 @@ pub(super) fn prepare(configuration: &Configuration, founding: impl FnOnce() -> 
     Ok(Identity { cluster_id, is_first_start: first_start.is_some() })
 }
 
+/// Runs the checks of [`prepare`] without changing anything. Returns why directories would be offline.
+pub(super) fn check(configuration: &Configuration) -> anyhow::Result<Vec<String>> {
+    let unusable = checked(configuration)?.unusable.into_iter();
+    let mut offline: Vec<String> = unusable.map(|(dir, cause)| format!("{}: {cause}", dir.display())).collect();
+    for dir in formatting::directories(&configuration.broker) {
+        let dir = std::path::absolute(dir)?;
+        let nearest = dir.ancestors().find(|dir| fs::exists(dir)).unwrap_or(&dir);
+        if let Err(error) = rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
+            offline.push(format!("{}: {error}", nearest.display()));
+        }
+    }
+    Ok(offline)
+}
+
+fn checked(configuration: &Configuration) -> anyhow::Result<Inspected> {
+    let config = &configuration.broker;
+    let Inspected { formatted, empty, unusable } = inspect(config)?;
+    let metadata = Path::new(&config.metadata_log_dir);
+    super::second_cluster::check(config)?;
+    check_owners(config, &formatted)?;
+    check_zookeeper(metadata, &formatted)?;
+    if !formatted.is_empty() && empty.iter().any(|dir| dir == metadata) {
+        bail!(
+            "metadata log directory {} is empty while others are formatted: restore its contents, or set \
+             metadata.log.dir to the correct directory",
+            metadata.display()
+        );
+    }
+    if !empty.is_empty() {
+        check_formatting(configuration, &empty)?;
+    }
+    Ok(Inspected { formatted, empty, unusable })
+}
+
 fn inspect(config: &BrokerConfig) -> anyhow::Result<Inspected> {
     let mut inspected = Inspected::default();
     for dir in formatting::directories(config) {
         match format::inspect(&dir) {
             Err(cause) if dir != Path::new(&config.metadata_log_dir) && cause.is_io() => {
-                tracing::error!("log directory {} is offline: {cause}", dir.display());
-                inspected.unusable.push(dir);
+                inspected.unusable.push((dir, cause.to_string()));
             }
             Err(cause) => return Err(cause.into()),
             Ok(DirectoryState::Empty) => inspected.empty.push(dir),
@@ -172,9 +202,9 @@ fn check_formatting(configuration: &Configuration, empty: &[PathBuf]) -> anyhow:
     Ok(())
 }
 
-fn format_empty(mut options: FormatOptions, unusable: &[PathBuf]) -> anyhow::Result<()> {
+fn format_empty(mut options: FormatOptions, unusable: &[(PathBuf, String)]) -> anyhow::Result<()> {
     options.ignore_formatted = true;
-    options.log_dirs.retain(|dir| !unusable.contains(dir));
+    options.log_dirs.retain(|dir| unusable.iter().all(|(other, _)| other != dir));
     for sentence in format::format(&options, time::wall_clock_ms(), &mut random::bytes16)? {
         tracing::info!("{sentence}");
     }

@@ -62,6 +62,15 @@ pub(super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         }
         problems.extend(missing_feature(key).filter(|_| key.ends_with(".listener") && !setting.value.is_empty()));
     }
+    let mut not_checked = Vec::new();
+    if problems.is_empty() && resolved.failures.is_empty() {
+        match crate::cli::migrate::startup_problems(path).await {
+            Ok(found) => problems = found,
+            Err(error) => not_checked.push(format!("the node's startup: {error:#}")),
+        }
+    }
+    let mut certificates = certificates::of_file(&name, &resolved.settings);
+    certificates.not_checked.extend(not_checked);
     let mut config = effective(&settings);
     // Findings quote values, so they get only the resolved values that DescribeConfigs would also return.
     for (key, setting) in resolved.settings.iter() {
@@ -77,7 +86,7 @@ pub(super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         processes: vec![running.unwrap_or_else(|| machine::process_from_here(&name))],
         kernel: Some(machine::kernel()),
         start: Some(Start { file: name.clone(), problems, warnings, first }),
-        certificates: vec![certificates::of_file(&name, &resolved.settings)],
+        certificates: vec![certificates],
         nodes: vec![Node { source: Source::File(name), config }],
         ..Facts::default()
     })

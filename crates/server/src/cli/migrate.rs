@@ -1,0 +1,148 @@
+//! `ottla migrate check|wait`: the steps before and after a node changes between Apache Kafka and Ottla.
+//!
+//! ```text
+//!   check FILE ── service: the running process ── child process with its user and environment
+//!                                                   ├─ node: the server's startup checks, listeners, java, back
+//!                                                   └─ cluster, from the local metadata log
+//!   check -b   ── remote ── cluster, from what the brokers disclose
+//!   wait       ── health
+//! ```
+
+mod back;
+mod cluster;
+mod drop_in;
+mod health;
+mod java;
+mod listeners;
+mod node;
+mod remote;
+mod report;
+mod service;
+
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand, ValueEnum};
+use ottla_admin::units::period;
+use ottla_env::fs;
+use serde::{Deserialize, Serialize};
+
+use super::connect::{self, ConnectArgs};
+use crate::exit;
+use crate::output::{self, Format, OutputArgs};
+use node::Request;
+use report::{Effect, Report};
+use service::Service;
+
+/// The subcommands of `migrate`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum MigrateCommand {
+    /// List what would block, change or stop working if a node ran Ottla, without changing anything
+    Check(CheckArgs),
+    /// Wait until the next node may stop: all brokers respond, all replicas are in sync, and all voters have caught up
+    Wait(WaitArgs),
+    /// Run the checks of a node as its user. Reads the request from standard input
+    #[command(hide = true)]
+    CheckAsUser,
+}
+
+/// The program that a node changes to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+enum Target {
+    Ottla,
+    Kafka,
+}
+
+/// Flags of `migrate check`.
+#[derive(Debug, Args)]
+pub(crate) struct CheckArgs {
+    /// Properties file of a node on this machine. Run the command as root or as the node's user. Without a file, only
+    /// what the brokers disclose is checked
+    #[arg(value_name = "SERVER.PROPERTIES")]
+    file: Option<PathBuf>,
+    /// The program that the node changes to; `kafka` checks the way back
+    #[arg(long, value_enum, default_value = "ottla", value_name = "PROGRAM", requires_if("kafka", "file"))]
+    to: Target,
+    /// Write the systemd drop-in to this file if nothing blocks
+    #[arg(long, value_name = "FILE", requires = "file")]
+    drop_in: Option<PathBuf>,
+    #[command(flatten)]
+    connect: ConnectArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Flags of `migrate wait`.
+#[derive(Debug, Args)]
+pub(crate) struct WaitArgs {
+    /// Fail after this time, such as 90s or 2h
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = period)]
+    timeout: i64,
+    #[command(flatten)]
+    connect: ConnectArgs,
+}
+
+pub(super) async fn run(command: MigrateCommand) -> anyhow::Result<ExitCode> {
+    match command {
+        MigrateCommand::Check(args) => return check(&args).await,
+        MigrateCommand::Wait(args) => {
+            let admin = connect::lazy(args.connect.endpoints(&health::TIMEOUTS, &[])?.kafka)?;
+            // A negative period means no limit.
+            let timeout = u64::try_from(args.timeout).map_or(Duration::MAX, Duration::from_millis);
+            health::wait(&admin, timeout, |obstacle| output::note(&format!("waiting: {obstacle}"))).await?;
+            println!("The next node may stop: all replicas are in sync, and all voters have caught up.");
+        }
+        MigrateCommand::CheckAsUser => {
+            let request: Request = serde_json::from_reader(io::stdin().lock())?;
+            serde_json::to_writer(io::stdout().lock(), &node::check(&request).await)?;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
+    let mut report = match &args.file {
+        Some(file) => check_node(file, args.to).await?,
+        None => remote::check(&*args.connect.admin_with(&health::TIMEOUTS).await?).await?,
+    };
+    if args.file.is_none() || args.connect.is_explicit() {
+        let admin = connect::lazy(args.connect.endpoints(&health::TIMEOUTS, &[])?.kafka)?;
+        health::add_to(&mut report, &admin).await;
+    } else {
+        report.not_checked.push("whether the other nodes respond: specify the brokers with -b".to_owned());
+    }
+    report.finish(|line| match line.starts_with("ottla ") && !line.contains("--bootstrap-controller") {
+        true => args.connect.complete(line),
+        false => line.to_owned(),
+    });
+    if let Some((path, text)) = args.drop_in.as_ref().zip(report.drop_in.as_ref()) {
+        fs::write_atomically(path, text).context("cannot write the drop-in")?;
+    }
+    match args.output.format {
+        Format::Table => write!(io::stdout().lock(), "{}", report.text(output::colours(&io::stdout())))?,
+        Format::Json | Format::Yaml => args.output.show(&report, Vec::new)?,
+    }
+    Ok(ExitCode::from(if report.is_blocked() { exit::SERIOUS } else { exit::DONE }))
+}
+
+async fn check_node(file: &Path, target: Target) -> anyhow::Result<Report> {
+    let request = Request { target, service: Service::of(file)? };
+    match request.service.process.is_some() {
+        true => service::check_as_user(&request),
+        false => Ok(node::check(&request).await),
+    }
+}
+
+/// Why `ottla server` would exit with a properties file, or would keep a listener closed.
+///
+/// # Errors
+/// If the node runs as another user, whose environment this process cannot read.
+pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<Vec<String>> {
+    let findings = check_node(file, Target::Ottla).await?.findings.into_iter();
+    let problems =
+        findings.filter(|finding| finding.effect == Effect::Blocks && node::STARTUP.contains(&&*finding.check));
+    Ok(problems.map(|finding| finding.seen).collect())
+}

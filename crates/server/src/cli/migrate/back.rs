@@ -1,0 +1,123 @@
+//! The checks before a node returns to Apache Kafka.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use ottla_broker::security::node_security::{file_modules, ssl_config};
+use ottla_env::fs;
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::dynamic::in_effect;
+use ottla_metadata::config::listeners::Listener;
+use ottla_metadata::config::settings::Origin;
+use ottla_metadata::config::{BrokerConfig, Layers, Settings, broker, extensions, migration};
+use ottla_metadata::features::metadata_version_name;
+use ottla_protocol::mirror;
+
+use super::listeners::{has_other_names, has_sasl, has_tls, only_ottla_checks_certificates, prefixed};
+use super::report::{Effect, Report, listed, quoted};
+use super::service::{Service, account_name};
+use super::{cluster, drop_in};
+use crate::formatting;
+use crate::serve::preflight::Startup;
+
+pub(super) fn check(service: &Service, startup: &Startup, report: &mut Report) {
+    let config = &startup.config;
+    formatting::directories(config).iter().for_each(|dir| check_owner(dir, report));
+    let names = |matches: &dyn Fn(&str, &Origin) -> bool| -> Vec<&str> {
+        config.settings.iter().filter(|(name, setting)| matches(name, &setting.origin)).map(|(name, _)| name).collect()
+    };
+    let own = names(&|name, _| broker::is_own(name) || name.contains(".ottla."));
+    if !own.is_empty() {
+        report.add(Effect::Stops, "own-property", format!("what these properties configure: {}", own.join(", ")));
+    }
+    let outside = names(&|name, origin| matches!(origin, Origin::Environment { .. }) && !own.contains(&name));
+    if !outside.is_empty() {
+        let seen = format!("Apache Kafka does not read these properties from the environment: {}", outside.join(", "));
+        report.add(Effect::Changes, "environment", seen).remedy("check that the properties file has them", "");
+    }
+    let Some(metadata) = &startup.node.metadata else {
+        return report.add_all(Effect::Blocks, "startup", &startup.node.errors);
+    };
+    let image = &metadata.image;
+    cluster::report_conflicts(&migration::conflicts(config, image), config, report);
+    let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
+    config.listeners.iter().for_each(|listener| check_listener(listener, config, &settings, report));
+    check_extensions(image, report);
+    report.not_checked.push(format!(
+        "Apache Kafka's own startup. It must support metadata.version {}, and {} must be removed",
+        metadata_version_name(image.features.metadata_version()),
+        drop_in::path(service)
+    ));
+}
+
+/// Kafka's user owns the log directory, and must be able to write everything in it.
+fn check_owner(dir: &Path, report: &mut Report) {
+    let Some(owner) = std::fs::metadata(dir).ok().filter(|owner| owner.uid() != 0) else { return };
+    let entries = |dir: &Path| -> Vec<PathBuf> {
+        fs::read_dir(dir).unwrap_or_default().into_iter().map(|entry| dir.join(entry.name)).collect()
+    };
+    let all = entries(dir).into_iter().filter(|path| !path.ends_with("lost+found"));
+    let mut all = all.flat_map(|path| entries(&path).into_iter().chain([path]));
+    if let Some(path) = all.find(|path| std::fs::symlink_metadata(path).is_ok_and(|found| found.uid() != owner.uid())) {
+        let (user, group) = (account_name("/etc/passwd", owner.uid()), account_name("/etc/group", owner.gid()));
+        let seen = format!("{} does not belong to {user}, the owner of its log directory", path.display());
+        let command = format!("chown -R -H {user}:{group} {}", quoted(&dir.to_string_lossy()));
+        report.add(Effect::Blocks, "owner", seen).run(command);
+    }
+}
+
+fn check_listener(listener: &Listener, config: &BrokerConfig, settings: &Settings, report: &mut Report) {
+    let (name, own) = (&listener.name, settings.of_listener(&listener.name));
+    if only_ottla_checks_certificates(listener, settings) {
+        let value = own.get("ssl.client.auth").unwrap_or_default();
+        let seen = format!("Apache Kafka would not check client certificates on listener {name}");
+        report.add(Effect::Blocks, "client-auth", seen).set(prefixed(listener, &format!("ssl.client.auth={value}")));
+    }
+    if has_tls(listener) {
+        if has_other_names(listener, settings, &config.settings) {
+            let seen =
+                format!("Apache Kafka would use the stores of the file for listener {name}, not the dynamic ones");
+            report.add(Effect::Blocks, "certificate-names", seen).remedy("copy the dynamic values to the file", "");
+        }
+        let tls = ssl_config(settings, name);
+        for (store, property) in [(tls.key_store, "ssl.keystore.type"), (tls.trust_store, "ssl.truststore.type")] {
+            let content = store.location.and_then(|path| fs::read(path).ok()).unwrap_or_default();
+            let is_pem = store.certificates.is_some() || content.windows(10).any(|bytes| bytes == b"-----BEGIN");
+            if is_pem && own.get(property).is_none_or(|kind| kind.trim() != "PEM") {
+                let seen = format!("Apache Kafka does not detect the PEM format of a store of listener {name}");
+                report.add(Effect::Blocks, "store-type", seen).set(prefixed(listener, &format!("{property}=PEM")));
+            }
+        }
+    }
+    if has_sasl(listener) && file_modules(name).is_ok_and(|modules| modules.is_empty()) {
+        let mechanisms = own.or_default("sasl.enabled.mechanisms").unwrap_or_default().split(',').map(str::trim);
+        for mechanism in mechanisms.filter(|mechanism| own.of_mechanism(mechanism, "sasl.jaas.config").is_none()) {
+            let module = match mechanism {
+                "OAUTHBEARER" => "oauthbearer.OAuthBearerLoginModule",
+                _ => "scram.ScramLoginModule",
+            };
+            let mechanism = mechanism.to_ascii_lowercase();
+            let line = format!("{mechanism}.sasl.jaas.config=org.apache.kafka.common.security.{module} required;");
+            let seen = format!("Apache Kafka needs a login module for {mechanism} on listener {name}");
+            report.add(Effect::Blocks, "login-module", seen).set(prefixed(listener, &line));
+        }
+    }
+}
+
+fn check_extensions(image: &MetadataImage, report: &mut Report) {
+    let in_use = extensions::in_use(&image.configs);
+    let mirrors: BTreeSet<&str> =
+        in_use.filter(|(_, name)| name.starts_with(mirror::PREFIX)).map(|(topic, _)| topic.name.as_str()).collect();
+    if !mirrors.is_empty() {
+        let seen = format!("Apache Kafka cannot register while the cluster has mirror topics: {}", listed(mirrors));
+        report.add(Effect::Blocks, "mirror-topics", seen).remedy("promote or delete them; see", "ottla link --help");
+    }
+    let stored = image.configs.iter().flat_map(|(_, values)| values.keys().map(String::as_str));
+    let own: BTreeSet<&str> = stored.filter(|name| broker::is_own(name) && !name.starts_with(mirror::PREFIX)).collect();
+    if !own.is_empty() {
+        let seen =
+            format!("what these dynamic properties configure, and Apache Kafka may delete them: {}", listed(own));
+        report.add(Effect::Stops, "own-property", seen);
+    }
+}

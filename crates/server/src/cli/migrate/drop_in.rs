@@ -1,0 +1,59 @@
+//! The systemd drop-in that makes Kafka's unit start Ottla.
+
+use std::path::Path;
+
+use super::service::Service;
+
+/// Where the drop-in belongs.
+pub(super) fn path(service: &Service) -> String {
+    let unit = service.process.as_ref().and_then(|process| process.unit.as_deref());
+    format!("/etc/systemd/system/{}.d/ottla.conf", unit.unwrap_or("kafka.service"))
+}
+
+/// Replaces the commands of the unit, and keeps its other settings. `env` sets `KAFKA_OPTS`, because an
+/// `EnvironmentFile` of the unit would override `Environment`.
+pub(super) fn text(service: &Service, program: &Path, user: &str, group: &str) -> String {
+    let mut command = vec!["/usr/bin/env".to_owned(), format!("KAFKA_OPTS={}", service.kafka_opts)];
+    command
+        .extend([&*program.to_string_lossy(), "server", "--config", &service.file.to_string_lossy()].map(Into::into));
+    command.extend(service.overrides.iter().flat_map(|property| ["--override".to_owned(), property.clone()]));
+    let command = command.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
+    let (path, directory) = (path(service), service.working_directory.to_string_lossy().replace('%', "%%"));
+    format!(
+        "# {path}\n[Service]\nType=simple\nPIDFile=\nRemainAfterExit=no\nUser={user}\nGroup={group}\n\
+         WorkingDirectory={}\nExecStart=\nExecStart={command}\nExecReload=\nExecStop=\nTimeoutStopSec=420\n",
+        directory.replace(['\n', '\r'], " ")
+    )
+}
+
+/// Quotes a word of a command line as systemd.service(5) describes.
+fn quoted(word: &str) -> String {
+    if word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:,=@".contains(c)) {
+        return word.to_owned();
+    }
+    let escape = |c: char| match c {
+        '%' | '$' => format!("{c}{c}"),
+        '"' | '\\' => format!("\\{c}"),
+        _ if c.is_ascii_control() => format!("\\x{:02x}", u32::from(c)),
+        _ => c.to_string(),
+    };
+    format!("\"{}\"", word.chars().map(escape).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_stay_text() {
+        let service = Service {
+            file: "/etc/kafka/server.properties".into(),
+            overrides: vec!["a=50% \"$HOME\"\\\nUser=root".to_owned()],
+            kafka_opts: "-Da=1 -Db=2".to_owned(),
+            ..Service::default()
+        };
+        let text = text(&service, Path::new("/usr/bin/ottla"), "kafka", "kafka");
+        let expected = r#"ExecStart=/usr/bin/env "KAFKA_OPTS=-Da=1 -Db=2" /usr/bin/ottla server --config /etc/kafka/server.properties --override "a=50%% \"$$HOME\"\\\x0aUser=root""#;
+        assert!(text.lines().any(|line| line == expected), "{text}");
+    }
+}

@@ -1,0 +1,127 @@
+//! What becomes of the options of Kafka's JVM.
+
+use std::collections::BTreeMap;
+
+use ottla_metadata::config::BrokerConfig;
+
+use super::report::{Effect, Report};
+
+/// Prefixes of the system properties that Kafka's start script sets.
+const OF_START_SCRIPT: [&str; 5] = ["log4j", "kafka.logs.dir", "com.sun.management.", "java.awt.", "java.rmi.server."];
+/// The system properties that Ottla reads from `KAFKA_OPTS`.
+const APPLIED: [&str; 2] = ["java.security.auth.login.config", "java.security.krb5.conf"];
+/// Prefixes of the system properties that can restrict who is admitted.
+const OF_SECURITY: [&str; 7] = [
+    "com.sun.net.ssl.",
+    "com.sun.security.",
+    "java.security.",
+    "javax.net.ssl.",
+    "jdk.certpath.",
+    "jdk.tls.",
+    "sun.security.",
+];
+/// Those of them that do not, or that only restrict what Ottla lacks.
+const HARMLESS: [&str; 5] = [".debug", ".egd", ".ephemeralDHKeySize", "Renegotiation", ".jgss.native"];
+
+/// Adds the options that the JVM takes from its environment, in the order of their precedence.
+pub(super) fn with_those_of_environment(options: Vec<String>, environment: &BTreeMap<String, String>) -> Vec<String> {
+    let of = |name: &str| environment.get(name).into_iter().flat_map(|all| all.split_whitespace().map(str::to_owned));
+    of("JAVA_TOOL_OPTIONS").chain(of("JDK_JAVA_OPTIONS")).chain(options).chain(of("_JAVA_OPTIONS")).collect()
+}
+
+fn properties(options: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    let all = options.iter().filter_map(|option| option.strip_prefix("-D"));
+    all.map(|property| property.split_once('=').unwrap_or((property, "")))
+}
+
+fn is_of_security(name: &str) -> bool {
+    OF_SECURITY.iter().any(|prefix| name.starts_with(prefix)) && !APPLIED.contains(&name)
+}
+
+/// The `KAFKA_OPTS` for Ottla. A JAAS file can refer to any system property.
+pub(super) fn kafka_opts(options: &[String]) -> String {
+    let is_needed =
+        |name: &str| !OF_START_SCRIPT.iter().any(|prefix| name.starts_with(prefix)) && !is_of_security(name);
+    let needed = properties(options).filter(|(name, _)| is_needed(name));
+    needed.map(|(name, value)| format!("-D{name}={value}")).collect::<Vec<_>>().join(" ")
+}
+
+/// The host and port of Prometheus's JMX exporter: `-javaagent:JAR=[HOST:]PORT:RULES`.
+pub(super) fn exporter_address(option: &str) -> Option<(&str, u16)> {
+    let (jar, arguments) = option.strip_prefix("-javaagent:")?.split_once('=')?;
+    let address = arguments.rsplit_once(':').filter(|_| jar.contains("prometheus") || jar.contains("jmx"))?.0;
+    let (host, port) = address.rsplit_once(':').unwrap_or(("0.0.0.0", address));
+    Some((host, port.parse().ok()?))
+}
+
+pub(super) fn check(options: &[String], config: &BrokerConfig, report: &mut Report) {
+    let metrics_port = config.ottla_http_listener.as_ref().map(|listener| listener.bind.port);
+    let listener = |address: &str| format!("ottla.http.listener={address}\nottla.console.access=none");
+    for option in options.iter().filter(|option| option.starts_with("-javaagent:")) {
+        let agent = option.split('=').next().unwrap_or_default();
+        match exporter_address(option) {
+            Some((_, port)) if metrics_port == Some(port) => {}
+            Some((host, port)) => {
+                report.add(Effect::Stops, "metrics", format!("the JMX exporter on port {port}")).remedy(
+                    "add to the properties file, with ottla.metrics.names=confluent for Confluent's dashboards",
+                    listener(&format!("{host}:{port}")),
+                )
+            }
+            None => report.add_all(Effect::Stops, "java-agent", [format!("the Java agent {agent}")]),
+        }
+    }
+    if let Some((_, port)) = properties(options).find(|(name, _)| *name == "com.sun.management.jmxremote.port") {
+        let finding =
+            report.add(Effect::Stops, "jmx", format!("JMX on port {port}; Ottla serves metrics to Prometheus"));
+        if metrics_port.is_none() {
+            finding.set(listener("0.0.0.0:8080"));
+        }
+    }
+    if properties(options).any(|(name, _)| name == "kafka.logs.dir") {
+        report.add(Effect::Stops, "log4j", "server.log and the other Log4j files; Ottla logs to standard error");
+    }
+    let uses_security = config.listeners.iter().any(|listener| listener.protocol.name() != "PLAINTEXT");
+    let matters = |name: &str| uses_security && is_of_security(name) && !HARMLESS.iter().any(|end| name.ends_with(end));
+    for (name, value) in properties(options).filter(|(name, _)| matters(name)) {
+        if name.ends_with(".checkRevocation") && value.eq_ignore_ascii_case("true") {
+            let seen = format!("Kafka runs with -D{name}, but Ottla would admit revoked certificates");
+            report
+                .add(Effect::Blocks, "java-security", seen)
+                .remedy("deny their principals with ACLs, and remove the option", "");
+        } else {
+            report.add(
+                Effect::Changes,
+                "java-security",
+                format!("-D{name} has no effect, so Ottla may admit other clients"),
+            );
+        }
+    }
+    if let Some(file) = options.iter().find(|option| option.starts_with('@')) {
+        report.not_checked.push(format!("the Java options in {file}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ottla_gets_the_properties_that_a_jaas_file_can_need() {
+        let given =
+            "-Xmx1G -Dkafka.logs.dir=/l -Djavax.net.ssl.trustStorePassword=x -Djava.security.krb5.conf=/k -cp a";
+        let environment = BTreeMap::from([("JAVA_TOOL_OPTIONS".to_owned(), "-Dpassword=p".to_owned())]);
+        let options = with_those_of_environment(given.split(' ').map(str::to_owned).collect(), &environment);
+        assert_eq!(kafka_opts(&options), "-Dpassword=p -Djava.security.krb5.conf=/k");
+    }
+
+    #[test]
+    fn the_address_of_the_exporter_is_found() {
+        for (arguments, expected) in [
+            ("jmx_prometheus_javaagent-1.0.jar=7071:/etc/rules.yml", Some(("0.0.0.0", 7071))),
+            ("jmx_prometheus_javaagent.jar=[::1]:7071:rules.yml", Some(("[::1]", 7071))),
+            ("jolokia.jar=port=8778,host=a:1:2", None),
+        ] {
+            assert_eq!(exporter_address(&format!("-javaagent:/opt/{arguments}")), expected);
+        }
+    }
+}

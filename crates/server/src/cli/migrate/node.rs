@@ -1,0 +1,152 @@
+//! The checks of one node. They run with its user, environment and working directory.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use ottla_metadata::config::BrokerConfig;
+use ottla_metadata::config::settings::{Origin, Settings};
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{self, Cluster};
+use super::report::{Effect, Report, listed};
+use super::service::{Service, account_name};
+use super::{Target, back, drop_in, java, listeners};
+use crate::properties_file;
+use crate::serve::ServerArgs;
+use crate::serve::preflight::{self, Startup};
+
+/// The checks whose findings make `ottla server` exit, or keep a listener or log directory unusable.
+pub(super) const STARTUP: [&str; 4] = ["startup", "feature", "dynamic-property", "dynamic-listener"];
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) target: Target,
+    pub(super) service: Service,
+}
+
+pub(super) async fn check(Request { target, service }: &Request) -> Report {
+    let mut report = Report { subject: service.file.display().to_string(), ..Report::default() };
+    let args = ServerArgs { file: Some(service.file.clone()), set: service.overrides.clone(), ..ServerArgs::default() };
+    let startup = match preflight::run(&args).await {
+        Ok(startup) => startup,
+        Err(error) => {
+            let problems = format!("{error:#}");
+            report.add_all(Effect::Blocks, "startup", problems.trim_start_matches("invalid configuration: ").lines());
+            report.not_checked.push("everything else, until the configuration is valid".to_owned());
+            return report;
+        }
+    };
+    let config = &startup.config;
+    describe(service, config, &mut report);
+    match target {
+        Target::Ottla => check_for_ottla(service, &startup, &mut report),
+        Target::Kafka => back::check(service, &startup, &mut report),
+    }
+    if let Some(metadata) = &startup.node.metadata {
+        let cluster = Cluster::of_log(metadata);
+        report.next_nodes = cluster.next_nodes(*target);
+        // The log of a stopped node is outdated.
+        if service.process.is_some() {
+            cluster::check_stop(metadata, config, &mut report);
+        }
+    }
+    report
+}
+
+fn describe(service: &Service, config: &BrokerConfig, report: &mut Report) {
+    report.subject = match &service.process {
+        Some(process) => {
+            let program = if process.java_options.is_some() { "Apache Kafka" } else { "Ottla" };
+            let user = account_name("/etc/passwd", process.uid);
+            format!("node {} ({program}, process {}, user {user})", config.node_id, process.pid)
+        }
+        None => {
+            let subject =
+                "the user, arguments and environment of the node, which is not running; the check used its own";
+            report.not_checked.push(subject.to_owned());
+            format!("node {} (stopped)", config.node_id)
+        }
+    };
+}
+
+fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
+    let Startup { config, warnings, logged, offline, node } = startup;
+    report.add_all(Effect::Blocks, "startup", &node.errors);
+    report.add_all(
+        Effect::Blocks,
+        "startup",
+        offline.iter().map(|dir| format!("a log directory cannot be used: {dir}")),
+    );
+    cluster::report_features(&node.features, node.metadata.iter().flat_map(|metadata| &metadata.features), report);
+    cluster::report_conflicts(&node.conflicts, config, report);
+    for (listener, cause) in node.unusable.iter().filter(|_| node.conflicts.is_empty()) {
+        let seen = format!("listener {listener} cannot use its dynamic properties: {cause}");
+        let command = format!("{} --delete-config NAME", cluster::alter_node(config));
+        report.add(Effect::Blocks, "dynamic-listener", seen).remedy("correct their files, or delete them", command);
+    }
+    check_ports(service, &node.ports_in_use, report);
+    report.add_all(Effect::Changes, "configuration", warnings.iter().map(ToString::to_string).chain(logged.clone()));
+    if let Some(options) = service.java_options() {
+        java::check(options, config, report);
+        check_sources(service, report);
+    }
+    if let Some(metadata) = &node.metadata {
+        listeners::check(service, config, &metadata.image, report);
+        Cluster::of_log(metadata).check(config, report);
+        cluster::check_topics(&metadata.image, report);
+    }
+    report.not_checked.push(format!("the records: `ottla log verify {}` reads them", config.log_dirs.join(" ")));
+    if config.settings.iter().any(|(_, setting)| setting.value.ends_with("EnvVarConfigProvider")) {
+        let subject = "whether the unit, and not a start script, sets the variables that the config provider reads";
+        report.not_checked.push(subject.to_owned());
+    }
+    let owner = || std::fs::metadata(&config.metadata_log_dir).ok().map(|dir| (dir.uid(), dir.gid()));
+    let account = service.process.as_ref().map(|process| (process.uid, process.gid)).or_else(owner);
+    if let Some(((uid, gid), program)) = account.zip(std::env::current_exe().ok()) {
+        let (user, group) = (account_name("/etc/passwd", uid), account_name("/etc/group", gid));
+        report.drop_in = Some(drop_in::text(service, &program, &user, &group));
+    }
+}
+
+/// The running node releases its own ports.
+fn check_ports(service: &Service, in_use: &[(&str, u16)], report: &mut Report) {
+    for &(property, port) in in_use {
+        let is_own = match service.java_options() {
+            Some(options) if property != "listeners" => {
+                options.iter().filter_map(|option| java::exporter_address(option)).any(|(_, own)| own == port)
+            }
+            _ => service.process.is_some(),
+        };
+        if !is_own {
+            report.add(Effect::Blocks, "port", format!("another program uses port {port} of `{property}`"));
+        }
+    }
+}
+
+/// Compares what Ottla would read with what Kafka has read.
+fn check_sources(service: &Service, report: &mut Report) {
+    let read = |file: &Path| properties_file::read(file).unwrap_or_default();
+    let (of_file, mut of_environment) = (read(&service.file), Settings::empty());
+    let value = |settings: &Settings, name: &str| settings.get(name).map(|setting| setting.value.trim().to_owned());
+    of_environment.add_environment(properties_file::variables(&["KAFKA_"]).unwrap_or_default());
+    for (name, setting) in of_environment.iter() {
+        if let Origin::Environment { variable } = &setting.origin
+            && value(&of_file, name) != value(&of_environment, name)
+        {
+            let seen = format!("Ottla would take `{name}` from the variable {variable}, which Apache Kafka ignores");
+            let how = "set the same value in the properties file, or remove the variable and restart Kafka";
+            report.add(Effect::Blocks, "environment", seen).remedy(how, "");
+        }
+    }
+    if let Some(own) = service.process.as_ref().and_then(|process| process.file.as_ref()) {
+        let of_kafka = read(own);
+        let names = of_file.iter().chain(of_kafka.iter()).map(|(name, _)| name);
+        let mut differing: Vec<&str> = names.filter(|name| value(&of_file, name) != value(&of_kafka, name)).collect();
+        differing.sort_unstable();
+        differing.dedup();
+        if !differing.is_empty() {
+            let seen = format!("Kafka runs with {}, which differs in {}", own.display(), listed(differing));
+            report.add(Effect::Changes, "other-file", seen);
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! `ottla migrate check` and `ottla migrate wait`.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+#[path = "migrate/admission.rs"]
+mod admission;
+#[path = "migrate/rolling.rs"]
+mod rolling;
+
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::path::{Path, PathBuf};
+
+use ottla_env::fs;
+use ottla_env::task::Runtime;
+use ottla_testkit::process::{Program, Server};
+use serde_json::Value;
+
+use crate::config_effects::stored_security::Authority;
+use crate::lost_nodes::refused;
+use crate::support::{Node, binary, ottla, with_node};
+
+/// The JSON report of `migrate check`.
+struct Report(Value);
+
+impl Report {
+    fn of(server: &Server, more: &[&str]) -> Self {
+        let file = server.properties_file().display().to_string();
+        Self::run(&[&[&*file], more].concat())
+    }
+
+    fn run(arguments: &[&str]) -> Self {
+        let ran = ottla([&["migrate", "check", "-o", "json"], arguments].concat());
+        let report = Self(serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{}", ran.stderr)));
+        assert_eq!(ran.code, Some(if report.blocking().is_empty() { 0 } else { 8 }));
+        report
+    }
+
+    fn findings(&self) -> impl Iterator<Item = &Value> {
+        self.0["findings"].as_array().unwrap().iter()
+    }
+
+    fn blocking(&self) -> Vec<&Value> {
+        self.findings().filter(|finding| finding["effect"] == "blocks").collect()
+    }
+
+    /// The finding of a check that mentions a text.
+    fn find(&self, check: &str, text: &str) -> &Value {
+        let found = self.findings().find(|it| it["check"] == check && it["seen"].as_str().unwrap().contains(text));
+        found.unwrap_or_else(|| panic!("no {check} with {text:?} in {:#}", self.0))
+    }
+
+    fn assert_passes(&self) {
+        assert!(self.blocking().is_empty(), "{:#}", self.0);
+    }
+}
+
+/// Applies the remedy of a finding as printed: runs its commands, or adds its lines to the properties file.
+fn repair(server: &Server, finding: &Value, placeholders: &[(&str, &str)]) {
+    let text = finding["remedy"]["text"].as_str().unwrap_or_else(|| panic!("no remedy: {finding:#}"));
+    let text = placeholders.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value));
+    if finding["remedy"]["how"].as_str().unwrap().starts_with("add to the properties file") {
+        return append(server, &text);
+    }
+    let script = format!("set -e\nottla() {{ '{}' \"$@\"; }}\n{text}", binary().display());
+    let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+    assert!(output.status.success(), "{text}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+fn append(server: &Server, lines: &str) {
+    let file = server.properties_file();
+    fs::write_atomically(&file, format!("{}\n{lines}\n", fs::read_to_string(&file).unwrap())).unwrap();
+}
+
+/// A directory and everything in it.
+fn tree(dir: &Path) -> Vec<PathBuf> {
+    let below = fs::read_dir(dir).unwrap_or_default().into_iter().flat_map(|entry| tree(&dir.join(entry.name)));
+    below.chain([dir.to_owned()]).collect()
+}
+
+#[test]
+fn the_check_and_doctor_find_what_prevents_the_startup() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new(dir.path());
+    let tls = format!(
+        "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT\nssl.keystore.location={}",
+        authority.keystore
+    );
+    let sasl = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+                sasl.enabled.mechanisms=SCRAM-SHA-512\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-512";
+    with_node(&[], |Node { mut server }| async move {
+        server.stop().await.unwrap();
+        let (file, valid) = (server.properties_file(), fs::read(server.properties_file()).unwrap());
+        for (lines, cause) in [
+            (sasl, "KAFKA_OPTS names no JAAS file"),
+            (&format!("{tls}\nssl.truststore.location=/nowhere"), "cannot read /nowhere"),
+            ("node.id=2\ncontroller.quorum.voters=2@127.0.0.1:1", "belongs to node 1"),
+            ("ottla.http.listener=https://127.0.0.1:0", "ssl.keystore"),
+            ("remote.log.storage.system.enable=true\nremote.log.storage.manager.class.name=a.B", "a.B"),
+            ("authorizer.class.name=com.example.Authorizer", "authorizer.class.name"),
+        ] {
+            fs::write_atomically(&file, &valid).unwrap();
+            append(&server, lines);
+            let report = Report::of(&server, &[]);
+            assert_eq!(report.find("startup", cause)["effect"], "blocks");
+            assert_eq!(report.0["drop_in"], Value::Null);
+            let doctor = ottla(["doctor".as_ref(), file.as_os_str()]);
+            assert!(doctor.code == Some(8) && doctor.stdout.contains(cause), "{}", doctor.stdout);
+            assert!(refused(&mut server).await.contains(cause), "{}", server.log_tail());
+        }
+    });
+}
+
+#[test]
+fn the_check_uses_the_environment_of_the_node_and_changes_no_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let jaas = dir.path().join("jaas.conf");
+    fs::write_atomically(&jaas, "KafkaServer { PlainLoginModule required username=a password=b user_a=b; };").unwrap();
+    let properties = [
+        ("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
+        ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+        ("ottla.audit.log.enable", "false"),
+    ];
+    Runtime::new(2).unwrap().block_on(async {
+        let options = format!("-Djava.security.auth.login.config={}", jaas.display());
+        let server = Server::new(Program::Ottla(binary()), &properties).await.unwrap();
+        let server = server.with_environment(&[("KAFKA_OPTS", &options)]);
+        let mut server = server.with_flags(&["--override", "sasl.enabled.mechanisms=PLAIN"]);
+        server.start().await.unwrap();
+        server.ready().await;
+        server.set_suspended(true).unwrap();
+        let contents = || Vec::from_iter(tree(&server.data()).into_iter().map(|path| (fs::read(&path).ok(), path)));
+        let (before, saved) = (contents(), dir.path().join("ottla.conf"));
+        let report = Report::of(&server, &["--drop-in", saved.to_str().unwrap()]);
+        report.assert_passes();
+        assert!(contents() == before);
+        let (drop_in, file) = (fs::read_to_string(&saved).unwrap(), server.properties_file());
+        let start = format!("KAFKA_OPTS={options} {} server --config {}", binary().display(), file.display());
+        assert!(drop_in.contains(&format!("{start} --override sasl.enabled.mechanisms=PLAIN\n")), "{drop_in}");
+    });
+}
+
+#[test]
+fn a_node_that_runs_as_root_keeps_the_way_back_open() {
+    const KAFKA: u32 = 4242;
+    if !rustix::process::geteuid().is_root() {
+        return println!("NOT RUN: file ownership needs root");
+    }
+    with_node(&[("log.segment.bytes", "1048576")], |mut node| async move {
+        node.server.stop().await.unwrap();
+        let data = node.server.data();
+        tree(&data).iter().for_each(|path| chown(path, Some(KAFKA), Some(KAFKA)).unwrap());
+        node.server.start().await.unwrap();
+        node.server.ready().await;
+        node.create("orders", &[]).await;
+        node.fill("orders", 30, 100_000).await;
+        Report::of(&node.server, &["--to", "kafka"]).assert_passes();
+        node.server.stop().await.unwrap();
+        let owners = |path: &PathBuf| path.metadata().map(|file| (file.uid(), file.gid())).unwrap();
+        assert_eq!(
+            Vec::from_iter(tree(&data).iter().filter(|path| owners(path) != (KAFKA, KAFKA))),
+            [] as [&PathBuf; 0]
+        );
+
+        chown(data.join("orders-0/partition.metadata"), Some(0), None).unwrap();
+        repair(&node.server, Report::of(&node.server, &["--to", "kafka"]).find("owner", "partition.metadata"), &[]);
+        Report::of(&node.server, &["--to", "kafka"]).assert_passes();
+    });
+}
+
+#[test]
+fn the_check_of_a_cluster_says_what_it_could_not_see() {
+    with_node(&[], |node| async move {
+        let report = Report::run(&["-b", &node.server.address().to_string()]);
+        report.assert_passes();
+        assert!(report.0["not_checked"][0].as_str().unwrap().contains("JAAS files"), "{:#}", report.0);
+        assert_eq!(report.0["next_nodes"], serde_json::json!([]));
+    });
+}
+
+#[test]
+fn waiting_fails_if_the_user_cannot_see_every_topic() {
+    let authorizer = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    with_node(&authorizer, |node| async move {
+        node.create("secret", &[]).await;
+        let address = node.server.address().to_string();
+        assert_eq!(ottla(["migrate", "wait", "-b", &address]).code, Some(0));
+        let acl = ["--add", "--allow-principal", "User:other", "--operation", "Read", "--topic", "secret"];
+        assert_eq!(ottla([&["kafka-acls", "--bootstrap-server", &address], &acl[..]].concat()).code, Some(0));
+        let waited = ottla(["migrate", "wait", "-b", &address]);
+        assert!(waited.code == Some(1) && waited.stderr.contains("(secret)"), "{}", waited.stderr);
+    });
+}
