@@ -2,6 +2,11 @@
 
 use std::fmt::{self, Write as _};
 
+use crate::histogram::Distribution;
+
+/// The quantiles of [`Metric::milliseconds`].
+const QUANTILES: [f64; 6] = [0.5, 0.75, 0.95, 0.98, 0.99, 0.999];
+
 /// Type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -19,7 +24,8 @@ pub enum Kind {
 #[derive(Debug, Default)]
 pub struct Exposition {
     text: String,
-    names: Vec<&'static str>,
+    /// The metrics, each with the position of its first line in the text.
+    names: Vec<(&'static str, usize)>,
 }
 
 impl Exposition {
@@ -28,8 +34,8 @@ impl Exposition {
     /// # Panics
     /// In debug builds, if the metric was written before: Prometheus refuses the whole scrape then.
     pub fn metric(&mut self, name: &'static str, kind: Kind, help: &str) -> Metric<'_> {
-        debug_assert!(!self.names.contains(&name), "{name} is written twice");
-        self.names.push(name);
+        debug_assert!(self.names.iter().all(|(other, _)| *other != name), "{name} is written twice");
+        self.names.push((name, self.text.len()));
         let kind = match kind {
             Kind::Counter => "counter",
             Kind::Gauge => "gauge",
@@ -39,6 +45,22 @@ impl Exposition {
         // Writing to a string cannot fail.
         let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
         Metric { text: &mut self.text, name }
+    }
+
+    /// Writes a metric once more under another name, with the same type, labels and values. Does nothing if the metric
+    /// was not written.
+    #[doc(hidden)]
+    pub fn repeat(&mut self, name: &str, other_name: &'static str) {
+        let mut from_metric = self.names.iter().skip_while(|(written, _)| *written != name).map(|(_, at)| *at);
+        let Some(start) = from_metric.next() else { return };
+        let end = from_metric.next().unwrap_or(self.text.len());
+        let mut copy = String::with_capacity(end - start);
+        // The name comes before the help text and before the labels.
+        for (before, after) in self.text[start..end].split_inclusive('\n').filter_map(|line| line.split_once(name)) {
+            copy.extend([before, other_name, after]);
+        }
+        self.names.push((other_name, self.text.len()));
+        self.text.push_str(&copy);
     }
 
     /// The text.
@@ -69,6 +91,15 @@ impl Metric<'_> {
     /// Writes a sample of the name with a suffix: `_count`, `_sum` or `_bucket`.
     pub fn part(&mut self, suffix: &str, labels: &Labels, value: impl Number) -> &mut Self {
         self.sample(suffix, &labels.0, value)
+    }
+
+    /// Writes a summary of times in microseconds as milliseconds: the quantiles of `recent`, and the totals of `all`.
+    #[doc(hidden)]
+    pub fn milliseconds(&mut self, labels: &Labels, recent: &Distribution, all: &Distribution) -> &mut Self {
+        for quantile in QUANTILES {
+            self.with(&labels.and("quantile", &quantile), recent.quantile(quantile) / 1_000.0);
+        }
+        self.part("_sum", labels, all.sum() as f64 / 1_000.0).part("_count", labels, all.count())
     }
 
     fn sample(&mut self, suffix: &str, labels: &str, value: impl Number) -> &mut Self {
@@ -181,5 +212,19 @@ mod tests {
              size{{{labels},quantile=\"0.5\"}} 1.5\nsize_count{{{labels}}} 2\nsize_sum{{{labels}}} +Inf\n"
         );
         assert_eq!(exposition.into_text(), expected);
+    }
+
+    #[test]
+    fn a_repeated_metric_differs_only_in_its_name() {
+        let mut exposition = Exposition::default();
+        exposition.metric("in", Kind::Counter, "Bytes in.").plain(3).with(&Labels::new(&[("topic", &"in")]), 2);
+        exposition.metric("up", Kind::Gauge, "Running.").plain(true);
+        let before = exposition.text.len();
+        for (name, other_name) in [("in", "received"), ("absent", "missing"), ("up", "running")] {
+            exposition.repeat(name, other_name);
+        }
+        let expected = "# HELP received Bytes in.\n# TYPE received counter\nreceived 3\nreceived{topic=\"in\"} 2\n\
+                        # HELP running Running.\n# TYPE running gauge\nrunning 1\n";
+        assert_eq!(&exposition.into_text()[before..], expected);
     }
 }

@@ -76,6 +76,14 @@ impl Distribution {
         Self { count: counts.iter().sum(), sum: self.sum.saturating_sub(earlier.sum), counts }
     }
 
+    /// The values of both distributions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn plus(&self, other: &Self) -> Self {
+        let at = |i: usize| [self, other].iter().filter_map(|of| of.counts.get(i)).sum();
+        Self { counts: (0..BUCKETS).map(at).collect(), count: self.count + other.count, sum: self.sum + other.sum }
+    }
+
     /// The value below which the share `quantile` of all values lies; 0 without values.
     #[must_use]
     pub fn quantile(&self, quantile: f64) -> f64 {
@@ -154,5 +162,6 @@ mod tests {
         histogram.record(7);
         let later = histogram.distribution().since(&earlier);
         assert_eq!((later.count(), later.sum(), later.quantile(0.0)), (1, 7, 7.0));
+        assert_eq!(later.plus(&earlier).plus(&Distribution::default()), histogram.distribution());
     }
 }

@@ -11,10 +11,13 @@
 mod counter;
 mod exposition;
 mod histogram;
+mod recent;
 mod striped;
 mod window;
 
 pub use counter::Counter;
 pub use exposition::{Exposition, Kind, Labels, Metric, Number};
 pub use histogram::{Distribution, Histogram};
+#[doc(hidden)]
+pub use recent::Recent;
 pub use window::Window;

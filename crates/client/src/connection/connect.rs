@@ -125,6 +125,12 @@ impl Connection {
         Ok(connection)
     }
 
+    /// Counts the connection and its requests in `traffic` from now on.
+    #[doc(hidden)]
+    pub fn count_in(&self, traffic: Arc<Traffic>) {
+        self.inner.shared.count_in(traffic);
+    }
+
     /// Keeps the connection open until it is lost. Only for a connection from [`Self::connect`].
     #[doc(hidden)]
     pub async fn lost(self) {

@@ -25,8 +25,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+pub(crate) use network::ConnectionMeter;
+#[doc(hidden)]
+pub use network::Traffic;
 pub use network::{BrokerMetrics, NetworkMetrics};
-pub(crate) use network::{ConnectionMeter, Traffic};
 pub use prometheus::Prometheus;
 
 use crate::TopicPartition;

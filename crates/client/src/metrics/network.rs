@@ -63,15 +63,18 @@ pub struct BrokerMetrics {
 }
 
 /// The counters that all connections of a client share.
-#[derive(Debug)]
-pub(crate) struct Traffic(Mutex<NetworkMetrics>);
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Traffic(Mutex<NetworkMetrics>);
 
 impl Traffic {
     pub(crate) fn new(client_id: &str) -> Self {
         Self(Mutex::new(NetworkMetrics { client_id: client_id.to_owned(), ..NetworkMetrics::default() }))
     }
 
-    pub(crate) fn snapshot(&self) -> NetworkMetrics {
+    /// The current values.
+    #[must_use]
+    pub fn snapshot(&self) -> NetworkMetrics {
         self.0.lock().clone()
     }
 
