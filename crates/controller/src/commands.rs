@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_env::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::mutation_quota::Client;
@@ -25,7 +26,8 @@ pub(crate) struct Request {
 
 /// A command from [`crate::QuorumController`] to its event loop.
 pub(crate) enum Command {
-    Request(Request),
+    /// A request, and when it was queued.
+    Request(Request, Instant),
     /// The failure detector has a new process, or one has exited.
     CheckFailures,
     Stop,
@@ -34,7 +36,7 @@ pub(crate) enum Command {
 impl std::fmt::Debug for Command {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Request(request) => write!(f, "Request({} v{})", request.api_key, request.version),
+            Self::Request(request, _) => write!(f, "Request({} v{})", request.api_key, request.version),
             Self::CheckFailures => f.write_str("CheckFailures"),
             Self::Stop => f.write_str("Stop"),
         }

@@ -24,6 +24,7 @@
 //! watermark advances (KIP-1166), and an idle single node does not write to its disk.
 
 mod deadlines;
+mod descriptions;
 mod failures;
 
 use std::collections::VecDeque;
@@ -35,18 +36,14 @@ use ottla_metadata::controller_channel::ChannelError;
 use ottla_metadata::{MetadataLoader, MetadataRecord};
 use ottla_protocol::api::ApiKey;
 use ottla_protocol::ids::Uuid;
-use ottla_protocol::message::Message;
-use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use ottla_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
-use ottla_protocol::reader::Reader;
 use tokio::sync::mpsc;
 
+use crate::activation;
 use crate::batches::BatchPlace;
 use crate::brokers::SessionUpdate;
 use crate::commands::{Command, Request};
 use crate::decided_state::{DecidedState, PrepareError, Prepared};
 use crate::decision::View;
-use crate::describe_quorum::Clocks;
 use crate::error::ControllerError;
 use crate::failover::{Failover, KeepaliveSender};
 use crate::load_task::{LoadProgress, Loaded};
@@ -64,7 +61,6 @@ use crate::sessions::Sessions;
 use crate::snapshot_schedule::SnapshotSchedule;
 use crate::stall::{Expected, LoaderLag};
 use crate::timeline::{Cause, Change, Known};
-use crate::{activation, describe_cluster, describe_quorum};
 
 /// Longest sleep of an idle controller. The node detects a blocked event loop by its missing steps.
 const IDLE_MS: i64 = 2_000;
@@ -290,7 +286,13 @@ impl EventLoop {
                 self.on_loaded().await?;
             }
             command = commands.recv(), if has_commands => match command {
-                Some(Command::Request(request)) => self.on_request(request).await?,
+                Some(Command::Request(request, queued)) => {
+                    let (began, is_of_replica) = (time::Instant::now(), QuorumApi::of(request.api_key).is_some());
+                    self.on_request(request).await?;
+                    if !is_of_replica {
+                        self.driver.meter.on_handled(queued, began);
+                    }
+                }
                 Some(Command::CheckFailures) => self.check_failures_at_ms = Some(0),
                 Some(Command::Stop) | None => self.is_stopping = true,
             },
@@ -549,20 +551,6 @@ impl EventLoop {
         Ok(())
     }
 
-    fn describe_quorum(&self, version: i16, body: &[u8]) -> Result<Vec<u8>, ChannelError> {
-        let request = DescribeQuorumRequest::decode(&mut Reader::new(body), version).map_err(|e| malformed(&e))?;
-        let now = Clocks { monotonic_ms: time::monotonic_ms(), wall_ms: time::wall_clock_ms() };
-        describe_quorum::describe(self.driver.core(), self.driver.contacts(), &request, version, now)
-            .map_err(|e| malformed(&e))
-    }
-
-    fn describe_cluster(&self, listener: &str, version: i16, body: &[u8]) -> Result<Vec<u8>, ChannelError> {
-        let request = DescribeClusterRequest::decode(&mut Reader::new(body), version).map_err(|e| malformed(&e))?;
-        let (image, leader_id) = (self.loader.current(), self.driver.core().leader_id());
-        describe_cluster::describe(&image, &self.options.cluster_id, leader_id, listener, &request, version)
-            .map_err(|e| malformed(&e))
-    }
-
     /// Appends records of the controller itself.
     async fn append(&mut self, epoch: i32, records: Vec<MetadataRecord>) -> Result<(), ControllerError> {
         let prepared = self.prepare(epoch, &records).map_err(|e| ControllerError::Broken(e.to_string()))?;
@@ -571,7 +559,11 @@ impl EventLoop {
 
     fn prepare(&self, epoch: i32, records: &[MetadataRecord]) -> Result<Prepared, PrepareError> {
         let base_offset = self.driver.core().log().end_offset();
-        self.decided.prepare(BatchPlace { base_offset, epoch, timestamp_ms: time::wall_clock_ms() }, records)
+        let place = BatchPlace { base_offset, epoch, timestamp_ms: time::wall_clock_ms() };
+        self.decided.prepare(place, records).inspect_err(|error| {
+            // The size depends on the request. All other errors are defects.
+            self.driver.meter.errors.add(u64::from(!matches!(error, PrepareError::TooLarge(_))));
+        })
     }
 
     async fn append_prepared(

@@ -67,6 +67,7 @@ mod load_task;
 mod log_check;
 mod membership;
 mod metadata_log;
+mod meter;
 mod mirror_topics;
 mod mutation_quota;
 mod operations;
@@ -91,6 +92,7 @@ mod reassignments;
 #[doc(hidden)]
 pub mod recovery;
 mod remote_log_metadata;
+mod replaced_saves;
 pub mod scram;
 mod sessions;
 mod snapshot_file;

@@ -17,6 +17,7 @@ use tokio::sync::Mutex;
 use crate::batches::decode_batches;
 use crate::error::ControllerError;
 use crate::metadata_log::MetadataLog;
+use crate::meter::QuorumMeter;
 use crate::raft::SnapshotId;
 use crate::snapshot_file;
 use crate::timeline::{self, Known};
@@ -94,6 +95,7 @@ pub(crate) struct LoadTask {
     pub(crate) publishing: Arc<Mutex<()>>,
     /// When this node applied the events of the timeline.
     pub(crate) known: Arc<Known>,
+    meter: Arc<QuorumMeter>,
 }
 
 /// Creates the task, its target and its progress. The loader already has every record below `offset`.
@@ -101,12 +103,14 @@ pub(crate) fn load_task(
     loader: Arc<MetadataLoader>,
     log: Arc<MetadataLog>,
     offset: i64,
+    meter: Arc<QuorumMeter>,
 ) -> (LoadTarget, LoadTask, watch::Receiver<Loaded>) {
     let progress = LoadProgress { offset, bytes: 0 };
+    meter.on_applied(offset);
     let (sender, target) = watch::channel(Target::default());
     let (loaded, watched) = watch::channel(Ok(progress));
     let (publishing, known) = (Arc::default(), Arc::default());
-    (LoadTarget(sender), LoadTask { loader, log, target, progress, loaded, publishing, known }, watched)
+    (LoadTarget(sender), LoadTask { loader, log, target, progress, loaded, publishing, known, meter }, watched)
 }
 
 impl LoadTask {
@@ -120,6 +124,7 @@ impl LoadTask {
             let target = *self.target.borrow_and_update();
             match self.load_next(target).await {
                 Ok(true) => {
+                    self.meter.on_applied(self.progress.offset);
                     // The previous progress is not needed.
                     let _ = self.loaded.send_replace(Ok(self.progress));
                 }
@@ -161,6 +166,7 @@ impl LoadTask {
         let read = move || committed_batches(&log, from, target.high_watermark, &known);
         let committed = task::blocking_first("metadata-read", read).await?;
         let _publishing = self.publishing.lock().await;
+        self.meter.on_committed(&self.loader.current(), &committed.batches);
         self.loader.load_batches(committed.batches)?;
         self.known.add(&committed.events);
         self.progress.offset = committed.progress.offset;

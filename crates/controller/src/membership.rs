@@ -179,7 +179,10 @@ impl Membership {
                 let request =
                     Request { listener, principal, client: None, api_key, version, body, reply, permit: None };
                 let commands = self.commands.upgrade().ok_or(ChannelError::Stopping)?;
-                commands.send(Command::Request(request)).await.map_err(|_| ChannelError::Stopping)?;
+                commands
+                    .send(Command::Request(request, time::Instant::now()))
+                    .await
+                    .map_err(|_| ChannelError::Stopping)?;
                 drop(commands);
                 answer.await.map_err(|_| ChannelError::Stopping)?
             }

@@ -9,7 +9,7 @@ use ottla_env::task::{self, Workers};
 use ottla_env::{supervisor, time, watch};
 use ottla_metadata::controller_channel::{ChannelError, ChannelResponse, ControllerChannel, RequestOrigin, Timeline};
 use ottla_metadata::{MetadataLoader, MetadataView};
-use ottla_metrics::Histogram;
+use ottla_metrics::{Exposition, Histogram};
 use ottla_protocol::api::ApiKey;
 use tokio::sync::{Mutex, MutexGuard, Semaphore, mpsc, oneshot};
 
@@ -20,6 +20,7 @@ use crate::failover::{Failover, KeepaliveSender};
 use crate::forwarder::Forwarder;
 use crate::load_task::{Loaded, load_task};
 use crate::membership::Membership;
+use crate::meter::QuorumMeter;
 use crate::mutation_quota::Client;
 use crate::options::{ControllerOptions, QuorumOptions};
 use crate::quorum_status::QuorumStatus;
@@ -64,6 +65,7 @@ pub struct QuorumController {
     loaded: watch::Receiver<Loaded>,
     /// How long this node's event loop took to answer, in microseconds.
     answer_times: Histogram,
+    meter: Arc<QuorumMeter>,
     forwarder: Forwarder,
     /// Half of the session, so that a heartbeat can be repeated on a new connection in time.
     heartbeat_timeout_ms: i64,
@@ -118,12 +120,20 @@ impl QuorumController {
     ) -> Self {
         let (commands, received) = mpsc::channel(REQUESTS_MAX);
         let (ending, ended) = watch::channel(None);
-        let (target, load_task, loaded) = load_task(Arc::clone(&loader), Arc::clone(&opened.log), opened.loaded);
+        let meter = Arc::<QuorumMeter>::default();
+        let (target, load_task, loaded) =
+            load_task(Arc::clone(&loader), Arc::clone(&opened.log), opened.loaded, Arc::clone(&meter));
         let publishing = Arc::clone(&load_task.publishing);
         let known = Arc::clone(&load_task.known);
         let history = Arc::new(History::new(opened.log.path(), Arc::clone(&loader), Arc::clone(&known)));
-        let (driver, reports) =
-            RaftDriver::new(opened, Arc::clone(&loader), target, options.security.clone(), request_timeout);
+        let (driver, reports) = RaftDriver::new(
+            opened,
+            Arc::clone(&loader),
+            target,
+            options.security.clone(),
+            request_timeout,
+            Arc::clone(&meter),
+        );
         let (caught_up_sender, caught_up) = watch::channel(false);
         let (active_sender, active) = watch::channel(ActiveController::Unknown);
         let (status_sender, status) = watch::channel(QuorumStatus::default());
@@ -187,6 +197,7 @@ impl QuorumController {
             earlier_cluster,
             loaded,
             answer_times,
+            meter,
             forwarder,
             heartbeat_timeout_ms,
             failover,
@@ -249,6 +260,15 @@ impl QuorumController {
     #[must_use]
     pub fn answer_times(&self) -> &Histogram {
         &self.answer_times
+    }
+
+    /// Writes the metrics of this node's replica, and those of its controller if the node has that role.
+    #[doc(hidden)]
+    pub fn metrics(&self, is_controller: bool, out: &mut Exposition) {
+        self.meter.write_replica(self.status().is_leader, out);
+        if is_controller {
+            self.meter.write_controller(out);
+        }
     }
 
     /// Becomes true when this node is the only voter, and a node of an earlier cluster expects its controller here.
@@ -325,7 +345,7 @@ impl QuorumController {
         let RequestOrigin { listener, principal, .. } = origin;
         let request = Request { listener, principal, client, api_key, version, body, reply, permit: permit.clone() };
         let began = time::Instant::now();
-        self.commands.send(Command::Request(request)).await.map_err(|_| ChannelError::Stopping)?;
+        self.commands.send(Command::Request(request, began)).await.map_err(|_| ChannelError::Stopping)?;
         let answer = async {
             let answer = answer.await;
             self.answer_times.record(u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX));
@@ -499,6 +519,7 @@ mod tests {
                 expected: watch::channel(Expected::default()).1,
                 loaded: watch::channel(Ok(LoadProgress { offset: 0, bytes: 0 })).1,
                 answer_times: Histogram::default(),
+                meter: Arc::default(),
                 forwarder: Forwarder::new(1, None, Workers::current()),
                 controller_listeners: Vec::new(),
                 large_requests: Arc::new(Semaphore::new(LARGE_REQUESTS_KIB as usize)),

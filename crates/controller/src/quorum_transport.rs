@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use ottla_client::ConnectionError;
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
+use ottla_client::metrics::Traffic;
 use ottla_env::log_limit::LogLimit;
 use ottla_env::{supervisor, time};
 use ottla_security::ClientSecurity;
@@ -56,6 +57,7 @@ pub(crate) struct QuorumTransport {
     security: Option<Arc<ClientSecurity>>,
     lanes: BTreeMap<LaneKey, mpsc::Sender<Outgoing>>,
     reports: mpsc::Sender<Report>,
+    traffic: Arc<Traffic>,
 }
 
 impl QuorumTransport {
@@ -65,8 +67,10 @@ impl QuorumTransport {
         security: Option<Arc<ClientSecurity>>,
         request_timeout: Duration,
         reports: mpsc::Sender<Report>,
+        traffic: Arc<Traffic>,
     ) -> Self {
-        Self { request_timeout, client_id: format!("raft-client-{node_id}"), security, lanes: BTreeMap::new(), reports }
+        let client_id = format!("raft-client-{node_id}");
+        Self { request_timeout, client_id, security, lanes: BTreeMap::new(), reports, traffic }
     }
 
     /// Queues a request. Returns false if it cannot be sent; then no response is reported.
@@ -92,6 +96,7 @@ impl QuorumTransport {
                 ..ConnectionOptions::default()
             },
             connection: None,
+            traffic: Arc::clone(&self.traffic),
             failure: None,
             failures: LogLimit::new(),
         };
@@ -113,6 +118,7 @@ struct Lane {
     address: Address,
     options: ConnectionOptions,
     connection: Option<Connection>,
+    traffic: Arc<Traffic>,
     /// Why the last request was not answered. Only changes are logged.
     failure: Option<String>,
     /// Bounds the log lines of a replica whose failures alternate.
@@ -164,6 +170,7 @@ impl Lane {
             return Ok(connection.clone());
         }
         let connection = Connection::connect_to_node(self.replica, &self.address, &self.options).await?;
+        connection.count_in(Arc::clone(&self.traffic));
         self.connection = Some(connection.clone());
         Ok(connection)
     }

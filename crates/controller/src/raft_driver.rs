@@ -33,6 +33,7 @@ use crate::error::ControllerError;
 use crate::leaderless::LeaderlessWarning;
 use crate::load_task::LoadTarget;
 use crate::metadata_log::MetadataLog;
+use crate::meter::QuorumMeter;
 use crate::quorum_store::{self, Opened};
 use crate::quorum_transport::QuorumTransport;
 use crate::quorum_wire::{Decoded, QuorumApi};
@@ -40,6 +41,7 @@ use crate::raft::{
     ControlRecord, Effect, Endpoint, Event, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, RaftCore,
     ReplyId, Request, RequestId, Response, SnapshotId, VoterSet,
 };
+use crate::replaced_saves::without_replaced_saves;
 use crate::snapshot_file;
 
 /// Maximum bytes of records or of a snapshot in one response.
@@ -95,6 +97,7 @@ pub(crate) struct RaftDriver {
     transport: QuorumTransport,
     reads: Arc<Semaphore>,
     contacts: Contacts,
+    pub(crate) meter: Arc<QuorumMeter>,
     leaderless: LeaderlessWarning,
     /// The start of the running sync.
     sync_began_ms: Option<i64>,
@@ -114,10 +117,13 @@ impl RaftDriver {
         target: LoadTarget,
         security: Option<Arc<ClientSecurity>>,
         request_timeout: Duration,
+        meter: Arc<QuorumMeter>,
     ) -> (Self, mpsc::Receiver<Report>) {
         let (reports, received) = mpsc::channel(REPORTS_MAX);
+        let (node_id, traffic) = (opened.core.local().id, Arc::clone(&meter.channel));
         let driver = Self {
-            transport: QuorumTransport::new(opened.core.local().id, security, request_timeout, reports.clone()),
+            transport: QuorumTransport::new(node_id, security, request_timeout, reports.clone(), traffic),
+            meter,
             core: opened.core,
             log: opened.log,
             dir: opened.dir,
@@ -231,7 +237,7 @@ impl RaftDriver {
                 Event::SnapshotWritten(_) => self.writing_snapshot = false,
                 _ => {}
             }
-            for effect in without_replaced_saves(self.core.step(event, time::monotonic_ms())) {
+            for effect in without_replaced_saves(self.meter.step(&mut self.core, event)) {
                 self.execute(effect, &mut outcomes, &mut events).await?;
             }
         }
@@ -519,23 +525,6 @@ impl RaftDriver {
     }
 }
 
-/// Drops each [`Effect::SaveQuorumState`] that another one follows before anything leaves this replica or changes its
-/// log. An election often saves the epoch and then its leader, and each save waits twice for the disk.
-fn without_replaced_saves(effects: Vec<Effect>) -> Vec<Effect> {
-    let mut kept: Vec<Effect> = Vec::with_capacity(effects.len());
-    for effect in effects {
-        if matches!(effect, Effect::SaveQuorumState(_)) {
-            let is_inner = |e: &Effect| matches!(e, Effect::SaveQuorumState(_) | Effect::LeaderChanged { .. });
-            let from = kept.iter().rposition(|e| !is_inner(e)).map_or(0, |last| last + 1);
-            if let Some(replaced) = kept.iter().skip(from).position(|e| matches!(e, Effect::SaveQuorumState(_))) {
-                kept.remove(from + replaced);
-            }
-        }
-        kept.push(effect);
-    }
-    kept
-}
-
 /// The endpoint of a listener, or the first one.
 fn choose<'a>(endpoints: &'a [Endpoint], listener: Option<&str>) -> Option<&'a Endpoint> {
     endpoints.iter().find(|e| Some(e.listener.as_str()) == listener).or_else(|| endpoints.first())
@@ -551,20 +540,6 @@ mod tests {
     use super::*;
     use crate::load_task::load_task;
     use crate::raft::{ElectionState, LogView, RaftOptions, ReplicaKey, Voter, VoterHistory};
-
-    #[test]
-    fn a_save_is_replaced_only_while_nothing_depends_on_it() {
-        let save = |epoch| Effect::SaveQuorumState(ElectionState { epoch, leader_id: None, voted: None });
-        let changed = || Effect::LeaderChanged { leader_id: None, epoch: 1 };
-        let effects = vec![save(1), changed(), save(2), Effect::HighWatermark(7), save(3), save(4)];
-        let kept = without_replaced_saves(effects);
-        let epochs = kept.iter().filter_map(|effect| match effect {
-            Effect::SaveQuorumState(state) => Some(state.epoch),
-            _ => None,
-        });
-        assert_eq!(epochs.collect::<Vec<_>>(), [2, 4]);
-        assert_eq!(kept.len(), 4, "all other effects stay");
-    }
 
     #[test]
     fn a_voter_without_an_address_counts_as_a_timeout() {
@@ -587,9 +562,10 @@ mod tests {
             let core = RaftCore::new(RaftOptions::new("cluster", 7), ReplicaKey::of_id(1), following, view, voters);
             let (dir, log) = (log.path(), Arc::new(log));
             let loader = Arc::new(MetadataLoader::new());
-            let (target, _task, _loaded) = load_task(Arc::clone(&loader), Arc::clone(&log), 0);
+            let (target, _task, _loaded) = load_task(Arc::clone(&loader), Arc::clone(&log), 0, Arc::default());
             let opened = Opened { core, dir, log, loaded: 0 };
-            let (mut driver, _reports) = RaftDriver::new(opened, loader, target, None, Duration::from_secs(2));
+            let (mut driver, _reports) =
+                RaftDriver::new(opened, loader, target, None, Duration::from_secs(2), Arc::default());
             let outcomes = driver.drive(Event::Start).await.expect("continues");
             assert_eq!(outcomes, [Outcome::LeaderChanged { leader_id: Some(2), epoch: 3 }]);
             // The core waits for the retry backoff, not for the fetch timeout of a pending request.
