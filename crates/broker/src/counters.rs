@@ -30,9 +30,9 @@ pub struct Counters {
     pub replication_bytes_out: Counter,
     /// Records that producers wrote.
     pub messages_in: Counter,
-    /// Produce requests with an error.
+    /// Appends of producers that failed, except with errors that Kafka does not count, such as a new leader.
     pub failed_produce_requests: Counter,
-    /// Fetch requests with an error.
+    /// Reads of fetches that found damaged records.
     pub failed_fetch_requests: Counter,
     /// Open connections, a gauge.
     pub connections: Counter,

@@ -138,6 +138,12 @@ impl FetchSessions {
         self.len() == 0
     }
 
+    /// Number of partitions in all sessions, and number of sessions that were evicted.
+    pub(crate) fn partitions_and_evictions(&self) -> (usize, u64) {
+        let cache = self.cache.read();
+        (cache.partitions, cache.evictions)
+    }
+
     /// Looks up or creates the session of a request, and returns the partitions to read.
     ///
     /// # Errors

@@ -1,19 +1,23 @@
-//! Metrics for Prometheus, under the names that Kafka's dashboards and alerts use: those of the JMX exporter for a
-//! broker's own figures, and those of kafka_exporter for topics and groups.
+//! Metrics for Prometheus, under the names that Kafka's dashboards and alerts use: those of the JMX exporter with
+//! Strimzi's rules for a broker's own figures, and those of kafka_exporter for topics and groups.
 //!
 //! Every node writes the topics whose partitions it leads and the groups that it coordinates, so a sum over all nodes
 //! counts each of them once. The number of series is bounded; `ottla_metrics_omitted` counts what was left out.
 
 mod cluster;
+mod connections;
 mod disks;
+mod fetches;
 mod groups;
 pub mod lag;
 mod partitions;
+mod quotas;
 mod remote_log;
 mod requests;
 mod scrubbing;
 mod shares;
 mod topics;
+mod transactions;
 
 use ottla_env::time;
 use ottla_metrics::{Exposition, Kind, Labels};
@@ -32,6 +36,8 @@ struct Omitted {
     partitions: usize,
     topics: usize,
     group_partitions: usize,
+    clients: usize,
+    software: usize,
 }
 
 /// Writes all metrics of a node. `broker` is `None` on a node that is only a controller.
@@ -39,6 +45,8 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
     let now_ms = time::monotonic_ms();
     let mut omitted = Omitted::default();
     requests::write(&server.counters, now_ms, out);
+    connections::write(server, now_ms, &mut omitted, out);
+    quotas::write(&*server.quota, &mut omitted, out);
     cluster::write(server, out);
     out.metric("ottla_oauthbearer_keys_missing", Kind::Gauge, "1 if a listener has no keys of its identity provider.")
         .plain(server.security.lacks_provider_keys());
@@ -61,6 +69,8 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
         online.sort_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
         topics::write(broker, &online, &mut omitted, out);
         partitions::write(broker, &online, &mut omitted, out);
+        fetches::write(broker, &online, now_ms, out);
+        transactions::write(broker, now_ms, out);
         groups::write(&broker.group_lags, &mut omitted, out);
         shares::write(broker, &mut omitted, out);
         if let Some(manager) = broker.remote_log.get() {
@@ -69,9 +79,13 @@ pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Expositi
     }
     let mut left_out =
         out.metric("ottla_metrics_omitted", Kind::Gauge, "Objects that are not reported as separate time series.");
-    for (kind, count) in
-        [("partition", omitted.partitions), ("topic", omitted.topics), ("group partition", omitted.group_partitions)]
-    {
+    for (kind, count) in [
+        ("partition", omitted.partitions),
+        ("topic", omitted.topics),
+        ("group partition", omitted.group_partitions),
+        ("client", omitted.clients),
+        ("client software", omitted.software),
+    ] {
         left_out.with(&Labels::new(&[("kind", &kind)]), count);
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod connection_rate;
 mod descriptors;
 mod in_flight;
 pub(crate) mod large_requests;
+pub(crate) mod listener_traffic;
 pub(crate) mod listeners;
 pub mod memory;
 mod memory_waits;

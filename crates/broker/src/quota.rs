@@ -14,6 +14,7 @@ mod client_quotas;
 mod rate;
 mod request_timer;
 mod thread_time;
+mod usage;
 
 use std::net::IpAddr;
 
@@ -21,8 +22,13 @@ pub use client_quotas::ClientQuotas;
 pub(crate) use rate::{Rate, Window};
 pub(crate) use request_timer::RequestTimer;
 pub(crate) use thread_time::ThreadTime;
+#[doc(hidden)]
+pub use usage::QuotaUsage;
 
 use crate::context::ConnectionInfo;
+
+/// Longest user name or client ID in metrics.
+pub(crate) const NAME_BYTES_MAX: usize = 256;
 
 /// Computes throttle times. Runs on network threads, so an implementation must not block.
 pub trait Quota: Send + Sync + std::fmt::Debug {
@@ -40,6 +46,12 @@ pub trait Quota: Send + Sync + std::fmt::Debug {
     /// Counts a new connection of an address. If it exceeds the quota, returns the time after which to close it.
     fn throttle_connection_ms(&self, _: IpAddr) -> i32 {
         0
+    }
+
+    /// The recent usage of clients, for metrics.
+    #[doc(hidden)]
+    fn usage(&self, _: QuotaKind) -> Vec<QuotaUsage> {
+        Vec::new()
     }
 
     /// Whether no client is ever throttled. Requests are not timed then.

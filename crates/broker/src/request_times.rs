@@ -19,6 +19,8 @@ use parking_lot::Mutex;
 
 /// APIs that have counters and times: those with a lower key.
 pub(crate) const API_SLOTS: usize = 128;
+/// The slot for the fetches of other nodes, after those of the APIs. The slot of Fetch has only those of consumers.
+const FOLLOWER_SLOT: usize = API_SLOTS;
 /// Number of stages.
 const STAGES: usize = 8;
 
@@ -91,7 +93,7 @@ pub struct RequestTimes(Box<[OnceLock<Box<ApiTimes>>]>);
 
 impl Default for RequestTimes {
     fn default() -> Self {
-        Self((0..API_SLOTS).map(|_| OnceLock::new()).collect())
+        Self((0..=FOLLOWER_SLOT).map(|_| OnceLock::new()).collect())
     }
 }
 
@@ -105,8 +107,8 @@ pub struct StageTimes {
 }
 
 impl RequestTimes {
-    fn record(&self, api: ApiKey, times_ns: [u64; STAGES]) {
-        let Some(slot) = api_slot(api).and_then(|i| self.0.get(i)) else { return };
+    fn record(&self, slot: Option<usize>, times_ns: [u64; STAGES]) {
+        let Some(slot) = slot.and_then(|i| self.0.get(i)) else { return };
         let recorded = slot.get_or_init(Box::default);
         for (histogram, time_ns) in recorded.stages.iter().zip(times_ns) {
             histogram.record(time_ns / 1000);
@@ -116,7 +118,20 @@ impl RequestTimes {
     /// The times of a stage; `None` before the first request.
     #[must_use]
     pub fn of(&self, api: ApiKey, stage: Stage, now_ms: i64) -> Option<StageTimes> {
-        let recorded = self.0.get(api_slot(api)?)?.get()?;
+        if api != ApiKey::Fetch {
+            return self.of_slot(api_slot(api)?, stage, now_ms);
+        }
+        let both = [false, true].into_iter().filter_map(|is_follower| self.of_fetches(is_follower, stage, now_ms));
+        both.reduce(|a, b| StageTimes { all: a.all.plus(&b.all), recent: a.recent.plus(&b.recent) })
+    }
+
+    /// As [`Self::of`], for the fetches of either followers or consumers.
+    pub(crate) fn of_fetches(&self, is_follower: bool, stage: Stage, now_ms: i64) -> Option<StageTimes> {
+        self.of_slot(if is_follower { FOLLOWER_SLOT } else { api_slot(ApiKey::Fetch)? }, stage, now_ms)
+    }
+
+    fn of_slot(&self, slot: usize, stage: Stage, now_ms: i64) -> Option<StageTimes> {
+        let recorded = self.0.get(slot)?.get()?;
         let all = recorded.stages.get(stage as usize)?.distribution();
         let recent = recorded.windows.lock().get_mut(stage as usize)?.recent(&all, now_ms);
         Some(StageTimes { all, recent })
@@ -127,6 +142,8 @@ impl RequestTimes {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stopwatch {
     api: ApiKey,
+    /// Whether another node sent the request.
+    is_of_node: bool,
     /// When the frame was complete.
     received: Instant,
     /// When the handler was called.
@@ -140,7 +157,7 @@ impl Stopwatch {
     /// Starts before the handler is called.
     pub(crate) fn start(api: ApiKey, received: Instant) -> Self {
         let now = Instant::now();
-        Self { api, received, began: now, local_ns: 0, ready: now }
+        Self { api, is_of_node: false, received, began: now, local_ns: 0, ready: now }
     }
 
     /// Measures work of the handler.
@@ -161,13 +178,18 @@ impl Stopwatch {
         self.working(Instant::now(), poll)
     }
 
+    /// Notes whether the handler found that another node sent the request.
+    pub(crate) fn answered(self, is_of_node: bool) -> Self {
+        Self { is_of_node, ..self }
+    }
+
     /// Records the request after its response was sent.
     pub(crate) fn record(&self, times: &RequestTimes, (sending, sent): (Instant, Instant), throttle_ms: i32) {
         let between = |from: Instant, to: Instant| to.nanos_since(from);
         let (remote, total) =
             (between(self.began, self.ready).saturating_sub(self.local_ns), between(self.received, sent));
         times.record(
-            self.api,
+            if self.is_of_node && self.api == ApiKey::Fetch { Some(FOLLOWER_SLOT) } else { api_slot(self.api) },
             [
                 between(self.received, self.began),
                 self.local_ns,

@@ -75,6 +75,10 @@ fn a_damaged_batch_is_an_error_and_the_others_are_served() {
         let damaged = log.damaged();
         assert_eq!((damaged.len(), damaged[0].first_offset, damaged[0].end_offset), (1, 1, 2));
         assert_eq!(log.dir().damage_found(), 1, "counted once");
+        for labels in ["", r#"{topic="t"}"#] {
+            let failed = format!("kafka_server_brokertopicmetrics_failedfetchrequests_total{labels}");
+            assert_eq!(crate::metrics::value(&rig, &failed), Some(2.0));
+        }
     });
 }
 

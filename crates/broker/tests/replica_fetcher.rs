@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use crate::metrics::value;
 use crate::support::{Rig, TOPIC, TOPIC_ID, batch, broker_here, simulate_broker, simulated, with_broker};
 
 use std::net::SocketAddr;
@@ -247,6 +248,27 @@ fn the_pause_after_a_failed_fetch_has_a_limit() {
 fn first_record(partition_index: i32) -> PartitionData<'static> {
     let records = Records::Bytes(batch("v").leak());
     PartitionData { partition_index, records, high_watermark: 2, log_start_offset: 0, ..PartitionData::default() }
+}
+
+#[test]
+fn the_lag_of_a_follower_is_reported_until_it_leads() {
+    simulate_broker(&[1, 2], &[], |rig| async move {
+        let mut leader = Leader::start(None).await;
+        elect(&rig, &leader, 2);
+        let behind = PartitionData { high_watermark: 182, ..first_record(0) };
+        leader.pending().await.respond(SESSION, vec![behind, first_record(1)]);
+        let _next = leader.pending().await;
+        let lag = |partition| {
+            let labels = format!(r#"clientId="ReplicaFetcherThread-0-2",topic="t",partition="{partition}""#);
+            value(&rig, &format!("kafka_server_fetcherlagmetrics_consumerlag{{{labels}}}"))
+        };
+        let of_all = |name| value(&rig, &format!(r#"kafka_server_replicafetchermanager_{name}{{clientId="Replica"}}"#));
+        assert_eq!((lag(0), lag(1), of_all("maxlag")), (Some(181.0), Some(1.0), Some(181.0)));
+        assert_eq!(of_all("minfetchrate"), Some(1.0 / 30.0));
+        let change = PartitionChangeRecord { partition_id: 0, topic_id: TOPIC_ID, leader: 1, ..Default::default() };
+        load(&rig, 21, change.into());
+        assert_eq!((lag(0), of_all("maxlag")), (None, Some(1.0)));
+    });
 }
 
 fn log_of(rig: &Rig, index: i32) -> Arc<Log> {

@@ -93,7 +93,7 @@ impl Http {
     pub(crate) fn set_broker(&self, broker: &Arc<Broker>, stopping: &watch::Receiver<bool>) {
         self.status.set_broker(broker);
         if self.server.is_some() {
-            let client = |broker: &Broker| schema_registry::client(broker, "group-lag");
+            let client = |broker: &Broker| schema_registry::client(broker, lag::CLIENT_ID);
             supervisor::spawn("lag of groups", lag::run(Arc::clone(broker), client, stopping.clone()));
         }
     }

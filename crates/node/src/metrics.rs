@@ -1,7 +1,9 @@
 //! Metrics of the process and of this node's replica of the metadata log.
 
+pub(crate) mod confluent;
+
 use ottla_controller::QuorumController;
-use ottla_env::{process, time};
+use ottla_env::{fs, process, time};
 use ottla_metrics::{Exposition, Kind, Labels};
 
 /// Metrics of the process. `idle` is the idle share of the worker threads, which do the work of Kafka's network threads
@@ -27,6 +29,20 @@ pub(crate) fn process(idle: f64, out: &mut Exposition) {
     out.metric("process_open_fds", Kind::Gauge, "Open file descriptors.").plain(usage.open_files);
     out.metric("process_max_fds", Kind::Gauge, "Maximum number of open file descriptors.")
         .plain(process::descriptor_limit());
+    disk_traffic(out);
+}
+
+/// The bytes that the process has read from storage and written to it. Only Linux reports them.
+fn disk_traffic(out: &mut Exposition) {
+    let Ok(text) = fs::read_to_string("/proc/self/io") else { return };
+    for (name, help, field) in [
+        ("kafka_server_kafkaserver_linux_disk_read_bytes", "Bytes read from storage.", "read_bytes: "),
+        ("kafka_server_kafkaserver_linux_disk_write_bytes", "Bytes written to storage.", "write_bytes: "),
+    ] {
+        if let Some(bytes) = text.lines().find_map(|line| line.strip_prefix(field)?.parse::<u64>().ok()) {
+            out.metric(name, Kind::Counter, help).plain(bytes);
+        }
+    }
 }
 
 /// Kafka's `raft-metrics`, and how far the node has applied the metadata log.

@@ -317,6 +317,7 @@ impl Node for Status {
         self.audit.metrics(&mut out);
         if let Some(controller) = self.controller.get() {
             metrics::quorum(controller, &mut out);
+            controller.metrics(self.config.roles.controller, &mut out);
         }
         if let Some(server) = self.server.get() {
             ottla_broker::metrics::write(server, self.broker.get().map(|broker| &**broker), &mut out);
@@ -326,6 +327,9 @@ impl Node for Status {
         }
         if let Some(links) = self.links.get() {
             links.metrics(&mut out);
+        }
+        if self.config.has_confluent_metric_names() {
+            metrics::confluent::add_names(&mut out);
         }
         out.into_text()
     }

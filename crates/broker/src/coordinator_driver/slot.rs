@@ -1,7 +1,7 @@
 //! One partition of a coordinator's topic in one leader epoch: its shard and the waiting requests.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ottla_coordinator::runtime::{Effect, Effects};
 use ottla_coordinator::transaction::Producer;
@@ -26,6 +26,8 @@ pub(crate) struct Slot<S: CoordinatorShard> {
     partition: Arc<Partition>,
     leader_epoch: i32,
     began_ms: i64,
+    /// When the shard began to serve requests.
+    loaded_ms: OnceLock<i64>,
     /// Codec of the records.
     compression: Compression,
     /// Wakes the driver's task when records of the shard are committed.
@@ -74,7 +76,17 @@ impl<S: CoordinatorShard> Slot<S> {
     ) -> Self {
         let state = Mutex::new(State::Loading { config, deleted: Vec::new(), has_failed: false });
         let began_ms = time::monotonic_ms();
-        Self { partition, leader_epoch, began_ms, compression, waiter, ended: Waiter::new(), actions, state }
+        Self {
+            partition,
+            leader_epoch,
+            began_ms,
+            loaded_ms: OnceLock::new(),
+            compression,
+            waiter,
+            ended: Waiter::new(),
+            actions,
+            state,
+        }
     }
 
     pub(super) fn ended(&self) -> &Arc<Waiter> {
@@ -95,6 +107,11 @@ impl<S: CoordinatorShard> Slot<S> {
         self.began_ms
     }
 
+    /// Monotonic time at which the load ended, and its duration in milliseconds.
+    pub(crate) fn loaded(&self) -> Option<(i64, i64)> {
+        self.loaded_ms.get().map(|at_ms| (*at_ms, at_ms - self.began_ms))
+    }
+
     /// Settings of the shard to load. `None` if the slot has ended.
     pub(super) fn config(&self) -> Option<S::Config> {
         match &*self.state.lock() {
@@ -108,6 +125,7 @@ impl<S: CoordinatorShard> Slot<S> {
         let mut state = self.state.lock();
         let State::Loading { deleted, .. } = &mut *state else { return };
         let deleted = std::mem::take(deleted);
+        self.loaded_ms.get_or_init(|| now.monotonic_ms);
         let mut serving = Box::new(Serving { shard, waiting: BTreeMap::new(), commits: None });
         let mut effects = serving.shard.loaded(now);
         effects.extend(serving.topics_deleted(&deleted, now));

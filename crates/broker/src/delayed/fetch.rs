@@ -285,6 +285,7 @@ fn read_all(
         }
         let (replica, read_result) = match replica {
             Ok(replica) => {
+                replica.count(|accesses| &accesses.reads, 1);
                 let read_result = replica.read(&read);
                 (replica, read_result)
             }

@@ -39,7 +39,9 @@ struct Entry {
 pub(super) struct SessionCache {
     entries: HashMap<i32, Entry>,
     /// Partitions of all sessions.
-    partitions: usize,
+    pub(super) partitions: usize,
+    /// Sessions that were evicted for new ones.
+    pub(super) evictions: u64,
     order: EvictionOrder,
 }
 
@@ -78,6 +80,7 @@ impl SessionCache {
         while self.entries.len() >= slots || self.partitions + size > MAX_PARTITIONS {
             let victim = self.order.victim(is_follower, size, now_ms)?;
             self.remove(victim);
+            self.evictions += 1;
         }
         let id = loop {
             let id = i32::try_from(random::below(i32::MAX as u64 - 1)).unwrap_or(0) + 1;
@@ -184,7 +187,7 @@ mod tests {
         assert_eq!(insert(&mut cache, (CONSUMER, 1), now_ms + EVICTION_MS), None, "used within the time limit");
         assert!(insert(&mut cache, (CONSUMER, 1), now_ms + EVICTION_MS + 1).is_some());
         assert!(cache.get(second, now_ms).is_none());
-        assert_eq!((cache.len(), cache.partitions), (1, 1));
+        assert_eq!((cache.len(), cache.partitions, cache.evictions), (1, 1, 2));
     }
 
     #[test]

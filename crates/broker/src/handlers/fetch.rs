@@ -34,6 +34,7 @@ use super::{fetch_for_repair, fetch_isolation, node_endpoints};
 use crate::context::{BrokerRequest, CloseReason, FromContext, HandlerResult, RecordSlice, RequestContext, hole_for};
 use crate::delayed::fetch::{self as delayed, DelayedFetch, FetchParams, FetchPartitionData, FetchResult, idle};
 use crate::fetch_session::{FetchPartition, FetchPlan, SentOffsets, SessionRequest};
+use crate::metrics::lag;
 use crate::replica::read::Reader;
 use crate::replica::{full_disk, health, partition_errors, repair, reports, tombstones};
 use crate::security::authorizer::{Operation, Resource};
@@ -163,7 +164,6 @@ fn session_request(cx: &BrokerRequest, request: &FetchRequest<'_>, reader: Reade
 /// Responds with an error for the whole request: at the top level since version 7, for each partition before.
 fn refuse(cx: &RequestContext, request: &FetchRequest<'_>, code: ErrorCode) -> Result<HandlerResult, CloseReason> {
     cx.count_error(code);
-    cx.server.counters.failed_fetch_requests.add(1);
     let mut response = FetchResponse { error_code: code.code(), ..FetchResponse::default() };
     if cx.version < 7 {
         response.responses = request
@@ -233,6 +233,11 @@ fn answer(
         count_bytes(cx, topic, partition.index, data, reader);
         if let Some(code) = data.error() {
             let code = replica().map_or(code, |replica| {
+                // As in Kafka, errors that are part of normal operation, such as a new leader, are not failures.
+                if code == ErrorCode::CorruptMessage {
+                    cx.server.counters.failed_fetch_requests.add(1);
+                    replica.accesses.failed_reads.add(1);
+                }
                 // A successor may have the offset, and the consumer would reset its position. A waived lease does not
                 // suffice: it is waived at about the time at which a successor is elected.
                 let is_ahead = code == ErrorCode::OffsetOutOfRange
@@ -302,6 +307,12 @@ fn count_bytes(cx: &BrokerRequest, topic: &str, index: i32, data: &FetchPartitio
     };
     if let Reader::Follower { .. } = reader {
         return cx.server.counters.replication_bytes_out.add(bytes);
+    }
+    // Measuring the lag of groups must not look like traffic of consumers.
+    if cx.client_id() == Some(lag::CLIENT_ID)
+        && cx.connection.listener.name == cx.broker.config.inter_broker_listener_name
+    {
+        return;
     }
     cx.server.counters.bytes_out.add(bytes);
     if let Ok(replica) = cx.broker.replicas.find(topic, index) {

@@ -18,9 +18,10 @@ pub(super) fn write(watch: &LagWatch, omitted: &mut Omitted, out: &mut Expositio
         *counts.entry((group.protocol, group.state)).or_default() += 1;
     }
     let mut count = out.metric("kafka_server_group_coordinator_metrics_group_count", Kind::Gauge, "Groups by state.");
-    for ((protocol, state), groups) in counts {
-        count.with(&Labels::new(&[("protocol", &protocol), ("state", &state)]), groups);
+    for ((protocol, state), groups) in &counts {
+        count.with(&Labels::new(&[("protocol", protocol), ("state", state)]), *groups);
     }
+    classic_groups(&counts, out);
     let mut members = out.metric("kafka_consumergroup_members", Kind::Gauge, "Members of the group.");
     for (labels, group) in &groups {
         members.with(labels, group.members);
@@ -60,6 +61,24 @@ pub(super) fn write(watch: &LagWatch, omitted: &mut Omitted, out: &mut Expositio
         if let Some(lag_ms) = group.partitions.iter().filter_map(|p| p.lag_ms).max() {
             longest.with(&Labels::new(&[("group", &group.group)]), lag_ms as f64 / 1_000.0);
         }
+    }
+}
+
+/// `counts` has the number of groups by protocol and state. Strimzi's rules omit these metrics, so the names are those of
+/// Confluent's rules.
+fn classic_groups(counts: &BTreeMap<(&str, &str), usize>, out: &mut Exposition) {
+    let classic = || counts.iter().filter(|((protocol, _), _)| *protocol == "classic");
+    out.metric("kafka_coordinator_group_groupmetadatamanager_numgroups", Kind::Gauge, "Classic groups.")
+        .plain(classic().map(|(_, count)| count).sum::<usize>());
+    for (name, state) in [
+        ("kafka_coordinator_group_groupmetadatamanager_numgroupsempty", "Empty"),
+        ("kafka_coordinator_group_groupmetadatamanager_numgroupspreparingrebalance", "PreparingRebalance"),
+        ("kafka_coordinator_group_groupmetadatamanager_numgroupscompletingrebalance", "CompletingRebalance"),
+        ("kafka_coordinator_group_groupmetadatamanager_numgroupsstable", "Stable"),
+        ("kafka_coordinator_group_groupmetadatamanager_numgroupsdead", "Dead"),
+    ] {
+        let count = classic().find(|((_, other), _)| *other == state).map_or(0, |(_, count)| *count);
+        out.metric(name, Kind::Gauge, &format!("Classic groups in the state {state}.")).plain(count);
     }
 }
 

@@ -28,6 +28,9 @@ use coverage::Coverage;
 pub use group_lags::{GroupLag, GroupLags, LagWatch, PartitionLag};
 use history::EndOffsets;
 
+/// The client ID with which brokers read records to measure lag.
+#[doc(hidden)]
+pub const CLIENT_ID: &str = "group-lag";
 /// Time between two looks.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Most partitions with committed offsets that are watched, over all groups.

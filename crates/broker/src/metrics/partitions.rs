@@ -39,7 +39,7 @@ const OF_LEADERS: [OfPartition; 10] = [
         p.led(|l| usize::from(l.isr < l.min_isr))
     }),
     ("kafka_cluster_partition_atminisr", "1 if losing one more replica would cause acks=all to be rejected.", |p| {
-        p.led(|l| usize::from(l.isr == l.min_isr && l.replicas > l.min_isr))
+        p.led(|l| usize::from(l.isr == l.min_isr))
     }),
     ("kafka_topic_partition_current_offset", "High watermark.", |p| p.led(|_| 0).map(|_| p.high_watermark)),
     ("kafka_topic_partition_oldest_offset", "Log start offset.", |p| p.led(|_| 0).map(|_| p.log_start_offset)),
@@ -113,7 +113,7 @@ fn totals(broker: &Broker, rows: &[Row], out: &mut Exposition) {
         (
             "kafka_server_replicamanager_atminisrpartitioncount",
             "Partitions led by this broker that would reject acks=all after losing one more replica.",
-            count(|p| p.leader.as_ref().is_some_and(|l| l.isr == l.min_isr && l.replicas > l.min_isr)),
+            count(|p| p.leader.as_ref().is_some_and(|l| l.isr == l.min_isr)),
         ),
     ] {
         out.metric(name, Kind::Gauge, help).plain(value);

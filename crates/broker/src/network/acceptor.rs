@@ -13,6 +13,7 @@ use ottla_protocol::frame;
 
 use super::connection;
 use super::connection_counts::Peers;
+use super::listener_traffic::ListenerTraffic;
 use super::reaper::ConnectionState;
 use crate::broker::Broker;
 use crate::server_context::ServerContext;
@@ -28,7 +29,7 @@ pub async fn run(
     broker: Option<Arc<Broker>>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let mut pause = BACK_OFF;
+    let (mut pause, traffic) = (BACK_OFF, server.connections.of_listener(&listener.name));
     loop {
         let accepted = tokio::select! {
             biased;
@@ -41,7 +42,7 @@ pub async fn run(
                 tokio::select! {
                     biased;
                     _ = stopping.wait_for(|stop| *stop) => return,
-                    () = admit(stream, peer, &listener, &server, broker.as_ref()) => {}
+                    () = admit(stream, peer, &listener, &traffic, &server, broker.as_ref()) => {}
                 }
             }
             Err(error) => {
@@ -72,6 +73,7 @@ async fn admit(
     stream: TcpStream,
     peer: SocketAddr,
     listener: &Arc<Listener>,
+    traffic: &Arc<ListenerTraffic>,
     server: &Arc<ServerContext>,
     broker: Option<&Arc<Broker>>,
 ) {
@@ -84,7 +86,7 @@ async fn admit(
     }
     let peers = peers(listener, server);
     if peers != Peers::Nodes {
-        server.connection_rate.wait().await;
+        traffic.blocked_by(server.connection_rate.wait()).await;
     }
     // Clients on the host of a node must not use up the quota that its heartbeats need.
     let admitted = if listener.is_controller {
@@ -97,7 +99,7 @@ async fn admit(
     // Clients may have reached their limit during the waits above.
     let peers = self::peers(listener, server);
     let make_room = |is_process_full| server.connections.make_room(time::monotonic_ms(), peers, is_process_full);
-    let id = match server.connection_counts.wait_and_enter(peer.ip(), peers, make_room).await {
+    let id = match traffic.blocked_by(server.connection_counts.wait_and_enter(peer.ip(), peers, make_room)).await {
         Ok(id) => id,
         Err(cause) => {
             tracing::debug!(%peer, listener = %listener.name, %cause, "closed a new connection: limit reached");
@@ -105,13 +107,14 @@ async fn admit(
         }
     };
     let (server, broker) = (Arc::clone(server), broker.map(Arc::clone));
-    let listener = Arc::clone(listener);
+    let (listener, traffic) = (Arc::clone(listener), Arc::clone(traffic));
     let state = server.connections.add(id);
     state.admitted(peers);
     if broker.is_none() {
         state.of_controller();
     }
     server.counters.connections.add(1);
+    traffic.opened();
     task::spawn("connection", async move {
         connection::serve(stream, peer, listener, Arc::clone(&server), broker.clone(), Arc::clone(&state)).await;
         if let Some(broker) = broker.as_ref().filter(|broker| !broker.share_leaders.sessions.is_empty()) {
@@ -120,6 +123,7 @@ async fn admit(
         server.connections.remove(id);
         server.connection_counts.leave(peer.ip(), state.peers());
         server.counters.connections.sub(1);
+        traffic.closed();
         lend_descriptors(&server, broker.as_ref()).await;
     });
 }

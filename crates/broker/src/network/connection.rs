@@ -111,6 +111,7 @@ pub(super) async fn serve(
     };
     let Some((transport, info)) = secured else { return };
     let info = Arc::new(info);
+    state.identified(&info);
     state.authentication_awaited((!info.is_authenticated()).then_some(HANDSHAKE_TIMEOUT));
     let buffer = ReadBuffer { bytes: BytesMut::new(), permit: server.memory.permit(0) };
     let mut connection = Connection {
@@ -412,6 +413,9 @@ impl Connection {
         }
         let (server, broker, info) = (&self.server, self.broker.as_ref(), &self.info);
         let result = stopwatch.first(|| dispatch::handle(server, broker, info, &request, frame, permit));
+        if request.api == ApiKey::ApiVersions {
+            self.state.identified(info);
+        }
         self.is_exclusive = matches!(result, Ok(HandlerResult::Exclusive(_)));
         match result {
             Ok(HandlerResult::Reply(response)) => Some(InFlight::Ready(response, stopwatch)),
@@ -495,7 +499,7 @@ impl Connection {
                 mute_ms = mute_ms.max(known.mute_ms());
                 if let InFlight::Ready(response, stopwatch) = known {
                     self.idle_limit = response.idle_limit.or(self.idle_limit);
-                    stopwatches.push((stopwatch, response.mute_ms));
+                    stopwatches.push((stopwatch.answered(response.is_exempt), response.mute_ms));
                     ready.push(response);
                 }
             }

@@ -3,6 +3,7 @@
 //! A connection stores its state in atomics. One task per broker checks all connections every few seconds, so requests
 //! arm no timers, and 10,000 idle connections cost one short loop.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,9 +18,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::connection_counts::Peers;
+use super::listener_traffic::{ListenerCounts, ListenerTraffic, Software};
 use super::memory_waits::MemoryWaits;
 use super::old_clients::OldClients;
 use super::read_buffer::ParkedBuffer;
+use crate::context::ConnectionInfo;
 use ottla_env::log_limit::LogLimit;
 
 /// Interval between two checks of all connections.
@@ -105,6 +108,8 @@ pub struct ConnectionState {
     close: Notify,
     /// Read buffer of an idle connection. The reaper frees it.
     pub(super) parked: ParkedBuffer,
+    /// For metrics; `None` during the TLS handshake.
+    software: Mutex<Option<Arc<Software>>>,
 }
 
 impl ConnectionState {
@@ -123,6 +128,7 @@ impl ConnectionState {
             closed: AtomicBool::new(false),
             close: Notify::new(),
             parked: ParkedBuffer::default(),
+            software: Mutex::default(),
         }
     }
 
@@ -171,6 +177,12 @@ impl ConnectionState {
     /// Notes that the connection may outlive the broker of this node.
     pub(super) fn of_controller(&self) {
         self.is_of_controller.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes the library of the client, as far as it is known.
+    #[cold]
+    pub(super) fn identified(&self, client: &ConnectionInfo) {
+        *self.software.lock() = Some(Arc::new(Software::of(client)));
     }
 
     /// Notes that a node sends requests on the connection.
@@ -276,6 +288,7 @@ pub struct Connections {
     /// Oversized frames that wait for their turn. Only closing another such frame can help them.
     pub(super) oversized_waits: MemoryWaits,
     open: Mutex<HashMap<u64, Arc<ConnectionState>>>,
+    listeners: Mutex<BTreeMap<String, Arc<ListenerTraffic>>>,
 }
 
 impl Connections {
@@ -301,6 +314,21 @@ impl Connections {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// The counters of a listener.
+    pub(super) fn of_listener(&self, name: &str) -> Arc<ListenerTraffic> {
+        Arc::clone(self.listeners.lock().entry(name.to_owned()).or_default())
+    }
+
+    /// The counts of each listener.
+    pub(crate) fn listener_counts(&self) -> Vec<(String, ListenerCounts)> {
+        self.listeners.lock().iter().map(|(name, traffic)| (name.clone(), traffic.counts())).collect()
+    }
+
+    /// The client library of each open connection.
+    pub(crate) fn software(&self) -> Vec<Arc<Software>> {
+        self.open.lock().values().filter_map(|state| state.software.lock().clone()).collect()
     }
 
     /// Closes all connections.

@@ -76,12 +76,28 @@ impl Rate {
                 *sample = Sample { began_ms: now_ms, last_ms: now_ms, amount: 0.0 };
             }
         }
-        let began_ms = self.samples.iter().map(|sample| sample.began_ms).min().unwrap_or(now_ms);
+        let (rate, elapsed_ms) = self.measure(window, now_ms);
+        if rate > limit { ((rate - limit) / limit * elapsed_ms).round() } else { 0.0 }
+    }
+
+    /// The amount per second.
+    pub(crate) fn per_second(&self, window: Window, now_ms: i64) -> f64 {
+        self.measure(window, now_ms).0
+    }
+
+    /// The amount per second, and the milliseconds over which it is averaged.
+    fn measure(&self, window: Window, now_ms: i64) -> (f64, f64) {
+        let current = self.samples.iter().filter(|sample| now_ms - sample.last_ms < window.length_ms());
+        let (began_ms, amount) = current.fold((now_ms, 0.0), |(ms, sum), s| (ms.min(s.began_ms), sum + s.amount));
         let elapsed_ms = now_ms - began_ms;
         let missing = (window.samples - 1 - elapsed_ms / window.sample_ms).max(0);
         let elapsed_ms = (elapsed_ms + missing * window.sample_ms).max(1) as f64;
-        let rate = self.samples.iter().map(|sample| sample.amount).sum::<f64>() * 1000.0 / elapsed_ms;
-        if rate > limit { ((rate - limit) / limit * elapsed_ms).round() } else { 0.0 }
+        (amount * 1000.0 / elapsed_ms, elapsed_ms)
+    }
+
+    /// When usage was last added.
+    pub(crate) fn last_ms(&self) -> Option<i64> {
+        self.samples.get(self.current).map(|sample| sample.last_ms)
     }
 
     /// Whether the rate equals that of a new client.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_env::{supervisor, watch};
+use ottla_metrics::Recent;
 use ottla_storage::LogManager;
 use parking_lot::Mutex;
 
@@ -47,6 +48,8 @@ struct Inbox {
     changed: ChangedPartitions,
     /// Replicas without a log, which the fetcher only reports.
     unopened: Mutex<BTreeSet<PartitionId>>,
+    /// Fetches that the leader answered.
+    fetches: Mutex<Recent>,
     waiter: Waiter,
 }
 
@@ -124,6 +127,11 @@ impl ReplicaFetchers {
             self.unstarted.lock().extend(new);
             self.waiter.wake();
         }
+    }
+
+    /// The fetches per second of a fetcher.
+    pub(crate) fn fetch_rate(&self, id: FetcherId, now_ms: i64) -> f64 {
+        self.inboxes.lock().get(&id).map_or(0.0, |inbox| inbox.fetches.lock().rate(now_ms))
     }
 
     /// The number of a partition's fetcher. Spreads the partitions of a topic over the fetchers.

@@ -32,7 +32,7 @@ use super::mirror_rule::MirrorRule;
 use super::role::Role;
 use super::schema_rule::SchemaRule;
 pub use super::status::{LeaderStatus, PartitionStatus};
-use super::traffic::{ReplicaCounters, TopicTraffic};
+use super::traffic::{Accesses, ReplicaCounters, TopicTraffic};
 use super::transfer::Transfer;
 use crate::purgatory::{Watch, WatchList, Watcher};
 use crate::sync_claim::SyncClaim;
@@ -86,6 +86,7 @@ pub struct Partition {
     pub index: i32,
     /// Traffic of the topic.
     pub traffic: Arc<TopicTraffic>,
+    pub(crate) accesses: Arc<Accesses>,
     /// Which records of clients need a registered schema.
     pub schemas: SchemaRule,
     pub(crate) mirror: MirrorRule,
@@ -196,7 +197,8 @@ impl Partition {
         let none = Role::Follower { leader: -1, leader_epoch: -1 };
         let (readable, appended) = (Arc::default(), Arc::default());
         let partition = Self {
-            traffic: context.counters.of_topic(&topic),
+            traffic: context.counters.traffic.of_topic(&topic),
+            accesses: context.counters.accesses.of_topic(&topic),
             topic,
             topic_id,
             index,
@@ -449,6 +451,7 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Appended, AppendRefused> {
         let _waiting = self.append_wait.begin();
+        self.count(|accesses| &accesses.appends, 1);
         // Validate before locking the role, which each fetch of a follower needs exclusively.
         let header = batches.first_chunk::<HEADER_BYTES>().copied();
         let validated = self.log.load().validate(batches, origin, now_ms);
@@ -468,6 +471,10 @@ impl Partition {
             "new records must not take committed offsets: {info:?}, high watermark {high_watermark}"
         );
         drop((role, log));
+        if origin != AppendOrigin::Client {
+            self.count(|accesses| &accesses.internal_messages, info.offset_count());
+            self.count(|accesses| &accesses.internal_bytes, batches.len() as u64);
+        }
         // Reload: a promoted future log has these records as well.
         let log = self.log.load();
         if log.is_flush_due() {

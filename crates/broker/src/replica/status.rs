@@ -1,5 +1,6 @@
 //! The state of a partition for metrics.
 
+use super::fetcher_link::FetcherId;
 use super::partition::Partition;
 use super::role::Role;
 
@@ -51,6 +52,12 @@ impl LeaderStatus {
 }
 
 impl Partition {
+    /// The fetcher that copies this replica from its leader, and the lag in offsets once it is known.
+    pub(crate) fn fetcher_and_lag(&self) -> Option<(FetcherId, Option<i64>)> {
+        let Role::Follower { leader, .. } = *self.role.read() else { return None };
+        self.fetcher.id().filter(|id| id.0 == leader).map(|id| (id, self.fetcher.lag()))
+    }
+
     /// The state for metrics.
     #[must_use]
     pub fn status(&self) -> PartitionStatus {

@@ -6,6 +6,8 @@ use ottla_env::collections::HashMap;
 use ottla_metrics::Counter;
 use parking_lot::Mutex;
 
+use super::partition::Partition;
+
 /// Traffic of one topic on this broker. All its partitions here share it, and it ends with the last of them.
 #[derive(Debug, Default)]
 pub struct TopicTraffic {
@@ -19,10 +21,29 @@ pub struct TopicTraffic {
     pub failed_produce_requests: Counter,
 }
 
+/// Appends and reads of partitions, of one topic or of all. Kafka calls each of them a request.
+#[derive(Debug, Default)]
+pub(crate) struct Accesses {
+    pub(crate) appends: Counter,
+    pub(crate) reads: Counter,
+    /// Reads that found damaged records.
+    pub(crate) failed_reads: Counter,
+    /// Records of coordinators, and transaction markers.
+    pub(crate) internal_messages: Counter,
+    /// Bytes of these records.
+    pub(crate) internal_bytes: Counter,
+}
+
+/// The counters that the partitions of each topic share.
+#[derive(Debug, Default)]
+pub(super) struct ByTopic<T>(Mutex<HashMap<Arc<str>, Weak<T>>>);
+
 /// Counters of all replicas.
 #[derive(Debug, Default)]
 pub struct ReplicaCounters {
-    topics: Mutex<HashMap<Arc<str>, Weak<TopicTraffic>>>,
+    pub(super) traffic: ByTopic<TopicTraffic>,
+    pub(super) accesses: ByTopic<Accesses>,
+    pub(crate) all_accesses: Accesses,
     /// Bytes of records fetched from leaders.
     pub replication_bytes_in: Counter,
     /// Proposals to remove followers from an ISR.
@@ -35,10 +56,19 @@ pub struct ReplicaCounters {
     pub(crate) lost_offsets: Counter,
 }
 
-impl ReplicaCounters {
-    /// The traffic of a topic, for a new partition. Takes a lock.
-    pub(super) fn of_topic(&self, topic: &Arc<str>) -> Arc<TopicTraffic> {
-        let mut topics = self.topics.lock();
+impl Partition {
+    /// Adds to a counter of the topic, and to the same counter of the broker.
+    #[inline]
+    pub(crate) fn count(&self, counter: impl Fn(&Accesses) -> &Counter, n: u64) {
+        counter(&self.accesses).add(n);
+        counter(&self.context.counters.all_accesses).add(n);
+    }
+}
+
+impl<T: Default> ByTopic<T> {
+    /// The counters of a topic, for a new partition. Takes a lock.
+    pub(super) fn of_topic(&self, topic: &Arc<str>) -> Arc<T> {
+        let mut topics = self.0.lock();
         if let Some(known) = topics.get(topic).and_then(Weak::upgrade) {
             return known;
         }
@@ -58,7 +88,7 @@ mod tests {
 
     #[test]
     fn partitions_of_a_topic_share_its_traffic_until_the_last_one_ends() {
-        let (counters, topic) = (ReplicaCounters::default(), Arc::from("orders"));
+        let (counters, topic) = (ReplicaCounters::default().traffic, Arc::from("orders"));
         let (first, second) = (counters.of_topic(&topic), counters.of_topic(&topic));
         first.messages_in.add(3);
         assert_eq!(second.messages_in.get(), 3);

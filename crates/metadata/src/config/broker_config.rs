@@ -366,6 +366,13 @@ impl BrokerConfig {
         Reader::quiet(&self.settings).maybe_number("ottla.log.flush.dir.bytes").map_or(32 << 20, i64::unsigned_abs)
     }
 
+    /// Whether `ottla.metrics.names` is `confluent`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_confluent_metric_names(&self) -> bool {
+        Reader::quiet(&self.settings).string("ottla.metrics.names") == "confluent"
+    }
+
     /// The `ottla.audit.log.*` properties.
     #[doc(hidden)]
     #[must_use]

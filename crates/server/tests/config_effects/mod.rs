@@ -20,6 +20,7 @@ mod http;
 pub(crate) mod http_principals;
 mod kerberos;
 mod key_index;
+mod metric_names;
 mod moves;
 mod nodes;
 mod quorum;

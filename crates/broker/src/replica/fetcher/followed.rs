@@ -92,6 +92,7 @@ impl Followed {
             }
         }
 
+        partition.fetcher.set_lag(None);
         let backoff = Backoff::default();
         Self {
             partition,

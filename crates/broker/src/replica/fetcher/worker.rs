@@ -206,6 +206,7 @@ impl Worker {
         }
         let timeout = millis(i64::from(config.replica_fetch_wait_max_ms) + config.replica_socket_timeout_ms);
         let frame = connection.request(&request, timeout).await?;
+        self.inbox.fetches.lock().record(1.0, time::monotonic_ms());
         let response: FetchResponse<'_> = frame.decode()?;
         match error_of(response.error_code) {
             ErrorCode::None => {}
@@ -280,6 +281,10 @@ impl Worker {
             let log = followed.partition.log();
             if log.is_flush_due() {
                 unfinished.unsynced.push(Arc::clone(&followed.partition));
+            }
+            // A response with an error or a diverging epoch has no high watermark.
+            if error == ErrorCode::None && data.high_watermark >= 0 {
+                followed.partition.fetcher.set_lag(Some(data.high_watermark - log.log_end_offset()));
             }
             followed.is_in_sync = applied.is_ok() && log.log_end_offset() >= data.high_watermark;
             match &applied {

@@ -6,6 +6,9 @@ rows! {
     "ottla.http.listener": String = none where Any, High, ReadOnly,
         yes("server::config_effects::http::http_listener"),
         "`HOST:PORT` or `https://HOST:PORT` for metrics, health and the console; empty to disable. A node without a properties file uses 127.0.0.1:8080.";
+    "ottla.metrics.names": String = "strimzi" where ExactlyOneOf(&["strimzi", "confluent"]), Medium, ReadOnly,
+        yes("server::config_effects::metric_names::confluent_names_are_added"),
+        "The JMX exporter rules that metric names follow. `confluent` adds the names that the dashboards of Confluent's jmx-monitoring-stacks use.";
     "ottla.schema.registry.listener": String = none where Any, High, ReadOnly,
         yes("server::config_effects::schema_registry::schema_registry_listener"),
         "`HOST:PORT` or `https://HOST:PORT` for the schema registry; empty to disable. A node without a properties file uses 127.0.0.1:8081.";

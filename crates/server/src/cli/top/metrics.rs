@@ -29,8 +29,13 @@ pub(super) fn parse(text: &str) -> NodeFigures {
             label("request").as_deref() == Some(request) && label("quantile").as_deref() == Some("0.99")
         };
         match name {
-            "kafka_network_requestmetrics_requests_total" => figures.requests += value,
-            "kafka_server_socket_server_metrics_connection_count" => figures.connections = Some(value),
+            // These two repeat the count of Fetch.
+            "kafka_network_requestmetrics_requests_total"
+                if !matches!(label("request").as_deref(), Some("FetchConsumer" | "FetchFollower")) =>
+            {
+                figures.requests += value;
+            }
+            "kafka_server_socket_server_metrics_connection_count" => *figures.connections.get_or_insert(0.0) += value,
             "kafka_server_brokertopicmetrics_bytesin_total" => match label("topic") {
                 Some(topic) => figures.topics.entry(topic).or_default().0 = value,
                 None => figures.bytes_in = value,
@@ -85,6 +90,9 @@ mod tests {
              kafka_server_brokertopicmetrics_bytesout_total{topic=\"a\"} 5\n\
              kafka_network_requestmetrics_requests_total{request=\"Produce\"} 3\n\
              kafka_network_requestmetrics_requests_total{request=\"Fetch\"} 4\n\
+             kafka_network_requestmetrics_requests_total{request=\"FetchConsumer\"} 4\n\
+             kafka_server_socket_server_metrics_connection_count{listener=\"A\"} 2\n\
+             kafka_server_socket_server_metrics_connection_count{listener=\"B\"} 3\n\
              kafka_network_requestmetrics_totaltimems{request=\"Produce\",quantile=\"0.5\"} 1\n\
              kafka_network_requestmetrics_totaltimems{request=\"Produce\",quantile=\"0.99\"} 2.5\n\
              kafka_network_requestmetrics_totaltimems{request=\"Fetch\",quantile=\"0.99\"} 508\n\
@@ -93,6 +101,7 @@ mod tests {
         );
         assert_eq!((figures.bytes_in, figures.requests, figures.produce_p99_ms), (30.0, 7.0, Some(2.5)));
         assert_eq!(figures.fetch_p99_ms, Some(0.5), "the wait for records is left out");
+        assert_eq!(figures.connections, Some(5.0));
         assert_eq!(figures.topics, [("a".to_owned(), (10.0, 5.0))].into());
         assert_eq!(label("group=\"a \\\"b\\\"\"", "group").as_deref(), Some("a \"b\""));
     }
