@@ -64,8 +64,8 @@ pub(super) fn write(watch: &LagWatch, omitted: &mut Omitted, out: &mut Expositio
     }
 }
 
-/// `counts` has the number of groups by protocol and state. Strimzi's rules omit these metrics, so the names are those of
-/// Confluent's rules.
+/// `counts` has the number of groups by protocol and state. Strimzi's rules omit these metrics, so the names are those
+/// of Confluent's rules.
 fn classic_groups(counts: &BTreeMap<(&str, &str), usize>, out: &mut Exposition) {
     let classic = || counts.iter().filter(|((protocol, _), _)| *protocol == "classic");
     out.metric("kafka_coordinator_group_groupmetadatamanager_numgroups", Kind::Gauge, "Classic groups.")

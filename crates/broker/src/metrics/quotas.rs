@@ -1,5 +1,5 @@
-//! Rates and throttle times of clients, for each type of quota that the cluster has. Strimzi's rules export none, so the
-//! names are those of Confluent's rules.
+//! Rates and throttle times of clients, for each type of quota that the cluster has. Strimzi's rules export none, so
+//! the names are those of Confluent's rules.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

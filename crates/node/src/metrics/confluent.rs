@@ -1,5 +1,5 @@
-//! The names that the JMX exporter gives Kafka's metrics with the rules of Confluent's jmx-monitoring-stacks, where they
-//! differ from Strimzi's. They are added, because Ottla's dashboard, alerts and commands read Strimzi's.
+//! The names that the JMX exporter gives Kafka's metrics with the rules of Confluent's jmx-monitoring-stacks, where
+//! they differ from Strimzi's. They are added, because Ottla's dashboard, alerts and commands read Strimzi's.
 
 use ottla_metrics::Exposition;
 
@@ -53,7 +53,8 @@ const NAMES: &[(&str, &str)] = names! {
         "socket_server_metrics_connection_creation_rate" => "socketservermetrics_connection_creation_rate",
         "socket_server_metrics_connection_creation_total" => "socketservermetrics_connection_creation_total",
         "socket_server_metrics_failed_authentication_total" => "socketservermetrics_failed_authentication_total",
-        "socket_server_metrics_successful_authentication_total" => "socketservermetrics_successful_authentication_total";
+        "socket_server_metrics_successful_authentication_total" =>
+            "socketservermetrics_successful_authentication_total";
 };
 
 /// Repeats the metrics that are written already under Confluent's names.
