@@ -5,11 +5,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
+use ottla_broker::security::node_security::has_sasl;
 use ottla_env::net;
 use ottla_http::{HttpConfig, Listening, Sockets};
 use ottla_metadata::config::listeners::{Address, HttpListener};
 use ottla_metadata::config::settings::Setting;
-use ottla_metadata::config::{BrokerConfig, broker};
+use ottla_metadata::config::{BrokerConfig, Settings, broker};
 
 use crate::budgets::MEMORY;
 use crate::users::ClusterUsers;
@@ -58,13 +59,26 @@ pub(crate) async fn sockets(
 ) -> anyhow::Result<Sockets> {
     let addresses = addresses(&listener.bind).await.with_context(|| format!("{key}: {}", listener.bind))?;
     let mut http = http.clone();
-    anyhow::ensure!(
-        !http.authentication.is_bearer || users.status.may_verify_tokens(),
-        "{key}.authentication.method: BEARER requires a broker listener with OAUTHBEARER"
-    );
+    check_bearer(&http, key, users.status.may_verify_tokens())?;
     http.audit = users.status.audit.clone();
     http.authentication.set_logins(Arc::clone(users) as _);
     http.at(addresses).with_context(|| key.to_owned())
+}
+
+fn check_bearer(http: &HttpConfig, key: &str, has_bearer: bool) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !http.authentication.is_bearer || has_bearer,
+        "{key}.authentication.method: BEARER requires a broker listener with OAUTHBEARER"
+    );
+    Ok(())
+}
+
+/// Whether these settings enable OAUTHBEARER on a broker listener.
+pub(crate) fn offers_bearer(config: &BrokerConfig, settings: &Settings) -> bool {
+    config.broker_listeners().filter(|listener| has_sasl(listener.protocol)).any(|listener| {
+        let mechanisms = settings.of_listener(&listener.name).get("sasl.enabled.mechanisms").unwrap_or_default();
+        mechanisms.split(',').any(|name| name.trim() == "OAUTHBEARER")
+    })
 }
 
 /// The HTTP listeners that the operator has configured, with their properties.
@@ -82,8 +96,14 @@ pub(crate) fn chosen(config: &BrokerConfig) -> impl Iterator<Item = (&'static st
 }
 
 /// Reads the files of a server and binds its address, without serving it.
-pub(crate) async fn check(config: &BrokerConfig, key: &str, listener: &HttpListener) -> anyhow::Result<()> {
+pub(crate) async fn check(
+    config: &BrokerConfig,
+    key: &str,
+    listener: &HttpListener,
+    has_bearer: bool,
+) -> anyhow::Result<()> {
     let mut http = http_config(config, key, listener)?;
+    check_bearer(&http, key, has_bearer)?;
     // Only a running node can check the users of the cluster.
     if http.authentication.needs_logins() || http.authentication.is_bearer {
         http.authentication = HttpConfig::new(listener.bind.port).authentication;

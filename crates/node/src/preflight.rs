@@ -6,8 +6,9 @@ use std::io::{self, ErrorKind};
 use ottla_broker::security::node_security::NodeSecurity;
 use ottla_controller::features;
 use ottla_controller::recovery::LocalMetadata;
-use ottla_metadata::config::BrokerConfig;
+use ottla_metadata::config::dynamic::in_effect;
 use ottla_metadata::config::migration::{self, Conflict};
+use ottla_metadata::config::{BrokerConfig, Layers};
 
 use crate::{cargo_features, http_config, listeners, remote_log, stored_security};
 
@@ -38,10 +39,13 @@ impl Preflight {
         for listener in &config.listeners {
             found.note_port("listeners", listener.bind.port, listeners::bind_one(listener, None).await.map(drop));
         }
+        let metadata = found.note(read_metadata(config));
+        let stored = metadata.as_ref().map(|it| in_effect(config, &Layers::of_broker(config, &it.image.configs)));
+        let has_bearer = stored.iter().chain([&*config.settings]).any(|it| http_config::offers_bearer(config, it));
         for (key, listener) in http_config::chosen(config) {
-            found.note_port(key, listener.bind.port, http_config::check(config, key, listener).await);
+            found.note_port(key, listener.bind.port, http_config::check(config, key, listener, has_bearer).await);
         }
-        let Some(metadata) = found.note(read_metadata(config)) else { return found };
+        let Some(metadata) = metadata else { return found };
         let image = &metadata.image;
         found.features = features::unsupported(metadata.features.iter().map(|(name, level)| (name.as_str(), *level)));
         if config.roles.broker {

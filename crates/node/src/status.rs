@@ -29,6 +29,7 @@ use parking_lot::Mutex;
 use crate::admission::{admits_strangers, lacks_logins, lacks_tokens};
 use crate::budgets::Budgets;
 use crate::catch_up::{CatchUp, quorum_lag, replica_lag};
+use crate::http_config::offers_bearer;
 use crate::metrics;
 use crate::schema_subjects::ignored_rules;
 use crate::users::ClusterUsers;
@@ -235,9 +236,11 @@ impl Status {
         with_groups.into_iter().chain(others)
     }
 
-    /// Whether a listener has OAUTHBEARER, or may have it once it opens.
+    /// Whether a listener has OAUTHBEARER, now or according to the file.
     pub(crate) fn may_verify_tokens(&self) -> bool {
-        self.token_verifiers().next().is_some() || !self.security.closed_listeners().is_empty()
+        self.token_verifiers().next().is_some()
+            || !self.security.closed_listeners().is_empty()
+            || offers_bearer(&self.config, &self.config.settings)
     }
 
     /// The address and the TLS configuration of a listener; `None` if a client in this process cannot use it.

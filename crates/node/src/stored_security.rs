@@ -48,8 +48,10 @@ pub(crate) fn load(config: &BrokerConfig) -> anyhow::Result<Arc<NodeSecurity>> {
     for listener in config.listeners.iter().filter(|listener| of_file.ignores_stored(&listener.name)) {
         tracing::warn!(listener = listener.name, "the listener ignores its dynamic properties, because of {IGNORING}");
     }
-    // Only the connections between controllers and to them exist before the node has caught up.
-    let mut early = config.controller_listeners().map(|listener| listener.protocol).chain([config.controller_protocol]);
+    // Before the node has caught up, only the controllers' connections and the console depend on the stored values.
+    let early =
+        config.listeners.iter().filter(|listener| listener.is_controller || config.ottla_http_listener.is_some());
+    let mut early = early.map(|listener| listener.protocol).chain([config.controller_protocol]);
     if early.any(|protocol| protocol != SecurityProtocol::Plaintext) {
         start(config, &security, &LocalMetadata::read(config)?.image)?;
     }

@@ -60,6 +60,11 @@ fn repair(server: &Server, finding: &Value, placeholders: &[(&str, &str)]) {
     if finding["remedy"]["how"].as_str().unwrap().starts_with("add to the properties file") {
         return append(server, &text);
     }
+    if finding["remedy"]["how"].as_str().unwrap().starts_with("remove from the properties file") {
+        let lines = fs::read_to_string(server.properties_file()).unwrap();
+        let kept = Vec::from_iter(lines.lines().filter(|line| !line.starts_with(&format!("{text}="))));
+        return fs::write_atomically(server.properties_file(), kept.join("\n")).unwrap();
+    }
     let script = format!("set -e\nottla() {{ '{}' \"$@\"; }}\n{text}", binary().display());
     let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
     assert!(output.status.success(), "{text}: {}", String::from_utf8_lossy(&output.stderr));
@@ -95,6 +100,8 @@ fn the_check_and_doctor_find_what_prevents_the_startup() {
             ("node.id=2\ncontroller.quorum.voters=2@127.0.0.1:1", "belongs to node 1"),
             ("ottla.http.listener=https://127.0.0.1:0", "ssl.keystore"),
             ("remote.log.storage.system.enable=true\nremote.log.storage.manager.class.name=a.B", "a.B"),
+            ("ottla.audit.log.enable=true\nottla.audit.log.dir=/dev/null/audit", "/dev/null"),
+            ("ottla.http.listener=127.0.0.1:0\nottla.http.listener.authentication.method=BEARER", "BEARER requires"),
             ("authorizer.class.name=com.example.Authorizer", "authorizer.class.name"),
         ] {
             fs::write_atomically(&file, &valid).unwrap();
@@ -133,6 +140,7 @@ fn the_check_uses_the_environment_of_the_node_and_changes_no_file() {
         report.assert_passes();
         assert!(contents() == before);
         let (drop_in, file) = (fs::read_to_string(&saved).unwrap(), server.properties_file());
+        assert_eq!(saved.metadata().unwrap().mode() & 0o777, 0o600);
         let start = format!("KAFKA_OPTS={options} {} server --config {}", binary().display(), file.display());
         assert!(drop_in.contains(&format!("{start} --override sasl.enabled.mechanisms=PLAIN\n")), "{drop_in}");
     });

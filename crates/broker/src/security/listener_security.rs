@@ -70,7 +70,7 @@ impl ListenerSecurity {
 }
 
 impl ListenerSasl {
-    /// The properties that [`Self::read`] depends on. The truststore also applies to the identity provider.
+    /// The properties that [`Self::read`] depends on. A new token verifier trusts the truststore for its provider.
     pub(super) fn inputs(settings: &Settings, listener: &str) -> Vec<(String, Secret)> {
         let of_listener = settings.of_listener(listener);
         let relevant =

@@ -35,7 +35,7 @@ use super::state::{Incoming, Outgoing, State};
 use super::tls::{self, TlsInputs};
 use super::token_credentials::TokenCredentials;
 #[doc(hidden)]
-pub use super::{logins::file_modules, tls::ssl_config};
+pub use super::{logins::file_modules, tls::check_names, tls::ssl_config};
 use crate::counters::Counters;
 
 /// Interval at which files of certificates are compared with those in use, and failures are retried.
@@ -395,11 +395,15 @@ fn log_tls<T>(listener: &str, new: &Reloading<TlsInputs, T>, old: &Reloading<Tls
     }
 }
 
-pub(crate) fn has_ssl(protocol: SecurityProtocol) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn has_ssl(protocol: SecurityProtocol) -> bool {
     matches!(protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
 }
 
-pub(super) fn has_sasl(protocol: SecurityProtocol) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn has_sasl(protocol: SecurityProtocol) -> bool {
     matches!(protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_metadata::config::Settings;
+use ottla_metadata::config::of_listener::OfListener;
 use ottla_security::ssl::expiry::Expiries;
 use ottla_security::ssl::{CertificateNames, ClientAuth, PrincipalMapper, SslConfig};
 use ottla_security::{TlsClientConfig, TlsServerConfig};
@@ -103,8 +104,7 @@ impl ServerTls {
         })?;
         let old = in_use.filter(|old| !old.has_file_keystore).and_then(|old| old.side.names.as_ref());
         if let Some((old, new)) = old.zip(tls.side.names.as_ref()) {
-            let allows = |name: &str| of_file.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-            check_names(old, new, allows)?;
+            check_names(old, new, &of_file)?;
         }
         Ok((tls, failure))
     }
@@ -115,7 +115,12 @@ impl ServerTls {
 }
 
 /// A running listener must not change to a certificate that its clients may reject.
-fn check_names(old: &CertificateNames, new: &CertificateNames, allows: impl Fn(&str) -> bool) -> Result<(), String> {
+///
+/// # Errors
+/// If the names differ, and the properties of the listener do not allow that.
+#[doc(hidden)]
+pub fn check_names(old: &CertificateNames, new: &CertificateNames, listener: &OfListener<'_>) -> Result<(), String> {
+    let allows = |name: &str| listener.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
     if old.distinguished_name != new.distinguished_name && !allows("ssl.allow.dn.changes") {
         let (old, new) = (&old.distinguished_name, &new.distinguished_name);
         return Err(format!(

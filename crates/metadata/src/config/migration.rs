@@ -39,8 +39,8 @@ impl Conflict {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "node {id} could admit other clients than Apache Kafka did: {}. Copy the values that should apply to the \
-     properties file. To delete the others with `kafka-configs --delete-config`, start Apache Kafka again, or start \
-     Ottla with {IGNORING}={}",
+     properties file. To delete the others with `kafka-configs --delete-config`, start Apache Kafka again. Or copy \
+     the dynamic keystore and truststore of the listeners to the file as well, and start Ottla with {IGNORING}={}",
     conflicts.iter().map(Conflict::describe).collect::<Vec<_>>().join("; "),
     listeners(conflicts)
 )]

@@ -25,7 +25,8 @@ fn option_of(options: &str, name: &str) -> Option<String> {
         let word = word.trim_matches(['"', '\'']);
         let (key, value) = word.strip_prefix("-D")?.split_once('=')?;
         // A second `=` makes Java ignore other login configurations.
-        (key == name).then(|| value.trim_start_matches('=').trim_matches(['"', '\'']).to_owned())
+        let value = if name == FILE { value.trim_start_matches('=') } else { value };
+        (key == name).then(|| value.trim_matches(['"', '\'']).to_owned())
     };
     options.split_whitespace().filter_map(value).next_back().filter(|value| !value.is_empty())
 }
@@ -86,8 +87,8 @@ mod tests {
 
     #[test]
     fn system_properties_are_expanded() {
-        let expanded = |value| expand(value, |name| option_of("-Da=1 -Db.c=${a}", name));
-        assert_eq!(expanded("x${a}y${b.c}"), "x1y${a}");
+        let expanded = |value| expand(value, |name| option_of("-Da==1 -Db.c=${a}", name));
+        assert_eq!(expanded("x${a}y${b.c}"), "x=1y${a}");
         assert_eq!(expanded("${other}$a${a"), "${other}$a${a");
     }
 

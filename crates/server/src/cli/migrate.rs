@@ -66,7 +66,7 @@ pub(crate) struct CheckArgs {
     /// The program that the node changes to; `kafka` checks the way back
     #[arg(long, value_enum, default_value = "ottla", value_name = "PROGRAM", requires_if("kafka", "file"))]
     to: Target,
-    /// Write the systemd drop-in to this file if nothing blocks
+    /// Write the systemd drop-in to this file if nothing blocks. Unlike the printed one, it includes secrets
     #[arg(long, value_name = "FILE", requires = "file")]
     drop_in: Option<PathBuf>,
     #[command(flatten)]
@@ -94,6 +94,7 @@ pub(super) async fn run(command: MigrateCommand) -> anyhow::Result<ExitCode> {
             let timeout = u64::try_from(args.timeout).map_or(Duration::MAX, Duration::from_millis);
             health::wait(&admin, timeout, |obstacle| output::note(&format!("waiting: {obstacle}"))).await?;
             println!("The next node may stop: all replicas are in sync, and all voters have caught up.");
+            println!("{}", remote::programs(&admin).await?);
         }
         MigrateCommand::CheckAsUser => {
             let request: Request = serde_json::from_reader(io::stdin().lock())?;
@@ -104,9 +105,9 @@ pub(super) async fn run(command: MigrateCommand) -> anyhow::Result<ExitCode> {
 }
 
 async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
-    let mut report = match &args.file {
-        Some(file) => check_node(file, args.to).await?,
-        None => remote::check(&*args.connect.admin_with(&health::TIMEOUTS).await?).await?,
+    let (mut report, service) = match &args.file {
+        Some(file) => check_node(file, args.to).await.map(|(report, service)| (report, Some(service)))?,
+        None => (remote::check(&*args.connect.admin_with(&health::TIMEOUTS).await?).await?, None),
     };
     if args.file.is_none() || args.connect.is_explicit() {
         let admin = connect::lazy(args.connect.endpoints(&health::TIMEOUTS, &[])?.kafka)?;
@@ -118,8 +119,17 @@ async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         true => args.connect.complete(line),
         false => line.to_owned(),
     });
-    if let Some((path, text)) = args.drop_in.as_ref().zip(report.drop_in.as_ref()) {
-        fs::write_atomically(path, text).context("cannot write the drop-in")?;
+    // The report of a node comes from a process of its user, who must not write a part of a unit.
+    report.drop_in = None;
+    if let Some(service) = service.filter(|_| args.to == Target::Ottla && !report.is_blocked()) {
+        let program = std::env::current_exe()?;
+        report.drop_in = Some(drop_in::text(&service, &program, true));
+        if let Some(path) = &args.drop_in {
+            if fs::exists(path) {
+                fs::remove_file(path)?;
+            }
+            fs::write_private(path, drop_in::text(&service, &program, false)).context("cannot write the drop-in")?;
+        }
     }
     match args.output.format {
         Format::Table => write!(io::stdout().lock(), "{}", report.text(output::colours(&io::stdout())))?,
@@ -128,21 +138,26 @@ async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if report.is_blocked() { exit::SERIOUS } else { exit::DONE }))
 }
 
-async fn check_node(file: &Path, target: Target) -> anyhow::Result<Report> {
-    let request = Request { target, service: Service::of(file)? };
-    match request.service.process.is_some() {
-        true => service::check_as_user(&request),
-        false => Ok(node::check(&request).await),
-    }
+async fn check_node(file: &Path, target: Target) -> anyhow::Result<(Report, Service)> {
+    let mut request = Request { target, service: Service::of(file)? };
+    let report = match request.service.process.is_some() {
+        true => service::check_as_user(&mut request)?,
+        false => node::check(&request).await,
+    };
+    Ok((report, request.service))
 }
 
 /// Why `ottla server` would exit with a properties file, or would keep a listener closed.
 ///
 /// # Errors
-/// If the node runs as another user, whose environment this process cannot read.
+/// If this user cannot tell, because the node runs or will run as another one.
 pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<Vec<String>> {
-    let findings = check_node(file, Target::Ottla).await?.findings.into_iter();
-    let problems =
-        findings.filter(|finding| finding.effect == Effect::Blocks && node::STARTUP.contains(&&*finding.check));
-    Ok(problems.map(|finding| finding.seen).collect())
+    let (report, service) = check_node(file, Target::Ottla).await?;
+    let blocking = report.findings.into_iter().filter(|finding| finding.effect == Effect::Blocks);
+    let problems: Vec<String> = blocking.filter(|it| node::STARTUP.contains(&&*it.check)).map(|it| it.seen).collect();
+    let denied = io::Error::from(rustix::io::Errno::ACCESS).to_string();
+    match problems.iter().find(|problem| service.process.is_none() && problem.contains(&denied)) {
+        Some(problem) => anyhow::bail!("{problem}; run the command as the node's user"),
+        None => Ok(problems),
+    }
 }

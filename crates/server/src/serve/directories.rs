@@ -9,6 +9,7 @@
 //!
 //! Nothing is written before all directories have passed.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
@@ -77,14 +78,17 @@ pub(super) fn prepare(configuration: &Configuration, founding: impl FnOnce() -> 
     Ok(Identity { cluster_id, is_first_start: first_start.is_some() })
 }
 
-/// Runs the checks of [`prepare`] without changing anything. Returns why directories would be offline.
+/// Runs the checks of [`prepare`] without changing anything. Returns the directories that the node could not write,
+/// including that of the audit log, with the cause.
 pub(super) fn check(configuration: &Configuration) -> anyhow::Result<Vec<String>> {
     let unusable = checked(configuration)?.unusable.into_iter();
     let mut offline: Vec<String> = unusable.map(|(dir, cause)| format!("{}: {cause}", dir.display())).collect();
-    for dir in formatting::directories(&configuration.broker) {
+    let audit = Some(configuration.broker.audit_log()).filter(|audit| audit.is_enabled).map(|audit| audit.dir.into());
+    for dir in BTreeSet::from_iter(formatting::directories(&configuration.broker).into_iter().chain(audit)) {
         let dir = std::path::absolute(dir)?;
         let nearest = dir.ancestors().find(|dir| fs::exists(dir)).unwrap_or(&dir);
-        if let Err(error) = rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
+        // The final dot fails for a regular file.
+        if let Err(error) = rustix::fs::access(nearest.join("."), Access::WRITE_OK | Access::EXEC_OK) {
             offline.push(format!("{}: {error}", nearest.display()));
         }
     }

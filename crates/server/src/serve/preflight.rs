@@ -19,7 +19,7 @@ pub(crate) struct Startup {
     pub(crate) warnings: Vec<Diagnostic>,
     /// The other warnings that it would log.
     pub(crate) logged: Vec<String>,
-    /// The log directories that it could not use, with the cause.
+    /// The directories that it could not use, with the cause.
     pub(crate) offline: Vec<String>,
     pub(crate) node: Preflight,
 }

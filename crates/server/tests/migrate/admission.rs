@@ -83,7 +83,7 @@ fn section(numbers: &mut Numbers, name: &str) -> String {
     format!("// {name}\n{name} {{\n  {}\n  {SCRAM};\n}};\n", modules.join("\n  "))
 }
 
-/// A property of a listener. The first kinds are valid in a file and as dynamic values.
+/// A property with the prefix of a listener.
 fn property(numbers: &mut Numbers, listener: &str, files: &Files) -> (String, String) {
     let (name, value) = match numbers.below(8) {
         0 => ("ssl.client.auth", numbers.one_of(&CLIENT_AUTH).to_owned()),
@@ -141,6 +141,8 @@ async fn generate(seed: u64, files: &Files) -> Case {
         dynamic.extend((0..numbers.below(3)).map(|_| property(numbers, name, files)));
     }
     file.extend((0..numbers.below(2)).map(|_| common_property(numbers)));
+    file.extend((numbers.below(3) == 0).then(|| ("plain.sasl.jaas.config".into(), users(numbers, false))));
+    file.extend((numbers.below(4) == 0).then(|| ("ottla.ignore.dynamic.config.listeners".into(), "A,B".into())));
     dynamic.extend((0..numbers.below(2)).map(|_| common_property(numbers)));
     file.push((
         "listeners".into(),
@@ -230,23 +232,26 @@ async fn run(seed: u64, kafka: &Program, files: &Files, dir: &Path) -> Vec<Strin
     }
     settle(&server, "changes").await;
     let (address, mut blocked) = (server.address().to_string(), Vec::new());
-    let mut report = Report::of(&server, &["-b", &address]);
-    if !report.blocking().is_empty() {
+    let saved = dir.join("ottla.conf");
+    let flags = ["-b", &address, "--drop-in", saved.to_str().unwrap()];
+    let mut report = Report::of(&server, &flags);
+    // A remedy can uncover a value that another one has hidden.
+    for round in 0..3 {
         // Deletions come first, because Kafka can reject other changes while those values remain.
         let mut findings = report.blocking();
         findings.sort_by_key(|finding| !finding["remedy"]["text"].to_string().contains("--delete-config"));
-        for finding in findings {
+        for finding in &findings {
             repair(&server, finding, &[("VALUE", &files.new.truststore)]);
             settle(&server, &format!("repair-{}", blocked.len())).await;
             blocked.push(finding["check"].as_str().unwrap().to_owned());
         }
-        restart(&mut server, "repair").await;
-        report = Report::of(&server, &["-b", &address]);
-        // Deleting a dynamic value can uncover one of the file.
-        for finding in report.blocking().into_iter().filter(|finding| finding["check"] == "client-auth") {
-            repair(&server, finding, &[]);
+        // Kafka keeps a deleted value that it has read from a snapshot.
+        if case.restarts && findings.iter().any(|finding| finding["check"] == "dynamic-property") {
+            restart(&mut server, &format!("round-{round}")).await;
         }
-        report = Report::of(&server, &["-b", &address]);
+        if !findings.is_empty() {
+            report = Report::of(&server, &flags);
+        }
     }
     let context = format!("seed {seed}: {:#?}\n{}\n{:#?}\n{:#}", case.file, case.jaas, case.dynamic, report.0);
     assert!(report.blocking().is_empty(), "{context}");
@@ -254,7 +259,8 @@ async fn run(seed: u64, kafka: &Program, files: &Files, dir: &Path) -> Vec<Strin
     assert!(expected.values().any(Option::is_some), "{context}");
     server.stop().await.unwrap();
 
-    let drop_in = report.0["drop_in"].as_str().unwrap();
+    assert!(!report.0.to_string().contains("-Dsecret=second"), "{context}");
+    let drop_in = fs::read_to_string(saved).unwrap();
     let options = drop_in.split('"').find_map(|word| word.strip_prefix("KAFKA_OPTS=")).unwrap();
     let mut server = server.with_environment(&[("KAFKA_OPTS", options)]);
     server.set_program(Program::Ottla(binary()));

@@ -79,6 +79,7 @@ fn a_secured_cluster_moves_to_ottla_and_one_node_returns() {
             node.start().await.unwrap();
             let waited = wait(&flags, "2m");
             assert_eq!(waited.code, Some(0), "{}\n{}", waited.stderr, node.log_tail());
+            waited.stdout
         };
         for remaining in [3, 2, 1] {
             let of_cluster = Report::run(&connection);
@@ -89,7 +90,8 @@ fn a_secured_cluster_moves_to_ottla_and_one_node_returns() {
             assert_eq!(Report::of(node, &[]).0["next_nodes"].as_array(), Some(next));
             replace(node, Program::Ottla(binary()), "ottla").await;
         }
-        replace(&mut nodes[0], Program::Kafka(home), "kafka").await;
+        let printed = replace(&mut nodes[0], Program::Kafka(home), "kafka").await;
+        assert!(printed.contains("Brokers with Ottla: 2, 3. With Apache Kafka: 1."), "{printed}");
         assert_eq!(Report::run(&connection).0["next_nodes"], serde_json::json!([1]));
     });
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use ottla_broker::security::node_security::{file_modules, ssl_config};
+use ottla_broker::security::node_security::{file_modules, has_sasl, has_ssl, ssl_config};
 use ottla_env::fs;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::dynamic::in_effect;
@@ -14,7 +14,7 @@ use ottla_metadata::config::{BrokerConfig, Layers, Settings, broker, extensions,
 use ottla_metadata::features::metadata_version_name;
 use ottla_protocol::mirror;
 
-use super::listeners::{has_other_names, has_sasl, has_tls, only_ottla_checks_certificates, prefixed};
+use super::listeners::{check_both_ways, has_other_names, only_ottla_checks_certificates, prefixed};
 use super::report::{Effect, Report, listed, quoted};
 use super::service::{Service, account_name};
 use super::{cluster, drop_in};
@@ -43,6 +43,7 @@ pub(super) fn check(service: &Service, startup: &Startup, report: &mut Report) {
     cluster::report_conflicts(&migration::conflicts(config, image), config, report);
     let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     config.listeners.iter().for_each(|listener| check_listener(listener, config, &settings, report));
+    check_both_ways(config, &settings, report);
     check_extensions(image, report);
     report.not_checked.push(format!(
         "Apache Kafka's own startup. It must support metadata.version {}, and {} must be removed",
@@ -51,19 +52,30 @@ pub(super) fn check(service: &Service, startup: &Startup, report: &mut Report) {
     ));
 }
 
-/// Kafka's user owns the log directory, and must be able to write everything in it.
+/// Kafka's user must be able to write everything in a log directory: as its owner, or else as a member of its group.
 fn check_owner(dir: &Path, report: &mut Report) {
-    let Some(owner) = std::fs::metadata(dir).ok().filter(|owner| owner.uid() != 0) else { return };
+    const GROUP_WRITES: u32 = 0o020;
+    let Ok(own) = std::fs::metadata(dir) else { return };
+    let is_of_group = own.uid() == 0 && own.gid() != 0 && own.mode() & GROUP_WRITES != 0;
+    let is_foreign = |found: std::fs::Metadata| match is_of_group {
+        true => found.uid() == 0 && (found.gid() != own.gid() || found.mode() & GROUP_WRITES == 0),
+        false => own.uid() != 0 && found.uid() != own.uid(),
+    };
     let entries = |dir: &Path| -> Vec<PathBuf> {
         fs::read_dir(dir).unwrap_or_default().into_iter().map(|entry| dir.join(entry.name)).collect()
     };
     let all = entries(dir).into_iter().filter(|path| !path.ends_with("lost+found"));
     let mut all = all.flat_map(|path| entries(&path).into_iter().chain([path]));
-    if let Some(path) = all.find(|path| std::fs::symlink_metadata(path).is_ok_and(|found| found.uid() != owner.uid())) {
-        let (user, group) = (account_name("/etc/passwd", owner.uid()), account_name("/etc/group", owner.gid()));
-        let seen = format!("{} does not belong to {user}, the owner of its log directory", path.display());
-        let command = format!("chown -R -H {user}:{group} {}", quoted(&dir.to_string_lossy()));
-        report.add(Effect::Blocks, "owner", seen).run(command);
+    let Some(path) = all.find(|path| std::fs::symlink_metadata(path).is_ok_and(is_foreign)) else { return };
+    let (user, group) = (account_name("/etc/passwd", own.uid()), account_name("/etc/group", own.gid()));
+    let (path, dir) = (path.display(), quoted(&dir.to_string_lossy()));
+    match is_of_group {
+        true => report
+            .add(Effect::Blocks, "owner", format!("the group {group} of the log directory cannot write {path}"))
+            .remedy("stop the node, and run", format!("chgrp -R -H {group} {dir} && chmod -R g+rwX {dir}")),
+        false => report
+            .add(Effect::Blocks, "owner", format!("{path} does not belong to {user}, the owner of its log directory"))
+            .run(format!("chown -R -H {user}:{group} {dir}")),
     }
 }
 
@@ -74,7 +86,7 @@ fn check_listener(listener: &Listener, config: &BrokerConfig, settings: &Setting
         let seen = format!("Apache Kafka would not check client certificates on listener {name}");
         report.add(Effect::Blocks, "client-auth", seen).set(prefixed(listener, &format!("ssl.client.auth={value}")));
     }
-    if has_tls(listener) {
+    if has_ssl(listener.protocol) {
         if has_other_names(listener, settings, &config.settings) {
             let seen =
                 format!("Apache Kafka would use the stores of the file for listener {name}, not the dynamic ones");
@@ -90,7 +102,7 @@ fn check_listener(listener: &Listener, config: &BrokerConfig, settings: &Setting
             }
         }
     }
-    if has_sasl(listener) && file_modules(name).is_ok_and(|modules| modules.is_empty()) {
+    if has_sasl(listener.protocol) && file_modules(name).is_ok_and(|modules| modules.is_empty()) {
         let mechanisms = own.or_default("sasl.enabled.mechanisms").unwrap_or_default().split(',').map(str::trim);
         for mechanism in mechanisms.filter(|mechanism| own.of_mechanism(mechanism, "sasl.jaas.config").is_none()) {
             let module = match mechanism {

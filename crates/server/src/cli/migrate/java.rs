@@ -6,8 +6,6 @@ use ottla_metadata::config::BrokerConfig;
 
 use super::report::{Effect, Report};
 
-/// Prefixes of the system properties that Kafka's start script sets.
-const OF_START_SCRIPT: [&str; 5] = ["log4j", "kafka.logs.dir", "com.sun.management.", "java.awt.", "java.rmi.server."];
 /// The system properties that Ottla reads from `KAFKA_OPTS`.
 const APPLIED: [&str; 2] = ["java.security.auth.login.config", "java.security.krb5.conf"];
 /// Prefixes of the system properties that can restrict who is admitted.
@@ -38,12 +36,26 @@ fn is_of_security(name: &str) -> bool {
     OF_SECURITY.iter().any(|prefix| name.starts_with(prefix)) && !APPLIED.contains(&name)
 }
 
-/// The `KAFKA_OPTS` for Ottla. A JAAS file can refer to any system property.
-pub(super) fn kafka_opts(options: &[String]) -> String {
-    let is_needed =
-        |name: &str| !OF_START_SCRIPT.iter().any(|prefix| name.starts_with(prefix)) && !is_of_security(name);
-    let needed = properties(options).filter(|(name, _)| is_needed(name));
+/// The `KAFKA_OPTS` for Ottla: the system properties that it reads, and those that the JAAS file refers to. A value
+/// that the variable cannot hold is omitted. `read` returns the text of a file.
+pub(super) fn kafka_opts(options: &[String], read: impl Fn(&str) -> Option<String>) -> String {
+    let all: BTreeMap<&str, &str> = properties(options).collect();
+    let path = all.get(APPLIED[0]).map(|path| path.trim_start_matches('=').trim_start_matches("file:"));
+    let jaas = path.and_then(read).unwrap_or_default();
+    let needed = all.iter().filter(|(name, value)| {
+        let is_read = APPLIED.contains(name) || name.starts_with("aws.") || jaas.contains(&format!("${{{name}}}"));
+        is_read && !value.contains(|c: char| c.is_whitespace() || "\"'".contains(c))
+    });
     needed.map(|(name, value)| format!("-D{name}={value}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Hides the values of `KAFKA_OPTS` that may be passwords.
+pub(super) fn without_secrets(kafka_opts: &str) -> String {
+    let shown = |option: &str| match option.strip_prefix("-D").and_then(|property| property.split_once('=')) {
+        Some((name, _)) if !APPLIED.contains(&name) => format!("-D{name}=[hidden]"),
+        _ => option.to_owned(),
+    };
+    kafka_opts.split_whitespace().map(shown).collect::<Vec<_>>().join(" ")
 }
 
 /// The host and port of Prometheus's JMX exporter: `-javaagent:JAR=[HOST:]PORT:RULES`.
@@ -60,7 +72,11 @@ pub(super) fn check(options: &[String], config: &BrokerConfig, report: &mut Repo
     for option in options.iter().filter(|option| option.starts_with("-javaagent:")) {
         let agent = option.split('=').next().unwrap_or_default();
         match exporter_address(option) {
-            Some((_, port)) if metrics_port == Some(port) => {}
+            Some((_, port)) if metrics_port == Some(port) => {
+                let seen = "metrics of the JVM are gone, and Prometheus must address the node by IP address, by an \
+                            advertised host name, or by one in ottla.console.hosts";
+                report.add(Effect::Changes, "metrics", seen);
+            }
             Some((host, port)) => {
                 report.add(Effect::Stops, "metrics", format!("the JMX exporter on port {port}")).remedy(
                     "add to the properties file, with ottla.metrics.names=confluent for Confluent's dashboards",
@@ -106,12 +122,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ottla_gets_the_properties_that_a_jaas_file_can_need() {
-        let given =
-            "-Xmx1G -Dkafka.logs.dir=/l -Djavax.net.ssl.trustStorePassword=x -Djava.security.krb5.conf=/k -cp a";
+    fn ottla_gets_only_the_properties_that_it_needs() {
+        let given = ["-Xmx1G", "-Dtoken=t", "-Dspaced=a b", "-Djava.security.auth.login.config==/j"].map(str::to_owned);
         let environment = BTreeMap::from([("JAVA_TOOL_OPTIONS".to_owned(), "-Dpassword=p".to_owned())]);
-        let options = with_those_of_environment(given.split(' ').map(str::to_owned).collect(), &environment);
-        assert_eq!(kafka_opts(&options), "-Dpassword=p -Djava.security.krb5.conf=/k");
+        let options = with_those_of_environment(given.to_vec(), &environment);
+        let needed = kafka_opts(&options, |path| (path == "/j").then(|| "${password} ${spaced}".to_owned()));
+        assert_eq!(needed, "-Djava.security.auth.login.config==/j -Dpassword=p");
+        assert_eq!(without_secrets(&needed), "-Djava.security.auth.login.config==/j -Dpassword=[hidden]");
     }
 
     #[test]

@@ -2,28 +2,26 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
-use ottla_broker::security::node_security::{file_modules, ssl_config};
+use ottla_broker::security::node_security::{check_names, file_modules, has_sasl, has_ssl, ssl_config};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::dynamic::in_effect;
+use ottla_metadata::config::effective::{EffectiveConfig, IGNORING};
 use ottla_metadata::config::listeners::{Listener, SecurityProtocol};
-use ottla_metadata::config::{BrokerConfig, Layers, Settings};
-use ottla_security::sasl::login_file;
+use ottla_metadata::config::{BrokerConfig, Layers, Settings, migration};
+use ottla_security::sasl::jaas::JaasConfig;
+use ottla_security::sasl::{Mechanism, login_file};
 use ottla_security::ssl::ClientAuth;
 
 use super::report::{Effect, Report, listed};
 use super::service::Service;
+use crate::properties_file;
 
 /// A JVM needs longer than this to read its first file.
 const JVM_START_MS: i64 = 200;
-
-pub(super) fn has_tls(listener: &Listener) -> bool {
-    matches!(listener.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
-}
-
-pub(super) fn has_sasl(listener: &Listener) -> bool {
-    matches!(listener.protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
-}
+const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+const REMOVE: &str = "remove from the properties file";
 
 /// The name of a property with the prefix of a listener.
 pub(super) fn prefixed(listener: &Listener, property: &str) -> String {
@@ -40,12 +38,60 @@ pub(super) fn only_ottla_checks_certificates(listener: &Listener, settings: &Set
 /// Whether Kafka would reject the dynamic keystore after a restart, and then use both stores of the file.
 pub(super) fn has_other_names(listener: &Listener, settings: &Settings, file: &Settings) -> bool {
     let names = |settings| ssl_config(settings, &listener.name).certificate_names().ok().flatten();
-    let allows =
-        |name| file.of_listener(&listener.name).get(name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
-    names(settings).zip(names(file)).is_some_and(|(new, old)| {
-        (new.distinguished_name != old.distinguished_name && !allows("ssl.allow.dn.changes"))
-            || (!new.alternative_names.is_superset(&old.alternative_names) && !allows("ssl.allow.san.changes"))
-    })
+    let properties = file.of_listener(&listener.name);
+    names(file).zip(names(settings)).is_some_and(|(old, new)| check_names(&old, &new, &properties).is_err())
+}
+
+/// Checks the settings that only one of the two servers applies. Neither direction is safe with them.
+pub(super) fn check_both_ways(config: &BrokerConfig, settings: &Settings, report: &mut Report) {
+    let (of_file, mut reported) = (EffectiveConfig::of_file(config), BTreeSet::new());
+    for listener in &config.listeners {
+        let name = &listener.name;
+        let stores = |settings| Some(ssl_config(settings, name)).map(|tls| (tls.key_store, tls.key, tls.trust_store));
+        if has_ssl(listener.protocol) && of_file.ignores_stored(name) && stores(settings) != stores(&config.settings) {
+            let seen =
+                format!("Apache Kafka uses the dynamic stores of listener {name}, which {IGNORING} hides from Ottla");
+            report.add(Effect::Blocks, "ignored-stores", seen).remedy(REMOVE, IGNORING);
+        }
+        if !has_sasl(listener.protocol) {
+            continue;
+        }
+        // Kafka reads the properties of a mechanism only with the prefix of a listener, and these rules only without
+        // that of the mechanism.
+        let is_unprefixed = |key: &&str| {
+            let is_of_mechanism =
+                Mechanism::ALL.iter().any(|it| key.starts_with(&format!("{it}.").to_ascii_lowercase()));
+            is_of_mechanism && settings.get(&prefixed(listener, key)).is_none()
+        };
+        let rules = prefixed(listener, "gssapi.sasl.kerberos.principal.to.local.rules");
+        for key in config.settings.iter().map(|(key, _)| key).filter(|key| is_unprefixed(key) || *key == rules) {
+            if reported.insert(key) {
+                let seen = format!("Ottla applies `{key}`, which Apache Kafka ignores with this prefix");
+                report
+                    .add(Effect::Blocks, "ignored-by-kafka", seen)
+                    .remedy(format!("{REMOVE}, or correct its prefix"), key);
+            }
+        }
+        let own = settings.of_listener(name).of_mechanism("PLAIN", "sasl.jaas.config");
+        let of_file =
+            || file_modules(name).unwrap_or_default().into_iter().filter(|it| it.simple_module() == "PlainLoginModule");
+        let modules = own.map_or_else(|| of_file().collect(), |text| Vec::from_iter(JaasConfig::parse(text)));
+        if let Some(module) = modules.iter().find(|it| it.module != PLAIN_MODULE && it.users().next().is_some()) {
+            let seen =
+                format!("on listener {name}, only Ottla takes the users of PLAIN from the class {}", module.module);
+            report
+                .add(Effect::Blocks, "login-module", seen)
+                .remedy("remove those users, or change the class to", PLAIN_MODULE);
+        }
+    }
+}
+
+/// The files from which config providers take values of the properties file.
+fn provided_files(file: &Path) -> Vec<String> {
+    let settings = properties_file::read(file).unwrap_or_default();
+    let references = settings.iter().flat_map(|(_, setting)| setting.value.split("${").skip(1));
+    let places = references.filter_map(|rest| rest.split_once('}')?.0.split_once(':')?.1.rsplit_once(':'));
+    places.map(|(path, key)| if Path::new(path).is_dir() { format!("{path}/{key}") } else { path.to_owned() }).collect()
 }
 
 /// Checks what does not depend on files, so that it also works with what a broker discloses.
@@ -62,9 +108,12 @@ pub(super) fn check_properties(config: &BrokerConfig, settings: &Settings, repor
 pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataImage, report: &mut Report) {
     let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     check_properties(config, &settings, report);
-    let mut files: BTreeSet<String> =
-        [service.file.display().to_string()].into_iter().chain(login_file::path()).collect();
-    let with_tls: Vec<&Listener> = config.listeners.iter().filter(|listener| has_tls(listener)).collect();
+    if migration::replaces_kafka(config, image) {
+        check_both_ways(config, &settings, report);
+    }
+    let mut files = BTreeSet::from_iter(provided_files(&service.file));
+    files.extend([service.file.display().to_string()].into_iter().chain(login_file::path()));
+    let with_tls: Vec<&Listener> = config.listeners.iter().filter(|listener| has_ssl(listener.protocol)).collect();
     for listener in &with_tls {
         let (name, tls) = (&listener.name, ssl_config(&settings, &listener.name));
         let has_truststore = tls.trust_store.location.is_some() || tls.trust_store.certificates.is_some();
@@ -90,10 +139,11 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
         );
         report.add(Effect::Changes, "tls", seen);
     }
-    let modules = config.listeners.iter().filter(|listener| has_sasl(listener)).flat_map(|it| file_modules(&it.name));
+    let modules =
+        config.listeners.iter().filter(|listener| has_sasl(listener.protocol)).flat_map(|it| file_modules(&it.name));
     if modules.flatten().any(|module| module.options().any(|(_, value)| value.reveal().contains("${"))) {
         let seen =
-            "the JAAS file refers to a system property that KAFKA_OPTS does not set, so Ottla would use the text";
+            "the JAAS file refers to a system property that KAFKA_OPTS cannot pass on, so Ottla would use the text";
         report.add(Effect::Blocks, "jaas-file", seen).remedy("replace each ${…} in that file with its value", "");
     }
     if let Some(process) = service.process.as_ref().filter(|process| process.java_options.is_some()) {

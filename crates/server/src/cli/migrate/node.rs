@@ -1,6 +1,5 @@
 //! The checks of one node. They run with its user, environment and working directory.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use ottla_metadata::config::BrokerConfig;
@@ -9,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{self, Cluster};
 use super::report::{Effect, Report, listed};
-use super::service::{Service, account_name};
-use super::{Target, back, drop_in, java, listeners};
+use super::service::Service;
+use super::{Target, back, java, listeners};
 use crate::properties_file;
 use crate::serve::ServerArgs;
 use crate::serve::preflight::{self, Startup};
@@ -57,7 +56,7 @@ fn describe(service: &Service, config: &BrokerConfig, report: &mut Report) {
     report.subject = match &service.process {
         Some(process) => {
             let program = if process.java_options.is_some() { "Apache Kafka" } else { "Ottla" };
-            let user = account_name("/etc/passwd", process.uid);
+            let (user, _) = service.account_names().unwrap_or_default();
             format!("node {} ({program}, process {}, user {user})", config.node_id, process.pid)
         }
         None => {
@@ -72,11 +71,7 @@ fn describe(service: &Service, config: &BrokerConfig, report: &mut Report) {
 fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
     let Startup { config, warnings, logged, offline, node } = startup;
     report.add_all(Effect::Blocks, "startup", &node.errors);
-    report.add_all(
-        Effect::Blocks,
-        "startup",
-        offline.iter().map(|dir| format!("a log directory cannot be used: {dir}")),
-    );
+    report.add_all(Effect::Blocks, "startup", offline.iter().map(|dir| format!("a directory cannot be used: {dir}")));
     cluster::report_features(&node.features, node.metadata.iter().flat_map(|metadata| &metadata.features), report);
     cluster::report_conflicts(&node.conflicts, config, report);
     for (listener, cause) in node.unusable.iter().filter(|_| node.conflicts.is_empty()) {
@@ -99,12 +94,6 @@ fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
     if config.settings.iter().any(|(_, setting)| setting.value.ends_with("EnvVarConfigProvider")) {
         let subject = "whether the unit, and not a start script, sets the variables that the config provider reads";
         report.not_checked.push(subject.to_owned());
-    }
-    let owner = || std::fs::metadata(&config.metadata_log_dir).ok().map(|dir| (dir.uid(), dir.gid()));
-    let account = service.process.as_ref().map(|process| (process.uid, process.gid)).or_else(owner);
-    if let Some(((uid, gid), program)) = account.zip(std::env::current_exe().ok()) {
-        let (user, group) = (account_name("/etc/passwd", uid), account_name("/etc/group", gid));
-        report.drop_in = Some(drop_in::text(service, &program, &user, &group));
     }
 }
 

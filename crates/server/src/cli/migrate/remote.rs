@@ -8,6 +8,7 @@ use ottla_admin::configs::{self, BROKER, Property, TOPIC};
 use ottla_balance::hidden_topics;
 use ottla_client::Admin;
 use ottla_client::cluster::Lane;
+use ottla_client::connection::Connection;
 use ottla_metadata::config::settings::Origin;
 use ottla_metadata::config::{BrokerConfig, ConfigSource, Settings, migration};
 use ottla_metadata::features::{self, METADATA_VERSION};
@@ -90,6 +91,25 @@ pub(super) async fn check(admin: &Admin) -> anyhow::Result<Report> {
     Ok(report)
 }
 
+/// Says which brokers run which program.
+pub(super) async fn programs(admin: &Admin) -> anyhow::Result<String> {
+    let (mut ottla, mut kafka) = (Vec::new(), Vec::new());
+    for broker in admin.describe_cluster().await?.brokers {
+        let connection = admin.cluster().broker(Lane::General, broker.id).await?;
+        if is_ottla(&connection).await? { &mut ottla } else { &mut kafka }.push(broker.id.to_string());
+    }
+    let named = |ids: Vec<String>| if ids.is_empty() { "none".to_owned() } else { ids.join(", ") };
+    Ok(format!("Brokers with Ottla: {}. With Apache Kafka: {}.", named(ottla), named(kafka)))
+}
+
+async fn is_ottla(connection: &Connection) -> anyhow::Result<bool> {
+    let mut request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
+    if connection.version::<DescribeLogDirsRequest<'_>>()? >= 2 {
+        let _ = request.unknown_tagged_fields.push(DAMAGE_TAG, &[]);
+    }
+    Ok(connection.send(&request).await?.decode()?.unknown_tagged_fields.get(DAMAGE_TAG).is_some())
+}
+
 async fn read_broker(admin: &Admin, id: i32) -> anyhow::Result<Broker> {
     let connection = admin.cluster().broker(Lane::General, id).await?;
     let (client_software_name, client_software_version) = ("ottla-cli", env!("CARGO_PKG_VERSION"));
@@ -98,12 +118,7 @@ async fn read_broker(admin: &Admin, id: i32) -> anyhow::Result<Broker> {
     let versions = response.decode()?;
     let newest = versions.supported_features.iter().find(|feature| feature.name == METADATA_VERSION);
     let features = versions.finalized_features.iter().map(|it| (it.name.to_owned(), it.max_version_level)).collect();
-    let mut request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
-    if connection.version::<DescribeLogDirsRequest<'_>>()? >= 2 {
-        let _ = request.unknown_tagged_fields.push(DAMAGE_TAG, &[]);
-    }
-    let is_ottla = connection.send(&request).await?.decode()?.unknown_tagged_fields.get(DAMAGE_TAG).is_some();
-    let program = Program::of(is_ottla, newest.map(|feature| feature.max_version));
+    let program = Program::of(is_ottla(&connection).await?, newest.map(|feature| feature.max_version));
     Ok(Broker { program, features, properties: configs::of_node(&connection, id).await? })
 }
 

@@ -80,9 +80,6 @@ impl Report {
         for remedy in self.findings.iter_mut().filter_map(|finding| finding.remedy.as_mut()) {
             remedy.text = remedy.text.lines().map(&complete).collect::<Vec<_>>().join("\n");
         }
-        if self.is_blocked() {
-            self.drop_in = None;
-        }
     }
 
     pub(super) fn text(&self, colours: bool) -> String {

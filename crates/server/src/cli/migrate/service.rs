@@ -27,6 +27,8 @@ pub(super) struct Service {
     pub(super) overrides: Vec<String>,
     pub(super) kafka_opts: String,
     pub(super) working_directory: PathBuf,
+    /// The user and group of the process, or else of the log directory.
+    pub(super) account: Option<(u32, u32)>,
     /// `None` if the node is stopped. The other fields then describe this command.
     pub(super) process: Option<Process>,
 }
@@ -35,8 +37,6 @@ pub(super) struct Service {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Process {
     pub(super) pid: u32,
-    pub(super) uid: u32,
-    pub(super) gid: u32,
     groups: Vec<u32>,
     pub(super) started_ms: i64,
     /// The properties file in its arguments.
@@ -54,27 +54,48 @@ impl Service {
     /// If the file cannot be read, or the node runs where this process cannot inspect it.
     pub(super) fn of(file: &Path) -> anyhow::Result<Self> {
         let file = std::path::absolute(file)?;
-        let Some(pid) = find(&file)? else {
-            let kafka_opts = std::env::var("KAFKA_OPTS").unwrap_or_default();
-            return Ok(Self { file, kafka_opts, working_directory: std::env::current_dir()?, ..Self::default() });
+        let settings = properties_file::read(&file)?;
+        let dirs = ["metadata.log.dir", "log.dirs", "log.dir"].into_iter().filter_map(|name| settings.get(name));
+        let dirs: Vec<&Path> = dirs.flat_map(|dirs| dirs.value.split(',')).map(|dir| Path::new(dir.trim())).collect();
+        let owner = dirs.iter().find_map(|dir| std::fs::metadata(dir).ok()).map(|dir| (dir.uid(), dir.gid()));
+        let locking = lock_holder(&dirs)?;
+        let Some(pid) = locking.map_or_else(|| started_with(&file), |pid| Ok(Some(pid)))? else {
+            let (kafka_opts, working_directory) =
+                (std::env::var("KAFKA_OPTS").unwrap_or_default(), std::env::current_dir()?);
+            return Ok(Self { file, kafka_opts, working_directory, account: owner, ..Self::default() });
         };
-        Self::of_process(pid, file)
-            .with_context(|| format!("cannot inspect the node's process {pid}; run the command as root or as its user"))
+        let service =
+            Self::of_process(pid, file).with_context(|| format!("cannot inspect the node's process {pid}"))?;
+        // Any user can start a process with these arguments, and must not determine the drop-in that root installs.
+        let uid = service.account.map_or(0, |(uid, _)| uid);
+        ensure!(
+            locking.is_some()
+                || [0, rustix::process::geteuid().as_raw()].contains(&uid)
+                || owner.is_some_and(|(owner, _)| owner == uid),
+            "process {pid} of user {} was started with this file, but has locked none of the directories that the file \
+             names. If that is the node, run the command as its user",
+            account_name("/etc/passwd", uid)
+        );
+        Ok(service)
     }
 
     fn of_process(pid: u32, file: PathBuf) -> anyhow::Result<Self> {
         let proc = PathBuf::from(format!("/proc/{pid}"));
         let root = |path: &Path| std::fs::metadata(path).map(|root| (root.dev(), root.ino()));
-        ensure!(root(&proc.join("root"))? == root(Path::new("/"))?, "it runs in a container: run the command there");
+        let own_root = root(&proc.join("root")).context("run the command as root, or as the node's user and group")?;
+        ensure!(own_root == root(Path::new("/"))?, "it runs in a container: run the command there");
         let variables = words(&proc.join("environ"))?;
         let variables = variables.iter().filter_map(|word| word.split_once('='));
         let environment: BTreeMap<String, String> =
             variables.map(|(name, value)| (name.into(), value.into())).collect();
         let working_directory = std::fs::read_link(proc.join("cwd"))?;
-        let Arguments { java_options, file: own_file, overrides } = Arguments::parse(&words(&proc.join("cmdline"))?);
+        let arguments = Arguments::parse(&words(&proc.join("cmdline"))?).context(
+            "its command line is neither `java … kafka.Kafka FILE` nor `ottla server`, so its options are unknown",
+        )?;
+        let Arguments { java_options, file: own_file, overrides } = arguments;
         let java_options = java_options.map(|options| java::with_those_of_environment(options, &environment));
         let kafka_opts = match &java_options {
-            Some(options) => java::kafka_opts(options),
+            Some(options) => java::kafka_opts(options, |path| read_regular_file(&working_directory.join(path))),
             None => environment.get("KAFKA_OPTS").cloned().unwrap_or_default(),
         };
         let status = String::from_utf8_lossy(&fs::read(proc.join("status"))?).into_owned();
@@ -85,8 +106,6 @@ impl Service {
         let effective = |name: &str| numbers(name).get(1).copied().context("its status has no user or group");
         let process = Process {
             pid,
-            uid: effective("Uid:")?,
-            gid: effective("Gid:")?,
             groups: numbers("Groups:"),
             started_ms: started_ms(&proc).context("its start time is unknown")?,
             file: own_file.map(|file| working_directory.join(file)),
@@ -94,7 +113,13 @@ impl Service {
             unit: unit(&fs::read_to_string(proc.join("cgroup")).unwrap_or_default()),
             environment,
         };
-        Ok(Self { file, overrides, kafka_opts, working_directory, process: Some(process) })
+        let account = Some((effective("Uid:")?, effective("Gid:")?));
+        Ok(Self { file, overrides, kafka_opts, working_directory, account, process: Some(process) })
+    }
+
+    /// The names of the node's user and group.
+    pub(super) fn account_names(&self) -> Option<(String, String)> {
+        self.account.map(|(uid, gid)| (account_name("/etc/passwd", uid), account_name("/etc/group", gid)))
     }
 
     /// The options of the JVM, if Apache Kafka is running.
@@ -103,12 +128,13 @@ impl Service {
     }
 }
 
-/// The process that has locked a log directory of the file. The directories may also be relative or overridden, so the
-/// alternative is the only node that was started with the file.
-fn find(file: &Path) -> anyhow::Result<Option<u32>> {
-    let settings = properties_file::read(file)?;
-    let dirs = ["metadata.log.dir", "log.dirs", "log.dir"].into_iter().filter_map(|name| settings.get(name));
-    for dir in dirs.flat_map(|setting| setting.value.split(',')).map(|dir| Path::new(dir.trim())) {
+fn read_regular_file(path: &Path) -> Option<String> {
+    Some(String::from_utf8_lossy(&path.is_file().then(|| fs::read(path).ok())??).into_owned())
+}
+
+/// The process that has locked one of these log directories.
+fn lock_holder(dirs: &[&Path]) -> anyhow::Result<Option<u32>> {
+    for dir in dirs {
         let holder = match fs::lock_holder(dir.join(".lock")) {
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
                 return Err(error).context("cannot find the node's process; run the command as root or as its user");
@@ -120,10 +146,15 @@ fn find(file: &Path) -> anyhow::Result<Option<u32>> {
             return Ok(holder);
         }
     }
+    Ok(None)
+}
+
+/// The only node that was started with a file. Its log directories may be relative, or overridden.
+fn started_with(file: &Path) -> anyhow::Result<Option<u32>> {
     let file = file.canonicalize()?;
     let has_file = |pid: &u32| {
         let arguments = Arguments::parse(&words(Path::new(&format!("/proc/{pid}/cmdline"))).unwrap_or_default());
-        let own = arguments.file.and_then(|own| Path::new(&format!("/proc/{pid}/cwd")).join(own).canonicalize().ok());
+        let own = arguments.and_then(|it| Path::new(&format!("/proc/{pid}/cwd")).join(it.file?).canonicalize().ok());
         own.as_ref() == Some(&file)
     };
     let pids = fs::read_dir("/proc").unwrap_or_default().into_iter().filter_map(|entry| entry.name.parse().ok());
@@ -141,15 +172,15 @@ struct Arguments {
 }
 
 impl Arguments {
-    /// The result is empty for another program.
-    fn parse(words: &[String]) -> Self {
+    /// `None` for another program.
+    fn parse(words: &[String]) -> Option<Self> {
         let program = words.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
         let is_java = program.starts_with("java");
         let is_start = |word: &String| match is_java {
             true => MAIN_CLASSES.contains(&word.as_str()),
             false => program.starts_with("ottla") && word == "server",
         };
-        let Some(start) = words.iter().position(is_start) else { return Self::default() };
+        let start = words.iter().position(is_start)?;
         let mut parsed = Self { java_options: is_java.then(|| words[1..start].to_vec()), ..Self::default() };
         let mut rest = words[start + 1..].iter();
         while let Some(word) = rest.next() {
@@ -163,7 +194,7 @@ impl Arguments {
                 _ => parsed.file = Some(word.clone()),
             }
         }
-        parsed
+        Some(parsed)
     }
 }
 
@@ -181,10 +212,13 @@ fn started_ms(proc: &Path) -> Option<i64> {
     Some(time::wall_clock_ms() - (uptime_ticks - ticks) * TICK_MS)
 }
 
-/// The system service in /proc/PID/cgroup.
+/// The system service in /proc/PID/cgroup. Another name may be that of cron or of a process manager.
 fn unit(cgroups: &str) -> Option<String> {
+    let words = ["kafka", "confluent", "kraft", "broker", "controller", "ottla"];
+    let is_of_node =
+        |name: &&str| name.ends_with(".service") && words.iter().any(|word| name.to_lowercase().contains(word));
     let of_system = cgroups.lines().filter(|line| !line.contains("/user.slice/"));
-    of_system.flat_map(|line| line.rsplit('/')).find(|name| name.ends_with(".service")).map(str::to_owned)
+    of_system.flat_map(|line| line.rsplit('/')).find(is_of_node).map(str::to_owned)
 }
 
 /// The name of a user in /etc/passwd or of a group in /etc/group, or else its number.
@@ -195,21 +229,29 @@ pub(super) fn account_name(database: &str, id: u32) -> String {
 }
 
 /// Runs the checks in a process with the user, groups, environment and working directory of the node.
-pub(super) fn check_as_user(request: &Request) -> anyhow::Result<Report> {
-    let service = &request.service;
-    let process = service.process.as_ref().context("the node is not running")?;
+pub(super) fn check_as_user(request: &mut Request) -> anyhow::Result<Report> {
+    let service = &mut request.service;
+    let (process, (uid, gid)) = service.process.as_ref().zip(service.account).context("the node is not running")?;
     let program = std::env::current_exe()?;
     let mut command = Command::new(&program);
     // The options of the dynamic linker are meant for the JVM.
     let variables = process.environment.iter().filter(|(name, _)| !name.starts_with("LD_"));
     command.args(["migrate", "check-as-user"]).env_clear().envs(variables).env("KAFKA_OPTS", &service.kafka_opts);
-    command.current_dir(&service.working_directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let (uid, gid, groups) = (process.uid, process.gid, process.groups.clone());
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let (groups, directory) = (process.groups.clone(), service.working_directory.clone());
+    let mut spawn = move || {
+        become_user(uid, gid, &groups)?;
+        // A process can inherit a directory that its user cannot enter, as after `sudo -u kafka`.
+        let directory = if directory.join(".").exists() { directory.clone() } else { PathBuf::from("/") };
+        std::io::Result::Ok((command.current_dir(&directory).spawn()?, directory))
+    };
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     // The child inherits the identity of this thread, so it never runs as root with another user's environment.
-    task::thread("check", move || drop(sender.send(become_user(uid, gid, &groups).and_then(|()| command.spawn()))))?;
+    task::thread("check", move || drop(sender.send(spawn())))?;
     let user = account_name("/etc/passwd", uid);
-    let mut child = receiver.recv()?.with_context(|| format!("user {user} cannot run {}", program.display()))?;
+    let (mut child, directory) =
+        receiver.recv()?.with_context(|| format!("user {user} cannot run {}", program.display()))?;
+    service.working_directory = directory;
     serde_json::to_writer(child.stdin.take().context("the check has no input")?, request)?;
     let output = child.wait_with_output()?;
     ensure!(output.status.success(), "the check as user {user} failed: {}", String::from_utf8_lossy(&output.stderr));
@@ -243,16 +285,18 @@ mod tests {
         let (file, overrides) = (Some("a.properties".to_owned()), vec!["a=1".to_owned(), "b=2".to_owned()]);
         let java_options = Some(["-Xmx1G", "-cp", "libs/*"].map(str::to_owned).to_vec());
         let kafka = parse("/usr/bin/java -Xmx1G -cp libs/* kafka.Kafka a.properties --override a=1 --override=b=2");
-        assert_eq!(kafka, Arguments { java_options, file: file.clone(), overrides: overrides.clone() });
+        assert_eq!(kafka.unwrap(), Arguments { java_options, file: file.clone(), overrides: overrides.clone() });
         let ottla = parse("ottla server --log-level warn --set a=1 --config a.properties --override b=2");
-        assert_eq!(ottla, Arguments { java_options: None, file, overrides });
-        assert_eq!(parse("pgrep -f kafka.Kafka a.properties"), Arguments::default());
+        assert_eq!(ottla.unwrap(), Arguments { java_options: None, file, overrides });
+        assert_eq!(parse("pgrep -f kafka.Kafka a.properties"), None);
+        assert_eq!(parse("java @arguments a.properties"), None);
     }
 
     #[test]
     fn only_a_system_service_is_the_unit_of_a_node() {
         assert_eq!(unit("0::/system.slice/system-kafka.slice/kafka@1.service").as_deref(), Some("kafka@1.service"));
         assert_eq!(unit("2:cpu:/\n1:name=systemd:/system.slice/kafka.service").as_deref(), Some("kafka.service"));
+        assert_eq!(unit("0::/system.slice/supervisor.service"), None);
         assert_eq!(unit("0::/user.slice/user-1000.slice/user@1000.service/app.slice/terminal.scope"), None);
     }
 }
