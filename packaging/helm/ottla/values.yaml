@@ -9,7 +9,7 @@ image:
   # Names of Secrets.
   pullSecrets: []
 
-# Number of brokers. Nodes 0, 1 and 2 are also the voters of the controller quorum.
+# Number of brokers. Without controllers.enabled, nodes 0, 1 and 2 are also the voters of the controller quorum.
 # 1 creates a development cluster without replication, which cannot be scaled.
 replicas: 3
 # Name of the StatefulSet, and prefix of other names. Must not change after the installation.
@@ -25,11 +25,13 @@ config:
   min.insync.replicas: 2
   ottla.auto.balance: true
 
-# One volume for each broker. Kubernetes does not allow these values to change in a StatefulSet.
+# The volumes of each broker. Kubernetes does not allow these values to change in a StatefulSet.
 storage:
   size: 100Gi
   # Default: the default StorageClass.
   className: ""
+  # More log directories, by name. For example: {second: {size: 1Ti, className: fast}}. A volume cannot be removed.
+  additionalVolumes: {}
 
 rack:
   # Sets broker.rack to a label of the Kubernetes node, and spreads the Pods over its values.
@@ -39,7 +41,7 @@ rack:
   # Requires a different zone for each voter.
   spreadVoters: true
 
-# Never schedules two brokers on the same Kubernetes node. Disable it only for development.
+# Never schedules two brokers, or two dedicated controllers, on the same Kubernetes node. Disable it only for development.
 antiAffinity: true
 # A restarted node is not ready before this time, so that cached DNS records expire before the next node stops.
 readinessDelaySeconds: 30
@@ -69,6 +71,21 @@ pod: &pod
   env: []
   volumes: []
   volumeMounts: []
+
+controllers:
+  # Runs the controller quorum in Pods of its own. Must not change after the installation.
+  enabled: false
+  # 3 or 5. Must not change after the installation.
+  replicas: 3
+  # Controllers get the properties in `config`. These take precedence.
+  config: {}
+  storage:
+    size: 10Gi
+    className: ""
+  # With security.enabled: Secret whose key "users" has a line "NAME: PASSWORD" for each user of the metrics.
+  loginsSecret: ""
+  # Controllers do not inherit the settings of the broker Pods.
+  pod: *pod
 
 # Applies to all Pods. On OpenShift, set the three IDs to null.
 podSecurityContext:

@@ -1,4 +1,7 @@
-{{/* Templates that take a list expect the root context first. A component is node, connect, sql, setup or check. */}}
+{{/*
+Templates that take a list expect the root context first. A component is node, controller, connect, sql, setup or check.
+`controllers` and `storage.additionalVolumes` are missing after `helm upgrade --reuse-values` from 0.4.
+*/}}
 
 {{- define "ottla.name" -}}
 {{ .Values.fullnameOverride | default (print .Release.Name (ternary "" "-ottla" (contains "ottla" .Release.Name))) }}
@@ -6,6 +9,30 @@
 
 {{- define "ottla.voters" -}}
 {{ min 3 (int .Values.replicas) }}
+{{- end }}
+
+{{/* The node ID of the first dedicated controller. Brokers count from 0. */}}
+{{- define "ottla.firstControllerId" -}}
+9000
+{{- end }}
+
+{{- define "ottla.controllersDomain" -}}
+{{ include "ottla.name" . }}-controller.{{ include "ottla.domain" . }}
+{{- end }}
+
+{{/* The value of controller.quorum.voters. */}}
+{{- define "ottla.quorum" -}}
+{{- $prefix := include "ottla.name" . }}
+{{- $domain := include "ottla.nodesDomain" . }}
+{{- $count := include "ottla.voters" . }}
+{{- $first := 0 }}
+{{- if (.Values.controllers).enabled }}
+  {{- $prefix = print $prefix "-controller" }}
+  {{- $domain = include "ottla.controllersDomain" . }}
+  {{- $count = .Values.controllers.replicas }}
+  {{- $first = include "ottla.firstControllerId" . }}
+{{- end }}
+{{- range until (int $count) }}{{ if . }},{{ end }}{{ add $first . }}@{{ $prefix }}-{{ . }}.{{ $domain }}:9093{{ end }}
 {{- end }}
 
 {{/* Lowers the replication defaults of values.yaml and of Kafka in .Values.config if there is only one broker. */}}
@@ -39,7 +66,7 @@
 {{ include "ottla.name" . }}-nodes.{{ include "ottla.domain" . }}
 {{- end }}
 
-{{/* The internal listeners of the voters, which resolve even if no Pod is ready. */}}
+{{/* The internal listeners of the first three brokers, which resolve even if no Pod is ready. */}}
 {{- define "ottla.internalBootstrap" -}}
 {{ range $id := until (include "ottla.voters" . | int) }}{{ if $id }},{{ end }}{{ include "ottla.name" $ }}-{{ $id }}.{{ include "ottla.nodesDomain" $ }}:9091{{ end }}
 {{- end }}
@@ -91,7 +118,14 @@ downwardAPI:
 {{/* The values that an upgrade cannot change. */}}
 {{- define "ottla.fixedValues" -}}
 clusterId={{ include "ottla.clusterId" . }} security.enabled={{ .Values.security.enabled }}
-{{- range $key, $value := .Values.storage }} storage.{{ $key }}={{ $value }}{{ end }}
+{{- range $key, $value := pick .Values.storage "className" "size" }} storage.{{ $key }}={{ $value }}{{ end }}
+{{- range $name, $volume := .Values.storage.additionalVolumes }}
+  {{- printf " storage.additionalVolumes.%s=%s/%s" $name $volume.size (default "" $volume.className) }}
+{{- end }}
+{{- if (.Values.controllers).enabled }}
+  {{- printf " controllers.enabled=true controllers.replicas=%d" (int .Values.controllers.replicas) }}
+  {{- range $key, $value := .Values.controllers.storage }} controllers.storage.{{ $key }}={{ $value }}{{ end }}
+{{- end }}
 {{- if eq (int .Values.replicas) 1 }} replicas=1{{ end }}
 {{- end }}
 
@@ -114,10 +148,37 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
-{{/* (root, scripts in files/). Scripts are inline, because a hook runs before ConfigMaps are updated. */}}
+{{/* (root, component, pod values). The Pod's affinity as JSON, with the rule of antiAffinity. */}}
+{{- define "ottla.affinity" -}}
+{{- $affinity := deepCopy (default dict (last .).affinity) -}}
+{{- if (first .).Values.antiAffinity -}}
+  {{- $rules := default dict $affinity.podAntiAffinity -}}
+  {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+  {{- $selector := dict "matchLabels" (include "ottla.selector" . | fromYaml) -}}
+  {{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector -}}
+  {{- $_ := set $affinity "podAntiAffinity" (set $rules $key (append (default list (get $rules $key)) $rule)) -}}
+{{- end -}}
+{{ toJson $affinity }}
+{{- end }}
+
+{{/* (name, storage values). An element of volumeClaimTemplates. */}}
+{{- define "ottla.claim" -}}
+- apiVersion: v1
+  kind: PersistentVolumeClaim
+  metadata: {name: {{ first . }}}
+  spec:
+    accessModes: [ReadWriteOnce]
+    {{- with (last .).className }}
+    storageClassName: {{ quote . }}
+    {{- end }}
+    resources:
+      requests: {storage: {{ (last .).size }}}
+{{- end }}
+
+{{/* (root, name, scripts in files/). Scripts are inline, because a hook runs before ConfigMaps are updated. */}}
 {{- define "ottla.container" -}}
 {{- $ := first . -}}
-name: {{ last . }}
+name: {{ index . 1 }}
 image: "{{ $.Values.image.repository }}:{{ include "ottla.imageTag" $ }}"
 imagePullPolicy: {{ $.Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
@@ -129,7 +190,7 @@ command:
   - bash
   - -c
   - |
-    {{- range prepend (rest .) "common" }}
+    {{- range prepend (last .) "common" }}
     {{- $.Files.Get (printf "files/%s.sh" .) | trim | nindent 4 }}
     {{- end }}
 {{- end }}

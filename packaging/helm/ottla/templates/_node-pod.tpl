@@ -3,15 +3,12 @@
 {{- include "ottla.applySingleNodeDefaults" . -}}
 {{- $name := include "ottla.name" . -}}
 {{- $selector := include "ottla.selector" (list . "node") -}}
-{{- $properties := include "ottla.properties" (list (include "ottla.properties.node" .) .Values) -}}
+{{- $properties := include "ottla.properties" (list (include "ottla.properties.node" (list . "node")) .Values) -}}
 {{- $files := dict "server.properties" $properties -}}
-{{- $affinity := deepCopy (default dict .Values.pod.affinity) -}}
-{{- if .Values.antiAffinity -}}
-  {{- $rules := default dict $affinity.podAntiAffinity -}}
-  {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" -}}
-  {{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromYaml $selector)) -}}
-  {{- $_ := set $affinity "podAntiAffinity" (set $rules $key (append (default list (get $rules $key)) $rule)) -}}
-{{- end -}}
+{{- $affinity := include "ottla.affinity" (list . "node" .Values.pod) | fromJson -}}
+{{- $hasControllers := (.Values.controllers).enabled -}}
+{{- $scripts := list "node" "guard-security" (ternary "guard-voters" "guard-controllers" (not $hasControllers)) -}}
+{{- if .Values.storage.additionalVolumes }}{{ $scripts = append $scripts "guard-volumes" }}{{ end -}}
 metadata: {{- include "ottla.podMetadata" (list . "node" .Values.pod $files) | nindent 2 }}
 spec:
   {{- include "ottla.podSpec" (list . (set (deepCopy .Values.pod) "affinity" $affinity)) | nindent 2 }}
@@ -19,7 +16,7 @@ spec:
   terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
   {{- if .Values.rack.enabled }}
   topologySpreadConstraints:
-    {{- if .Values.rack.spreadVoters }}
+    {{- if and .Values.rack.spreadVoters (not $hasControllers) }}
     # An even spread of all brokers could still put two voters into one zone.
     - topologyKey: {{ .Values.rack.nodeLabel }}
       maxSkew: 1
@@ -35,7 +32,7 @@ spec:
       labelSelector:
         matchLabels: {{- $selector | nindent 10 }}
   initContainers:
-    - {{- include "ottla.container" (list . "rack") | nindent 6 }}
+    - {{- include "ottla.container" (list . "rack" (list "rack")) | nindent 6 }}
       resources: {{ toJson .Values.pod.resources }}
       env:
         - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -45,13 +42,15 @@ spec:
         - {name: service-account, mountPath: /mnt/service-account, readOnly: true}
   {{- end }}
   containers:
-    - {{- include "ottla.container" (list . "node") | nindent 6 }}
+    - {{- include "ottla.container" (list . "node" (append $scripts "server")) | nindent 6 }}
       {{- include "ottla.probes" (list . "/livez" "/readyz/caught-up" .Values.readinessDelaySeconds) | nindent 6 }}
       resources: {{ toJson .Values.pod.resources }}
       ports:
         - {name: internal, containerPort: 9091}
         - {name: client, containerPort: 9092}
+        {{- if not $hasControllers }}
         - {name: controller, containerPort: 9093}
+        {{- end }}
         - {name: http, containerPort: 8080}
         {{- if .Values.schemaRegistry.enabled }}
         - {name: registry, containerPort: 8081}
@@ -63,7 +62,12 @@ spec:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: NODES_DOMAIN, value: {{ include "ottla.nodesDomain" . }}}
         - {name: BOOTSTRAP, value: {{ include "ottla.internalBootstrap" . | quote }}}
+        {{- if $hasControllers }}
+        - {name: VOTERS, value: "0"}
+        - {name: CONTROLLER_REPLICAS, value: {{ quote .Values.controllers.replicas }}}
+        {{- else }}
         - {name: VOTERS, value: {{ include "ottla.voters" . | quote }}}
+        {{- end }}
         - {name: CLUSTER_ID, value: {{ include "ottla.clusterId" . | quote }}}
         {{- if .Values.external.enabled }}
         {{- with .Values.external.host }}
@@ -80,6 +84,9 @@ spec:
         {{- end }}
       volumeMounts:
         - {name: data, mountPath: /var/lib/ottla}
+        {{- range $volume, $_ := .Values.storage.additionalVolumes }}
+        - {name: log-{{ $volume }}, mountPath: /mnt/volumes/{{ $volume }}}
+        {{- end }}
         - {name: tmp, mountPath: /tmp}
         - {name: config, mountPath: /mnt/config, readOnly: true}
         {{- if .Values.security.enabled }}

@@ -1,20 +1,30 @@
 {{/* The properties that the chart sets for each component, as input for "ottla.properties". */}}
 
+{{/* (root, component): shared by brokers and dedicated controllers. */}}
 {{- define "ottla.properties.node" -}}
-{{- $security := .Values.security -}}
+{{- $ := first . -}}
+{{- $isBroker := eq (last .) "node" -}}
+{{- $security := $.Values.security -}}
 {{- $servers := dict "ottla.http.listener" 8080 -}}
-{{- if .Values.schemaRegistry.enabled }}{{ $_ := set $servers "ottla.schema.registry.listener" 8081 }}{{ end -}}
+{{- if and $isBroker $.Values.schemaRegistry.enabled }}
+  {{- $_ := set $servers "ottla.schema.registry.listener" 8081 }}
+{{- end -}}
+{{- /* With dedicated controllers, /var/lib/ottla/data is a file: see guard-controllers.sh. */ -}}
+{{- $directories := list (ternary "/var/lib/ottla/data" "/var/lib/ottla/log" (not ($.Values.controllers).enabled)) -}}
+{{- range $volume, $_ := ternary $.Values.storage.additionalVolumes dict $isBroker }}
+  {{- $directories = append $directories (printf "/mnt/volumes/%s/log" $volume) }}
+{{- end -}}
 node.id: null
 broker.id: null
 process.roles: null
 listeners: null
 advertised.listeners: null
-{{- if .Values.rack.enabled }}
+{{- if $.Values.rack.enabled }}
 broker.rack: null
 {{- end }}
-log.dirs: /var/lib/ottla/data
+log.dirs: {{ join "," $directories }}
 metadata.log.dir: null
-controller.quorum.voters: {{ range $id := until (include "ottla.voters" . | int) }}{{ if $id }},{{ end }}{{ $id }}@{{ include "ottla.name" $ }}-{{ $id }}.{{ include "ottla.nodesDomain" $ }}:9093{{ end }}
+controller.quorum.voters: {{ include "ottla.quorum" $ }}
 controller.listener.names: CONTROLLER
 inter.broker.listener.name: INTERNAL
 {{- range $key, $port := $servers }}
@@ -23,13 +33,18 @@ inter.broker.listener.name: INTERNAL
 {{ $key }}.authentication.method: BASIC
 {{- end }}
 {{- end }}
+{{- if and $security.enabled (not $isBroker) }}
+{{- /* Only brokers can verify the passwords of the cluster's users. */}}
+ottla.http.listener.java.security.auth.login.config: /mnt/config/login.conf
+ottla.http.listener.authentication.realm: KafkaConnect
+{{- end }}
 {{- if $security.enabled }}
 listener.security.protocol.map: CLIENT:SASL_SSL,EXTERNAL:SASL_SSL,INTERNAL:SSL,CONTROLLER:SSL
 listener.name.internal.ssl.client.auth: required
 listener.name.controller.ssl.client.auth: required
 ssl.keystore.location: /tmp/keystore.pem
 ssl.truststore.location: /mnt/tls/ca.crt
-{{- if not (hasKey .Values.config "sasl.enabled.mechanisms") }}
+{{- if not (hasKey $.Values.config "sasl.enabled.mechanisms") }}
 sasl.enabled.mechanisms: SCRAM-SHA-512,SCRAM-SHA-256
 {{- end }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
@@ -54,6 +69,12 @@ java.security.auth.login.config: /mnt/config/login.conf
 authentication.method: BASIC
 authentication.realm: KafkaConnect
 {{- end }}
+{{- end }}
+
+{{/* The JAAS configuration for the users of a loginsSecret. */}}
+{{- define "ottla.loginConfig" -}}
+{{- $module := "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule" -}}
+KafkaConnect { {{ $module }} required file="/mnt/logins/users"; };
 {{- end }}
 
 {{- define "ottla.connectGroup" -}}

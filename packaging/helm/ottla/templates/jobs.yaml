@@ -11,6 +11,19 @@
 {{- end -}}
 {{- /* Rules that separate the brokers could leave no Kubernetes node for a Job. */ -}}
 {{- $affinity := pick (default dict $.Values.pod.affinity) "nodeAffinity" -}}
+{{- $hasControllers := ($.Values.controllers).enabled -}}
+{{- $scripts := list "admin" -}}
+{{- if eq (last .) "check" }}
+  {{- if or $hasControllers $.Values.storage.additionalVolumes }}
+    {{- $scripts = append $scripts "check-additions" }}
+  {{- end }}
+  {{- if $hasControllers }}{{ $scripts = append $scripts "check-controllers" }}{{ end }}
+{{- end -}}
+{{- $container := include "ottla.container" (list $ (last .) (append $scripts (last .))) -}}
+{{- if $hasControllers }}
+  {{- /* setup.sh otherwise looks for the controllers on the hosts of the first brokers. */}}
+  {{- $container = replace "${BOOTSTRAP//:9091/:9093}" "$CONTROLLERS" $container }}
+{{- end -}}
 metadata: {{- include "ottla.podMetadata" (list $ (last .) $.Values.pod dict) | nindent 2 }}
 spec:
   {{- include "ottla.podSpec" (list $ (set (deepCopy $.Values.pod) "affinity" $affinity)) | nindent 2 }}
@@ -26,7 +39,7 @@ spec:
     - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}{{ if $optional }}, optional: true{{ end }}}}
     {{- end }}
   containers:
-    - {{- include "ottla.container" (list $ "admin" (last .)) | nindent 6 }}
+    - {{- $container | nindent 6 }}
       resources:
         requests: {cpu: 50m, memory: 64Mi}
         limits: {cpu: "1", memory: 512Mi}
@@ -45,7 +58,13 @@ spec:
 
 {{- /* A Job is immutable, so each revision needs a new name. Under `helm template`, the revision is always 1. */}}
 {{- $pod := include "ottla.jobPod" (list . "setup") }}
-{{- $revision := list .Release.Revision .Chart.Version .Values $pod | toJson | sha256sum | trunc 8 }}
+{{- /* Unused features do not count, so that the values of 0.4 keep their name. */}}
+{{- $values := omit .Values "controllers" }}
+{{- if (.Values.controllers).enabled }}{{ $_ := set $values "controllers" .Values.controllers }}{{ end }}
+{{- if not .Values.storage.additionalVolumes }}
+  {{- $_ := set $values "storage" (omit .Values.storage "additionalVolumes") }}
+{{- end }}
+{{- $revision := list .Release.Revision .Chart.Version $values $pod | toJson | sha256sum | trunc 8 }}
 apiVersion: batch/v1
 kind: Job
 metadata: {{- include "ottla.metadata" (list . "setup" (print "-setup-" $revision)) | nindent 2 }}
@@ -54,6 +73,9 @@ spec:
   template:
     {{- $pod | nindent 4 }}
             - {name: SCHEMA_REGISTRY, value: {{ quote .Values.schemaRegistry.enabled }}}
+            {{- if (.Values.controllers).enabled }}
+            - {name: CONTROLLERS, value: {{ regexReplaceAll `\d+@` (include "ottla.quorum" .) "" | quote }}}
+            {{- end }}
             {{- if and .Values.security.enabled .Values.connect.enabled }}
             - {name: WORKER_USER, value: {{ quote .Values.connect.user }}}
             - {name: WORKER_GROUP, value: {{ include "ottla.connectGroup" . }}}
@@ -92,4 +114,12 @@ spec:
             - name: INSTALLED_POD_CHECKSUM
               valueFrom:
                 configMapKeyRef: {name: {{ include "ottla.name" . }}, key: pod-checksum, optional: true}
+            {{- if (.Values.controllers).enabled }}
+            - name: LAST_CONTROLLER
+              value: {{ add (include "ottla.firstControllerId" .) .Values.controllers.replicas -1 | quote }}
+            - {name: CONTROLLER_CHECKSUM, value: {{ include "ottla.controllerPod" . | sha256sum | quote }}}
+            - name: INSTALLED_CONTROLLER_CHECKSUM
+              valueFrom:
+                configMapKeyRef: {name: {{ include "ottla.name" . }}, key: controller-checksum, optional: true}
+            {{- end }}
 {{- end }}

@@ -1,7 +1,9 @@
 {{- $monitoring := .Values.monitoring }}
 {{- $cluster := printf "%s/%s" .Release.Namespace (include "ottla.name" .) }}
-{{- range $component, $suffix := dict "node" "" "connect" "-connect" "sql" "-sql" }}
-{{- if and $monitoring.podMonitor (or (eq $component "node") (get $.Values $component).enabled) }}
+{{- $enabled := dict "node" true "connect" .Values.connect.enabled "sql" .Values.sql.enabled }}
+{{- $_ := set $enabled "controller" (.Values.controllers).enabled }}
+{{- range $component, $suffix := dict "node" "" "controller" "-controller" "connect" "-connect" "sql" "-sql" }}
+{{- if and $monitoring.podMonitor (get $enabled $component) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -19,7 +21,8 @@ spec:
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
       {{- if $.Values.security.enabled }}
       tlsConfig:
-        serverName: {{ include "ottla.name" $ }}{{ $suffix }}.{{ include "ottla.domain" $ }}
+        {{- /* Controllers have the certificate of the brokers. */}}
+        serverName: {{ include "ottla.name" $ }}{{ trimSuffix "-controller" $suffix }}.{{ include "ottla.domain" $ }}
         ca:
           secret: {name: {{ quote $.Values.security.tlsSecret }}, key: ca.crt}
       basicAuth:

@@ -1,6 +1,8 @@
 {{- $metadata := include "ottla.metadata" (list . "node" "") }}
 {{- $selector := include "ottla.selector" (list . "node") }}
+{{- if not (.Values.controllers).enabled }}
 # Voters and other brokers share one StatefulSet, because two would roll at the same time.
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- $metadata | nindent 2 }}
@@ -18,16 +20,10 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   template: {{- include "ottla.nodePod" . | nindent 4 }}
   volumeClaimTemplates:
-    - apiVersion: v1
-      kind: PersistentVolumeClaim
-      metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ .Values.storage.size }}}
+    {{- include "ottla.claim" (list "data" .Values.storage) | nindent 4 }}
+    {{- range $name, $volume := .Values.storage.additionalVolumes }}
+    {{- include "ottla.claim" (list (print "log-" $name) $volume) | nindent 4 }}
+    {{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -36,6 +32,9 @@ data:
   # The check before the next upgrade compares these with the new values.
   fixed-values: {{ include "ottla.fixedValues" . | quote }}
   pod-checksum: {{ include "ottla.nodePod" . | sha256sum | quote }}
+  {{- if (.Values.controllers).enabled }}
+  controller-checksum: {{ include "ottla.controllerPod" . | sha256sum | quote }}
+  {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -11,8 +11,7 @@
 {{- $config := include "ottla.properties" (list (include (print "ottla.properties." $component) $) $server) }}
 {{- $files := dict "server.properties" $config }}
 {{- if $security.enabled }}
-  {{- $module := "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule" }}
-  {{- $_ := set $files "login.conf" (printf `KafkaConnect { %s required file="/mnt/logins/users"; };` $module) }}
+  {{- $_ := set $files "login.conf" (include "ottla.loginConfig" $) }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -28,7 +27,7 @@ spec:
       {{- include "ottla.podSpec" (list $ $server.pod) | nindent 6 }}
       serviceAccountName: {{ $name }}
       containers:
-        - {{- include "ottla.container" (list $ $component) | nindent 10 }}
+        - {{- include "ottla.container" (list $ $component (list $component)) | nindent 10 }}
           {{- include "ottla.probes" (list $ "/healthz" $readiness 0) | nindent 10 }}
           resources: {{ toJson $server.pod.resources }}
           ports:

@@ -21,7 +21,9 @@ spec:
   ports:
     - {name: tcp-internal, port: 9091}
     - {name: tcp-client, port: 9092}
+    {{- if not (.Values.controllers).enabled }}
     - {name: tcp-controller, port: 9093}
+    {{- end }}
 {{- $external := .Values.external }}
 {{- if $external.enabled }}
 {{- range $index, $id := prepend (until (int .Values.replicas) | toStrings) "bootstrap" }}

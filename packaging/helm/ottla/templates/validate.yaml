@@ -17,11 +17,33 @@
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,43}$" (include "ottla.name" .)) }}
   {{- fail "the release name must start with a letter, contain no dot, and have at most 38 characters" }}
 {{- end }}
+{{- $hasControllers := (.Values.controllers).enabled }}
 {{- if .Release.IsUpgrade }}
+  {{- /* Unlike the check Job, these rules also apply with --no-hooks. */}}
   {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
     {{- $isOwn := deepEqual .spec.selector.matchLabels (include "ottla.selector" (list $ "node") | fromYaml) }}
     {{- if and $isOwn (ne .metadata.name (include "ottla.name" $)) }}
       {{- fail (print "a new name would replace the cluster with an empty one: set fullnameOverride=" .metadata.name) }}
+    {{- end }}
+    {{- if $isOwn }}{{ include "ottla.validateLayout" (list $ .) }}{{ end }}
+  {{- end }}
+{{- end }}
+
+{{- if $hasControllers }}
+  {{- range list "replicas" "storage" "pod" }}
+    {{- $_ := required (print "controllers.enabled requires controllers." .) (get $.Values.controllers .) }}
+  {{- end }}
+  {{- if or (lt (int .Values.replicas) 3) (gt (int .Values.replicas) (include "ottla.firstControllerId" . | int)) }}
+    {{- fail (print "controllers.enabled requires replicas from 3 to " (include "ottla.firstControllerId" .)) }}
+  {{- end }}
+  {{- if gt (len (include "ottla.name" .)) 41 }}
+    {{- fail "controllers.enabled requires a name of at most 41 characters: set fullnameOverride" }}
+  {{- end }}
+{{- end }}
+{{- range $name, $_ := .Values.storage.additionalVolumes }}
+  {{- range $.Values.pod.volumes }}
+    {{- if eq (toString .name) (print "log-" $name) }}
+      {{- fail (printf "pod.volumes must not contain %s: storage.additionalVolumes uses this name" .name) }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -45,6 +67,9 @@
 {{- end }}
 
 {{- $secrets := dict "security.tlsSecret" $security.tlsSecret "security.usersSecret" $security.usersSecret }}
+{{- if $hasControllers }}
+  {{- $_ := set $secrets "controllers.loginsSecret" .Values.controllers.loginsSecret }}
+{{- end }}
 {{- if .Values.monitoring.podMonitor }}
   {{- $_ := set $secrets "monitoring.loginSecret" .Values.monitoring.loginSecret }}
 {{- end }}

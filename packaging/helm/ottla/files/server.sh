@@ -1,0 +1,1 @@
+exec ottla server /mnt/config/server.properties "${flags[@]}"
