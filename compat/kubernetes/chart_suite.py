@@ -1,11 +1,8 @@
 """Tests of the Helm chart: `cargo xtask compat kubernetes`. Arguments select tests, as for unittest."""
 
-import re
-import shutil
 import socket
 import ssl
 import unittest
-from pathlib import Path
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
@@ -13,17 +10,24 @@ from confluent_kafka.admin import AdminClient
 import control_plane
 import engine
 import pod_runner
-from control_plane import HOST, LOGS, ApiError, Json, api
+from control_plane import HOST, ApiError, api
 from engine import wait_for
-from release import CA, PASSWORD, TIMEOUT_SECONDS, Release, certificate, load, produce, request
+from layout_tests import DedicatedControllers, SeveralVolumes
+from release import CA, PASSWORD, SECURED_CLIENT, Release, certificate, load, produce, request
+from rendering_tests import EarlierValues
+from stand_in import ALL_OPTIONS, Installed, StandInRelease
 
-ALL_OPTIONS = f"--values={Path(__file__).with_name('secured.yaml')}"
+# unittest runs the classes of this module.
+__all__ = ["DedicatedControllers", "EarlierValues", "SeveralVolumes"]
 
 
 class Manifests(unittest.TestCase):
     def test_rendering_is_repeatable_and_accepted(self) -> None:
         release = Release("rendered")
+        controllers = "controllers.enabled=true,controllers.loginsSecret=logins"
         variants = [
+            f"{controllers},controllers.replicas=5,controllers.storage.className=fast,rack.spreadVoters=false",
+            f"{controllers},storage.additionalVolumes.a.size=1Ti,storage.additionalVolumes.b.size=1Gi",
             r"replicas=7,storage.className=fast,config.default\.replication\.factor=7,pod.env[0].name=KAFKA_NUM_PARTITIONS",
             "antiAffinity=false,schemaRegistry.enabled=false,image.repository=registry:5000/ottla,image.tag=1@sha256:ab",
         ]
@@ -70,26 +74,23 @@ class Manifests(unittest.TestCase):
             "security.tlsSecret=a,sql.enabled=true,sql.tlsSecret=a": "must differ",
             "external.enabled=true": "or external.allowPlaintext",
             "external.enabled=true,external.allowPlaintext=true": "external.host must contain",
+            "controllers.enabled=true,controllers.loginsSecret=a": "controllers.loginsSecret requires security",
+            "controllers.replicas=4": "/controllers/replicas",
+            "controllers.enabled=true,replicas=1": "requires replicas from 3",
+            f"controllers.enabled=true,fullnameOverride={'a' * 42}": "at most 41 characters",
+            "controllers.enabled=true,controllers.storage=null": "requires controllers.storage",
+            "controllers.enabled=true,controllers.config.listeners=x": "the chart sets the property listeners",
+            "controllers.enabled=true,controllers.pod.env[0].name=KAFKA_NODE_ID": "remove KAFKA_NODE_ID",
+            "storage.additionalVolumes.a-b.size=1Gi": "'a-b' does not match",
+            "storage.additionalVolumes.a.className=fast": "missing property 'size'",
+            "storage.additionalVolumes.a.size=1Gi,pod.volumes[0].name=log-a": "must not contain log-a",
             "monitoring.alerts=true": "requires monitoring.podMonitor",
         }.items():
             with self.subTest(values), self.assertRaisesRegex(RuntimeError, message):
                 release.helm("template", "--set", values)
 
 
-class Installed(unittest.TestCase):
-    """The tests of a subclass share one cluster, and run in the order of their names."""
-
-    release: Release
-    client: Json
-
-    def assert_upgrade_refused(self, values: str, reason: str) -> None:
-        generation = "get statefulset ottla -o jsonpath={.metadata.generation}"
-        before = self.release.kubectl(generation)
-        with self.assertRaisesRegex(RuntimeError, "pre-upgrade hooks failed"):
-            self.release.upgrade(values)
-        self.assertIn(reason, "".join(pod.log.read_text() for pod in self.release.pods("check")))
-        self.assertEqual(self.release.kubectl(generation), before)
-
+class WithServers(Installed):
     def assert_connect_and_sql_work(self, scheme: str) -> None:
         release = self.release
         release.ottla("topic create app-orders --partitions 4")
@@ -119,10 +120,10 @@ class Installed(unittest.TestCase):
         wait_for("all rows", lambda: request(url, {"ksql": "SELECT * FROM totals;"})[1].count("item-") == count)
 
 
-class Plaintext(Installed):
+class Plaintext(WithServers):
     @classmethod
     def setUpClass(cls) -> None:
-        cls.release = release = Release("plain")
+        cls.release = release = StandInRelease("plain")
         cls.addClassCleanup(release.remove)
         cls.client = {"bootstrap.servers": f"ottla.{release.domain}:9092", "log_level": 0}
         # Argo CD runs the check before the first installation.
@@ -213,26 +214,18 @@ class Plaintext(Installed):
         release.wait_for_rollout()
 
 
-class Secured(Installed):
+class Secured(WithServers):
     @classmethod
     def setUpClass(cls) -> None:
-        cls.release = release = Release("secured")
+        cls.release = release = StandInRelease("secured")
         cls.addClassCleanup(release.remove)
-        cls.client = {
-            "bootstrap.servers": "kafka-bootstrap.example.test:9094",
-            "security.protocol": "SASL_SSL",
-            "ssl.ca.location": str(CA),
-            "sasl.mechanism": "SCRAM-SHA-512",
-            "sasl.username": "admin",
-            "sasl.password": PASSWORD,
-            "log_level": 0,
-        }
+        cls.client = SECURED_CLIENT | {"bootstrap.servers": "kafka-bootstrap.example.test:9094"}
         # Argo CD runs the check before it creates the Secrets.
         check = release.helm("template", ALL_OPTIONS, "--show-only", "templates/jobs.yaml")
         release.kubectl("apply -l app.kubernetes.io/component=check -f -", check)
         release.kubectl("wait job/ottla-check --for condition=Complete --timeout 120s")
         certificate("ca")
-        cls.issue_node_certificate()
+        release.issue_node_certificate()
         hosts = [f"ottla-connect.{release.domain}", f"ottla-sql.{release.domain}", "*.secured.pod.cluster.local"]
         release.secret("servers-tls", certificate("servers", *hosts))
         release.secret(
@@ -241,13 +234,6 @@ class Secured(Installed):
         release.secret("logins", {"users": f"admin: {PASSWORD}\n"})
         release.helm("install", ALL_OPTIONS, "--wait")
         release.wait_for_rollout()
-
-    @classmethod
-    def issue_node_certificate(cls) -> str:
-        domain = cls.release.domain
-        secret = certificate("ottla-node", f"ottla.{domain}", f"*.ottla-nodes.{domain}", "*.example.test")
-        cls.release.secret("node-tls", secret)
-        return secret["tls.crt"]
 
     def test_1_voters_are_in_three_racks(self) -> None:
         cluster = self.release.describe()
@@ -261,9 +247,7 @@ class Secured(Installed):
             "connect": {8083},
             "sql": {8088},
         }.items():
-            sockets = engine.podman("exec", release.pods(component)[0].uid, "bash", "-c", "cat /proc/net/tcp*")
-            listening = re.findall(r": (?!0100007F)\w+:(\w+) \w+:0000 0A", sockets)
-            self.assertEqual({int(port, 16) for port in listening}, ports, component)
+            self.assertEqual(release.listening_ports(component), ports, component)
         for service, port, path in [
             ("ottla-0.ottla-nodes", 8080, "/metrics"),
             ("ottla", 8081, "/subjects"),
@@ -299,7 +283,7 @@ class Secured(Installed):
         self.assert_connect_and_sql_work("https")
 
     def test_4_a_renewed_certificate_needs_no_restart(self) -> None:
-        renewed, nodes = self.issue_node_certificate(), self.release.pods()
+        renewed, nodes = self.release.issue_node_certificate(), self.release.pods()
         for pod in nodes:
             pod.write_volumes()
         wait_for("the renewal", lambda: all(ssl.get_server_certificate((pod.ip, 9092)) == renewed for pod in nodes))
@@ -308,7 +292,7 @@ class Secured(Installed):
         self.release.ottla("topic create load --partitions 12")
         with load(self.client, "load"):
             self.scale_up()
-            self.roll()
+            self.assert_rolls(r"config.num\.partitions=2", "node")
             self.scale_down()
 
     def test_6_a_broker_id_is_reusable_and_a_bad_user_blocks_nothing(self) -> None:
@@ -328,27 +312,7 @@ class Secured(Installed):
         release.upgrade("replicas=4")
         release.wait_for_rollout()
         self.assertEqual(release.pods()[:3], voters, "scaling must not restart nodes")
-        admin = AdminClient(self.client)
-
-        def has_replicas() -> bool:
-            return any(3 in each.isrs for each in admin.list_topics("load", 60).topics["load"].partitions.values())
-
-        wait_for("replicas on the new broker", has_replicas, TIMEOUT_SECONDS)
-        wait_for("the end of the moves", lambda: "No partition" in release.ottla("kafka-reassign-partitions --list"))
-
-    def roll(self) -> None:
-        release = self.release
-        old = release.pods()
-        release.upgrade(r"config.num\.partitions=2")
-
-        def is_replaced() -> bool:
-            ready = [pod for pod in release.pods() if pod.is_ready]
-            self.assertGreaterEqual(len(ready), len(old) - 1, "two nodes are down")
-            return len(set(ready) - set(old)) == len(old)
-
-        wait_for("the rolling update", is_replaced, TIMEOUT_SECONDS)
-        release.wait_for_rollout()
-        self.assertEqual([pod.exit_statuses[-1] for pod in old], [0] * len(old), "shutdowns must be graceful")
+        release.wait_for_balancing(self.client, "load", 3)
 
     def scale_down(self) -> None:
         release = self.release
@@ -357,8 +321,7 @@ class Secured(Installed):
             control_plane.helm("rollback", "ottla", "1", "--namespace", release.namespace)
         # A rejected rollback can leave the release pending. A rollback to the running revision clears that.
         control_plane.helm("rollback", "ottla", "3", "--namespace", release.namespace)
-        release.ottla("kafka-configs --alter --entity-type brokers --entity-name 3 --add-config cordoned.log.dirs=*")
-        release.ottla("cluster drain 3 --execute")
+        release.drain(3)
         release.upgrade("replicas=3")
         release.wait_for_rollout()
         cluster = release.describe()
@@ -367,9 +330,8 @@ class Secured(Installed):
 
 if __name__ == "__main__":
     with engine.private("kubernetes"):
-        shutil.rmtree(LOGS, ignore_errors=True)
-        LOGS.mkdir(parents=True)
-        print(f"logs: {LOGS}", flush=True)
+        control_plane.clear_logs()
         engine.build_image()
+        pod_runner.create_network()
         with control_plane.running(), pod_runner.running():
             unittest.main(verbosity=2)

@@ -5,8 +5,10 @@ import http.client
 import json
 import os
 import secrets
+import shutil
 import ssl
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -16,12 +18,13 @@ import engine
 Json = Any
 TOOLS = Path(os.environ["OTTLA_KUBERNETES_TOOLS"])
 CHART = engine.ROOT / "packaging/helm/ottla"
-LOGS = engine.ROOT / "target/compat/kubernetes"
+LOGS = engine.ROOT / "target/compat/kubernetes" / Path(sys.argv[0]).stem
 # /run is private to the suite.
 STATE = Path("/run/kubernetes")
 KUBECONFIG = STATE / "kubeconfig"
 CA = STATE / "apiserver.crt"
-NETWORK, SUBNET = "pods", "10.89.0"
+SUBNET, SERVICES = "10.89.0", "10.96.0.0/24"
+STORAGE_CLASS = "local"
 HOST, PORT = f"{SUBNET}.1", 6443
 TOKEN = secrets.token_hex()
 CONTROLLERS = (
@@ -57,30 +60,47 @@ def helm(*arguments: str | Path) -> str:
 
 
 @contextlib.contextmanager
+def process(program: Path, flags: str) -> Iterator[None]:
+    """Runs a program during the block, with its output in LOGS."""
+    with (
+        (LOGS / f"{program.name}.log").open("w") as log,
+        subprocess.Popen([program, *flags.split()], cwd=STATE, stdout=log, stderr=log) as child,
+    ):
+        try:
+            yield
+        finally:
+            child.kill()
+
+
+def clear_logs() -> None:
+    shutil.rmtree(LOGS, ignore_errors=True)
+    LOGS.mkdir(parents=True)
+    print(f"logs: {LOGS}", flush=True)
+
+
+@contextlib.contextmanager
 def running() -> Iterator[None]:
-    engine.create_network(NETWORK, "--disable-dns", "--subnet", f"{SUBNET}.0/24")
+    """HOST must be an address of this network namespace."""
     _write_credentials()
     with contextlib.ExitStack() as processes:
 
         def start(program: str, flags: str) -> None:
-            log = processes.enter_context((LOGS / f"{program}.log").open("w"))
-            process = subprocess.Popen([TOOLS / program, *flags.split()], cwd=STATE, stdout=log, stderr=log)
-            processes.enter_context(process)
-            processes.callback(process.kill)
+            processes.enter_context(process(TOOLS / program, flags))
 
         start("etcd", "--data-dir etcd")
         start(
             "kube-apiserver",
             f"""--etcd-servers http://127.0.0.1:2379 --bind-address {HOST} --advertise-address {HOST} --cert-dir {STATE}
-            --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/24
+            --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range {SERVICES}
             --service-account-issuer https://localhost --service-account-key-file signing.key
-            --service-account-signing-key-file signing.key --disable-admission-plugins TaintNodesByCondition""",
+            --service-account-signing-key-file signing.key --disable-admission-plugins TaintNodesByCondition
+            --kubelet-preferred-address-types InternalIP""",
         )
         engine.wait_for("the API server", _is_ready, 300)
         client = f"--kubeconfig {KUBECONFIG} --leader-elect=false --secure-port 0"
         start("kube-controller-manager", f"{client} --controllers {CONTROLLERS} --root-ca-file {CA}")
         start("kube-scheduler", client)
-        _create_infrastructure()
+        _create_kinds()
         yield
 
 
@@ -111,22 +131,19 @@ def _write_credentials() -> None:
         os.environ[name] = str(STATE / name.lower())
 
 
-def _create_infrastructure() -> None:
-    """Six nodes in three zones, zonal volumes, and the Prometheus Operator's kinds without their schemas."""
-    for index in range(6):
-        name, zone = f"node-{index}", f"zone-{index // 2}"
-        labels = {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux", "topology.kubernetes.io/zone": zone}
-        status = {"capacity": {"cpu": "16", "memory": "64Gi", "pods": "100"}}
-        api("/api/v1/nodes", "POST", {"metadata": {"name": name, "labels": labels}, "status": status})
-    default = {"name": "zonal", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+def create_volume(name: str, source: Json, label: str, value: str) -> None:
+    """Creates a volume of the default class that only nodes with the label can use."""
+    has_label = {"key": label, "operator": "In", "values": [value]}
+    spec: Json = {"capacity": {"storage": "1Ti"}, "accessModes": ["ReadWriteOnce"], "storageClassName": STORAGE_CLASS}
+    spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [{"matchExpressions": [has_label]}]}}
+    api("/api/v1/persistentvolumes", "POST", {"metadata": {"name": name}, "spec": spec | source})
+
+
+def _create_kinds() -> None:
+    """The default StorageClass, and the Prometheus Operator's kinds without their schemas."""
+    default = {"name": STORAGE_CLASS, "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
     binding = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
     api("/apis/storage.k8s.io/v1/storageclasses", "POST", {"metadata": default, **binding})
-    for index in range(24):
-        in_zone = {"key": "topology.kubernetes.io/zone", "operator": "In", "values": [f"zone-{index % 3}"]}
-        spec: Json = {"capacity": {"storage": "1Ti"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/unused"}}
-        spec["storageClassName"] = "zonal"
-        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [{"matchExpressions": [in_zone]}]}}
-        api("/api/v1/persistentvolumes", "POST", {"metadata": {"name": f"volume-{index}"}, "spec": spec})
     for kind in ["PodMonitor", "PrometheusRule"]:
         group, plural = "monitoring.coreos.com", f"{kind.lower()}s"
         schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}

@@ -17,8 +17,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import engine
-from control_plane import HOST, LOGS, NETWORK, PORT, STATE, SUBNET, ApiError, Json, api
+from control_plane import HOST, LOGS, PORT, STATE, SUBNET, ApiError, Json, api, create_volume
 
+NETWORK = "pods"
 HOSTS = STATE / "hosts"
 PERIOD_SECONDS = 1
 # Pods with these names are not started, as if their machines were down.
@@ -110,8 +111,11 @@ class Pod:
                 values[name] = variable["value"]
             elif "fieldRef" in source:
                 values[name] = functools.reduce(dict.__getitem__, source["fieldRef"]["fieldPath"].split("."), fields)
-            elif config_map := self._api(f"configmaps/{source['configMapKeyRef']['name']}"):
-                values[name] = config_map["data"][source["configMapKeyRef"]["key"]]
+            else:
+                reference = source["configMapKeyRef"]
+                config_map = self._api(f"configmaps/{reference['name']}")
+                if config_map and reference["key"] in config_map["data"]:
+                    values[name] = config_map["data"][reference["key"]]
         return values
 
     def _command(self, container: Json) -> list[str]:
@@ -132,6 +136,7 @@ class Pod:
 
     def _run(self, container: Json) -> int:
         first_probe = time.monotonic() + container.get("readinessProbe", {}).get("initialDelaySeconds", 0)
+        failures = 0
         with self.log.open("a") as log, subprocess.Popen(self._command(container), stdout=log, stderr=log) as process:
             while process.poll() is None:
                 # Publishes the address before the first probe, which can take seconds to fail.
@@ -142,7 +147,9 @@ class Pod:
                     engine.podman("stop", "--time", grace, self.uid, check=False)
                 elif "readinessProbe" in container and time.monotonic() >= first_probe:
                     kinds = ["readinessProbe"] if self.is_ready else ["startupProbe", "livenessProbe", "readinessProbe"]
-                    self._report("Running", all(self._probe(container, container[kind]) for kind in kinds))
+                    failures = 0 if all(self._probe(container, container[kind]) for kind in kinds) else failures + 1
+                    tolerated = container["readinessProbe"]["failureThreshold"] if self.is_ready else 1
+                    self._report("Running", failures < tolerated)
         self.exit_statuses.append(process.returncode)
         return process.returncode
 
@@ -202,8 +209,25 @@ def _synchronize(stopped: threading.Event) -> None:
         _write_hosts()
 
 
+def create_network() -> None:
+    engine.create_network(NETWORK, "--disable-dns", "--subnet", f"{SUBNET}.0/24")
+
+
+def _create_nodes() -> None:
+    """Six nodes in three zones, and zonal volumes."""
+    for index in range(6):
+        name, zone = f"node-{index}", f"zone-{index // 2}"
+        labels = {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux", "topology.kubernetes.io/zone": zone}
+        status = {"capacity": {"cpu": "16", "memory": "64Gi", "pods": "100"}}
+        api("/api/v1/nodes", "POST", {"metadata": {"name": name, "labels": labels}, "status": status})
+    for index in range(90):
+        unused = {"hostPath": {"path": "/unused"}}
+        create_volume(f"volume-{index}", unused, "topology.kubernetes.io/zone", f"zone-{index % 3}")
+
+
 @contextlib.contextmanager
 def running() -> Iterator[None]:
+    _create_nodes()
     HOSTS.write_text("127.0.0.1 localhost\n")
     # These mounts are private to the suite. Without a name server, unknown names fail immediately.
     engine.run("mount", "--bind", HOSTS, "/etc/hosts")

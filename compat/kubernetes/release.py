@@ -12,19 +12,27 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
+from confluent_kafka.admin import AdminClient
 
 import engine
-import pod_runner
 from control_plane import CHART, STATE, Json, api, helm, kubectl
-from pod_runner import Pod
 
-BASE_VALUES = f"--set=image.repository={engine.IMAGE},image.tag=latest,readinessDelaySeconds=3"
+BASE_VALUES = f"--set=image.repository={engine.IMAGE},image.tag=latest"
 CA = STATE / "ca.crt"
 # Characters that are special in a shell, a properties file or a JAAS configuration.
 PASSWORD = "p a$s\"w'o,r=d;:#"
 TIMEOUT_SECONDS = 300
 # Key, partition and offset.
 Record = tuple[bytes | None, int | None, int | None]
+# The properties of a client of a secured release.
+SECURED_CLIENT = {
+    "security.protocol": "SASL_SSL",
+    "ssl.ca.location": str(CA),
+    "sasl.mechanism": "SCRAM-SHA-512",
+    "sasl.username": "admin",
+    "sasl.password": PASSWORD,
+    "log_level": 0,
+}
 
 
 def certificate(name: str, *hosts: str) -> dict[str, str]:
@@ -75,19 +83,48 @@ class Release:
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data}
         self.kubectl("apply -f -", json.dumps(secret))
 
-    def pods(self, component: str = "node") -> list[Pod]:
-        own = [pod for pod in list(pod_runner.pods.values()) if pod.namespace == self.namespace]
-        own = [pod for pod in own if pod.manifest["metadata"]["labels"]["app.kubernetes.io/component"] == component]
-        return sorted(own, key=lambda pod: pod.name)
+    def execute(self, pod: str, *command: str) -> str:
+        return kubectl("--namespace", self.namespace, "exec", pod, "--", *command)
+
+    def issue_node_certificate(self) -> str:
+        hosts = [f"{name}.{self.domain}" for name in ["ottla", "*.ottla-nodes", "*.ottla-controller"]]
+        secret = certificate("ottla-node", *hosts, "*.example.test")
+        self.secret("node-tls", secret)
+        return secret["tls.crt"]
 
     def ottla(self, command: str) -> str:
         flags = ["--command-config", "/tmp/admin.properties"]
         if command.startswith("kafka-"):
             flags += ["--bootstrap-server", f"ottla-0.ottla-nodes.{self.domain}:9091"]
-        return engine.podman("exec", self.pods()[0].uid, "ottla", *command.split(), *flags)
+        return self.execute("ottla-0", "ottla", *command.split(), *flags)
 
     def describe(self) -> Json:
         return json.loads(self.ottla("cluster describe -o json"))
+
+    def drain(self, broker: int) -> None:
+        self.ottla(
+            f"kafka-configs --alter --entity-type brokers --entity-name {broker} --add-config cordoned.log.dirs=*"
+        )
+        self.ottla(f"cluster drain {broker} --execute")
+
+    def wait_for_balancing(self, client: Json, topic: str, broker: int) -> None:
+        """Waits until automatic balancing has moved replicas of the topic to a new broker."""
+        admin = AdminClient(client)
+
+        def has_replicas() -> bool:
+            return any(broker in each.isrs for each in admin.list_topics(topic, 60).topics[topic].partitions.values())
+
+        engine.wait_for("replicas on the new broker", has_replicas, TIMEOUT_SECONDS)
+        engine.wait_for("the moves", lambda: "No partition" in self.ottla("kafka-reassign-partitions --list"))
+
+    def replicas_by_directory(self, topic: str) -> dict[tuple[int, str], int]:
+        """Counts the replicas of the topic for each broker and log directory."""
+        described = json.loads(self.ottla(f"kafka-log-dirs --describe --topic-list {topic}").splitlines()[-1])
+        return {
+            (broker["broker"], directory["logDir"]): len(directory["partitions"])
+            for broker in described["brokers"]
+            for directory in broker["logDirs"]
+        }
 
     def wait_for_rollout(self) -> None:
         for workload in self.kubectl("get statefulsets,deployments -o name").split():
@@ -95,13 +132,6 @@ class Release:
         self.kubectl(
             f"wait job -l app.kubernetes.io/component=setup --for condition=Complete --timeout {TIMEOUT_SECONDS}s"
         )
-
-    def remove(self) -> None:
-        pod_runner.held.clear()
-        self.kubectl("delete statefulsets,deployments,jobs --all")
-        for pod in list(pod_runner.pods.values()):
-            pod.kill()
-        engine.wait_for("the removal of all Pods", lambda: not pod_runner.pods)
 
 
 def produce(client: Json, topic: str, values: list[bytes]) -> None:

@@ -1,0 +1,66 @@
+"""Values without dedicated controllers and additional volumes render the same bytes as before these features.
+
+A change of a Pod template restarts the Pods of every release. If that is intended, update the digests.
+"""
+
+import hashlib
+import re
+import shutil
+import tempfile
+import unittest
+from pathlib import Path
+
+from control_plane import CHART, LOGS, helm
+from stand_in import ALL_OPTIONS
+
+EXTERNAL = "--set=external.enabled=true,external.type=NodePort,external.allowPlaintext=true"
+TOPIC = '{"apiVersion":"kafka.strimzi.io/v1","kind":"KafkaTopic","metadata":{"name":"declared"}}'
+# The flags of `helm template`, and the start of the SHA-256 digest of its output.
+RENDERINGS = {
+    "defaults": ([], "893a26b200f628c4"),
+    "single": (["--set=replicas=1,fullnameOverride=kafka,antiAffinity=false"], "08f94d121a00f28c"),
+    "large": (
+        ["--set=replicas=7,storage.className=fast,updateStrategy=OnDelete,upgradeCheck=false"],
+        "86044e4b3396c76f",
+    ),
+    "servers": ([EXTERNAL, "--set=connect.enabled=true,sql.enabled=true"], "5bb834b4565e98d4"),
+    "declared": ([f"--set-json=apply=[{TOPIC}]", "--set=schemaRegistry.enabled=false"], "0e526cbcb5d51ddc"),
+    "secured": ([ALL_OPTIONS], "80439e9f38ca7733"),
+    "zones": ([ALL_OPTIONS, "--set=rack.spreadVoters=false,pod.affinity.podAffinity.a=b"], "354e4cd07957ed20"),
+}
+
+
+def copy_without_releases(source: Path, chart: Path) -> None:
+    """Copies a chart with fixed versions, alerts and dashboard, because those change with every release."""
+    shutil.copytree(source, chart)
+    description = chart / "Chart.yaml"
+    description.write_text(re.sub(r"(?m)^(version|appVersion): .*", r"\1: 0.4.0", description.read_text()))
+    (chart / "files/alerts.yml").write_text("groups: [{name: a, rules: [{alert: A, expr: up == 0, labels: {a: b}}]}]")
+    (chart / "files/dashboard.json").write_text("{}")
+
+
+def render(chart: Path, flags: list[str]) -> tuple[str, str]:
+    """Returns the manifests and their digest."""
+    rendered = helm("template", "ottla", chart, "--namespace=kafka", "--set=image.repository=ottla", *flags)
+    return rendered, hashlib.sha256(rendered.encode()).hexdigest()[:16]
+
+
+class EarlierValues(unittest.TestCase):
+    def setUp(self) -> None:
+        self.chart = Path(self.enterContext(tempfile.TemporaryDirectory()), "ottla")
+        copy_without_releases(CHART, self.chart)
+
+    def assert_unchanged(self, *more_flags: str) -> None:
+        for name, (flags, expected) in RENDERINGS.items():
+            with self.subTest(name):
+                rendered, digest = render(self.chart, [*flags, *more_flags])
+                output = LOGS / f"rendered-{name}.yaml"
+                output.write_text(rendered)
+                self.assertEqual(digest, expected, f"compare {output} with the output of the earlier chart")
+
+    def test_with_the_new_defaults(self) -> None:
+        self.assert_unchanged()
+
+    def test_without_the_new_defaults(self) -> None:
+        """`helm upgrade --reuse-values` keeps the defaults of the installed chart."""
+        self.assert_unchanged("--set=controllers=null,storage.additionalVolumes=null")
