@@ -122,6 +122,7 @@ impl Options {
             containers::NAME,
             fixtures::NAME,
             hosted::NAME,
+            kubernetes::KUBELET,
             kubernetes::NAME,
         ]) || only(&isolated::NAMES)
         {
@@ -281,7 +282,7 @@ fn run_dir() -> PathBuf {
 /// What has brokers of its own.
 type Alone = fn(&mut Count, &Options, &Prepared, &Path) -> Result<()>;
 
-const ALONE: [(&str, Alone); 34] = [
+const ALONE: [(&str, Alone); 35] = [
     (rolling::NAME, |count, options, prepared, dir| {
         if options.peer != Peer::Kafka {
             count.outcome(rolling::NAME, rolling::run(prepared, dir));
@@ -350,6 +351,7 @@ const ALONE: [(&str, Alone); 34] = [
         isolated::RUST_APPLICATIONS.run(count, Peer::Kafka, &dir.join("with-kafka"))
     }),
     (kubernetes::NAME, |count, options, _, _| kubernetes::run(count, options.peer)),
+    (kubernetes::KUBELET, |count, options, _, _| kubernetes::run_kubelet(count, options.peer)),
     (kafka_tests::NAME, |count, options, _, _| kafka_tests::run_all(count, options.peer)),
     (librdkafka::NAME, |count, options, prepared, dir| {
         librdkafka::run(count, options.peer, prepared, dir, &options.numbers())

@@ -129,6 +129,7 @@ cargo xtask VERB
   compat stores       connectors and tiered storage against ClickHouse, OpenSearch, SeaweedFS and Azurite
   compat containers   the image, compose.yaml and the Testcontainers modules, with a private Podman (as root)
   compat kubernetes   the Helm chart against a real API server, with its Pods under Podman (as root)
+  compat kubelet      the Helm chart under a real kubelet, in private namespaces (as root, with cgroups v1)
   compat fixtures     the pytest plugin and the JUnit extension, installed from local packages
   compat cluster-link links and backups from Apache Kafka 2.1, 3.9 and 4.4, with crashes and an unclean election
   compat certificates other TLS libraries against generated certificates, while secrets are rotated

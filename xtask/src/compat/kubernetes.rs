@@ -1,4 +1,6 @@
-//! Runs `compat/kubernetes`: the Helm chart against a real API server, with its Pods under Podman.
+//! Runs `compat/kubernetes`: the Helm chart against a real API server, with its Pods under Podman or a kubelet.
+
+use std::path::Path;
 
 use anyhow::Result;
 
@@ -6,16 +8,38 @@ use super::containers::with_podman;
 use super::peer::Peer;
 use crate::count::Count;
 use crate::prepare::containers;
-use crate::shell::root;
+use crate::shell::{Cmd, root};
 
 /// Its name on the command line.
 pub(super) const NAME: &str = "kubernetes";
+/// The name of the suite with a real kubelet.
+pub(super) const KUBELET: &str = "kubelet";
 
 pub(super) fn run(count: &mut Count, peer: Peer) -> Result<()> {
-    let Peer::Ottla(build) = peer else { return Ok(()) };
-    let Some(python) = with_podman(count, NAME, build, containers::python(&root())?)? else { return Ok(()) };
-    let python = python.env("OTTLA_KUBERNETES_TOOLS", containers::kubernetes()?);
-    python.env("PYTHONPATH", root().join("compat/containers")).args(["compat/kubernetes/chart_suite.py"]).run()?;
+    let Some(python) = with_control_plane(count, peer, NAME)? else { return Ok(()) };
+    python.args(["compat/kubernetes/chart_suite.py"]).run()?;
     count.passed += 1;
     Ok(())
+}
+
+pub(super) fn run_kubelet(count: &mut Count, peer: Peer) -> Result<()> {
+    if !Path::new("/sys/fs/cgroup/memory/tasks").exists() {
+        count.not_run("compat kubelet: requires cgroups v1");
+        return Ok(());
+    }
+    let Some(mut python) = with_control_plane(count, peer, KUBELET)? else { return Ok(()) };
+    for (variable, path) in containers::kubernetes_node()? {
+        python = python.env(variable, path);
+    }
+    python.args(["compat/kubernetes/kubelet_suite.py"]).run()?;
+    count.passed += 1;
+    Ok(())
+}
+
+/// The Python command for a script that uses `control_plane.py`. `None` if the suite cannot run.
+fn with_control_plane(count: &mut Count, peer: Peer, suite: &str) -> Result<Option<Cmd>> {
+    let Peer::Ottla(build) = peer else { return Ok(None) };
+    let Some(python) = with_podman(count, suite, build, containers::python(&root())?)? else { return Ok(None) };
+    let python = python.env("OTTLA_KUBERNETES_TOOLS", containers::kubernetes()?);
+    Ok(Some(python.env("PYTHONPATH", root().join("compat/containers"))))
 }

@@ -39,9 +39,18 @@ pub(crate) fn tools(root: &Path) -> Result<[(&'static str, PathBuf); 6]> {
     ])
 }
 
-/// The directory with Helm, kubectl, etcd and the Kubernetes control plane.
+/// The directory with Helm, kubectl, etcd, the kubelet, kube-proxy and the Kubernetes control plane.
 pub(crate) fn kubernetes() -> Result<PathBuf> {
     require(&["openssl"])?;
     let packages = ["kubernetes-helm=4.2.0", "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16"];
     conda::install_all("kubernetes", &packages)
+}
+
+/// CoreDNS, the CNI plugins and containerd, as environment variables for the suite.
+pub(crate) fn kubernetes_node() -> Result<[(&'static str, PathBuf); 2]> {
+    Ok([
+        ("OTTLA_NODE_TOOLS", conda::install_all("kubernetes-node", &["coredns=1.8.4", "cni-plugins=1.3.0"])?),
+        // An installation of the package would start containerd for the whole machine.
+        ("OTTLA_CONTAINERD", programs::unpack("containerd", "compat/containerd")?),
+    ])
 }

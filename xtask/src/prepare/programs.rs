@@ -254,7 +254,7 @@ pub(super) fn clickhouse_server() -> Result<PathBuf> {
 }
 
 /// Extracts a Debian package below the target directory.
-fn unpack(name: &str, dir: &str) -> Result<PathBuf> {
+pub(super) fn unpack(name: &str, dir: &str) -> Result<PathBuf> {
     let dir = target().join(dir);
     once(&dir, name, || {
         ensure!(has("apt-get") && has("dpkg-deb"), "{name} is not installed");
