@@ -12,13 +12,13 @@ import engine
 import pod_runner
 from control_plane import HOST, ApiError, api
 from engine import wait_for
-from layout_tests import DedicatedControllers, SeveralVolumes
+from layout_tests import DedicatedControllers, FiveControllers, SeveralVolumes
 from release import CA, PASSWORD, SECURED_CLIENT, Release, certificate, load, produce, request
 from rendering_tests import EarlierValues
 from stand_in import ALL_OPTIONS, Installed, StandInRelease
 
 # unittest runs the classes of this module.
-__all__ = ["DedicatedControllers", "EarlierValues", "SeveralVolumes"]
+__all__ = ["DedicatedControllers", "EarlierValues", "FiveControllers", "SeveralVolumes"]
 
 
 class Manifests(unittest.TestCase):

@@ -133,16 +133,33 @@ class DedicatedControllers(Layout):
         self.assert_rolls("controllers.pod.labels.a=b", "controller")
         self.assertEqual(release.pods(), brokers)
 
-    def test_6_the_volumes_serve_only_the_same_quorum(self) -> None:
+    def test_6_the_volumes_serve_only_the_same_quorum_and_layout(self) -> None:
         release = self.release
         release.ottla("topic create kept")
         with load(self.client, "kept"):
             five = f"{self.values},controllers.replicas=5"
             self.assert_reinstallation_fails("controllers.replicas=3", five, "node", "controller")
             self.assert_reinstallation_fails("/var/lib/ottla/data: Not a directory", SECOND, "node")
+            self.assert_reinstallation_fails("set storage.additionalVolumes.second", "controllers.enabled=true", "node")
             self.uninstall()
             release.helm("install", *self.flags, f"--set={self.values}")
             self.assert_healthy()
+
+
+class FiveControllers(Layout):
+    """A release without security, with one volume for each broker."""
+
+    def test_the_quorum_survives_two_failures(self) -> None:
+        self.release = release = StandInRelease("five")
+        self.addCleanup(release.remove)
+        release.helm("install", "--set=controllers.enabled=true,controllers.replicas=5", "--wait")
+        release.wait_for_rollout()
+        for pod in release.pods("controller")[:2]:
+            pod_runner.held.add(pod.name)
+            pod.kill()
+        wait_for("the failures", lambda: sum(pod.is_ready for pod in release.pods("controller")) == 3)
+        release.ottla("topic create created-later")
+        self.assertIn("created-later", release.ottla("topic list"))
 
 
 class SeveralVolumes(Layout):
@@ -158,11 +175,15 @@ class SeveralVolumes(Layout):
         release.helm("install", *cls.flags, "--wait")
         release.wait_for_rollout()
 
-    def test_1_an_upgrade_adds_neither_controllers_nor_volumes(self) -> None:
+    def test_1_new_values_alone_add_neither_controllers_nor_volumes(self) -> None:
         self.assert_rendering_refused("cannot change controllers.enabled", "controllers.enabled=true")
         self.assert_check_refuses("cannot set controllers.enabled", "controllers.enabled=true")
         self.assert_rendering_refused("to add storage.additionalVolumes.second", SECOND)
         self.assert_check_refuses("to add storage.additionalVolumes.second", SECOND)
+        self.assert_reinstallation_fails("set controllers.enabled=false", "controllers.enabled=true", "node")
+        self.uninstall()
+        self.release.helm("install", *self.flags)
+        self.assert_healthy()
 
     def test_2_volumes_are_added_and_used(self) -> None:
         release = self.release
@@ -201,6 +222,15 @@ class SeveralVolumes(Layout):
             self.assert_healthy()
 
     def test_5_the_volumes_serve_only_the_same_layout(self) -> None:
-        self.assert_reinstallation_fails("set storage.additionalVolumes.third", SECOND, "node")
-        dedicated = f"{SECOND},{THIRD},controllers.enabled=true"
-        self.assert_reinstallation_fails("set controllers.enabled=false", dedicated, "node")
+        both = f"{SECOND},{THIRD}"
+        self.release.ottla("topic create kept --partitions 6")
+        with load(self.client, "kept"):
+            for reason, values in [
+                ("set storage.additionalVolumes.third", SECOND),
+                ("/var/lib/ottla/data: Not a directory", "replicas=3"),
+                ("set controllers.enabled=false", f"{both},controllers.enabled=true"),
+            ]:
+                self.assert_reinstallation_fails(reason, values, "node")
+            self.uninstall()
+            self.release.helm("install", *self.flags, f"--set={both}")
+            self.assert_healthy()

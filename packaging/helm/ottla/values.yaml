@@ -41,7 +41,7 @@ rack:
   # Requires a different zone for each voter.
   spreadVoters: true
 
-# Never schedules two brokers, or two dedicated controllers, on the same Kubernetes node. Disable it only for development.
+# Never schedules two brokers, or two controllers, on the same Kubernetes node. Disable it only for development.
 antiAffinity: true
 # A restarted node is not ready before this time, so that cached DNS records expire before the next node stops.
 readinessDelaySeconds: 30

@@ -8,7 +8,7 @@
 {{- $files := dict "server.properties" (include "ottla.properties" (list $own (dict "config" $config "pod" $pod))) -}}
 {{- if .Values.security.enabled }}{{ $_ := set $files "login.conf" (include "ottla.loginConfig" .) }}{{ end -}}
 {{- $affinity := include "ottla.affinity" (list . "controller" $pod) | fromJson -}}
-{{- $scripts := list "controller" "guard-security" "guard-controllers" "server" -}}
+{{- $scripts := list "controller" "guard-security" "guard-quorum" "server" -}}
 metadata: {{- include "ottla.podMetadata" (list . "controller" $pod $files) | nindent 2 }}
 spec:
   {{- include "ottla.podSpec" (list . (set (deepCopy $pod) "affinity" $affinity)) | nindent 2 }}

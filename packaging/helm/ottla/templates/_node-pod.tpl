@@ -7,8 +7,11 @@
 {{- $files := dict "server.properties" $properties -}}
 {{- $affinity := include "ottla.affinity" (list . "node" .Values.pod) | fromJson -}}
 {{- $hasControllers := (.Values.controllers).enabled -}}
-{{- $scripts := list "node" "guard-security" (ternary "guard-voters" "guard-controllers" (not $hasControllers)) -}}
-{{- if .Values.storage.additionalVolumes }}{{ $scripts = append $scripts "guard-volumes" }}{{ end -}}
+{{- $guards := list "guard-voters" -}}
+{{- if or $hasControllers .Values.storage.additionalVolumes }}
+  {{- $guards = list "guard-quorum" "guard-volumes" }}
+{{- end -}}
+{{- $scripts := concat (list "node" "guard-security") $guards (list "server") -}}
 metadata: {{- include "ottla.podMetadata" (list . "node" .Values.pod $files) | nindent 2 }}
 spec:
   {{- include "ottla.podSpec" (list . (set (deepCopy .Values.pod) "affinity" $affinity)) | nindent 2 }}
@@ -42,7 +45,7 @@ spec:
         - {name: service-account, mountPath: /mnt/service-account, readOnly: true}
   {{- end }}
   containers:
-    - {{- include "ottla.container" (list . "node" (append $scripts "server")) | nindent 6 }}
+    - {{- include "ottla.container" (list . "node" $scripts) | nindent 6 }}
       {{- include "ottla.probes" (list . "/livez" "/readyz/caught-up" .Values.readinessDelaySeconds) | nindent 6 }}
       resources: {{ toJson .Values.pod.resources }}
       ports:

@@ -9,8 +9,11 @@
 {{- if and $isBroker $.Values.schemaRegistry.enabled }}
   {{- $_ := set $servers "ottla.schema.registry.listener" 8081 }}
 {{- end -}}
-{{- /* With dedicated controllers, /var/lib/ottla/data is a file: see guard-controllers.sh. */ -}}
-{{- $directories := list (ternary "/var/lib/ottla/data" "/var/lib/ottla/log" (not ($.Values.controllers).enabled)) -}}
+{{- $directories := list "/var/lib/ottla/data" -}}
+{{- if or ($.Values.controllers).enabled $.Values.storage.additionalVolumes }}
+  {{- /* guard-quorum.sh puts a file in the place of the usual directory. */}}
+  {{- $directories = list "/var/lib/ottla/log" }}
+{{- end -}}
 {{- range $volume, $_ := ternary $.Values.storage.additionalVolumes dict $isBroker }}
   {{- $directories = append $directories (printf "/mnt/volumes/%s/log" $volume) }}
 {{- end -}}
