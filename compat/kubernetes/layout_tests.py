@@ -139,7 +139,8 @@ class DedicatedControllers(Layout):
         with load(self.client, "kept"):
             five = f"{self.values},controllers.replicas=5"
             self.assert_reinstallation_fails("controllers.replicas=3", five, "node", "controller")
-            self.assert_reinstallation_fails("/var/lib/ottla/data: Not a directory", SECOND, "node")
+            self.assert_reinstallation_fails("set controllers.enabled=true", SECOND, "node")
+            self.assert_reinstallation_fails("/var/lib/ottla/data: Not a directory", "replicas=3", "node")
             self.assert_reinstallation_fails("set storage.additionalVolumes.second", "controllers.enabled=true", "node")
             self.uninstall()
             release.helm("install", *self.flags, f"--set={self.values}")
