@@ -193,8 +193,8 @@ class Plaintext(WithServers):
         wait_for("the loss of the quorum", lambda: release.describe().get("lost_majority"))
         self.assertEqual(request(probe)[0], 200)
         wait_for("one endpoint", lambda: socket.gethostbyname_ex(f"ottla.{release.domain}")[2] == [survivor.ip])
-        servers = release.pods("connect") + release.pods("sql")
-        wait_for("Connect and SQL", lambda: all(pod.is_ready for pod in servers))
+        # Connect stays ready only if the survivor happens to coordinate its group.
+        wait_for("SQL", lambda: all(pod.is_ready for pod in release.pods("sql")))
         pod_runner.held.clear()
         release.wait_for_rollout()
 
