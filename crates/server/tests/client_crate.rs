@@ -159,11 +159,13 @@ fn a_member_starts_at_its_own_offsets_and_leaves_when_it_is_dropped() {
             let (mut consumer, mut calls) = (node.consumer(protocol, &properties).await, 0);
             consumer.on_assign(move |partitions| {
                 calls += 1;
-                let offsets = partitions.into_iter().map(|partition| (partition, 3)).collect();
+                let offsets =
+                    partitions.into_iter().map(|partition| (partition, if calls == 2 { -1 } else { 3 })).collect();
                 std::future::ready(if calls == 1 { Err("no database") } else { Ok(offsets) })
             });
             consumer.subscribe(["t"]).unwrap();
             assert!(consumer.recv().await.unwrap_err().to_string().contains("no database"));
+            assert!(consumer.recv().await.unwrap_err().to_string().contains("-1 is not an offset"));
             assert_eq!(consumer.recv().await.unwrap().offset, 3);
             drop(consumer);
             let mut successor = node.consumer(protocol, &properties).await;
@@ -171,6 +173,23 @@ fn a_member_starts_at_its_own_offsets_and_leaves_when_it_is_dropped() {
             let has_record = async || !successor.poll(Duration::from_millis(50)).await.unwrap().is_empty();
             crate::support::BEFORE_DEFAULTS.until("the successor reads", has_record).await;
         }
+    });
+}
+
+#[test]
+fn closing_with_a_timeout_commits_the_finished_records() {
+    with_node(&[("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")], |node| async move {
+        node.create("t", &[]).await;
+        node.fill("t", 2, 1).await;
+        let properties = [("auto.offset.reset", "earliest"), ("auto.commit.interval.ms", "3600000")];
+        let mut consumer = node.consumer("g", &properties).await;
+        consumer.subscribe(["t"]).unwrap();
+        consumer.recv_tracked().await.unwrap().1.finish();
+        let _in_progress = consumer.recv_tracked().await.unwrap();
+        consumer.close_within(Duration::from_secs(8)).await.unwrap();
+        let mut successor = node.consumer("g", &properties).await;
+        successor.subscribe(["t"]).unwrap();
+        assert_eq!(successor.recv().await.unwrap().offset, 1);
     });
 }
 

@@ -35,7 +35,7 @@ impl ProducerConfig {
             return Ok(());
         }
         set(name, value, &Self::names(), |name, value| self.set(name, value))?;
-        self.explicit.extend((name == MESSAGE_TIMEOUT).then_some(MESSAGE_TIMEOUT));
+        self.explicit.extend(matches!(name, MESSAGE_TIMEOUT | "delivery.timeout.ms").then_some(MESSAGE_TIMEOUT));
         Ok(())
     }
 }
@@ -63,16 +63,37 @@ fn set(
 ) -> Result<(), ConfigError> {
     let unsupported = |advice| Err(ConfigError::Conflict(format!("{name}={value} is not supported: {advice}")));
     let not_a_number = || invalid(name, value, "a number that is not negative");
+    let is_switch = name.starts_with("enable.") || name.starts_with("allow.") || name == "check.crcs";
+    let value = match value.trim() {
+        "0" | "f" if is_switch => "false",
+        "1" | "t" if is_switch => "true",
+        _ => value,
+    };
     let converted = match (name, value.trim()) {
         ("enable.auto.offset.store", "true") | ("enable.partition.eof", "false") => return Ok(()),
         ("enable.auto.offset.store", _) => return unsupported("use Consumer::commit_handle"),
         ("enable.partition.eof", _) => return unsupported("compare Consumer::position with Consumer::high_watermark"),
         ("queue.buffering.max.messages", _) => return unsupported("set queue.buffering.max.kbytes"),
+        ("batch.num.messages", _) => return unsupported("set batch.size"),
+        ("queued.min.messages" | "queued.max.messages.kbytes", _) => return unsupported("set fetch.max.bytes"),
+        ("statistics.interval.ms", ms) if ms != "0" => return unsupported("call `metrics` of the client"),
+        ("statistics.interval.ms", _) | ("socket.nagle.disable", "true") => return Ok(()),
+        ("debug", _) => return unsupported("install a `tracing` subscriber"),
+        // librdkafka then makes no periodic commits, whereas Kafka's clients commit constantly.
+        ("auto.commit.interval.ms", "0") => {
+            return unsupported("set enable.auto.commit=false, and commit before closing");
+        }
+        ("bootstrap.servers" | "metadata.broker.list", servers) if servers.contains("://") => {
+            return unsupported("list only HOST:PORT, and set security.protocol");
+        }
+        ("compression.codec" | "compression.type", codec) => codec.to_ascii_lowercase(),
         ("auto.offset.reset", "smallest" | "beginning") => "earliest".to_owned(),
         ("auto.offset.reset", "largest" | "end") => "latest".to_owned(),
         ("auto.offset.reset", "error") => "none".to_owned(),
         // These values mean that there is no limit.
-        (MESSAGE_TIMEOUT, "0") | ("topic.metadata.refresh.interval.ms", "-1") => i32::MAX.to_string(),
+        (MESSAGE_TIMEOUT | "delivery.timeout.ms", "0") | ("topic.metadata.refresh.interval.ms", "-1") => {
+            i32::MAX.to_string()
+        }
         ("queue.buffering.max.kbytes", size) => {
             (u64::from(size.parse::<u32>().map_err(|_| not_a_number())?) * 1024).to_string()
         }
@@ -106,6 +127,21 @@ mod tests {
             );
             assert!(ProducerConfig::names().contains(&name) || ConsumerConfig::names().contains(&name), "{name}");
         }
+    }
+
+    #[test]
+    fn no_value_gets_another_meaning() {
+        let (mut producer, mut consumer) = (ProducerConfig::default(), ConsumerConfig::default());
+        for (name, value) in [("auto.commit.interval.ms", "0"), ("bootstrap.servers", "SSL://a:1")] {
+            assert!(
+                consumer.set_librdkafka(name, value).is_err_and(|error| error.to_string().contains("not supported"))
+            );
+        }
+        consumer.set_librdkafka("enable.auto.commit", "0").expect("a boolean");
+        assert!(!consumer.enable_auto_commit);
+        producer.set_librdkafka("compression.type", "ZSTD").expect("a codec");
+        producer.set_librdkafka("delivery.timeout.ms", "5000").expect("a timeout");
+        assert_eq!(producer.resolved().expect("a shorter request timeout").delivery_timeout, Duration::from_secs(5));
     }
 
     #[test]

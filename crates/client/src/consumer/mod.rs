@@ -346,11 +346,15 @@ impl Consumer {
         if wants_commit { self.commit().await } else { Ok(()) }
     }
 
-    /// As [`Self::close`], with a time limit.
+    /// As [`Self::close`], with a time limit. Records in progress get at most half of it, so that the finished ones can
+    /// be committed.
     ///
     /// # Errors
     /// Also [`Error::Timeout`], after which the last positions may not be committed.
-    pub async fn close_within(self, timeout: Duration) -> Result<(), Error> {
+    pub async fn close_within(mut self, timeout: Duration) -> Result<(), Error> {
+        if let Some(tracking) = &mut self.tracking {
+            tracking.drain_timeout = tracking.drain_timeout.min(timeout / 2);
+        }
         let late = |_| Error::Timeout { what: "closing the consumer".to_owned(), after: timeout, last: None };
         time::timeout(timeout, Box::pin(self.close())).await.map_err(late)?
     }

@@ -79,7 +79,8 @@ impl Consumer {
     /// Sets the offsets at which newly assigned partitions start, for applications that store offsets themselves.
     ///
     /// No record of these partitions is fetched before the lookup has returned. A partition that it omits starts at the
-    /// group's committed offset. If it fails, `poll` returns [`Error::IllegalState`], and a later one repeats it.
+    /// group's committed offset. If it fails or returns a negative offset, `poll` returns [`Error::IllegalState`], and
+    /// a later one repeats it.
     ///
     /// ```no_run
     /// # use std::collections::{BTreeMap, BTreeSet};
@@ -94,9 +95,15 @@ impl Consumer {
         F: Future<Output = Result<BTreeMap<TopicPartition, i64>, E>> + Send + 'static,
         E: std::fmt::Display,
     {
-        let failed = |error: E| Error::IllegalState(format!("cannot find the start offsets: {error}"));
-        self.listeners.assign =
-            Some(Box::new(move |partitions| lookup(partitions).map(move |found| found.map_err(failed)).boxed()));
+        let checked = |found: Result<BTreeMap<TopicPartition, i64>, E>| {
+            let failed = |cause: String| Error::IllegalState(format!("cannot find the start offsets: {cause}"));
+            let offsets = found.map_err(|error| failed(error.to_string()))?;
+            match offsets.iter().find(|(_, offset)| **offset < 0) {
+                Some((tp, offset)) => Err(failed(format!("{offset} is not an offset of {tp}"))),
+                None => Ok(offsets),
+            }
+        };
+        self.listeners.assign = Some(Box::new(move |partitions| lookup(partitions).map(checked).boxed()));
     }
 
     /// Keeps the partitions of a dropped subscriber until its session expires, for writes that may still be running.

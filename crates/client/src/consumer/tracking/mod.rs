@@ -38,6 +38,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The consumer's part of the tracking. Dropping it closes the handles.
 pub(super) struct Tracking {
     shared: Arc<Shared>,
+    /// The longest wait for the records of revoked partitions.
+    pub(super) drain_timeout: Duration,
     _committer: task::AbortOnDrop,
 }
 
@@ -153,7 +155,10 @@ impl Consumer {
         let (coordinator, shared) = (self.group_coordinator()?, Arc::new(Shared::new()));
         let interval = self.config.enable_auto_commit.then_some(self.config.auto_commit_interval);
         let committer = task::spawn("consumer-commit", Arc::clone(&shared).run(coordinator, interval));
-        self.tracking = Some(Tracking { shared: Arc::clone(&shared), _committer: committer.abort_on_drop() });
+        // Both waits of a revocation must end before the rebalance timeout, which is `max.poll.interval.ms`.
+        let drain_timeout = DRAIN_TIMEOUT.min(self.config.max_poll_interval / 3);
+        self.tracking =
+            Some(Tracking { shared: Arc::clone(&shared), drain_timeout, _committer: committer.abort_on_drop() });
         self.update_tracker();
         Ok(CommitHandle { shared })
     }
@@ -254,8 +259,7 @@ impl Consumer {
         if release.versions.is_empty() || !(self.config.enable_auto_commit || self.listeners.has_revoke()) {
             return None;
         }
-        // Both waits must end before the rebalance timeout, which is `max.poll.interval.ms`.
-        Some(Box::pin(release.after_commit(DRAIN_TIMEOUT.min(self.config.max_poll_interval / 3))))
+        Some(Box::pin(release.after_commit(self.tracking.as_ref()?.drain_timeout)))
     }
 
     /// [`Self::commit_revoked_records`] as the last work before a rebalance.
