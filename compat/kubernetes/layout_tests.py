@@ -40,6 +40,10 @@ class Layout(Installed):
 
         wait_for("the failed starts", lambda: all(have_refused(component) for component in components))
 
+    def assert_installation_refused(self, reason: str, values: str) -> None:
+        with self.assertRaisesRegex(RuntimeError, reason):
+            self.release.helm("install", *self.flags, f"--set={values}")
+
     def uninstall(self) -> None:
         control_plane.helm("uninstall", "ottla", "--namespace", self.release.namespace)
         self.release.remove()
@@ -181,8 +185,8 @@ class SeveralVolumes(Layout):
         self.assert_check_refuses("cannot set controllers.enabled", "controllers.enabled=true")
         self.assert_rendering_refused("to add storage.additionalVolumes.second", SECOND)
         self.assert_check_refuses("to add storage.additionalVolumes.second", SECOND)
-        self.assert_reinstallation_fails("set controllers.enabled=false", "controllers.enabled=true", "node")
         self.uninstall()
+        self.assert_installation_refused("without those of the controllers", "controllers.enabled=true")
         self.release.helm("install", *self.flags)
         self.assert_healthy()
 
@@ -229,7 +233,7 @@ class SeveralVolumes(Layout):
             for reason, values in [
                 ("set storage.additionalVolumes.third", SECOND),
                 ("/var/lib/ottla/data: Not a directory", "replicas=3"),
-                ("set controllers.enabled=false", f"{both},controllers.enabled=true"),
+                ("set storage.additionalVolumes.third", f"{SECOND},storage.additionalVolumes.misspelled.size=1Gi"),
             ]:
                 self.assert_reinstallation_fails(reason, values, "node")
             self.uninstall()

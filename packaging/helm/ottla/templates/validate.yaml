@@ -39,6 +39,24 @@
   {{- if gt (len (include "ottla.name" .)) 41 }}
     {{- fail "controllers.enabled requires a name of at most 41 characters: set fullnameOverride" }}
   {{- end }}
+  {{- /* Empty controllers would found a quorum with the same cluster ID, and the brokers would copy its metadata. */}}
+  {{- $claim := printf "data-%s-%%s" (include "ottla.name" .) }}
+  {{- $existing := list }}
+  {{- range until (int .Values.controllers.replicas) }}
+    {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf $claim (print "controller-" .)) }}
+      {{- $existing = append $existing . }}
+    {{- end }}
+  {{- end }}
+  {{- if and (not $existing) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf $claim "0")) }}
+    {{- fail "the brokers' claims exist without those of the controllers, which have the metadata: restore them, set controllers.enabled=false if the cluster had no dedicated controllers, or delete the brokers' claims for a new cluster" }}
+  {{- end }}
+{{- end }}
+{{- if or $hasControllers .Values.storage.additionalVolumes }}
+  {{- range .Values.pod.volumeMounts }}
+    {{- if hasPrefix "/mnt/volumes" (toString .mountPath) }}
+      {{- fail "pod.volumeMounts must not use /mnt/volumes, which is for storage.additionalVolumes" }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 {{- range $name, $_ := .Values.storage.additionalVolumes }}
   {{- range $.Values.pod.volumes }}
@@ -52,9 +70,11 @@
   {{- fail "replicas must be 1 or at least 3, because two voters tolerate no failure" }}
 {{- end }}
 {{- include "ottla.applySingleNodeDefaults" . }}
-{{- range $key, $value := .Values.config }}
-  {{- if and (regexMatch `(replication\.factor|min\.insync\.replicas|min\.isr)$` $key) (gt (int $value) (int $.Values.replicas)) }}
-    {{- fail (printf "%s=%v exceeds the number of brokers, replicas=%v" $key $value $.Values.replicas) }}
+{{- range $config := list .Values.config (ternary (.Values.controllers).config dict (not (not $hasControllers))) }}
+  {{- range $key, $value := $config }}
+    {{- if and (regexMatch `(replication\.factor|min\.insync\.replicas|min\.isr)$` $key) (gt (int $value) (int $.Values.replicas)) }}
+      {{- fail (printf "%s=%v exceeds the number of brokers, replicas=%v" $key $value $.Values.replicas) }}
+    {{- end }}
   {{- end }}
 {{- end }}
 
