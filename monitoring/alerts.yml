@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have no leader"
           runbook: docs/operate/alerts.md#kafkaofflinepartitions
+      - alert: KafkaUncleanLeaderElection
+        # Every controller counts each election.
+        expr: max(increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "an unclean leader election may have lost records"
+          runbook: docs/operate/alerts.md#kafkauncleanleaderelection
       - alert: KafkaUnderMinIsr
         expr: sum(kafka_server_replicamanager_underminisrpartitioncount) > 0
         for: 1m

@@ -26,6 +26,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: {summary: "2 partitions have no leader", runbook: "docs/operate/alerts.md#kafkaofflinepartitions"}
+  - name: an unclean election is reported for ten minutes
+    interval: 1m
+    input_series:
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{instance="a"}', values: '0x4 1x25'}
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{instance="b"}', values: '0x4 1x25'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: KafkaUncleanLeaderElection
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations: {summary: "an unclean leader election may have lost records", runbook: "docs/operate/alerts.md#kafkauncleanleaderelection"}
+      - {eval_time: 20m, alertname: KafkaUncleanLeaderElection}
   - name: a group that is late for ten minutes
     interval: 1m
     input_series:

@@ -44,7 +44,7 @@ struct Omitted {
 pub fn write(server: &ServerContext, broker: Option<&Broker>, out: &mut Exposition) {
     let now_ms = time::monotonic_ms();
     let mut omitted = Omitted::default();
-    requests::write(&server.counters, now_ms, out);
+    requests::write(&server.counters, server.config.has_confluent_metric_names(), now_ms, out);
     connections::write(server, now_ms, &mut omitted, out);
     quotas::write(&*server.quota, &mut omitted, out);
     cluster::write(server, out);

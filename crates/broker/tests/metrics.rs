@@ -62,6 +62,8 @@ fn traffic_is_counted_for_the_broker_and_for_the_topic() {
         ] {
             assert!(text.lines().any(|other| other == line), "{line} is missing in\n{text}");
         }
+        assert!(!text.contains("FetchConsumer"));
+        assert_eq!(value(&rig, "kafka_server_socket_server_metrics_connection_count"), Some(1.0));
         let total = rig.broker.server.counters.times.of(ApiKey::Produce, Stage::Total, 0).unwrap();
         assert_eq!(total.all.count(), 1);
     });
@@ -69,7 +71,7 @@ fn traffic_is_counted_for_the_broker_and_for_the_topic() {
 
 #[test]
 fn fetches_of_consumers_and_followers_are_counted_together_and_apart() {
-    simulate_broker(&[1, 2], &[], |rig| async move {
+    simulate_broker(&[1, 2], &["ottla.metrics.names=confluent"], |rig| async move {
         let (client, reads) =
             (rig.connect().await, r#"kafka_server_brokertopicmetrics_totalfetchrequests_total{topic="t"}"#);
         assert_eq!(value(&rig, reads), None);
@@ -86,9 +88,8 @@ fn fetches_of_consumers_and_followers_are_counted_together_and_apart() {
     });
 }
 
-/// Kafka counts a batch that is too large as an attempt, but not as a failure.
 #[test]
-fn only_some_refused_appends_are_failures() {
+fn every_refused_append_is_a_failure() {
     simulate_broker(&[1], &["message.max.bytes=200"], |rig| async move {
         let client = rig.connect().await;
         let mut from_the_future = BatchBuilder::new(BatchOptions::default());
@@ -100,7 +101,7 @@ fn only_some_refused_appends_are_failures() {
         for labels in ["", r#"{topic="t"}"#] {
             let of =
                 |name| value(&rig, &format!("kafka_server_brokertopicmetrics_{name}producerequests_total{labels}"));
-            assert_eq!((of("total"), of("failed")), (Some(3.0), Some(1.0)));
+            assert_eq!((of("total"), of("failed")), (Some(3.0), Some(2.0)));
         }
         assert_eq!(value(&rig, "kafka_server_replicamanager_atminisrpartitioncount"), Some(1.0));
     });
@@ -117,7 +118,7 @@ async fn connect_with(rig: &Rig, name: &str, version: &str) -> Client {
 
 #[test]
 fn connections_are_counted_by_listener_and_for_the_most_frequent_libraries() {
-    with_broker(&[1], &[], |rig| async move {
+    with_broker(&[1], &["ottla.metrics.names=confluent"], |rig| async move {
         let mut clients = vec![rig.connect_to_controller().await, connect_with(&rig, &"x".repeat(101), "1").await];
         for version in (0..120).chain([99, 99]) {
             clients.push(connect_with(&rig, "zeta", &version.to_string()).await);

@@ -98,8 +98,13 @@ impl QuorumMeter {
             }
             _ => None,
         };
+        let was_leader = core.is_leader();
         let effects = core.step(event, now_ms);
         let mut state = self.state.lock();
+        // An idle leader has been up to date until now, although it has committed nothing.
+        if was_leader && !core.is_leader() && state.freshness.unapplied.is_empty() {
+            state.freshness.complete_ms = Some(now_ms);
+        }
         // The election state of a leader omits its own vote.
         state.vote = if core.is_leader() { Some(core.local().id) } else { core.election().voted.map(|key| key.id) };
         // Until its first advance, the high watermark is only what this replica knew from its own files.

@@ -3,7 +3,7 @@
 const RULES: &str = include_str!("../../../monitoring/alerts.yml");
 
 /// Alerts that need a history of samples or the time of the scrape. Any other rule must be understood.
-const NOT_EVALUATED: [&str; 11] = [
+const NOT_EVALUATED: [&str; 12] = [
     "DelayedDeadLetters",
     "DelayedLateDeliveries",
     "DelayedUnmatchedCancellations",
@@ -11,6 +11,7 @@ const NOT_EVALUATED: [&str; 11] = [
     "KafkaCertificateExpiry",
     "KafkaClock",
     "KafkaDiskFullSoon",
+    "KafkaUncleanLeaderElection",
     "KafkaUnstableIsr",
     "ShareDeadLetters",
     "ShareDeadLettersDropped",

@@ -164,6 +164,7 @@ fn session_request(cx: &BrokerRequest, request: &FetchRequest<'_>, reader: Reade
 /// Responds with an error for the whole request: at the top level since version 7, for each partition before.
 fn refuse(cx: &RequestContext, request: &FetchRequest<'_>, code: ErrorCode) -> Result<HandlerResult, CloseReason> {
     cx.count_error(code);
+    cx.server.counters.failed_fetch_requests.add(1);
     let mut response = FetchResponse { error_code: code.code(), ..FetchResponse::default() };
     if cx.version < 7 {
         response.responses = request

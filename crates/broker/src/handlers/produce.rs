@@ -247,6 +247,9 @@ impl Progress {
             }
         }
         let failed = outcomes.iter().find(|o| !o.code.is_none()).map(|o| o.code);
+        if failed.is_some() {
+            cx.server.counters.failed_produce_requests.add(1);
+        }
         match (plan.acks, failed) {
             (0, Some(code)) => Err(CloseReason::UnacknowledgedProduceFailed(code)),
             (0, None) => Ok(HandlerResult::Nothing { mute_ms: cx.pause_ms(QuotaKind::Produce, plan.request_bytes) }),
@@ -319,16 +322,6 @@ impl Plan {
     }
 }
 
-/// Counts an append that was refused. Kafka does not count the errors that are listed here.
-fn count_failure(cx: &BrokerRequest, replica: &Partition, code: ErrorCode) {
-    use ErrorCode::{CorruptMessage, KafkaStorageError, MessageTooLarge, NotLeaderOrFollower, RecordListTooLarge};
-    if !matches!(code, NotLeaderOrFollower | MessageTooLarge | RecordListTooLarge | CorruptMessage | KafkaStorageError)
-    {
-        cx.server.counters.failed_produce_requests.add(1);
-        replica.traffic.failed_produce_requests.add(1);
-    }
-}
-
 fn append(
     cx: &mut BrokerRequest,
     plan: &Plan,
@@ -361,8 +354,8 @@ fn append(
     let acks_all = plan.acks == -1;
     let bytes = batches.len() as u64;
     let appended = replica.append(batches, acks_all, AppendOrigin::Client, now_ms).map_err(|refused| {
+        replica.traffic.failed_produce_requests.add(1);
         let outcome = Outcome::refused(&replica, &refused);
-        count_failure(cx, &replica, outcome.code);
         match outcome.code {
             ErrorCode::OutOfOrderSequenceNumber => {
                 order::excuse_gap(cx, plan, partition, &replica, earlier, now_ms).unwrap_or(outcome)

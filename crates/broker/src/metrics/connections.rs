@@ -15,10 +15,7 @@ const MAX_SOFTWARE: usize = 100;
 /// Name, type, help and value of a metric with a sample for each listener. The value may depend on the time.
 type OfListener = (&'static str, Kind, &'static str, fn(&ListenerCounts, i64) -> f64);
 
-const OF_LISTENERS: [OfListener; 6] = [
-    ("kafka_server_socket_server_metrics_connection_count", Kind::Gauge, "Open connections.", |counts, _| {
-        (counts.opened.total - counts.closed.total) as f64
-    }),
+const OF_LISTENERS: [OfListener; 5] = [
     ("kafka_server_socket_server_metrics_connection_creation_total", Kind::Counter, "New connections.", |counts, _| {
         counts.opened.total as f64
     }),
@@ -52,6 +49,17 @@ pub(super) fn write(server: &ServerContext, now_ms: i64, omitted: &mut Omitted, 
         for (listener, counts) in &listeners {
             metric.with(&Labels::new(&[("listener", listener)]), value(counts, now_ms));
         }
+    }
+    let mut metric =
+        out.metric("kafka_server_socket_server_metrics_connection_count", Kind::Gauge, "Open connections.");
+    let open = listeners.iter().map(|(listener, counts)| (listener, counts.opened.total - counts.closed.total));
+    // Queries for earlier releases expect one series for each node.
+    if server.config.has_confluent_metric_names() {
+        for (listener, count) in open {
+            metric.with(&Labels::new(&[("listener", listener)]), count);
+        }
+    } else {
+        metric.plain(server.counters.connections.get());
     }
     software(server, omitted, out);
     let counters = &server.counters;

@@ -11,12 +11,14 @@ const FETCHES: [(&str, bool); 2] = [("FetchConsumer", false), ("FetchFollower", 
 const BORDERS_US: [u64; 14] =
     [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000];
 
-pub(super) fn write(counters: &Counters, now_ms: i64, out: &mut Exposition) {
+/// `repeats_fetches` adds [`FETCHES`], with which a sum over all requests counts each fetch twice.
+pub(super) fn write(counters: &Counters, repeats_fetches: bool, now_ms: i64, out: &mut Exposition) {
+    let fetches = || FETCHES.into_iter().filter(|_| repeats_fetches);
     let mut requests = out.metric("kafka_network_requestmetrics_requests_total", Kind::Counter, "Requests.");
     for (api, count) in counters.seen() {
         requests.with(&Labels::new(&[("request", &api.name())]), count);
     }
-    for (name, is_follower) in FETCHES {
+    for (name, is_follower) in fetches() {
         if let Some(times) = counters.times.of_fetches(is_follower, Stage::Total, now_ms) {
             requests.with(&Labels::new(&[("request", &name)]), times.all.count());
         }
@@ -34,7 +36,7 @@ pub(super) fn write(counters: &Counters, now_ms: i64, out: &mut Exposition) {
         );
         let of_apis = counters.seen().map(|(api, _)| (api.name(), counters.times.of(api, stage, now_ms)));
         let of_fetches =
-            FETCHES.map(|(name, is_follower)| (name, counters.times.of_fetches(is_follower, stage, now_ms)));
+            fetches().map(|(name, is_follower)| (name, counters.times.of_fetches(is_follower, stage, now_ms)));
         for (name, time) in of_apis.chain(of_fetches) {
             let Some(time) = time else { continue };
             times.milliseconds(&Labels::new(&[("request", &name)]), &time.recent, &time.all);

@@ -56,7 +56,7 @@ pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Om
         ),
         (
             "kafka_server_brokertopicmetrics_failedproducerequests_total",
-            "Appends that failed, for example because of invalid records or too few in-sync replicas.",
+            "Produce requests with an error; for a topic, the appends that were refused.",
             counters.failed_produce_requests.get(),
             |p| Some(p.traffic.failed_produce_requests.get()),
         ),
@@ -68,7 +68,7 @@ pub(super) fn write(broker: &Broker, online: &[Arc<Partition>], omitted: &mut Om
         ),
         (
             "kafka_server_brokertopicmetrics_failedfetchrequests_total",
-            "Reads of a partition that found damaged records.",
+            "Fetch requests that were refused as a whole, and reads that found damaged records.",
             counters.failed_fetch_requests.get(),
             |p| once_counted(&p.accesses.failed_reads),
         ),

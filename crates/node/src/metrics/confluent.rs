@@ -48,13 +48,8 @@ const NAMES: &[(&str, &str)] = names! {
         "raftmetrics_high_watermark" => "raft_metrics_high_watermark",
         "raftmetrics_log_end_offset" => "raft_metrics_log_end_offset",
         "socket_server_metrics_connection_close_rate" => "socketservermetrics_connection_close_rate",
-        "socket_server_metrics_connection_close_total" => "socketservermetrics_connection_close_total",
         "socket_server_metrics_connection_count" => "socketservermetrics_connection_count",
-        "socket_server_metrics_connection_creation_rate" => "socketservermetrics_connection_creation_rate",
-        "socket_server_metrics_connection_creation_total" => "socketservermetrics_connection_creation_total",
-        "socket_server_metrics_failed_authentication_total" => "socketservermetrics_failed_authentication_total",
-        "socket_server_metrics_successful_authentication_total" =>
-            "socketservermetrics_successful_authentication_total";
+        "socket_server_metrics_connection_creation_rate" => "socketservermetrics_connection_creation_rate";
 };
 
 /// Repeats the metrics that are written already under Confluent's names.

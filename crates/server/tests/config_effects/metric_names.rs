@@ -54,17 +54,14 @@ fn confluent_names_are_added() {
                     r#"kafka_network_requestmetrics_requestspersec{request="Produce"}"#,
                     3.0,
                 ),
-                (
-                    r#"kafka_server_socket_server_metrics_connection_count{listener="CONTROLLER"}"#,
-                    r#"kafka_server_socketservermetrics_connection_count{listener="CONTROLLER"}"#,
-                    0.0,
-                ),
                 (UNCLEAN, "kafka_controller_controllerstats_uncleanleaderelectionspersec", 0.0),
                 ("kafka_server_raftmetrics_current_vote", "kafka_server_raft_metrics_current_vote", 1.0),
             ] {
                 assert_eq!(all.get(strimzi), Some(&value), "{strimzi}");
                 assert_eq!(all.get(confluent), Some(&value).filter(|_| names == "confluent"), "{confluent}");
             }
+            let connections = all.get(r#"kafka_server_socketservermetrics_connection_count{listener="CONTROLLER"}"#);
+            assert_eq!(connections, (names == "confluent").then_some(&0.0));
             assert_eq!(all[&format!("kafka_server_replicafetchermanager_maxlag{{{client_label}=\"Replica\"}}")], 0.0);
             if cfg!(target_os = "linux") && fs::exists("/proc/self/io") {
                 assert_eq!(all["kafka_server_kafkaserver_linux_disk_write_bytes"] % 512.0, 0.0, "whole sectors");

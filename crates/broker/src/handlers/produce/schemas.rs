@@ -52,7 +52,7 @@ pub(super) fn check(
     }
     if schemas.has_unnamed || !refused.is_empty() {
         let Some(outcome) = records.refuse(&refused) else { return Ok(()) };
-        super::count_failure(cx, replica, outcome.code);
+        replica.traffic.failed_produce_requests.add(1);
         return Err(outcome.into());
     }
     if unknown.is_empty() { Ok(()) } else { Err(Unwritten::Unchecked(unknown)) }
@@ -157,7 +157,7 @@ fn outcome(cx: &BrokerRequest, plan: &Plan, i: usize, answer: &Result<Refused, U
             Outcome::explained(ErrorCode::NotEnoughReplicas, message)
         }
     };
-    super::count_failure(cx, &replica, outcome.code);
+    replica.traffic.failed_produce_requests.add(1);
     Some(outcome)
 }
 
