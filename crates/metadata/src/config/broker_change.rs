@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::config::broker;
 use crate::config::broker_config::BrokerConfig;
 use crate::config::checks;
-use crate::config::dynamic::{in_effect, only_at_the_start};
+use crate::config::dynamic::{OVERRIDES, in_effect, only_at_the_start, parse_overrides};
 use crate::config::layers::Layers;
 use crate::config::link;
 use crate::config::of_listener;
@@ -128,6 +128,10 @@ fn unknown(name: &str) -> BrokerChangeError {
 fn check_value(row: &'static Row, text: &str) -> Result<(), BrokerChangeError> {
     row.check_length(text)?;
     let value = row.parse(text)?;
+    // `in_effect` ignores a malformed list, so the check of the resulting configuration would accept it.
+    if row.name == OVERRIDES {
+        parse_overrides(text).map_err(|why| BrokerChangeError::Inconsistent(format!("`{OVERRIDES}`: {why}")))?;
+    }
     let is_default = row.default.and_then(|default| row.parse(default).ok()) == Some(value);
     let sentence = match (only_at_the_start(row.name), row.served) {
         (Some(sentence), _) => sentence,
