@@ -55,6 +55,7 @@ pub mod metrics;
 pub mod network;
 #[doc(hidden)]
 pub mod node_comparison;
+mod outages;
 pub mod own_fencing;
 mod pattern_lane;
 mod peers;

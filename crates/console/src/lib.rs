@@ -13,6 +13,8 @@
 //!
 //! The console sees and does what a Kafka client may: every call goes through a listener, with its authorization. Only
 //! figures that the node has in memory (metrics, health, trends) come from [`Node`].
+// The futures of the routes nest too deeply for the default limit.
+#![recursion_limit = "256"]
 
 mod api;
 mod cluster;

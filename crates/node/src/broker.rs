@@ -68,6 +68,7 @@ impl RunningBroker {
         if let Some(epoch) = logs.previous_broker_epoch().filter(|epoch| *epoch >= 0) {
             logs.record_registration(epoch);
         }
+        warn_of_missing_directories(&loader.current(), server.config.node_id, &logs);
         let broker = Broker::new(Arc::clone(server), Arc::clone(&logs));
         let (storage, deletions) = remote_storage.map(|storage| (storage.manager, storage.deletions)).unzip();
         let remote_log_metadata = storage.map(|storage| remote_log::start(&broker, storage)).transpose()?;
@@ -185,6 +186,24 @@ fn open(
         flush_checkpoint_interval: is_default("log.flush.offset.checkpoint.interval.ms"),
     });
     Ok(logs)
+}
+
+/// A directory may have been removed from `log.dirs` or replaced by mistake.
+fn warn_of_missing_directories(image: &MetadataImage, node_id: i32, logs: &LogManager) {
+    let (Some(last), dirs) = (image.cluster.broker(node_id), logs.dirs()) else { return };
+    for id in last.log_dirs.iter().filter(|id| dirs.iter().all(|dir| dir.error.is_none() && dir.directory_id != **id)) {
+        let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
+        let replicas = partitions.filter(|partition| partition.directory_of(node_id) == Some(*id)).count();
+        if replicas > 0 {
+            tracing::warn!(
+                event = "log_directory_missing",
+                directory_id = %id,
+                replicas,
+                "a log directory of the last run is missing, so its replicas start empty; if that is a mistake, stop \
+                 the broker and correct log.dirs"
+            );
+        }
+    }
 }
 
 /// Returns topic id and log directory that the metadata has for this node's replica of a partition.

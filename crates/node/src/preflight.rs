@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
+use std::sync::Arc;
 
 use ottla_broker::security::node_security::NodeSecurity;
 use ottla_controller::features;
@@ -25,6 +26,8 @@ pub struct Preflight {
     pub unusable: BTreeMap<String, String>,
     /// The ports that another process has, each with the property that names it.
     pub ports_in_use: Vec<(&'static str, u16)>,
+    /// TLS and SASL of the node, if it can use all their properties.
+    pub security: Option<Arc<NodeSecurity>>,
     /// `None` if it cannot be read.
     pub metadata: Option<LocalMetadata>,
 }
@@ -53,7 +56,12 @@ impl Preflight {
         }
         found.conflicts = migration::check(config, image).err().map(|error| error.conflicts).unwrap_or_default();
         if let Some(security) = security {
-            found.unusable = security.failures_with(stored_security::effective(config, image));
+            let effective = stored_security::effective(config, image);
+            found.unusable = security.failures_with(effective.clone());
+            if found.unusable.is_empty() && found.conflicts.is_empty() {
+                security.start_with(effective);
+                found.security = Some(security);
+            }
         }
         Self { metadata: Some(metadata), ..found }
     }

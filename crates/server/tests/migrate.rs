@@ -107,7 +107,11 @@ fn the_check_and_doctor_find_what_prevents_the_startup() {
             fs::write_atomically(&file, &valid).unwrap();
             append(&server, lines);
             let report = Report::of(&server, &[]);
-            assert_eq!(report.find("startup", cause)["effect"], "blocks");
+            assert!(
+                report.blocking().iter().any(|finding| finding["seen"].to_string().contains(cause)),
+                "{:#}",
+                report.0
+            );
             assert_eq!(report.0["drop_in"], Value::Null);
             let doctor = ottla(["doctor".as_ref(), file.as_os_str()]);
             assert!(doctor.code == Some(8) && doctor.stdout.contains(cause), "{}", doctor.stdout);
@@ -175,12 +179,56 @@ fn a_node_that_runs_as_root_keeps_the_way_back_open() {
 }
 
 #[test]
+fn a_log_that_cannot_be_opened_is_reported_although_the_metadata_is_healthy() {
+    with_node(&[], |mut node| async move {
+        node.create("orders", &[]).await;
+        node.fill("orders", 1, 10).await;
+        node.server.stop().await.unwrap();
+        // Even root cannot open a socket.
+        let segment = node.server.data().join("orders-0/00000000000000000000.log");
+        fs::remove_file(&segment).unwrap();
+        std::os::unix::net::UnixListener::bind(&segment).unwrap();
+        node.server.start().await.unwrap();
+        node.server.ready().await;
+        let address = node.server.address().to_string();
+        let waited = ottla(["migrate", "wait", "--timeout", "1s", "-b", &address]);
+        assert!(waited.code == Some(1) && waited.stderr.contains("logs of orders-0"), "{}", waited.stderr);
+        assert!(ottla(["doctor", "-b", &address]).stdout.contains("orders-0: broker 1 cannot open the log"));
+    });
+}
+
+#[test]
+fn the_way_back_needs_the_formats_of_the_stores() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new(dir.path());
+    let properties = [
+        ("listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
+        ("ssl.keystore.location", &*authority.keystore),
+        ("ssl.truststore.location", &*authority.truststore),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.password", "unused"),
+    ];
+    with_node(&properties, |node| async move {
+        let report = Report::of(&node.server, &["--to", "kafka"]);
+        assert_eq!(
+            report.find("store-type", "keystore")["remedy"]["text"],
+            "listener.name.plaintext.ssl.keystore.type=PEM"
+        );
+        assert_eq!(report.find("store-type", "a password for the PEM truststore")["effect"], "blocks");
+    });
+}
+
+#[test]
 fn the_check_of_a_cluster_says_what_it_could_not_see() {
     with_node(&[], |node| async move {
         let report = Report::run(&["-b", &node.server.address().to_string()]);
         report.assert_passes();
         assert!(report.0["not_checked"][0].as_str().unwrap().contains("JAAS files"), "{:#}", report.0);
         assert_eq!(report.0["next_nodes"], serde_json::json!([]));
+        let mut other = Server::new(Program::Ottla(binary()), &[]).await.unwrap();
+        other.start().await.unwrap();
+        other.ready().await;
+        Report::of(&node.server, &["-b", &other.address().to_string()]).find("other-cluster", "belongs to cluster");
     });
 }
 

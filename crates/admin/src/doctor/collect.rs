@@ -4,6 +4,7 @@ mod broker;
 pub mod certificates;
 mod comparison;
 pub mod connectors;
+pub mod outages;
 mod policies;
 mod queues;
 pub mod transactions;

@@ -54,6 +54,10 @@ pub struct Facts {
     /// Replicas with offsets for which the disk returns an error.
     pub unreadable_replicas: Vec<DamagedReplica>,
     pub intact_copies: Vec<IntactCopy>,
+    /// Nodes, each with a replica whose log it cannot open.
+    pub unopened_replicas: Vec<(String, String)>,
+    /// Nodes, each with a sentence about a listener that cannot use its dynamic properties.
+    pub unusable_listeners: Vec<(String, String)>,
     /// Running nodes of this machine.
     pub processes: Vec<Process>,
     /// Settings of this machine's kernel; only if a node has its data here.

@@ -11,6 +11,7 @@
 //! * A request with the tagged field of [`problems`] gets the problems of this broker with remote storage.
 //! * A request with the tagged field of [`damage_report`] gets the damaged replicas of this broker.
 //! * A request with the tagged field of [`ignored_properties`] gets the properties that other nodes ignore.
+//! * A request with the tagged field of [`outages`] gets the closed listeners and the replicas without a log.
 //! * A request for one partition with the tagged field of [`segment_report`] gets its segments.
 //! * Describe on the cluster: else CLUSTER_AUTHORIZATION_FAILED (from 3; no directories before).
 
@@ -28,7 +29,7 @@ use ottla_storage::{DirStatus, Log, LogManager};
 use crate::context::{BrokerRequest, CloseReason, HandlerResult};
 use crate::remote_log::{problems, status};
 use crate::security::authorizer::{Operation, Resource};
-use crate::{damage_report, ignored_properties, segment_report};
+use crate::{damage_report, ignored_properties, outages, segment_report};
 
 /// A log with what the response says about it.
 struct Described {
@@ -91,12 +92,14 @@ pub(crate) async fn handle(cx: &BrokerRequest) -> Result<HandlerResult, CloseRea
     }
     let wants_ignored = request.unknown_tagged_fields.get(ignored_properties::TAG).is_some();
     let ignored = wants_ignored.then(|| ignored_properties::encode(&cx.broker.image()));
+    let unserved = request.unknown_tagged_fields.get(outages::TAG).map(|_| outages::encode(&cx.broker));
     let mut response = DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() };
     for (tag, field) in [
         (problems::TAG, &field),
         (damage_report::TAG, &damage),
         (ignored_properties::TAG, &ignored),
         (segment_report::TAG, &segments),
+        (outages::TAG, &unserved),
     ] {
         if let Some(field) = field {
             // The tags are in ascending order.

@@ -55,6 +55,11 @@ impl UnopenedReplicas {
         }
     }
 
+    /// The topics and partitions of at most `count` replicas.
+    pub(crate) fn first(&self, count: usize) -> Vec<(Arc<str>, i32)> {
+        self.0.lock().keys().take(count).cloned().collect()
+    }
+
     pub(super) fn remove(&self, partition: &(Arc<str>, i32)) {
         self.0.lock().remove(partition);
     }

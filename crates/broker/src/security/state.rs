@@ -79,7 +79,17 @@ impl State {
                 is_locked_out.then_some("`sasl.enabled.mechanisms` must include the mechanism of the nodes");
             Some((&new.listener, new.tls.refusal(&old.tls).or(new.login.refusal(&old.login)).or(locked_out)?))
         });
-        incoming.or(outgoing).map(|(listener, cause)| format!("listener {listener}: {cause}"))
+        let refusal = incoming.or(outgoing).map(|(listener, cause)| format!("listener {listener}: {cause}"));
+        refusal.or_else(|| self.unreadable_truststore(before))
+    }
+
+    /// A listener without client authentication does not read its truststore, but a later change would need it.
+    fn unreadable_truststore(&self, before: &Self) -> Option<String> {
+        self.listeners.iter().zip(before.listeners.values()).find_map(|((name, new), old)| {
+            let (new, old) = (&new.tls.value.as_ref()?.config, &old.tls.value.as_ref()?.config);
+            let error = (new.trust_store != old.trust_store).then(|| new.expiries().1.pop())??;
+            Some(format!("listener {name}: {error}"))
+        })
     }
 
     fn rejects_own_mechanism(&self, client: &Outgoing) -> bool {

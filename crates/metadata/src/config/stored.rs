@@ -12,6 +12,9 @@ use crate::config::value::InvalidValue;
 use crate::config::{link, of_listener, removed};
 use crate::image::{ConfigResource, ConfigResourceType, ConfigsImage};
 
+/// The end of the names of a removed limit, for topics and for brokers.
+const TIMESTAMP_LIMIT: &str = "timestamp.difference.max.ms";
+
 /// Logs the invalid configs of the changed resources: one warning for each, whenever its resource changes.
 pub fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResource>) {
     for resource in changed {
@@ -19,7 +22,9 @@ pub fn warn_about_invalid(configs: &ConfigsImage, changed: &BTreeSet<ConfigResou
         for invalid in invalid(configs, resource) {
             tracing::warn!(kind, name = resource.name, "ignoring an invalid stored config: {invalid}");
         }
-        for (property, reason) in unsupported(configs, resource).into_iter().chain(removed(configs, resource)) {
+        // The other removed properties do not affect which records are accepted.
+        let limits = removed(configs, resource).into_iter().filter(|(name, _)| name.ends_with(TIMESTAMP_LIMIT));
+        for (property, reason) in unsupported(configs, resource).into_iter().chain(limits) {
             tracing::warn!(kind, name = resource.name, property, reason, "ignoring a stored config; delete it");
         }
         let values = configs.of(resource).into_iter().flat_map(|values| values.iter());
@@ -61,7 +66,7 @@ fn removed<'a>(configs: &'a ConfigsImage, resource: &ConfigResource) -> Vec<(&'a
         _ => &[],
     };
     let names = configs.of(resource).into_iter().flat_map(|values| values.keys());
-    let reason = |name: &str| match name.ends_with("timestamp.difference.max.ms") {
+    let reason = |name: &str| match name.ends_with(TIMESTAMP_LIMIT) {
         true => "Kafka 4 has replaced it with the limits `before.max.ms` and `after.max.ms`",
         false => "Kafka 4 has removed it",
     };

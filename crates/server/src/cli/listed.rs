@@ -403,6 +403,7 @@ mod tests {
             "ottla security ",
             "ottla log ",
             "ottla bench ",
+            "ottla migrate ",
         ];
         missing.retain(|line| !others.iter().any(|other| line.starts_with(other)));
         // The console only shows links: changing one involves the credentials of another cluster.

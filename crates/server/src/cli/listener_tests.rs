@@ -158,7 +158,7 @@ const CONSOLE: &str = "ottla.http.listener";
 const GUARDED: &str = "authenticated users, clients with a certificate, or [anyone](../operate/http-servers.md#servers-without-users) if a Kafka listener does not require authentication";
 
 /// Files that bind a port only to see whether it is free.
-const PROBES: [&str; 2] = ["server/src/free_ports.rs", "server/src/serve/founding.rs"];
+const PROBES: [&str; 3] = ["node/src/http_config.rs", "server/src/free_ports.rs", "server/src/serve/founding.rs"];
 
 /// What opens a listener.
 const OPENINGS: [&str; 5] =

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   check FILE ── service: the running process ── child process with its user and environment
-//!                                                   ├─ node: the server's startup checks, listeners, java, back
+//!                                                   ├─ node: the server's startup checks, listeners, java, peers, back
 //!                                                   └─ cluster, from the local metadata log
 //!   check -b   ── remote ── cluster, from what the brokers disclose
 //!   wait       ── health
@@ -15,6 +15,7 @@ mod health;
 mod java;
 mod listeners;
 mod node;
+mod peers;
 mod remote;
 mod report;
 mod service;
@@ -34,7 +35,7 @@ use super::connect::{self, ConnectArgs};
 use crate::exit;
 use crate::output::{self, Format, OutputArgs};
 use node::Request;
-use report::{Effect, Report};
+use report::Report;
 use service::Service;
 
 /// The subcommands of `migrate`.
@@ -66,7 +67,7 @@ pub(crate) struct CheckArgs {
     /// The program that the node changes to; `kafka` checks the way back
     #[arg(long, value_enum, default_value = "ottla", value_name = "PROGRAM", requires_if("kafka", "file"))]
     to: Target,
-    /// Write the systemd drop-in to this file if nothing blocks. Unlike the printed one, it includes secrets
+    /// Write the systemd drop-in to this file if nothing blocks
     #[arg(long, value_name = "FILE", requires = "file")]
     drop_in: Option<PathBuf>,
     #[command(flatten)]
@@ -105,8 +106,14 @@ pub(super) async fn run(command: MigrateCommand) -> anyhow::Result<ExitCode> {
 }
 
 async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
+    // The drop-in of an earlier check must not be installed after this one has failed.
+    if let Some(path) = args.drop_in.as_ref().filter(|path| fs::exists(path)) {
+        let is_drop_in = path.is_file() && fs::read(path)?.starts_with(drop_in::START.as_bytes());
+        anyhow::ensure!(is_drop_in, "{} exists, and is not a drop-in of this command", path.display());
+        fs::remove_file(path)?;
+    }
     let (mut report, service) = match &args.file {
-        Some(file) => check_node(file, args.to).await.map(|(report, service)| (report, Some(service)))?,
+        Some(file) => check_node(file, args.to, true).await.map(|(report, service)| (report, Some(service)))?,
         None => (remote::check(&*args.connect.admin_with(&health::TIMEOUTS).await?).await?, None),
     };
     if args.file.is_none() || args.connect.is_explicit() {
@@ -123,12 +130,9 @@ async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     report.drop_in = None;
     if let Some(service) = service.filter(|_| args.to == Target::Ottla && !report.is_blocked()) {
         let program = std::env::current_exe()?;
-        report.drop_in = Some(drop_in::text(&service, &program, true));
+        report.drop_in = Some(drop_in::printable(&service, &program));
         if let Some(path) = &args.drop_in {
-            if fs::exists(path) {
-                fs::remove_file(path)?;
-            }
-            fs::write_private(path, drop_in::text(&service, &program, false)).context("cannot write the drop-in")?;
+            fs::write_private(path, drop_in::text(&service, &program)).context("cannot write the drop-in")?;
         }
     }
     match args.output.format {
@@ -138,8 +142,8 @@ async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(if report.is_blocked() { exit::SERIOUS } else { exit::DONE }))
 }
 
-async fn check_node(file: &Path, target: Target) -> anyhow::Result<(Report, Service)> {
-    let mut request = Request { target, service: Service::of(file)? };
+async fn check_node(file: &Path, target: Target, connects: bool) -> anyhow::Result<(Report, Service)> {
+    let mut request = Request { target, service: Service::of(file)?, connects };
     let report = match request.service.process.is_some() {
         true => service::check_as_user(&mut request)?,
         false => node::check(&request).await,
@@ -147,16 +151,17 @@ async fn check_node(file: &Path, target: Target) -> anyhow::Result<(Report, Serv
     Ok((report, request.service))
 }
 
-/// Why `ottla server` would exit with a properties file, or would keep a listener closed.
+/// Why `ottla server` would exit with a properties file, and why listeners could not use their dynamic properties.
 ///
 /// # Errors
 /// If this user cannot tell, because the node runs or will run as another one.
-pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<Vec<String>> {
-    let (report, service) = check_node(file, Target::Ottla).await?;
-    let blocking = report.findings.into_iter().filter(|finding| finding.effect == Effect::Blocks);
-    let problems: Vec<String> = blocking.filter(|it| node::STARTUP.contains(&&*it.check)).map(|it| it.seen).collect();
-    let denied = io::Error::from(rustix::io::Errno::ACCESS).to_string();
-    match problems.iter().find(|problem| service.process.is_none() && problem.contains(&denied)) {
+pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<[Vec<String>; 2]> {
+    let (report, service) = check_node(file, Target::Ottla, false).await?;
+    let problems = [&node::STARTUP[..], &[node::LISTENER]].map(|checks| {
+        let found = report.findings.iter().filter(|finding| checks.contains(&&*finding.check));
+        found.map(|finding| finding.seen.clone()).collect::<Vec<_>>()
+    });
+    match problems.iter().flatten().find(|problem| service.process.is_none() && problem.contains(&node::denied())) {
         Some(problem) => anyhow::bail!("{problem}; run the command as the node's user"),
         None => Ok(problems),
     }

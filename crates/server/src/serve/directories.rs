@@ -92,7 +92,24 @@ pub(super) fn check(configuration: &Configuration) -> anyhow::Result<Vec<String>
             offline.push(format!("{}: {error}", nearest.display()));
         }
     }
+    offline.extend(formatting::directories(&configuration.broker).iter().find_map(|dir| inaccessible_log(dir)));
     Ok(offline)
+}
+
+/// The first file of a log that this user cannot open, with the cause. Files may be deleted meanwhile.
+fn inaccessible_log(dir: &Path) -> Option<String> {
+    let logs = fs::read_dir(dir).ok()?.into_iter().filter(|entry| entry.is_dir && entry.name.contains('-'));
+    logs.map(|entry| dir.join(entry.name)).find_map(|log| {
+        let files = fs::read_dir(&log).unwrap_or_default().into_iter().map(|entry| {
+            let is_written = entry.name.ends_with(".log") || entry.name.ends_with("index");
+            (log.join(entry.name), if is_written { Access::READ_OK | Access::WRITE_OK } else { Access::READ_OK })
+        });
+        let mut all = [(log.clone(), Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)].into_iter().chain(files);
+        all.find_map(|(path, access)| {
+            let error = rustix::fs::access(&path, access).err().filter(|error| *error != rustix::io::Errno::NOENT)?;
+            Some(format!("{}: {error}", path.display()))
+        })
+    })
 }
 
 fn checked(configuration: &Configuration) -> anyhow::Result<Inspected> {

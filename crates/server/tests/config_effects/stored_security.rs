@@ -178,7 +178,8 @@ fn a_controller_does_not_replace_kafka_if_it_would_ignore_a_stored_truststore() 
     });
 }
 
-/// The truststore of the file would admit the replaced authority until the node has caught up, which it never does here.
+/// The truststore of the file would admit the replaced authority until the node has caught up, which it never does
+/// here.
 #[test]
 fn a_controller_uses_its_stored_truststore_before_it_reaches_the_quorum() {
     let root = tempfile::tempdir().unwrap();
@@ -265,6 +266,7 @@ fn the_http_servers_follow_stored_client_authentication() {
     with_node(&secured(SSL, &properties), |mut node| async move {
         let status = async |node: &Node| get(schema_registry::address(node).unwrap(), "/subjects").await.status;
         assert_eq!(status(&node).await, 200);
+        assert!(set(&node, &client, &[(TRUSTSTORE, "/nowhere")]).await.unwrap_err().to_string().contains("/nowhere"));
         set(&node, &client, &[(CLIENT_AUTH, "required")]).await.unwrap();
         assert_eq!(status(&node).await, 401);
         restart(&mut node.server).await;
@@ -291,6 +293,9 @@ fn a_listener_stays_closed_until_its_stored_truststore_is_usable() {
             "{}",
             doctor.stdout
         );
+        assert!(ottla(["doctor", "-b", &admin]).stdout.contains("listener CLIENTS is closed"));
+        let waited = ottla(["migrate", "wait", "--timeout", "1s", "-b", &admin]);
+        assert!(waited.code == Some(1) && waited.stderr.contains("closed listeners: CLIENTS"), "{}", waited.stderr);
         set(&node, &[("bootstrap.servers", &admin)], &[("log.cleaner.threads", "2")]).await.unwrap();
         copy_of(&new.truststore);
         eventually("the listener opens", async || connects(address, new, old).await).await;

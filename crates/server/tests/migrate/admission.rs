@@ -1,4 +1,5 @@
-//! If `migrate check` passes, Ottla starts and admits exactly the clients that Apache Kafka admitted, as the same users.
+//! If `migrate check` passes, Ottla starts and admits exactly the clients that Apache Kafka admitted, as the same
+//! users.
 //!
 //! Each seed generates a properties file, a JAAS file and dynamic properties for a real Kafka node. The test applies
 //! the printed remedies until the check passes, and compares the verdicts of both servers on every listener.
@@ -261,7 +262,8 @@ async fn run(seed: u64, kafka: &Program, files: &Files, dir: &Path) -> Vec<Strin
 
     assert!(!report.0.to_string().contains("-Dsecret=second"), "{context}");
     let drop_in = fs::read_to_string(saved).unwrap();
-    let options = drop_in.split('"').find_map(|word| word.strip_prefix("KAFKA_OPTS=")).unwrap();
+    let options = drop_in.split_once("KAFKA_OPTS=").unwrap().1.split_once(&*binary().to_string_lossy()).unwrap().0;
+    let options = options.trim_end_matches([' ', '"']);
     let mut server = server.with_environment(&[("KAFKA_OPTS", options)]);
     server.set_program(Program::Ottla(binary()));
     server.start().await.unwrap();
@@ -373,6 +375,8 @@ fn the_differences_from_kafka_3_are_listed_with_remedies_that_work() {
         }
         repair(&server, of_node.find("kafka-3", "an hour ahead"), &[]);
         repair(&server, of_cluster.find("topic-property", "difference.max.ms` of strict"), &[]);
+        let is_repaired = async || !Report::of(&server, &[]).0.to_string().contains("of strict");
+        eventually("the finding is gone", is_repaired).await;
         server.stop().await.unwrap();
         server.set_program(Program::Ottla(binary()));
         server.start().await.unwrap();

@@ -8,7 +8,7 @@ use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_testkit::process::{Program, Server};
 
-use super::{Report, repair};
+use super::{Report, append, repair};
 use crate::kafka;
 use crate::secured::{self, SCRAM};
 use crate::support::{Ran, binary, ottla};
@@ -22,6 +22,7 @@ async fn cluster(dir: &Path, program: Program) -> (Vec<Server>, [String; 4]) {
         ("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
         ("listener.name.controller.sasl.enabled.mechanisms", "PLAIN"),
         ("listener.name.controller.plain.sasl.jaas.config", secured::PLAIN),
+        ("listener.name.sasl_ssl.plain.sasl.jaas.config", secured::PLAIN),
     ];
     let more = |_| stores.iter().cloned().chain(for_kafka.map(|(name, value)| (name, value.to_owned()))).collect();
     let mut nodes = secured::three_nodes(more).await;
@@ -52,6 +53,21 @@ fn no_node_may_stop_while_another_is_down() {
     let dir = tempfile::tempdir().unwrap();
     Runtime::new(2).unwrap().block_on(async {
         let (mut nodes, flags) = cluster(dir.path(), Program::Ottla(binary())).await;
+        let file = nodes[0].properties_file();
+        let valid = fs::read(&file).unwrap();
+        append(
+            &nodes[0],
+            &format!(
+                "listener.name.controller.plain.sasl.jaas.config={}",
+                secured::PLAIN.replacen("node-secret", "x", 1)
+            ),
+        );
+        assert_eq!(
+            Report::of(&nodes[0], &[]).find("peer", &nodes[1].controller_address().to_string())["effect"],
+            "blocks"
+        );
+        fs::write_atomically(&file, valid).unwrap();
+
         nodes[2].kill().unwrap();
         let waited = wait(&flags, "1s");
         assert!(waited.code == Some(1) && waited.stderr.contains("no node may stop yet"), "{}", waited.stderr);

@@ -18,7 +18,23 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
         .because("The node keeps using outdated leaders, configurations and ACLs.")
         .remedy("on the node, check for disk errors", "dmesg --level err,warn | tail -n 30")
     });
-    memory.chain(metadata).collect()
+    let listeners = facts.unusable_listeners.iter().map(|(node, seen)| {
+        Finding::serious("unusable-listener", [node.clone()], seen)
+            .because("A listener that starts with unusable dynamic properties accepts no connections, or uses an old keystore.")
+            .remedy(
+                "correct their files, or delete them; see the node's log and",
+                "ottla kafka-configs --describe --entity-type brokers",
+            )
+    });
+    let replicas = facts.unopened_replicas.iter().map(|(node, replica)| {
+        Finding::serious("unopened-log", [replica.clone()], format!("{node} cannot open the log"))
+            .because("The partition is unavailable unless another replica can lead it.")
+            .remedy(
+                "find the cause in the broker's log, such as the permissions of a file",
+                "journalctl -u ottla -p err",
+            )
+    });
+    memory.chain(metadata).chain(listeners).chain(replicas).collect()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::super::facts::{
     self, Broker, Certificates, Clock, DamagedReplica, Disk, IgnoredProperties, IntactCopy, Node, Reach, RemoteProblem,
     Source,
 };
+use super::outages::{self, Outages};
 use super::{Collected, certificates};
 use crate::configs;
 use crate::node_http;
@@ -47,6 +48,7 @@ pub(super) struct Seen {
     unreadable_replicas: Vec<DamagedReplica>,
     intact_copies: Vec<IntactCopy>,
     ignored_properties: Vec<IgnoredProperties>,
+    outages: Outages,
     login: Option<BrokerLogin>,
     dynamic_login: Option<String>,
     clock: Option<Clock>,
@@ -61,6 +63,10 @@ impl Seen {
         facts.flags.insert(self.broker.id, self.flags);
         facts.logins.extend(self.login.map(|login| (self.broker.id, login)));
         facts.dynamic_logins.extend(self.dynamic_login.map(|property| (self.broker.id, property)));
+        let node = || facts::broker(self.broker.id);
+        let closed = self.outages.closed_listeners.iter();
+        facts.unusable_listeners.extend(closed.map(|name| (node(), format!("listener {name} is closed"))));
+        facts.unopened_replicas.extend(self.outages.unopened_replicas.into_iter().map(|replica| (node(), replica)));
         facts.brokers.push(self.broker);
         facts.nodes.extend(self.node);
         facts.disks.extend(self.disks);
@@ -101,6 +107,12 @@ pub(super) async fn look(admin: Admin, found: DescribedBroker, is_local: bool) -
             }
         }
         seen.read_disks(&connection).await;
+        if !seen.disks.is_empty() {
+            match outages::of_broker(&connection).await {
+                Ok(outages) => seen.outages = outages,
+                Err(error) => seen.skip("listeners and logs", &error),
+            }
+        }
         if !seen.disks.is_empty() && seen.node.as_ref().is_none_or(|node| !node.config.list(AUTHORIZER).is_empty()) {
             match hidden_topics::on_broker(&admin, id).await.map(|names| hidden_topics::summary(&names)) {
                 Ok(None) => {}

@@ -62,10 +62,10 @@ pub(super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         }
         problems.extend(missing_feature(key).filter(|_| key.ends_with(".listener") && !setting.value.is_empty()));
     }
-    let mut not_checked = Vec::new();
+    let (mut not_checked, mut listeners) = (Vec::new(), Vec::new());
     if problems.is_empty() && resolved.failures.is_empty() {
         match crate::cli::migrate::startup_problems(path).await {
-            Ok(found) => problems = found,
+            Ok(found) => [problems, listeners] = found,
             Err(error) => not_checked.push(format!("the node's startup: {error:#}")),
         }
     }
@@ -87,6 +87,7 @@ pub(super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         kernel: Some(machine::kernel()),
         start: Some(Start { file: name.clone(), problems, warnings, first }),
         certificates: vec![certificates],
+        unusable_listeners: listeners.into_iter().map(|seen| (name.clone(), seen)).collect(),
         nodes: vec![Node { source: Source::File(name), config }],
         ..Facts::default()
     })
@@ -172,7 +173,7 @@ mod tests {
         let node = format!(
             "process.roles=broker,controller\nnode.id=1\nlog.dirs={}\ncontroller.listener.names=CONTROLLER\n\
              listeners=PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2\ncontroller.quorum.voters=1@127.0.0.1:2",
-            dir.path().display()
+            dir.path().join("logs").display()
         );
         for (base, written, meant) in [
             (&*node, "authoriser.class.name", Some("authorizer.class.name")),

@@ -13,6 +13,7 @@ use ottla_metadata::config::settings::Origin;
 use ottla_metadata::config::{BrokerConfig, Layers, Settings, broker, extensions, migration};
 use ottla_metadata::features::metadata_version_name;
 use ottla_protocol::mirror;
+use ottla_security::ssl::config::StoreConfig;
 
 use super::listeners::{check_both_ways, has_other_names, only_ottla_checks_certificates, prefixed};
 use super::report::{Effect, Report, listed, quoted};
@@ -43,7 +44,7 @@ pub(super) fn check(service: &Service, startup: &Startup, report: &mut Report) {
     cluster::report_conflicts(&migration::conflicts(config, image), config, report);
     let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     config.listeners.iter().for_each(|listener| check_listener(listener, config, &settings, report));
-    check_both_ways(config, &settings, report);
+    check_both_ways(config, image, &settings, report);
     check_extensions(image, report);
     report.not_checked.push(format!(
         "Apache Kafka's own startup. It must support metadata.version {}, and {} must be removed",
@@ -92,14 +93,13 @@ fn check_listener(listener: &Listener, config: &BrokerConfig, settings: &Setting
                 format!("Apache Kafka would use the stores of the file for listener {name}, not the dynamic ones");
             report.add(Effect::Blocks, "certificate-names", seen).remedy("copy the dynamic values to the file", "");
         }
-        let tls = ssl_config(settings, name);
-        for (store, property) in [(tls.key_store, "ssl.keystore.type"), (tls.trust_store, "ssl.truststore.type")] {
-            let content = store.location.and_then(|path| fs::read(path).ok()).unwrap_or_default();
-            let is_pem = store.certificates.is_some() || content.windows(10).any(|bytes| bytes == b"-----BEGIN");
-            if is_pem && own.get(property).is_none_or(|kind| kind.trim() != "PEM") {
-                let seen = format!("Apache Kafka does not detect the PEM format of a store of listener {name}");
-                report.add(Effect::Blocks, "store-type", seen).set(prefixed(listener, &format!("{property}=PEM")));
-            }
+        let of_file = wrong_types(listener, &config.settings);
+        for (seen, lines) in &of_file {
+            report.add(Effect::Blocks, "store-type", seen).remedy("in the properties file", lines);
+        }
+        for (seen, lines) in wrong_types(listener, settings).into_iter().filter(|_| of_file.is_empty()) {
+            let how = "convert the dynamic store to the format of the file's store, delete it, or set dynamically";
+            report.add(Effect::Blocks, "store-type", seen).remedy(how, lines);
         }
     }
     if has_sasl(listener.protocol) && file_modules(name).is_ok_and(|modules| modules.is_empty()) {
@@ -115,6 +115,25 @@ fn check_listener(listener: &Listener, config: &BrokerConfig, settings: &Setting
             report.add(Effect::Blocks, "login-module", seen).set(prefixed(listener, &line));
         }
     }
+}
+
+/// The stores whose format Kafka would not read, each with the correct property. Ottla detects the format.
+fn wrong_types(listener: &Listener, settings: &Settings) -> Vec<(String, String)> {
+    let (name, tls) = (&listener.name, ssl_config(settings, &listener.name));
+    let wrong = |(store, kind): (StoreConfig, &str)| {
+        let content = store.location.as_ref().and_then(|path| fs::read(path).ok());
+        let is_pem = store.certificates.is_some() || content?.windows(10).any(|bytes| bytes == b"-----BEGIN");
+        let property = format!("ssl.{kind}.type");
+        let is_declared_pem = settings.of_listener(name).get(&property).is_some_and(|format| format.trim() == "PEM");
+        if is_pem && store.password.is_some() {
+            let seen = format!("Apache Kafka rejects a password for the PEM {kind} of listener {name}");
+            return Some((seen, format!("# remove ssl.{kind}.password\n{}=PEM", prefixed(listener, &property))));
+        }
+        let format = if is_pem { "PEM" } else { "PKCS12" };
+        let seen = format!("Apache Kafka does not detect the format of the {kind} of listener {name}");
+        (is_pem != is_declared_pem).then(|| (seen, format!("{}={format}", prefixed(listener, &property))))
+    };
+    [(tls.key_store, "keystore"), (tls.trust_store, "truststore")].into_iter().filter_map(wrong).collect()
 }
 
 fn check_extensions(image: &MetadataImage, report: &mut Report) {

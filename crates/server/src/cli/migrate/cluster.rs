@@ -15,8 +15,6 @@ use super::report::{Effect, Report, listed, quoted};
 
 /// The first `metadata.version` of Apache Kafka 4.0.
 const KAFKA_4: i16 = 22;
-/// The most commands in one remedy.
-const COMMANDS_MAX: usize = 100;
 
 /// The program that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,15 +57,19 @@ impl Cluster {
         Self { image, programs: programs.collect(), voters, leader_id: metadata.leader_id }
     }
 
-    /// The nodes that are not known to run `target`: brokers, then voters, and the active controller last, so that the
+    /// Lists the nodes that do not run `target`: brokers, then voters, and the active controller last, so that the
     /// controller changes only once.
-    pub(super) fn next_nodes(&self, target: Target) -> Vec<i32> {
-        let is_done =
-            |id: &i32| self.programs.get(id).is_some_and(|it| (*it == Program::Ottla) == (target == Target::Ottla));
-        let mut nodes: Vec<i32> = self.programs.keys().chain(&self.voters).copied().filter(|id| !is_done(id)).collect();
-        nodes.sort_by_key(|id| (self.leader_id == Some(*id), self.voters.contains(id), *id));
-        nodes.dedup();
-        nodes
+    pub(super) fn add_next_nodes(&self, target: Target, report: &mut Report) {
+        let remaining = self.programs.iter().filter(|(_, it)| (**it == Program::Ottla) != (target == Target::Ottla));
+        report.next_nodes = remaining.map(|(id, _)| *id).collect();
+        report.next_nodes.sort_by_key(|id| (self.leader_id == Some(*id), self.voters.contains(id), *id));
+        let unknown: Vec<&i32> = self.voters.iter().filter(|id| !self.programs.contains_key(id)).collect();
+        if !unknown.is_empty() {
+            let active = self.leader_id.map(|id| format!(", and the active one ({id}) last")).unwrap_or_default();
+            let subject =
+                format!("which program controllers {} run; change them after the brokers{active}", listed(unknown));
+            report.not_checked.push(subject);
+        }
     }
 
     /// Checks the dynamic properties of a node that do not control access, and its release.
@@ -92,10 +94,25 @@ impl Cluster {
         }
         let seen = format!("node {id} runs Kafka 3; like Kafka 4, Ottla rejects clients that are older than Kafka 2.1");
         report.add(Effect::Changes, "kafka-3", seen).remedy("check Kafka's metric DeprecatedRequestsPerSec", "");
-        const AFTER: &str = "log.message.timestamp.after.max.ms";
-        if Layers::of_broker(config, configs).broker_value(AFTER).is_none() {
+        let layers = Layers::of_broker(config, configs);
+        let value = |name: &str| layers.broker_value(&format!("log.message.timestamp.{name}.max.ms"));
+        let unset = |limit: &str| {
+            let names = ["before", "after"].into_iter().filter(|name| value(name).is_none());
+            names.map(|name| format!("log.message.timestamp.{name}.max.ms={}", limit.trim())).collect::<Vec<_>>()
+        };
+        if let Some(lines) = value("difference").map(unset).filter(|lines| !lines.is_empty()) {
+            let seen = format!("node {id} would ignore `log.message.timestamp.difference.max.ms`, like Kafka 4");
+            report.add(Effect::Changes, "kafka-3", seen).set(lines.join("\n"));
+        } else if value("after").is_none() {
             let seen = format!("node {id} would reject records with a timestamp more than an hour ahead, like Kafka 4");
-            report.add(Effect::Changes, "kafka-3", seen).set(format!("{AFTER}={}", i64::MAX));
+            report
+                .add(Effect::Changes, "kafka-3", seen)
+                .set(format!("log.message.timestamp.after.max.ms={}", i64::MAX));
+        }
+        let has_key = |name: &str| config.settings.get(&format!("delegation.token.{name}.key")).is_some();
+        if has_key("master") && !has_key("secret") {
+            let seen = format!("node {id} would reject all delegation tokens, because their key has its former name");
+            report.add(Effect::Blocks, "kafka-3", seen).set("delegation.token.secret.key=VALUE");
         }
     }
 }
@@ -151,7 +168,10 @@ pub(super) fn report_conflicts(conflicts: &[Conflict], config: &BrokerConfig, re
             // Kafka can reject a change of a listener while another of these values remains.
             let all = conflicts.iter().filter(|other| !is_needed(other)).map(|other| other.name.as_str());
             let command = format!("{command} --delete-config {}", quoted(&all.collect::<Vec<_>>().join(",")));
-            finding.remedy("copy the value to the properties file if it should apply, and run", command);
+            finding.remedy(
+                "copy the values that should apply to the properties file, and check again; delete only the others",
+                command,
+            );
         }
     }
 }
@@ -172,16 +192,15 @@ pub(super) fn check_topics(image: &MetadataImage, report: &mut Report) {
                 "message.timestamp.difference.max.ms" => {
                     let limits =
                         format!("message.timestamp.before.max.ms={value},message.timestamp.after.max.ms={value}");
-                    format!("--add-config {}", quoted(&limits))
+                    format!("--add-config {} --delete-config {name}", quoted(&limits))
                 }
                 _ if ottla_metadata::config::topic::row(name).is_some() => format!("--add-config {name}=VALUE"),
                 _ => format!("--delete-config {}", quoted(name)),
             };
             format!("ottla kafka-configs --alter --entity-type topics --entity-name {} {change}", quoted(topic))
         };
-        let commands: Vec<String> = topics.iter().take(COMMANDS_MAX).map(command).collect();
-        let how = if topics.len() > COMMANDS_MAX { "run, and check again for the other topics" } else { "run" };
-        report.add(Effect::Changes, "topic-property", seen).remedy(how, commands.join("\n"));
+        let commands: Vec<String> = topics.iter().map(command).collect();
+        report.add(Effect::Changes, "topic-property", seen).run(commands.join("\n"));
     }
 }
 
@@ -227,8 +246,12 @@ mod tests {
     #[test]
     fn the_active_controller_changes_last() {
         let programs = [(1, Program::Kafka), (2, Program::Kafka3), (3, Program::Ottla), (7, Program::Kafka)].into();
-        let cluster = Cluster { programs, voters: vec![1, 2, 3], leader_id: Some(1), ..Cluster::default() };
-        assert_eq!(cluster.next_nodes(Target::Ottla), [7, 2, 1]);
-        assert_eq!(cluster.next_nodes(Target::Kafka), [3]);
+        let cluster = Cluster { programs, voters: vec![1, 2, 3, 9], leader_id: Some(1), ..Cluster::default() };
+        for (target, expected) in [(Target::Ottla, &[7, 2, 1][..]), (Target::Kafka, &[3])] {
+            let mut report = Report::default();
+            cluster.add_next_nodes(target, &mut report);
+            assert_eq!(report.next_nodes, expected);
+            assert!(report.not_checked[0].contains("controllers 9 run"));
+        }
     }
 }

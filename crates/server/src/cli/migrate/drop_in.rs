@@ -7,7 +7,11 @@ use ottla_config::secrets::is_secret;
 use super::java;
 use super::service::Service;
 
-/// Where the drop-in belongs. systemd reads drop-ins in alphabetical order, and `override.conf` may set `ExecStart` too.
+/// How the text of a drop-in begins.
+pub(super) const START: &str = "# /etc/systemd/system/";
+
+/// Where the drop-in belongs. systemd reads drop-ins in alphabetical order, and `override.conf` may set `ExecStart`
+/// too.
 pub(super) fn path(service: &Service) -> String {
     let unit = service.process.as_ref().and_then(|process| process.unit.as_deref());
     format!("/etc/systemd/system/{}.d/zz-ottla.conf", unit.unwrap_or("UNIT.service"))
@@ -15,18 +19,13 @@ pub(super) fn path(service: &Service) -> String {
 
 /// Replaces the commands of the unit, and keeps its other settings. `env` sets `KAFKA_OPTS`, because an
 /// `EnvironmentFile` of the unit would override `Environment`.
-pub(super) fn text(service: &Service, program: &Path, hides_secrets: bool) -> String {
-    let options = if hides_secrets { java::without_secrets(&service.kafka_opts) } else { service.kafka_opts.clone() };
-    let shown = |property: &String| match property.split_once('=') {
-        Some((name, value)) if hides_secrets && is_secret(name, value) => format!("{name}=[hidden]"),
-        _ => property.clone(),
-    };
+pub(super) fn text(service: &Service, program: &Path) -> String {
     let account =
         service.account_names().map(|(user, group)| format!("User={user}\nGroup={group}\n")).unwrap_or_default();
-    let mut command = vec!["/usr/bin/env".to_owned(), format!("KAFKA_OPTS={options}")];
+    let mut command = vec!["/usr/bin/env".to_owned(), format!("KAFKA_OPTS={}", service.kafka_opts)];
     command
         .extend([&*program.to_string_lossy(), "server", "--config", &service.file.to_string_lossy()].map(Into::into));
-    command.extend(service.overrides.iter().flat_map(|property| ["--override".to_owned(), shown(property)]));
+    command.extend(service.overrides.iter().flat_map(|property| ["--override".to_owned(), property.clone()]));
     let command = command.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
     let (path, directory) = (path(service), service.working_directory.to_string_lossy().replace('%', "%%"));
     format!(
@@ -34,6 +33,17 @@ pub(super) fn text(service: &Service, program: &Path, hides_secrets: bool) -> St
          WorkingDirectory={}\nExecStart=\nExecStart={command}\nExecReload=\nExecStop=\nTimeoutStopSec=420\n",
         directory.replace(['\n', '\r'], " ")
     )
+}
+
+/// The drop-in for the report, unless it may contain a password.
+pub(super) fn printable(service: &Service, program: &Path) -> String {
+    let mut overrides = service.overrides.iter().filter_map(|property| property.split_once('='));
+    match java::has_secrets(&service.kafka_opts) || overrides.any(|(name, value)| is_secret(name, value)) {
+        true => {
+            format!("# {}\n# The drop-in may contain passwords, so only --drop-in FILE writes it.\n", path(service))
+        }
+        false => text(service, program),
+    }
 }
 
 /// Quotes a word of a command line as systemd.service(5) describes.
@@ -62,7 +72,7 @@ mod tests {
             kafka_opts: "-Da=1 -Db=2".to_owned(),
             ..Service::default()
         };
-        let text = text(&service, Path::new("/usr/bin/ottla"), false);
+        let text = text(&service, Path::new("/usr/bin/ottla"));
         let expected = r#"ExecStart=/usr/bin/env "KAFKA_OPTS=-Da=1 -Db=2" /usr/bin/ottla server --config /etc/kafka/server.properties --override "a=50%% \"$$HOME\"\\\x0aUser=root""#;
         assert!(text.lines().any(|line| line == expected), "{text}");
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use futures_util::future::join_all;
+use ottla_admin::doctor::collect::outages::{self, Outages};
 use ottla_admin::report::IncompleteReplicas;
 use ottla_balance::hidden_topics;
 use ottla_client::admin::{DescribedBroker, QuorumDescription};
@@ -37,6 +38,12 @@ pub(super) async fn wait(admin: &Admin, timeout: Duration, progress: impl Fn(&st
 }
 
 pub(super) async fn add_to(report: &mut Report, admin: &Admin) {
+    if let Some(own) = &report.cluster_id
+        && let Some(other) = admin.describe_cluster().await.ok().map(|it| it.cluster_id).filter(|other| other != own)
+    {
+        let seen = format!("the node belongs to cluster {own}, but the bootstrap servers to cluster {other}");
+        return report.add_all(Effect::Blocks, "other-cluster", [seen]);
+    }
     if report.findings.iter().any(|finding| finding.check == "health") {
         return;
     }
@@ -93,6 +100,15 @@ async fn observe(admin: &Admin, earlier: &mut Option<QuorumDescription>) -> Resu
     }
     if !lagging.is_empty() {
         return Ok(Some(format!("partitions with replicas that are not in sync: {}", listed(lagging))));
+    }
+    for broker in &brokers {
+        let (id, connection) = (broker.id, admin.cluster().at(Lane::General, &broker.address).await?);
+        let Outages { closed_listeners, unopened_replicas } = outages::of_broker(&connection).await?;
+        if !closed_listeners.is_empty() {
+            return Ok(Some(format!("broker {id} has closed listeners: {}", listed(closed_listeners))));
+        } else if !unopened_replicas.is_empty() {
+            return Ok(Some(format!("broker {id} cannot open the logs of {}", listed(unopened_replicas))));
+        }
     }
     Ok(of_quorum.or(awaiting_repair(admin).await?))
 }

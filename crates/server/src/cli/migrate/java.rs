@@ -49,13 +49,10 @@ pub(super) fn kafka_opts(options: &[String], read: impl Fn(&str) -> Option<Strin
     needed.map(|(name, value)| format!("-D{name}={value}")).collect::<Vec<_>>().join(" ")
 }
 
-/// Hides the values of `KAFKA_OPTS` that may be passwords.
-pub(super) fn without_secrets(kafka_opts: &str) -> String {
-    let shown = |option: &str| match option.strip_prefix("-D").and_then(|property| property.split_once('=')) {
-        Some((name, _)) if !APPLIED.contains(&name) => format!("-D{name}=[hidden]"),
-        _ => option.to_owned(),
-    };
-    kafka_opts.split_whitespace().map(shown).collect::<Vec<_>>().join(" ")
+/// Whether `KAFKA_OPTS` has a system property that may be a password.
+pub(super) fn has_secrets(kafka_opts: &str) -> bool {
+    let options: Vec<String> = kafka_opts.split_whitespace().map(str::to_owned).collect();
+    properties(&options).any(|(name, _)| !APPLIED.contains(&name))
 }
 
 /// The host and port of Prometheus's JMX exporter: `-javaagent:JAR=[HOST:]PORT:RULES`.
@@ -128,7 +125,7 @@ mod tests {
         let options = with_those_of_environment(given.to_vec(), &environment);
         let needed = kafka_opts(&options, |path| (path == "/j").then(|| "${password} ${spaced}".to_owned()));
         assert_eq!(needed, "-Djava.security.auth.login.config==/j -Dpassword=p");
-        assert_eq!(without_secrets(&needed), "-Djava.security.auth.login.config==/j -Dpassword=[hidden]");
+        assert!(has_secrets(&needed) && !has_secrets("-Djava.security.krb5.conf=/k"));
     }
 
     #[test]

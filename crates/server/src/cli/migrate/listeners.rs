@@ -43,15 +43,29 @@ pub(super) fn has_other_names(listener: &Listener, settings: &Settings, file: &S
 }
 
 /// Checks the settings that only one of the two servers applies. Neither direction is safe with them.
-pub(super) fn check_both_ways(config: &BrokerConfig, settings: &Settings, report: &mut Report) {
+pub(super) fn check_both_ways(config: &BrokerConfig, image: &MetadataImage, settings: &Settings, report: &mut Report) {
+    let stored = || image.configs.broker(Some(config.node_id)).into_iter().flat_map(|values| values.iter());
     let (of_file, mut reported) = (EffectiveConfig::of_file(config), BTreeSet::new());
     for listener in &config.listeners {
         let name = &listener.name;
         let stores = |settings| Some(ssl_config(settings, name)).map(|tls| (tls.key_store, tls.key, tls.trust_store));
-        if has_ssl(listener.protocol) && of_file.ignores_stored(name) && stores(settings) != stores(&config.settings) {
+        let is_other_store = |(key, value): (&String, &String)| {
+            let property = key.strip_prefix(&prefixed(listener, "")).filter(|property| property.contains("store."));
+            property.is_some_and(|property| config.settings.of_listener(name).get(property) != Some(value))
+        };
+        if has_ssl(listener.protocol) && of_file.ignores_stored(name) && stored().any(is_other_store) {
             let seen =
                 format!("Apache Kafka uses the dynamic stores of listener {name}, which {IGNORING} hides from Ottla");
             report.add(Effect::Blocks, "ignored-stores", seen).remedy(REMOVE, IGNORING);
+        }
+        // Without client authentication, Ottla does not need the truststore.
+        let is_dynamic = has_ssl(listener.protocol) && stores(settings) != stores(&config.settings);
+        if let Some(error) = is_dynamic.then(|| ssl_config(settings, name).expiries().1.pop()).flatten() {
+            let seen =
+                format!("Apache Kafka discards all dynamic properties at startup, because on listener {name} {error}");
+            report
+                .add(Effect::Blocks, "dynamic-store", seen)
+                .remedy("correct the file, or delete the dynamic property", "");
         }
         if !has_sasl(listener.protocol) {
             continue;
@@ -61,7 +75,7 @@ pub(super) fn check_both_ways(config: &BrokerConfig, settings: &Settings, report
         let is_unprefixed = |key: &&str| {
             let is_of_mechanism =
                 Mechanism::ALL.iter().any(|it| key.starts_with(&format!("{it}.").to_ascii_lowercase()));
-            is_of_mechanism && settings.get(&prefixed(listener, key)).is_none()
+            is_of_mechanism && config.settings.get(&prefixed(listener, key)).is_none()
         };
         let rules = prefixed(listener, "gssapi.sasl.kerberos.principal.to.local.rules");
         for key in config.settings.iter().map(|(key, _)| key).filter(|key| is_unprefixed(key) || *key == rules) {
@@ -109,7 +123,7 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
     let settings = in_effect(config, &Layers::of_broker(config, &image.configs));
     check_properties(config, &settings, report);
     if migration::replaces_kafka(config, image) {
-        check_both_ways(config, &settings, report);
+        check_both_ways(config, image, &settings, report);
     }
     let mut files = BTreeSet::from_iter(provided_files(&service.file));
     files.extend([service.file.display().to_string()].into_iter().chain(login_file::path()));
@@ -120,7 +134,7 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
         if tls.client_auth != ClientAuth::None && !has_truststore {
             let seen =
                 format!("listener {name} has no truststore, and would trust the system's authorities, not Java's");
-            report.add(Effect::Changes, "truststore", seen).set(prefixed(listener, "ssl.truststore.location=FILE"));
+            report.add(Effect::Blocks, "truststore", seen).set(prefixed(listener, "ssl.truststore.location=FILE"));
         }
         if has_other_names(listener, &settings, &config.settings) {
             let seen = format!(
@@ -145,6 +159,14 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
         let seen =
             "the JAAS file refers to a system property that KAFKA_OPTS cannot pass on, so Ottla would use the text";
         report.add(Effect::Blocks, "jaas-file", seen).remedy("replace each ${…} in that file with its value", "");
+    }
+    let has_scram = |listener: &Listener| {
+        let mechanisms = settings.of_listener(&listener.name).get("sasl.enabled.mechanisms");
+        has_sasl(listener.protocol) && mechanisms.is_some_and(|names| names.contains("SCRAM"))
+    };
+    if config.listeners.iter().any(has_scram) {
+        let seen = "Ottla accepts valid SCRAM passwords from librdkafka before 2.6, which Kafka 4 rejects";
+        report.add(Effect::Changes, "scram", seen);
     }
     if let Some(process) = service.process.as_ref().filter(|process| process.java_options.is_some()) {
         let changed_ms = |file: &str| std::fs::metadata(file).map(|it| it.ctime() * 1000 + it.ctime_nsec() / 1_000_000);

@@ -4,26 +4,31 @@ use std::path::Path;
 
 use ottla_metadata::config::BrokerConfig;
 use ottla_metadata::config::settings::{Origin, Settings};
+use ottla_storage::meta_properties::MetaProperties;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{self, Cluster};
-use super::report::{Effect, Report, listed};
+use super::report::{Effect, Report, listed, quoted};
 use super::service::Service;
-use super::{Target, back, java, listeners};
-use crate::properties_file;
+use super::{Target, back, java, listeners, peers};
 use crate::serve::ServerArgs;
 use crate::serve::preflight::{self, Startup};
+use crate::{formatting, properties_file};
 
-/// The checks whose findings make `ottla server` exit, or keep a listener or log directory unusable.
-pub(super) const STARTUP: [&str; 4] = ["startup", "feature", "dynamic-property", "dynamic-listener"];
+/// The checks whose findings make `ottla server` exit, or keep a log unusable.
+pub(super) const STARTUP: [&str; 4] = ["startup", "directory", "feature", "dynamic-property"];
+/// The check of listeners that cannot use their dynamic properties.
+pub(super) const LISTENER: &str = "dynamic-listener";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) target: Target,
     pub(super) service: Service,
+    /// Whether to connect to the other nodes.
+    pub(super) connects: bool,
 }
 
-pub(super) async fn check(Request { target, service }: &Request) -> Report {
+pub(super) async fn check(Request { target, service, connects }: &Request) -> Report {
     let mut report = Report { subject: service.file.display().to_string(), ..Report::default() };
     let args = ServerArgs { file: Some(service.file.clone()), set: service.overrides.clone(), ..ServerArgs::default() };
     let startup = match preflight::run(&args).await {
@@ -37,13 +42,22 @@ pub(super) async fn check(Request { target, service }: &Request) -> Report {
     };
     let config = &startup.config;
     describe(service, config, &mut report);
+    report.cluster_id =
+        MetaProperties::read(Path::new(&config.metadata_log_dir)).ok().flatten().map(|it| it.cluster_id);
     match target {
         Target::Ottla => check_for_ottla(service, &startup, &mut report),
         Target::Kafka => back::check(service, &startup, &mut report),
     }
     if let Some(metadata) = &startup.node.metadata {
-        let cluster = Cluster::of_log(metadata);
-        report.next_nodes = cluster.next_nodes(*target);
+        Cluster::of_log(metadata).add_next_nodes(*target, &mut report);
+        if !config.roles.broker && !metadata.image.cluster.controllers.contains_key(&config.node_id) {
+            report
+                .not_checked
+                .push("conflicts of dynamic properties, because the controller has no registration".into());
+        }
+        if let Some(security) = startup.node.security.as_ref().filter(|_| *connects && *target == Target::Ottla) {
+            peers::check(config, security, metadata, &mut report).await;
+        }
         // The log of a stopped node is outdated.
         if service.process.is_some() {
             cluster::check_stop(metadata, config, &mut report);
@@ -71,13 +85,25 @@ fn describe(service: &Service, config: &BrokerConfig, report: &mut Report) {
 fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
     let Startup { config, warnings, logged, offline, node } = startup;
     report.add_all(Effect::Blocks, "startup", &node.errors);
-    report.add_all(Effect::Blocks, "startup", offline.iter().map(|dir| format!("a directory cannot be used: {dir}")));
+    for cause in offline {
+        let finding = report.add(Effect::Blocks, "directory", format!("the node cannot use {cause}"));
+        if let Some((user, group)) = service.account_names().filter(|_| cause.contains(&denied())) {
+            let dirs: Vec<String> = formatting::directories(config).iter().map(|dir| quoted(&absolute(dir))).collect();
+            finding.run(format!("chown -R -H {user}:{group} {}", dirs.join(" ")));
+        }
+    }
     cluster::report_features(&node.features, node.metadata.iter().flat_map(|metadata| &metadata.features), report);
     cluster::report_conflicts(&node.conflicts, config, report);
     for (listener, cause) in node.unusable.iter().filter(|_| node.conflicts.is_empty()) {
         let seen = format!("listener {listener} cannot use its dynamic properties: {cause}");
-        let command = format!("{} --delete-config NAME", cluster::alter_node(config));
-        report.add(Effect::Blocks, "dynamic-listener", seen).remedy("correct their files, or delete them", command);
+        let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
+        let stored = node.metadata.iter().filter_map(|it| it.image.configs.broker(Some(config.node_id)));
+        let names = stored.flat_map(|values| values.keys()).filter(|name| name.starts_with(&prefix));
+        let names = names.map(String::as_str).collect::<Vec<_>>().join(",");
+        let command = format!("{} --delete-config {}", cluster::alter_node(config), quoted(&names));
+        report
+            .add(Effect::Blocks, LISTENER, seen)
+            .remedy("correct their files, or use the properties file again with", command);
     }
     check_ports(service, &node.ports_in_use, report);
     report.add_all(Effect::Changes, "configuration", warnings.iter().map(ToString::to_string).chain(logged.clone()));
@@ -95,6 +121,15 @@ fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
         let subject = "whether the unit, and not a start script, sets the variables that the config provider reads";
         report.not_checked.push(subject.to_owned());
     }
+}
+
+/// The text of the error EACCES.
+pub(super) fn denied() -> String {
+    std::io::Error::from(rustix::io::Errno::ACCESS).to_string()
+}
+
+fn absolute(path: &Path) -> String {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }
 
 /// The running node releases its own ports.

@@ -87,7 +87,7 @@ pub(super) async fn check(admin: &Admin) -> anyhow::Result<Report> {
     for (id, broker) in brokers.iter().filter(|(_, broker)| broker.program != Program::Ottla) {
         check_broker(*id, &broker.properties, &cluster, &mut report);
     }
-    report.next_nodes = cluster.next_nodes(Target::Ottla);
+    cluster.add_next_nodes(Target::Ottla, &mut report);
     Ok(report)
 }
 

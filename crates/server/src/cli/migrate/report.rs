@@ -5,6 +5,9 @@ use std::fmt::Write as _;
 use ottla_admin::units::visible;
 use serde::{Deserialize, Serialize};
 
+/// The most lines of a remedy in the text.
+const PRINTED_MAX: usize = 5;
+
 /// What a finding means for the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -50,6 +53,8 @@ impl Finding {
 pub(super) struct Report {
     /// What was checked, such as `node 1`.
     pub(super) subject: String,
+    /// The cluster of a node's directories.
+    pub(super) cluster_id: Option<String>,
     pub(super) findings: Vec<Finding>,
     pub(super) not_checked: Vec<String>,
     /// The nodes that have not changed yet, in the recommended order.
@@ -95,7 +100,10 @@ impl Report {
             line(format!("{label}: {}", visible(seen)));
             if let Some(Remedy { how, text }) = remedy {
                 line(format!("  {how}{}", if text.is_empty() { "" } else { ":" }));
-                text.lines().for_each(|command| line(format!("    {}", visible(command))));
+                text.lines().take(PRINTED_MAX).for_each(|command| line(format!("    {}", visible(command))));
+                if let more @ 1.. = text.lines().count().saturating_sub(PRINTED_MAX) {
+                    line(format!("    # and {more} more, which --output json lists"));
+                }
             }
             line(String::new());
         }

@@ -154,8 +154,14 @@ fn started_with(file: &Path) -> anyhow::Result<Option<u32>> {
     let file = file.canonicalize()?;
     let has_file = |pid: &u32| {
         let arguments = Arguments::parse(&words(Path::new(&format!("/proc/{pid}/cmdline"))).unwrap_or_default());
-        let own = arguments.and_then(|it| Path::new(&format!("/proc/{pid}/cwd")).join(it.file?).canonicalize().ok());
-        own.as_ref() == Some(&file)
+        let Some(own) = arguments.and_then(|arguments| arguments.file).map(PathBuf::from) else { return false };
+        match Path::new(&format!("/proc/{pid}/cwd")).join(&own).canonicalize() {
+            // Inspecting the process will fail, which tells the caller to use another account.
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
+                own.is_relative() && file.ends_with(own)
+            }
+            found => found.is_ok_and(|own| own == file),
+        }
     };
     let pids = fs::read_dir("/proc").unwrap_or_default().into_iter().filter_map(|entry| entry.name.parse().ok());
     let pids: Vec<u32> = pids.filter(has_file).collect();
