@@ -15,6 +15,7 @@ from .inputs import INVALID_VALUE, Source, key_bytes
 
 Partition = tuple[str, int]
 EARLIEST, LATEST = OffsetSpec.earliest(), OffsetSpec.latest()  # type: ignore[no-untyped-call]
+NO_LEADER_YET = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.NOT_LEADER_FOR_PARTITION)
 
 
 def key_of(message: Any) -> int | None:
@@ -37,8 +38,22 @@ class Broker:
         return [(topic, number) for number in self.admin.list_topics(topic, TIMEOUT_S).topics[topic].partitions]
 
     def offsets(self, partitions: Iterable[Partition], spec: OffsetSpec) -> dict[Partition, int]:
-        futures = self.admin.list_offsets({TopicPartition(*partition): spec for partition in partitions})
-        return {(tp.topic, tp.partition): future.result().offset for tp, future in futures.items()}
+        """Retries, because a new partition appears in the metadata before its leader has opened the log."""
+        request = {TopicPartition(*partition): spec for partition in partitions}
+        offsets: dict[Partition, int] = {}
+
+        def has_leaders() -> bool:
+            try:
+                for tp, future in self.admin.list_offsets(request).items():
+                    offsets[tp.topic, tp.partition] = future.result().offset
+            except KafkaException as error:
+                if error.args[0].code() in NO_LEADER_YET:
+                    return False
+                raise
+            return True
+
+        wait_until(f"{list(request)} have leaders", has_leaders)
+        return offsets
 
     def committed(self, group: str) -> dict[Partition, int]:
         result = self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result()
