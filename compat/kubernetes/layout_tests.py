@@ -186,7 +186,7 @@ class SeveralVolumes(Layout):
         self.assert_rendering_refused("to add storage.additionalVolumes.second", SECOND)
         self.assert_check_refuses("to add storage.additionalVolumes.second", SECOND)
         self.uninstall()
-        self.assert_installation_refused("without those of the controllers", "controllers.enabled=true")
+        self.assert_installation_refused("without those of most controllers", "controllers.enabled=true")
         self.release.helm("install", *self.flags)
         self.assert_healthy()
 

@@ -47,13 +47,13 @@
       {{- $existing = append $existing . }}
     {{- end }}
   {{- end }}
-  {{- if and (not $existing) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf $claim "0")) }}
-    {{- fail "the brokers' claims exist without those of the controllers, which have the metadata: restore them, set controllers.enabled=false if the cluster had no dedicated controllers, or delete the brokers' claims for a new cluster" }}
+  {{- if and (le (mul 2 (len $existing)) (int .Values.controllers.replicas)) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf $claim "0")) }}
+    {{- fail "the brokers' claims exist without those of most controllers, which have the metadata: restore them or recover the quorum, set controllers.enabled=false if the cluster had no dedicated controllers, or delete the brokers' claims for a new cluster" }}
   {{- end }}
 {{- end }}
 {{- if or $hasControllers .Values.storage.additionalVolumes }}
   {{- range .Values.pod.volumeMounts }}
-    {{- if hasPrefix "/mnt/volumes" (toString .mountPath) }}
+    {{- if regexMatch "^/mnt/volumes(/|$)" (toString .mountPath) }}
       {{- fail "pod.volumeMounts must not use /mnt/volumes, which is for storage.additionalVolumes" }}
     {{- end }}
   {{- end }}
