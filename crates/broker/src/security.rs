@@ -11,6 +11,7 @@ mod logins;
 pub mod node_security;
 mod reloading;
 pub mod sasl_session;
+mod self_check;
 pub mod standard_authorizer;
 mod state;
 mod tls;

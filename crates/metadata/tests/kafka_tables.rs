@@ -118,7 +118,6 @@ fn a_broker_says_of_what_it_can_change_what_kafka_says() {
         "listener.security.protocol.map",
         "listeners",
         "num.network.threads",
-        "sasl.enabled.mechanisms",
         "sasl.kerberos.kinit.cmd",
     ];
     assert_eq!(only_kafkas, at_the_start.each_ref());

@@ -198,6 +198,46 @@ fn a_log_that_cannot_be_opened_is_reported_although_the_metadata_is_healthy() {
 }
 
 #[test]
+fn a_client_certificate_that_the_peers_reject_blocks() {
+    let dir = tempfile::tempdir().unwrap();
+    let [(_, keystore), (_, trusted)] = crate::secured::certificates(&dir.path().join("own"), "127.0.0.1");
+    let [(_, other), (_, other_trusted)] = crate::secured::certificates(&dir.path().join("other"), "127.0.0.1");
+    let both = dir.path().join("both.pem");
+    fs::write_atomically(&both, [&trusted, &other_trusted].map(|it| fs::read(it).unwrap()).concat()).unwrap();
+    let properties = [
+        ("listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
+        ("ssl.client.auth", "required"),
+        ("ssl.keystore.location", &*keystore),
+        ("ssl.truststore.location", &*trusted),
+    ];
+    with_node(&properties, |Node { server }| async move {
+        Report::of(&server, &[]).assert_passes();
+        append(&server, &format!("ssl.keystore.location={other}\nssl.truststore.location={}", both.display()));
+        assert_eq!(Report::of(&server, &[]).find("peer", &server.address().to_string())["effect"], "blocks");
+        append(&server, "ssl.keystore.type=PKCS11\nssl.keystore.location=NONE");
+        assert_eq!(Report::of(&server, &[]).find("store-type", "PKCS11")["effect"], "blocks");
+    });
+}
+
+#[test]
+fn a_failed_check_removes_only_its_own_earlier_drop_in() {
+    let dir = tempfile::tempdir().unwrap();
+    let (saved, missing) = (dir.path().join("ottla.conf"), dir.path().join("missing.properties"));
+    for (content, to, remains) in [
+        ("# /etc/systemd/system/kafka.service.d/zz-ottla.conf\n[Service]\n", "ottla", false),
+        ("# /etc/systemd/system/kafka.service.d/zz-ottla.conf\n[Service]\n", "kafka", true),
+        ("# /etc/systemd/system/kafka.service\n[Service]\n", "ottla", true),
+        ("", "ottla", false),
+    ] {
+        fs::write_atomically(&saved, content).unwrap();
+        let ran =
+            ottla(["migrate", "check", missing.to_str().unwrap(), "--to", to, "--drop-in", saved.to_str().unwrap()]);
+        assert_ne!(ran.code, Some(0));
+        assert_eq!(fs::exists(&saved), remains, "{content:?} with --to {to}: {}", ran.stderr);
+    }
+}
+
+#[test]
 fn the_way_back_needs_the_formats_of_the_stores() {
     let dir = tempfile::tempdir().unwrap();
     let authority = Authority::new(dir.path());

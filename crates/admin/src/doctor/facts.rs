@@ -56,6 +56,8 @@ pub struct Facts {
     pub intact_copies: Vec<IntactCopy>,
     /// Nodes, each with a replica whose log it cannot open.
     pub unopened_replicas: Vec<(String, String)>,
+    /// Nodes, each with a sentence about a directory or log that it cannot use.
+    pub unusable_directories: Vec<(String, String)>,
     /// Nodes, each with a sentence about a listener that cannot use its dynamic properties.
     pub unusable_listeners: Vec<(String, String)>,
     /// Running nodes of this machine.

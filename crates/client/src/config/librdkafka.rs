@@ -81,7 +81,7 @@ fn set(
         ("debug", _) => return unsupported("install a `tracing` subscriber"),
         // librdkafka then makes no periodic commits, whereas Kafka's clients commit constantly.
         ("auto.commit.interval.ms", "0") => {
-            return unsupported("set enable.auto.commit=false, and commit before closing");
+            return unsupported("remove it, set enable.auto.commit=false, and commit before closing");
         }
         ("bootstrap.servers" | "metadata.broker.list", servers) if servers.contains("://") => {
             return unsupported("list only HOST:PORT, and set security.protocol");

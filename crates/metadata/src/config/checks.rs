@@ -430,7 +430,7 @@ fn warn_of_replication(reader: &mut Reader<'_>) {
             reader.warn(
                 "replication_factor_too_high",
                 key,
-                format!("{at} is {wanted}, but the cluster has one node: {consequence}; set {key}=1"),
+                format!("{at} is {wanted}, but the quorum has one node: unless more brokers join, {consequence}; for a single node, set {key}=1"),
             );
         }
     }

@@ -253,7 +253,7 @@ impl ScramServer {
         let (without_proof, proof) = text.rsplit_once(",p=").ok_or(malformed.clone())?;
         let proof = STANDARD.decode(proof).map_err(|_| malformed.clone())?;
         // Without the check of the nonce, a recorded message would authenticate again. Releases of librdkafka before
-        // 2.6 write their own part of it twice. The proof covers that as well.
+        // 2.6.1 write their own part of it twice. The proof covers that as well.
         let has_nonce = attribute(without_proof, "r").is_some_and(|nonce| nonce.ends_with(&self.nonce));
         if attribute(without_proof, "c") != Some(&self.binding) || !has_nonce {
             return Err(malformed);

@@ -157,8 +157,13 @@ const CONSOLE: &str = "ottla.http.listener";
 /// Who gets into a server of a node that is a client of the cluster.
 const GUARDED: &str = "authenticated users, clients with a certificate, or [anyone](../operate/http-servers.md#servers-without-users) if a Kafka listener does not require authentication";
 
-/// Files that bind a port only to see whether it is free.
-const PROBES: [&str; 3] = ["node/src/http_config.rs", "server/src/free_ports.rs", "server/src/serve/founding.rs"];
+/// Files that bind a port only to see whether it is free, or to test a handshake.
+const PROBES: [&str; 4] = [
+    "node/src/http_config.rs",
+    "server/src/cli/migrate/peers.rs",
+    "server/src/free_ports.rs",
+    "server/src/serve/founding.rs",
+];
 
 /// What opens a listener.
 const OPENINGS: [&str; 5] =

@@ -106,11 +106,8 @@ pub(super) async fn run(command: MigrateCommand) -> anyhow::Result<ExitCode> {
 }
 
 async fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
-    // The drop-in of an earlier check must not be installed after this one has failed.
-    if let Some(path) = args.drop_in.as_ref().filter(|path| fs::exists(path)) {
-        let is_drop_in = path.is_file() && fs::read(path)?.starts_with(drop_in::START.as_bytes());
-        anyhow::ensure!(is_drop_in, "{} exists, and is not a drop-in of this command", path.display());
-        fs::remove_file(path)?;
+    if let Some(path) = args.drop_in.as_ref().filter(|_| args.to == Target::Ottla) {
+        drop_in::remove_earlier(path)?;
     }
     let (mut report, service) = match &args.file {
         Some(file) => check_node(file, args.to, true).await.map(|(report, service)| (report, Some(service)))?,
@@ -151,13 +148,14 @@ async fn check_node(file: &Path, target: Target, connects: bool) -> anyhow::Resu
     Ok((report, request.service))
 }
 
-/// Why `ottla server` would exit with a properties file, and why listeners could not use their dynamic properties.
+/// Why `ottla server` would exit with a properties file, why listeners could not use their dynamic properties, and
+/// which directories it could not use.
 ///
 /// # Errors
 /// If this user cannot tell, because the node runs or will run as another one.
-pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<[Vec<String>; 2]> {
+pub(super) async fn startup_problems(file: &Path) -> anyhow::Result<[Vec<String>; 3]> {
     let (report, service) = check_node(file, Target::Ottla, false).await?;
-    let problems = [&node::STARTUP[..], &[node::LISTENER]].map(|checks| {
+    let problems = [&node::STARTUP[..], &[node::LISTENER], &[node::DIRECTORY]].map(|checks| {
         let found = report.findings.iter().filter(|finding| checks.contains(&&*finding.check));
         found.map(|finding| finding.seen.clone()).collect::<Vec<_>>()
     });

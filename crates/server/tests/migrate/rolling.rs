@@ -66,6 +66,17 @@ fn no_node_may_stop_while_another_is_down() {
             Report::of(&nodes[0], &[]).find("peer", &nodes[1].controller_address().to_string())["effect"],
             "blocks"
         );
+        // The peers accept this node, but it would not accept them.
+        let [(_, other), _] = secured::certificates(&dir.path().join("other"), "127.0.0.1");
+        let users = secured::PLAIN.replace("user_", "user_x");
+        for (line, cause) in [
+            (format!("listener.name.controller.plain.sasl.jaas.config={users}"), "PLAIN users"),
+            (format!("listener.name.sasl_ssl.ssl.keystore.location={other}"), "TLS handshake"),
+        ] {
+            fs::write_atomically(&file, &valid).unwrap();
+            append(&nodes[0], &line);
+            assert_eq!(Report::of(&nodes[0], &[]).find("own-listener", cause)["effect"], "blocks");
+        }
         fs::write_atomically(&file, valid).unwrap();
 
         nodes[2].kill().unwrap();

@@ -22,7 +22,7 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
         Finding::serious("unusable-listener", [node.clone()], seen)
             .because("A listener that starts with unusable dynamic properties accepts no connections, or uses an old keystore.")
             .remedy(
-                "correct their files, or delete them; see the node's log and",
+                "correct their files or values; see the node's log and",
                 "ottla kafka-configs --describe --entity-type brokers",
             )
     });
@@ -34,7 +34,12 @@ pub(super) fn check(facts: &Facts) -> Vec<Finding> {
                 "journalctl -u ottla -p err",
             )
     });
-    memory.chain(metadata).chain(listeners).chain(replicas).collect()
+    let directories = facts.unusable_directories.iter().map(|(node, seen)| {
+        Finding::serious("unusable-directory", [node.clone()], seen)
+            .because("The node exits, or starts without the replicas in that directory.")
+            .remedy("correct the path, its owner or its permissions; then run", format!("ottla doctor {node}"))
+    });
+    memory.chain(metadata).chain(listeners).chain(replicas).chain(directories).collect()
 }
 
 #[cfg(test)]

@@ -62,10 +62,10 @@ pub(super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         }
         problems.extend(missing_feature(key).filter(|_| key.ends_with(".listener") && !setting.value.is_empty()));
     }
-    let (mut not_checked, mut listeners) = (Vec::new(), Vec::new());
+    let (mut not_checked, mut listeners, mut directories) = (Vec::new(), Vec::new(), Vec::new());
     if problems.is_empty() && resolved.failures.is_empty() {
         match crate::cli::migrate::startup_problems(path).await {
-            Ok(found) => [problems, listeners] = found,
+            Ok(found) => [problems, listeners, directories] = found,
             Err(error) => not_checked.push(format!("the node's startup: {error:#}")),
         }
     }
@@ -87,6 +87,7 @@ pub(super) async fn read(path: &Path) -> anyhow::Result<Facts> {
         kernel: Some(machine::kernel()),
         start: Some(Start { file: name.clone(), problems, warnings, first }),
         certificates: vec![certificates],
+        unusable_directories: directories.into_iter().map(|seen| (name.clone(), seen)).collect(),
         unusable_listeners: listeners.into_iter().map(|seen| (name.clone(), seen)).collect(),
         nodes: vec![Node { source: Source::File(name), config }],
         ..Facts::default()

@@ -3,12 +3,34 @@
 use std::path::Path;
 
 use ottla_config::secrets::is_secret;
+use ottla_env::fs;
 
 use super::java;
 use super::service::Service;
 
-/// How the text of a drop-in begins.
-pub(super) const START: &str = "# /etc/systemd/system/";
+/// Removes the drop-in of an earlier check, which must not be installed after this check has failed.
+///
+/// # Errors
+/// If the file is another one, or if systemd would read it.
+pub(super) fn remove_earlier(path: &Path) -> anyhow::Result<()> {
+    let absolute = std::path::absolute(path)?;
+    let is_installed = ["/etc/systemd", "/run/systemd"].iter().any(|dir| absolute.starts_with(dir));
+    anyhow::ensure!(!is_installed, "write the drop-in to another directory, and install it after Kafka has stopped");
+    if fs::exists(path) {
+        let content = if path.is_file() { Some(fs::read(path)?) } else { None };
+        let is_own = |content: &[u8]| {
+            let first = content.split(|byte| *byte == b'\n').next().unwrap_or_default();
+            content.is_empty() || (first.starts_with(b"# /etc/systemd/system/") && first.ends_with(b"/zz-ottla.conf"))
+        };
+        anyhow::ensure!(
+            content.is_some_and(|it| is_own(&it)),
+            "{} exists, and is not a drop-in of this command",
+            path.display()
+        );
+        fs::remove_file(path)?;
+    }
+    Ok(())
+}
 
 /// Where the drop-in belongs. systemd reads drop-ins in alphabetical order, and `override.conf` may set `ExecStart`
 /// too.

@@ -42,7 +42,9 @@ pub(super) async fn add_to(report: &mut Report, admin: &Admin) {
         && let Some(other) = admin.describe_cluster().await.ok().map(|it| it.cluster_id).filter(|other| other != own)
     {
         let seen = format!("the node belongs to cluster {own}, but the bootstrap servers to cluster {other}");
-        return report.add_all(Effect::Blocks, "other-cluster", [seen]);
+        return report
+            .add(Effect::Blocks, "other-cluster", seen)
+            .remedy("specify brokers of this node's cluster with -b", "");
     }
     if report.findings.iter().any(|finding| finding.check == "health") {
         return;

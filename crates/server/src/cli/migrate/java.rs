@@ -19,7 +19,7 @@ const OF_SECURITY: [&str; 7] = [
     "sun.security.",
 ];
 /// Those of them that do not, or that only restrict what Ottla lacks.
-const HARMLESS: [&str; 5] = [".debug", ".egd", ".ephemeralDHKeySize", "Renegotiation", ".jgss.native"];
+const HARMLESS: [&str; 6] = ["StorePassword", ".debug", ".egd", ".ephemeralDHKeySize", "Renegotiation", ".jgss.native"];
 
 /// Adds the options that the JVM takes from its environment, in the order of their precedence.
 pub(super) fn with_those_of_environment(options: Vec<String>, environment: &BTreeMap<String, String>) -> Vec<String> {

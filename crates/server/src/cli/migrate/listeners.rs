@@ -165,7 +165,7 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
         has_sasl(listener.protocol) && mechanisms.is_some_and(|names| names.contains("SCRAM"))
     };
     if config.listeners.iter().any(has_scram) {
-        let seen = "Ottla accepts valid SCRAM passwords from librdkafka before 2.6, which Kafka 4 rejects";
+        let seen = "Ottla accepts valid SCRAM passwords from librdkafka before 2.6.1, which Kafka 4 rejects";
         report.add(Effect::Changes, "scram", seen);
     }
     if let Some(process) = service.process.as_ref().filter(|process| process.java_options.is_some()) {

@@ -15,8 +15,10 @@ use crate::serve::ServerArgs;
 use crate::serve::preflight::{self, Startup};
 use crate::{formatting, properties_file};
 
-/// The checks whose findings make `ottla server` exit, or keep a log unusable.
-pub(super) const STARTUP: [&str; 4] = ["startup", "directory", "feature", "dynamic-property"];
+/// The checks whose findings make `ottla server` exit.
+pub(super) const STARTUP: [&str; 3] = ["startup", "feature", "dynamic-property"];
+/// The check of directories and logs that the node cannot use.
+pub(super) const DIRECTORY: &str = "directory";
 /// The check of listeners that cannot use their dynamic properties.
 pub(super) const LISTENER: &str = "dynamic-listener";
 
@@ -84,9 +86,17 @@ fn describe(service: &Service, config: &BrokerConfig, report: &mut Report) {
 
 fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
     let Startup { config, warnings, logged, offline, node } = startup;
-    report.add_all(Effect::Blocks, "startup", &node.errors);
+    for error in &node.errors {
+        let finding = report.add(Effect::Blocks, "startup", error);
+        if let Some((user, _)) = service.account_names().filter(|_| error.contains(&denied())) {
+            finding.remedy(format!("give the user {user} access to that file"), "");
+        }
+    }
+    if !node.errors.is_empty() {
+        check_store_types(config, report);
+    }
     for cause in offline {
-        let finding = report.add(Effect::Blocks, "directory", format!("the node cannot use {cause}"));
+        let finding = report.add(Effect::Blocks, DIRECTORY, format!("the node cannot use {cause}"));
         if let Some((user, group)) = service.account_names().filter(|_| cause.contains(&denied())) {
             let dirs: Vec<String> = formatting::directories(config).iter().map(|dir| quoted(&absolute(dir))).collect();
             finding.run(format!("chown -R -H {user}:{group} {}", dirs.join(" ")));
@@ -96,17 +106,14 @@ fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
     cluster::report_conflicts(&node.conflicts, config, report);
     for (listener, cause) in node.unusable.iter().filter(|_| node.conflicts.is_empty()) {
         let seen = format!("listener {listener} cannot use its dynamic properties: {cause}");
-        let prefix = format!("listener.name.{}.", listener.to_ascii_lowercase());
-        let stored = node.metadata.iter().filter_map(|it| it.image.configs.broker(Some(config.node_id)));
-        let names = stored.flat_map(|values| values.keys()).filter(|name| name.starts_with(&prefix));
-        let names = names.map(String::as_str).collect::<Vec<_>>().join(",");
-        let command = format!("{} --delete-config {}", cluster::alter_node(config), quoted(&names));
-        report
-            .add(Effect::Blocks, LISTENER, seen)
-            .remedy("correct their files, or use the properties file again with", command);
+        // Deleting the properties is no remedy, because the values of the file could admit more clients.
+        let property = format!("listener.name.{}.PROPERTY=[VALUE]", listener.to_ascii_lowercase());
+        let command = format!("{} --add-config {}", cluster::alter_node(config), quoted(&property));
+        report.add(Effect::Blocks, LISTENER, seen).remedy("correct their files, or store valid values with", command);
     }
     check_ports(service, &node.ports_in_use, report);
-    report.add_all(Effect::Changes, "configuration", warnings.iter().map(ToString::to_string).chain(logged.clone()));
+    let warnings = warnings.iter().filter(|warning| is_a_change(&warning.code));
+    report.add_all(Effect::Changes, "configuration", warnings.map(ToString::to_string).chain(logged.clone()));
     if let Some(options) = service.java_options() {
         java::check(options, config, report);
         check_sources(service, report);
@@ -120,6 +127,32 @@ fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
     if config.settings.iter().any(|(_, setting)| setting.value.ends_with("EnvVarConfigProvider")) {
         let subject = "whether the unit, and not a start script, sets the variables that the config provider reads";
         report.not_checked.push(subject.to_owned());
+    }
+}
+
+/// Whether a warning with this code describes something that Kafka does differently.
+pub(super) fn is_a_change(code: &str) -> bool {
+    code != "replication_factor_too_high"
+}
+
+/// Ottla recognizes a store by its content, so a declared type only explains why it could not be read.
+fn check_store_types(config: &BrokerConfig, report: &mut Report) {
+    let types =
+        config.settings.iter().filter(|(name, _)| name.ends_with("keystore.type") || name.ends_with("truststore.type"));
+    for (name, kind) in types.map(|(name, setting)| (name, setting.value.trim().to_ascii_uppercase())) {
+        if !["JKS", "PKCS12", "PEM", ""].contains(&&*kind) {
+            let command = format!(
+                "keytool -importkeystore -srcstoretype {} -srckeystore STORE -deststoretype PKCS12 -destkeystore NEW_STORE",
+                quoted(&kind)
+            );
+            report
+                .add(
+                    Effect::Blocks,
+                    "store-type",
+                    format!("`{name}` is {kind}, but Ottla reads only JKS, PKCS12 and PEM"),
+                )
+                .remedy("set the type PKCS12 and the location of a converted store", command);
+        }
     }
 }
 

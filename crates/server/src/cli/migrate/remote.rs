@@ -174,13 +174,14 @@ fn check_broker(id: i32, properties: &[Property], cluster: &Cluster, report: &mu
     }
     settings.mark_resolved();
     let named = |text: &String| format!("broker {id}: {}", text.replace(&format!("{}: ", Origin::Flag), ""));
-    match BrokerConfig::from_settings(&settings) {
+    match BrokerConfig::diagnose(&settings) {
         Err(error) => {
             report.add_all(Effect::Blocks, "startup", error.problems.iter().map(named));
             report.not_checked.push(format!("the dynamic properties of broker {id}, until its file is valid"));
         }
         Ok((config, warnings)) => {
-            report.add_all(Effect::Changes, "configuration", warnings.iter().map(named));
+            let warnings = warnings.iter().filter(|(code, ..)| super::node::is_a_change(code));
+            report.add_all(Effect::Changes, "configuration", warnings.map(|(.., message)| named(message)));
             cluster::report_conflicts(&migration::conflicts(&config, &cluster.image), &config, report);
             listeners::check_properties(&config, &config.settings, report);
             cluster.check(&config, report);
