@@ -214,7 +214,7 @@ fn a_client_certificate_that_the_peers_reject_blocks() {
         Report::of(&server, &[]).assert_passes();
         append(&server, &format!("ssl.keystore.location={other}\nssl.truststore.location={}", both.display()));
         assert_eq!(Report::of(&server, &[]).find("peer", &server.address().to_string())["effect"], "blocks");
-        append(&server, "ssl.keystore.type=PKCS11\nssl.keystore.location=NONE");
+        append(&server, "ssl.keystore.type=PKCS11");
         assert_eq!(Report::of(&server, &[]).find("store-type", "PKCS11")["effect"], "blocks");
     });
 }

@@ -173,7 +173,10 @@ pub(super) fn check(service: &Service, config: &BrokerConfig, image: &MetadataIm
         for file in files.iter().filter(|file| changed_ms(file).is_ok_and(|ms| ms > process.started_ms + JVM_START_MS))
         {
             let seen = format!("{file} has changed since Kafka started, and Ottla would use its current content");
-            report.add(Effect::Changes, "changed-file", seen);
+            report
+                .add(Effect::Changes, "changed-file", seen)
+                .remedy("restart Kafka with it first, and check again", "");
+            report.not_checked.push(format!("whether other nodes trust and authorize what has changed in {file}"));
         }
     }
 }

@@ -92,9 +92,7 @@ fn check_for_ottla(service: &Service, startup: &Startup, report: &mut Report) {
             finding.remedy(format!("give the user {user} access to that file"), "");
         }
     }
-    if !node.errors.is_empty() {
-        check_store_types(config, report);
-    }
+    check_store_types(config, !node.errors.is_empty(), report);
     for cause in offline {
         let finding = report.add(Effect::Blocks, DIRECTORY, format!("the node cannot use {cause}"));
         if let Some((user, group)) = service.account_names().filter(|_| cause.contains(&denied())) {
@@ -135,12 +133,20 @@ pub(super) fn is_a_change(code: &str) -> bool {
     code != "replication_factor_too_high"
 }
 
-/// Ottla recognizes a store by its content, so a declared type only explains why it could not be read.
-fn check_store_types(config: &BrokerConfig, report: &mut Report) {
+/// Ottla recognizes a store by its content, so the declared type of a file matters only if startup fails.
+fn check_store_types(config: &BrokerConfig, fails: bool, report: &mut Report) {
     let types =
         config.settings.iter().filter(|(name, _)| name.ends_with("keystore.type") || name.ends_with("truststore.type"));
     for (name, kind) in types.map(|(name, setting)| (name, setting.value.trim().to_ascii_uppercase())) {
-        if !["JKS", "PKCS12", "PEM", ""].contains(&&*kind) {
+        if kind == "PKCS11" {
+            report
+                .add(
+                    Effect::Blocks,
+                    "store-type",
+                    format!("`{name}` is PKCS11, but Ottla reads stores only from files"),
+                )
+                .remedy("use a store of the type PKCS12", "");
+        } else if fails && !["JKS", "PKCS12", "PEM", ""].contains(&&*kind) {
             let command = format!(
                 "keytool -importkeystore -srcstoretype {} -srckeystore STORE -deststoretype PKCS12 -destkeystore NEW_STORE",
                 quoted(&kind)
