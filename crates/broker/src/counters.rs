@@ -30,9 +30,9 @@ pub struct Counters {
     pub replication_bytes_out: Counter,
     /// Records that producers wrote.
     pub messages_in: Counter,
-    /// Appends of producers that failed, except with errors that Kafka does not count, such as a new leader.
+    /// Produce requests with an error.
     pub failed_produce_requests: Counter,
-    /// Reads of fetches that found damaged records.
+    /// Fetch requests that were refused as a whole, and reads that found damaged records.
     pub failed_fetch_requests: Counter,
     /// Open connections, a gauge.
     pub connections: Counter,

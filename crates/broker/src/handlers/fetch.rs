@@ -234,7 +234,7 @@ fn answer(
         count_bytes(cx, topic, partition.index, data, reader);
         if let Some(code) = data.error() {
             let code = replica().map_or(code, |replica| {
-                // As in Kafka, errors that are part of normal operation, such as a new leader, are not failures.
+                // Errors that are part of normal operation, such as a new leader, are not failures.
                 if code == ErrorCode::CorruptMessage {
                     cx.server.counters.failed_fetch_requests.add(1);
                     replica.accesses.failed_reads.add(1);

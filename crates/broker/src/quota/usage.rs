@@ -23,7 +23,7 @@ pub struct QuotaUsage {
     pub(crate) client_id: String,
     /// Bytes per second, or percent of a thread.
     pub(crate) rate: f64,
-    /// Average throttle time of the throttled requests; NaN if there were none.
+    /// Average throttle time of the throttled requests; NaN if no request was throttled.
     pub(crate) throttle_ms: f64,
 }
 

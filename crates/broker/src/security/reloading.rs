@@ -17,7 +17,7 @@ pub(super) type Built<T> = (T, Option<String>);
 /// A value that is built from inputs of type `I`.
 #[derive(Debug)]
 pub(super) struct Reloading<I, T> {
-    /// The inputs of the last attempt; an error if there were none.
+    /// The inputs of the last attempt, or why they were unavailable.
     inputs: Result<I, String>,
     pub(super) value: Option<Arc<T>>,
     /// Why `value` is missing, or does not match the inputs.
