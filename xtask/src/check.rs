@@ -25,6 +25,7 @@ const TYPED_PYTHON: &[&str] = &[
     "bench/rust_client.py",
     "bench/scaling.py",
     "bench/sql_scan.py",
+    "bench/views",
     "compat/certificates",
     "compat/containers/compose_tests.py",
     "compat/containers/engine.py",
