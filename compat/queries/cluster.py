@@ -78,29 +78,45 @@ class SqlServer:
         body = {"ksql": statements, "streamsProperties": properties or {}, "commandSequenceNumber": after}
         return self.post("/ksql", body)[-1]
 
-    def pull(self, query: str) -> list[list[Any]]:
-        parts = self.post("/query", {"ksql": query})
+    def query(self, query: str, properties: Mapping[str, object] | None = None) -> list[Any]:
+        """Returns the objects of the response: the header, rows and warnings."""
+        parts: list[Any] = self.post("/query?warnings=true", {"ksql": query, "streamsProperties": properties or {}})
         if errors := [part for part in parts if "errorMessage" in part]:
             raise RequestError(500, f"{query} failed: {errors[0]}")
-        return [part["row"]["columns"] for part in parts if "row" in part]
+        return parts
+
+    def pull(self, query: str) -> list[list[Any]]:
+        return [part["row"]["columns"] for part in self.query(query) if "row" in part]
 
 
 class Cluster:
     def __init__(self, binary: Path, directory: Path, setup: Setup, cleanup: ExitStack) -> None:
         self.node = Node(binary, directory, cleanup, NODE_PROPERTIES)
         self.broker = Broker(self.node.address)
+        self.binary, self.directory, self.setup, self.cleanup = binary, directory, setup, cleanup
         self.servers: list[SqlServer] = []
-        for number in range(1, setup.servers + 1):
-            server = SqlServer(binary, directory / f"sql-{number}", self.node, setup.state_on_disk)
-            cleanup.callback(server.end)
-            server.wait_until_ready()
-            self.servers.append(server)
+        # The servers that have left the cluster.
+        self.former_servers: list[SqlServer] = []
+        for _ in range(setup.servers):
+            self.add_server()
+
+    def add_server(self) -> None:
+        path = self.directory / f"sql-{len(self.servers) + len(self.former_servers) + 1}"
+        server = SqlServer(self.binary, path, self.node, self.setup.state_on_disk)
+        self.cleanup.callback(server.end)
+        server.wait_until_ready()
+        self.servers.append(server)
+
+    def remove_server(self, how: signal.Signals) -> None:
+        self.require_running()
+        self.former_servers.append(self.servers.pop())
+        self.former_servers[-1].end(how)
 
     def processes(self) -> list[Process]:
         return [self.node.process, *(server.process for server in self.servers)]
 
     def require_no_panic(self) -> None:
-        for process in self.processes():
+        for process in self.processes() + [server.process for server in self.former_servers]:
             if panic := re.search(r"panicked.*\n.*", process.log.read_text(errors="replace")):
                 raise ChildProcessError(f"{process.log.stem} {panic[0]}")
 
@@ -109,13 +125,13 @@ class Cluster:
             if process.child.poll() is not None:
                 raise process.failure()
 
-    def disrupt(self, disruption: Disruption) -> None:
+    def disrupt(self, disruption: Disruption, index: int = 0) -> None:
         if disruption == Disruption.NONE:
             return
         self.require_running()
         if disruption == Disruption.EXPIRE_AND_DELETE:
             self.broker.wait_for_retention_check()
-        server = self.servers[0]
+        server = self.servers[index]
         server.end(signal.SIGKILL if disruption in (Disruption.KILL, Disruption.KILL_AND_DELETE) else signal.SIGTERM)
         if disruption in (Disruption.KILL_AND_DELETE, Disruption.EXPIRE_AND_DELETE) and server.state.exists():
             shutil.rmtree(server.state)

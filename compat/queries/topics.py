@@ -37,14 +37,14 @@ class Broker:
         """Empty if the topic does not exist yet."""
         return [(topic, number) for number in self.admin.list_topics(topic, TIMEOUT_S).topics[topic].partitions]
 
-    def offsets(self, partitions: Iterable[Partition], spec: OffsetSpec) -> dict[Partition, int]:
+    def offsets(self, partitions: Iterable[Partition], spec: OffsetSpec, **options: Any) -> dict[Partition, int]:
         """Retries, because a new partition appears in the metadata before its leader has opened the log."""
         request = {TopicPartition(*partition): spec for partition in partitions}
         offsets: dict[Partition, int] = {}
 
         def has_leaders() -> bool:
             try:
-                for tp, future in self.admin.list_offsets(request).items():
+                for tp, future in self.admin.list_offsets(request, **options).items():
                     offsets[tp.topic, tp.partition] = future.result().offset
             except KafkaException as error:
                 if error.args[0].code() in NO_LEADER_YET:

@@ -243,8 +243,10 @@ pub(crate) fn verb(args: &[String]) -> Result<()> {
     if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == pipelines::NAME) {
         return pipelines::verb(rest);
     }
-    if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == queries::NAME) {
-        return queries::verb(rest);
+    for generator in &queries::GENERATORS {
+        if let Some((_, rest)) = args.split_first().filter(|(name, _)| *name == generator.name) {
+            return generator.verb(rest);
+        }
     }
     if let Some(outcome) = deep_tests::verb(args) {
         return outcome;

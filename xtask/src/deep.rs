@@ -128,10 +128,12 @@ impl Deep {
             let name = format!("{}: seeds {seeds}", pipelines::NAME);
             self.part_of_release(&name, |count| Pipelines::install()?.run(count, Build::Release, &[seeds]));
         }
-        self.part("queries: unit tests", queries::unit_tests);
-        for seeds in queries::DEEP_SEEDS {
-            let name = format!("{}: seeds {seeds}", queries::NAME);
-            self.part_of_release(&name, |count| queries::run(count, Build::Release, &[seeds]));
+        for generator in &queries::GENERATORS {
+            self.part(&format!("{}: unit tests", generator.name), |count| generator.unit_tests(count));
+            for &seeds in generator.deep_seeds {
+                let name = format!("{}: seeds {seeds}", generator.name);
+                self.part_of_release(&name, |count| generator.run(count, Build::Release, &[seeds]));
+            }
         }
         for options in compat::parts::all(prepared) {
             self.part_of_release(&options.title(), |count| {

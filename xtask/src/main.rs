@@ -141,6 +141,8 @@ cargo xtask VERB
                       generated database histories through change data capture into the JDBC, Iceberg and ClickHouse sinks
   compat queries [SEED|FIRST-LAST]... [--help]
                       generated pipelines of persistent SQL queries, compared with batch queries in DuckDB
+  compat views [SEED|FIRST-LAST]... [--help]
+                      generated materialized views and ad hoc queries, compared with DuckDB
   semver              public items of the crates, compared with those of the last release
   macos [ARGS...]     type-checks the binary for aarch64-apple-darwin; ARGS are passed to `cargo check`
   advisories          checks the dependencies against the RustSec database; requires cargo-deny and network access

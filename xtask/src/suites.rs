@@ -144,7 +144,9 @@ fn all_steps(total: &mut Count) {
     if let Some(pipelines) = pipelines {
         step(total, pipelines::NAME, |count| pipelines.quick(count));
     }
-    step(total, queries::NAME, queries::quick);
+    for generator in &queries::GENERATORS {
+        step(total, generator.name, |count| generator.quick(count));
+    }
 }
 
 fn in_parallel(
