@@ -33,6 +33,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod any_error;
+#[doc(hidden)]
+pub mod batch;
 mod builder;
 mod config;
 mod driver;

@@ -1,5 +1,6 @@
 //! [`Task`]: the processors and stores of one partition. Pure: records and time in, records out.
 
+mod batch;
 mod event_time;
 mod queue;
 
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::batch::BatchProcessor;
 use crate::config::{ErrorAction, ErrorContext, TaskConfig};
 use crate::error::{ProcessingError, StreamsError, TopologyError, forbids_skipping};
 use crate::event_time::{EventTime, UNLIMITED};
@@ -33,6 +35,8 @@ pub struct Task {
     inputs: Inputs,
     /// See [`Topology::retry_deserialization`].
     is_transient: Option<fn(&BoxError) -> bool>,
+    /// Runs in place of the nodes.
+    batch: Option<Box<dyn BatchProcessor>>,
 }
 
 struct TaskSource {
@@ -136,7 +140,8 @@ impl Task {
             time: EventTime::default(),
             has_resumed: false,
         };
-        Ok(Self { state, sources, inputs: Inputs::default(), is_transient: topology.is_transient })
+        let batch = members.iter().find_map(|member| topology.batches.get(member)).map(|supplier| supplier());
+        Ok(Self { state, sources, inputs: Inputs::default(), is_transient: topology.is_transient, batch })
     }
 
     /// Calls the processors' `init`, once the stores are restored.
@@ -162,7 +167,7 @@ impl Task {
             let (task, node) = (self.state.id, self.state.node_name(index).to_owned());
             started.map_err(|cause| StreamsError::Start { task, node, cause })?;
         }
-        Ok(())
+        self.with_batch(|processor, context| processor.start(context))
     }
 
     /// The number of the task.
@@ -247,6 +252,11 @@ impl Task {
         let (node, state) = (source.node, &mut self.state);
         state.wall_clock_ms = wall_clock_ms;
         state.current.begin(record);
+        if self.batch.is_some() {
+            let outcome = self.process_batch(number, record);
+            self.state.current.release();
+            return outcome;
+        }
         let before_ms = input.time_ms;
         let outcome = source.source.read(record, before_ms, &mut |read| {
             if read.timestamp_ms < 0 {
@@ -359,7 +369,8 @@ impl Task {
     /// Size of the updates that tables hold back.
     #[must_use]
     pub fn cached_bytes(&self) -> usize {
-        self.state.stores.iter().filter_map(|store| store.cache.as_ref()).map(RecordCache::bytes).sum()
+        let caches = self.state.stores.iter().filter_map(|store| store.cache.as_ref()).map(RecordCache::bytes);
+        caches.chain(self.batch.as_ref().map(|processor| processor.buffered_bytes())).sum()
     }
 
     /// Bytes of the state that has no other place than memory.
@@ -378,6 +389,10 @@ impl Task {
     /// # Errors
     /// When the task has to fail.
     pub fn flush_caches(&mut self) -> Result<(), StreamsError> {
+        self.with_batch(|processor, context| {
+            context.0.unsent.flushes(processor.buffered_bytes());
+            processor.flush(context)
+        })?;
         self.state.flush_caches().map_err(|cause| self.failed(cause))
     }
 

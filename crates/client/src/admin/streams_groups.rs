@@ -60,6 +60,9 @@ pub struct StreamsMemberDescription {
     pub assignment: StreamsAssignment,
     /// Its tasks once the group has the target assignment.
     pub target: StreamsAssignment,
+    /// Its `client.tag.*` properties, without the prefix.
+    #[doc(hidden)]
+    pub client_tags: Vec<(String, String)>,
 }
 
 /// The tasks of a member.
@@ -132,6 +135,7 @@ fn member(m: &r::Member<'_>) -> StreamsMemberDescription {
         is_classic: m.is_classic,
         assignment: assignment(&m.assignment),
         target: assignment(&m.target_assignment),
+        client_tags: m.client_tags.iter().map(|tag| (tag.key.to_owned(), tag.value.to_owned())).collect(),
     }
 }
 

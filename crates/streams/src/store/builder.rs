@@ -158,6 +158,10 @@ pub(crate) enum StoreKind {
     TimeOrdered,
     /// Records of a stream that wait for rows of a table.
     GracePeriod,
+    /// The entries of a batch processor.
+    Batch {
+        needs_watermark: bool,
+    },
 }
 
 impl StoreKind {
@@ -171,7 +175,7 @@ impl StoreKind {
             Self::Versioned { retention_ms }
             | Self::Window { retention_ms, .. }
             | Self::Session { retention_ms, .. } => retention_ms,
-            Self::KeyValue { .. } | Self::JoinBuffer | Self::TimeOrdered | Self::GracePeriod => 0,
+            Self::KeyValue { .. } | Self::JoinBuffer | Self::TimeOrdered | Self::GracePeriod | Self::Batch { .. } => 0,
         }
     }
 }

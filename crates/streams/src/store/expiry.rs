@@ -33,7 +33,13 @@ impl StoreKind {
     }
 
     pub(crate) fn follows_watermark(self) -> bool {
-        self.has_windows() || matches!(self, Self::JoinBuffer | Self::TimeOrdered)
+        self.has_windows()
+            || matches!(self, Self::JoinBuffer | Self::TimeOrdered | Self::Batch { needs_watermark: true })
+    }
+
+    /// Whether the store's processor can emit records for times that its input has already passed.
+    pub(crate) fn delays_output(self) -> bool {
+        matches!(self, Self::JoinBuffer | Self::Batch { needs_watermark: true })
     }
 }
 

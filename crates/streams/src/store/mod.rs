@@ -427,7 +427,7 @@ impl StateStore {
         let (value, timestamp_ms) = (record.value.clone(), record.timestamp_ms);
         match self.spec.kind {
             StoreKind::KeyValue { .. } => self.restore_key_value(key.clone(), value, timestamp_ms),
-            StoreKind::JoinBuffer => self.bytes.put(key.clone(), value),
+            StoreKind::JoinBuffer | StoreKind::Batch { .. } => self.bytes.put(key.clone(), value),
             StoreKind::GracePeriod => self.restore_waiting(key.clone(), value),
             StoreKind::Versioned { .. } => self.put_version(key, value, timestamp_ms).map(drop),
             StoreKind::Window { .. } => self.restore_window(key, value, timestamp_ms),

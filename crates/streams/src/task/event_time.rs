@@ -81,6 +81,9 @@ impl Task {
     /// Passes the watermark through the nodes, each of which emits at most one batch of results.
     pub(crate) fn advance(&mut self, wall_clock_ms: i64) -> Result<(), StreamsError> {
         self.state.wall_clock_ms = wall_clock_ms;
+        if self.batch.is_some() {
+            return self.advance_batch();
+        }
         self.state.advance().map_err(|cause| self.failed(cause))
     }
 

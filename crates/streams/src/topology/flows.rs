@@ -34,8 +34,9 @@ impl Topology {
     #[doc(hidden)]
     #[must_use]
     pub fn flows(&self, application_id: &str) -> Vec<Flow> {
-        let outer_joins = self.users(|kind| kind == StoreKind::JoinBuffer);
-        let flows = self.nodes.iter().enumerate().filter_map(|(index, node)| {
+        let outer_joins = self.users(StoreKind::delays_output);
+        let nodes = self.nodes.iter().enumerate().filter(|(index, _)| !self.timeless_sinks.contains(index));
+        let flows = nodes.filter_map(|(index, node)| {
             let NodeKind::Sink { topic: Some(topic), .. } = &node.kind else { return None };
             let path = self.with_ancestors([index].into());
             Some(Flow {
@@ -59,7 +60,7 @@ impl Topology {
     /// The inputs of each sub-topology that has windows.
     pub(crate) fn window_inputs(&self, application_id: &str) -> BTreeMap<i32, WindowInputs> {
         let windowed = self.users(StoreKind::follows_watermark);
-        let outer_joins = self.users(|kind| kind == StoreKind::JoinBuffer);
+        let outer_joins = self.users(StoreKind::delays_output);
         let finals = self.users(StoreKind::has_final_results);
         let inputs = self.groups().into_iter().filter(|group| !group.is_global).filter_map(|group| {
             let path = self.with_ancestors(&BTreeSet::from_iter(group.nodes) & &windowed);

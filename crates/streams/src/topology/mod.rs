@@ -80,6 +80,10 @@ pub struct Topology {
     pub(crate) emits_all_closed: bool,
     /// See [`Self::retry_deserialization`].
     pub(crate) is_transient: Option<fn(&crate::BoxError) -> bool>,
+    /// The processor nodes that stand for a batch processor.
+    pub(crate) batches: BTreeMap<usize, crate::batch::BatchSupplier>,
+    /// The sink nodes for whose records no watermark waits.
+    pub(crate) timeless_sinks: BTreeSet<usize>,
 }
 
 impl std::fmt::Debug for Topology {

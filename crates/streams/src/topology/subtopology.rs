@@ -166,7 +166,11 @@ fn changelog_config(kind: StoreKind, given: BTreeMap<String, String>) -> BTreeMa
             set("cleanup.policy", "compact");
             set("min.compaction.lag.ms", &retention);
         }
-        StoreKind::KeyValue { .. } | StoreKind::JoinBuffer | StoreKind::TimeOrdered | StoreKind::GracePeriod => {
+        StoreKind::KeyValue { .. }
+        | StoreKind::JoinBuffer
+        | StoreKind::TimeOrdered
+        | StoreKind::GracePeriod
+        | StoreKind::Batch { .. } => {
             set("cleanup.policy", "compact");
         }
     }
