@@ -4,6 +4,7 @@
 //! of `CREATE TYPE` are replaced by what they mean.
 
 mod expression;
+pub(crate) mod relational;
 mod standard;
 
 use std::collections::BTreeMap;
@@ -338,6 +339,7 @@ pub enum Assertion {
 
 /// A `SELECT`. For `SELECT DISTINCT`, `ORDER BY` and `OFFSET`, see [`Parsed::text`]. Of a statement with
 /// subqueries in `FROM`, this is the innermost one. Without `FROM`, the source has a name that no stream can have.
+/// The same holds for the query of a materialized view, and for others that these fields cannot represent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Query {
     /// What is selected.
@@ -388,7 +390,7 @@ impl PullClauses {
 }
 
 /// The direction of an `ORDER BY` expression.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct SortOrder {
     pub(crate) is_descending: bool,
     pub(crate) nulls_first: bool,

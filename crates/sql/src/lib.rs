@@ -15,6 +15,7 @@
 //! * [`parser`] reads statements, [`mod@print`] writes them.
 //! * [`functions`] says what a function is, and has those in the box.
 //! * [`registry`] finds the schema registry of the server.
+//! * `relational` plans and runs materialized views, and pull queries with joins or window functions.
 //! * `scan` computes a pull query from the records of a topic.
 //! * [`server`] takes statements over HTTP and runs their queries.
 //! * [`time`] reads and prints timestamps, dates and times.
@@ -39,6 +40,7 @@ mod pattern;
 pub mod planner;
 pub mod print;
 pub mod registry;
+mod relational;
 mod scan;
 pub mod server;
 mod size;

@@ -135,6 +135,11 @@ impl Source {
         self.topic.window.is_some()
     }
 
+    /// Whether it is a materialized view.
+    pub(crate) fn is_view(&self) -> bool {
+        self.is_query_result && self.text.starts_with(crate::ast::relational::CREATE_VIEW)
+    }
+
     /// Why `CREATE OR REPLACE` cannot put another source in the place of this one. New columns at the end of the value
     /// are the only change.
     #[must_use]

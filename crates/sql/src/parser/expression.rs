@@ -8,6 +8,7 @@ use super::literal::unquoted;
 use super::standard::{binary, like_ignoring_case};
 use super::variables::Replacement;
 use super::{ParseError, Parser, Result, words};
+use crate::ast::relational::Marker;
 use crate::ast::{DISTINCT, Expression, Operator, TimeUnit};
 use crate::time::{format_timestamp, iso_date, iso_timestamp, parse_time};
 use crate::types::SqlType;
@@ -157,10 +158,7 @@ impl Parser<'_> {
             self.want("AND")?;
             Expression::Between { value, low, high: Box::new(self.value_expression()?) }
         } else if self.take("IN") {
-            self.want("(")?;
-            let list = self.list(Self::expression)?;
-            self.want(")")?;
-            Expression::In { value, list }
+            self.in_predicate(value)?
         } else {
             let ignores_case = self.is(0, "ILIKE");
             self.advance();
@@ -173,6 +171,16 @@ impl Parser<'_> {
             }
         };
         Ok((if is_negated { Expression::Not(Box::new(predicate)) } else { predicate }, true))
+    }
+
+    /// What stands after `IN`.
+    fn in_predicate(&mut self, value: Box<Expression>) -> Result<Expression> {
+        if self.parts.is_some() && self.is_subquery() {
+            return self.marked_subquery(Marker::In, Some(*value));
+        }
+        self.want("(")?;
+        let list = self.list(Self::expression)?;
+        self.want(")").map(|()| Expression::In { value, list })
     }
 
     /// What stands after `IS`.
@@ -245,7 +253,12 @@ impl Parser<'_> {
         if let Some(value) = self.literal_if()? {
             return Ok(Expression::Literal(value));
         }
-        if self.is(0, "(") && (self.is(1, "SELECT") || self.is(1, "WITH")) {
+        if self.parts.is_some()
+            && let Some(subquery) = self.subquery_operand()?
+        {
+            return Ok(subquery);
+        }
+        if self.is_subquery() {
             return self.scalar_subquery();
         }
         if self.is(0, "(") {
@@ -364,12 +377,16 @@ impl Parser<'_> {
 
     /// What follows the name of a function.
     fn call(&mut self, name: String) -> Result<Expression> {
+        if Marker::is_name(&name) {
+            return Err(self.invalid(format!("{name} is not a function")));
+        }
         if let Some(expression) = self.keyword_call(&name)? {
             return Ok(expression);
         }
         let mut arguments = self.arguments(WITH_UNIT.iter().any(|known| known.eq_ignore_ascii_case(&name)))?;
         self.aggregate_clauses(&name, &mut arguments)?;
-        Ok(Expression::Call { name, arguments })
+        let call = Expression::Call { name, arguments };
+        if self.parts.is_some() { self.over(call) } else { Ok(call) }
     }
 
     /// The arguments of a call. Lambdas are the last.

@@ -12,22 +12,25 @@ mod expression;
 mod lexer;
 mod literal;
 mod query;
+mod relational;
 mod source;
 mod standard;
 mod statement;
 mod subquery;
 mod types;
 mod variables;
+mod window;
 mod words;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 pub use error::{Cause, ParseError};
-pub(crate) use subquery::EXPORT_HINT;
+pub(crate) use relational::{names_views, parse_relational};
 pub(crate) use types::hides_built_in_type;
 pub use words::{Name, is_reserved};
 
+use crate::ast::relational::Parts;
 use crate::ast::{Expression, Parsed, PullClauses, Statement};
 use crate::types::SqlType;
 use lexer::{Kind, Token};
@@ -119,6 +122,11 @@ pub fn parse_expression(text: &str, types: &Types) -> Result<Expression, ParseEr
     if parser.current().kind == Kind::End { Ok(expression) } else { Err(parser.unexpected()) }
 }
 
+/// Reads the text of a type.
+pub(crate) fn parse_type(text: &str) -> Result<SqlType> {
+    Parser::new(text, &Types::new(), &Variables::new())?.sql_type()
+}
+
 type Result<T, E = ParseError> = std::result::Result<T, E>;
 
 struct Parser<'a> {
@@ -145,6 +153,8 @@ struct Parser<'a> {
     common_tables: subquery::CommonTables,
     /// The scalar subqueries of the current query; `None` outside a query.
     scalars: Option<Vec<subquery::Chain>>,
+    /// The subqueries and windows of the current relational query; `None` outside such a query.
+    parts: Option<Parts>,
 }
 
 impl<'a> Parser<'a> {
@@ -168,6 +178,7 @@ impl<'a> Parser<'a> {
             pull_only: None,
             common_tables: subquery::CommonTables::default(),
             scalars: None,
+            parts: None,
         })
     }
 

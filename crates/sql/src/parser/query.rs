@@ -1,7 +1,7 @@
 //! `SELECT`.
 
 use super::lexer::Kind;
-use super::subquery::Chain;
+use super::subquery::{Chain, PULL_OR_VIEW};
 use super::{ParseError, Parser, Result, words};
 use crate::ast::{
     Emit, Expression, Join, JoinKind, NO_SOURCE, Operator, PullClauses, Query, Relation, SelectItem, SortOrder, Window,
@@ -9,7 +9,7 @@ use crate::ast::{
 };
 
 /// Joins with the words before `JOIN`, the longer ones first.
-const JOINS: [(&[&str], JoinKind); 8] = [
+pub(super) const JOINS: [(&[&str], JoinKind); 8] = [
     (&["INNER", "JOIN"], JoinKind::Inner),
     (&["JOIN"], JoinKind::Inner),
     (&["LEFT", "OUTER", "JOIN"], JoinKind::Left),
@@ -58,7 +58,7 @@ impl Parser<'_> {
 
     fn without_pull_clauses(&self, query: Query) -> Result<Query> {
         let Some((start, clause)) = self.pull_only else { return Ok(query) };
-        let cause = format!("{clause} requires a pull query: a SELECT without EMIT, CREATE or INSERT");
+        let cause = format!("{clause} {PULL_OR_VIEW}");
         Err(ParseError::invalid(self.text, start, cause))
     }
 
@@ -136,7 +136,7 @@ impl Parser<'_> {
         is_omitted
     }
 
-    fn offset(&mut self) -> Result<Option<u64>> {
+    pub(super) fn offset(&mut self) -> Result<Option<u64>> {
         if !self.take_pull_only("OFFSET", "OFFSET") {
             return Ok(None);
         }
@@ -146,7 +146,7 @@ impl Parser<'_> {
     }
 
     /// `LIMIT n`, or `FETCH FIRST n ROWS ONLY`.
-    fn limit(&mut self) -> Result<Option<u64>> {
+    pub(super) fn limit(&mut self) -> Result<Option<u64>> {
         if self.is(0, "FETCH") && (self.is(1, "FIRST") || self.is(1, "NEXT")) {
             self.skip(2);
             let count = if self.is_number() { self.count("FETCH")? } else { 1 };
@@ -157,7 +157,7 @@ impl Parser<'_> {
     }
 
     /// What follows `GROUP`.
-    fn grouping(&mut self) -> Result<Vec<Expression>> {
+    pub(super) fn grouping(&mut self) -> Result<Vec<Expression>> {
         if self.is(1, "ALL") && self.take_pull_only("BY", "GROUP BY ALL") {
             self.advance();
             return Ok(vec![Expression::Star]);
@@ -166,7 +166,7 @@ impl Parser<'_> {
             let (position, start) = (parser.position, parser.current().start);
             let key = parser.expression()?;
             if matches!(&key, Expression::Call { name, .. } if ["ROLLUP", "CUBE"].contains(&&*name.to_uppercase())) {
-                return Err(parser.invalid("ROLLUP and CUBE are not supported: run one query for each grouping"));
+                return Err(parser.invalid("ROLLUP and CUBE are not supported: combine the groupings with UNION ALL"));
             }
             if is_condition(&key) && !parser.is_parenthesized(position) {
                 parser.pull_only.get_or_insert((start, "A condition in GROUP BY without parentheses"));
@@ -181,7 +181,7 @@ impl Parser<'_> {
     }
 
     /// An item of the `SELECT` list, and its text if its column gets a generated name.
-    fn labeled_item(&mut self) -> Result<(SelectItem, Option<String>)> {
+    pub(super) fn labeled_item(&mut self) -> Result<(SelectItem, Option<String>)> {
         let start = self.current().start;
         let item = self.select_item()?;
         let is_unnamed = matches!(&item, SelectItem::Single { expression, alias: None }
@@ -225,10 +225,11 @@ impl Parser<'_> {
     }
 
     /// Whether a name comes next that no clause begins with. `others` may stand there instead.
-    fn is_alias(&mut self, others: &[&'static str]) -> bool {
+    pub(super) fn is_alias(&mut self, others: &[&'static str]) -> bool {
         self.expected.extend(others);
         let is_clause =
-            CLAUSES.iter().any(|clause| clause.iter().enumerate().all(|(ahead, word)| self.is(ahead, word)));
+            CLAUSES.iter().any(|clause| clause.iter().enumerate().all(|(ahead, word)| self.is(ahead, word)))
+                || self.is_relational_clause();
         let (token, is_offset) = (self.current(), self.is(0, "OFFSET") && self.peek(1).kind == Kind::Integer);
         match token.kind {
             Kind::Word => !is_clause && !is_offset && !words::is_keyword(self.text_of(token)),

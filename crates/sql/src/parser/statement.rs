@@ -11,9 +11,10 @@ use crate::value::Value;
 type Read = for<'a> fn(&mut Parser<'a>) -> Result<Statement>;
 
 /// The first words of statements, each with what reads the rest.
-pub(super) const STATEMENTS: [(&str, Read); 19] = [
+pub(super) const STATEMENTS: [(&str, Read); 20] = [
     ("SELECT", |parser| parser.query_statement()),
     ("WITH", |parser| parser.query_statement()),
+    ("(", |parser| parser.query_statement()),
     ("CREATE", |parser| parser.create()),
     ("INSERT", |parser| parser.insert()),
     ("DROP", |parser| parser.drop_statement()),
@@ -81,6 +82,11 @@ impl Parser<'_> {
             let if_exists = self.take_all(&["IF", "EXISTS"]);
             return Ok(Statement::DropConnector { if_exists, name: self.name()? });
         }
+        if self.take_all(&["MATERIALIZED", "VIEW"]) {
+            let if_exists = self.take_all(&["IF", "EXISTS"]);
+            let name = self.source_name()?;
+            return Ok(Statement::DropSource { kind: SourceKind::Table, if_exists, name, delete_topic: true });
+        }
         let kind = self.source_kind()?;
         let if_exists = self.take_all(&["IF", "EXISTS"]);
         let name = self.source_name()?;
@@ -105,11 +111,12 @@ impl Parser<'_> {
     }
 
     fn listing(&mut self) -> Result<Statement> {
-        let subjects: [(&[&'static str], Listing); 13] = [
+        let subjects: [(&[&'static str], Listing); 14] = [
             (&["ALL", "TOPICS"], Listing::Topics { all: true }),
             (&["TOPICS"], Listing::Topics { all: false }),
             (&["STREAMS"], Listing::Streams),
             (&["TABLES"], Listing::Tables),
+            (&["MATERIALIZED", "VIEWS"], Listing::Tables),
             (&["QUERIES"], Listing::Queries),
             (&["FUNCTIONS"], Listing::Functions),
             (&["PROPERTIES"], Listing::Properties),

@@ -2,7 +2,7 @@
 //! subquery is a chain of its own.
 
 use super::lexer::{Kind, Token};
-use super::{Parser, Result};
+use super::{Cause, Parser, Result};
 use crate::ast::{Expression, PullClauses, Query, Statement};
 
 /// The maximum length of a chain, and the maximum number of `WITH` queries in scope and of scalar subqueries.
@@ -10,13 +10,10 @@ const MAX_QUERIES: usize = 32;
 /// The maximum of a text's tokens times its references to `WITH` queries, each of which copies a chain.
 const MAX_COPIED_TOKENS: usize = 1_000_000;
 /// What a subquery adds to the depth. It needs more of the stack than an expression.
-const DEPTH: usize = 25;
+pub(super) const DEPTH: usize = 25;
 
-/// What to do about a pull query that needs several sources or several passes.
-pub(crate) const EXPORT_HINT: &str = "DuckDB can run it on an export: ottla sql -o parquet --output-file t.parquet -e \
-    'SELECT * FROM t;'. Flink can read the topics with its Kafka connector";
-/// What to do about a subquery in a push or persistent query.
-const SECOND_STATEMENT: &str = "Create a stream or table from the subquery in a second statement, and join that";
+/// Follows the name of a clause that push and persistent queries lack.
+pub(super) const PULL_OR_VIEW: &str = "requires a pull query (a SELECT without EMIT) or CREATE MATERIALIZED VIEW";
 
 /// The query that reads the topic. Its clauses contain the queries around it.
 pub(super) type Chain = (Query, PullClauses);
@@ -29,10 +26,29 @@ pub(super) struct CommonTables {
 }
 
 impl Parser<'_> {
-    /// A statement that starts with `SELECT` or `WITH`, whose first word has been taken.
+    /// A query whose first token has been taken. It is a relational query only if it cannot be read as a chain.
     pub(super) fn query_statement(&mut self) -> Result<Statement> {
         self.position -= 1;
-        self.whole_query().map(Statement::Query)
+        let (start, depth, is_streaming) = (self.position, self.depth, self.is_streaming());
+        let first = match self.whole_query() {
+            Ok(query) if self.is(0, ";") => return Ok(Statement::Query(query)),
+            Ok(_) => self.expecting(";"),
+            Err(error) => error,
+        };
+        if is_streaming {
+            return Err(first);
+        }
+        (self.position, self.depth, self.clauses) = (start, depth, PullClauses::default());
+        self.replaced.clear();
+        self.expected.clear();
+        let second = match self.relational_query() {
+            Ok(query) if self.is(0, ";") => return Ok(Statement::Query(query)),
+            Ok(_) => self.expecting(";"),
+            Err(error) => error,
+        };
+        // The error of the grammar that read further is more likely to be the cause. A refusal by name always is.
+        let is_refusal = matches!((&first.cause, &second.cause), (Cause::Syntax { .. }, Cause::Invalid(_)));
+        Err(if is_refusal || (second.line, second.column) > (first.line, first.column) { second } else { first })
     }
 
     /// Returns the innermost query, and keeps its clauses.
@@ -48,7 +64,7 @@ impl Parser<'_> {
     /// `(SELECT …)` in an expression.
     pub(super) fn scalar_subquery(&mut self) -> Result<Expression> {
         if self.scalars.is_none() {
-            return Err(self.invalid("A subquery requires a pull query: a SELECT without EMIT, CREATE or INSERT"));
+            return Err(self.invalid(format!("A subquery {PULL_OR_VIEW}")));
         }
         self.take_pull_only("(", "A subquery");
         let mut chain = self.subquery()?;
@@ -123,36 +139,32 @@ impl Parser<'_> {
         Ok((name, Some(chain)))
     }
 
-    /// Explains a syntax error at SQL that other systems support.
+    /// Explains a syntax error at SQL that only relational queries or other systems support.
     pub(super) fn unsupported_hint(&self, expected: &[&str]) -> Option<String> {
         let token = |back: usize| self.tokens.get(self.position.checked_sub(back)?).map(|token| self.text_of(*token));
         let is = |back: usize, word: &str| token(back).is_some_and(|text| text.eq_ignore_ascii_case(word));
         let is_near = |words: &[&str]| words.iter().any(|word| is(0, word) || is(1, word));
-        let (what, streaming_hint) = if is_near(&["OVER", "QUALIFY"]) {
-            (
-                "A window function",
-                "Use GROUP BY with TOPK for the top rows of each group, or join the result of a second statement",
-            )
-        } else if is_near(&["UNION", "INTERSECT", "EXCEPT", "RECURSIVE"]) {
-            (
-                "A query that combines several results",
-                "To merge streams, write each into the same stream with a separate INSERT INTO statement",
-            )
-        } else if is(1, "JOIN") && is(0, "(") {
-            ("A join with a subquery", SECOND_STATEMENT)
-        } else if expected.contains(&"ON") || is(0, ",") && expected.contains(&"JOIN") {
-            ("This kind of join", "Write JOIN source ON a = b")
-        } else if is(1, "(") && is(0, "SELECT") || (is(0, "EXISTS") || is(0, "ALL")) && self.is(1, "(") {
-            ("A subquery with IN, EXISTS, ANY or ALL", SECOND_STATEMENT)
-        } else if is(0, "AT") && self.is(1, "TIME") || is(1, "AT") && is(0, "TIME") {
+        let what = if is(0, "AT") && self.is(1, "TIME") || is(1, "AT") && is(0, "TIME") {
             return Some("Convert time zones with CONVERT_TZ(timestamp, 'UTC', 'Europe/Rome')".to_owned());
+        } else if self.parts.is_some() || !self.is_streaming() {
+            return None;
+        } else if is_near(&["OVER", "QUALIFY"]) {
+            "A window function"
+        } else if is_near(&["UNION"]) {
+            "UNION"
+        } else if is(1, "JOIN") && is(0, "(") {
+            "A join with a subquery"
+        } else if expected.contains(&"ON") || is(0, ",") && expected.contains(&"JOIN") {
+            "A join without ON"
+        } else if is(1, "(") && is(0, "SELECT") || is(0, "EXISTS") && self.is(1, "(") {
+            "A subquery with IN or EXISTS"
         } else {
             return None;
         };
-        Some(format!("{what} is not supported. {}", if self.is_streaming() { streaming_hint } else { EXPORT_HINT }))
+        Some(format!("{what} {PULL_OR_VIEW}"))
     }
 
-    /// Whether the current statement has a push or persistent query, which an export cannot replace.
+    /// Whether the current statement has a push or persistent query.
     fn is_streaming(&self) -> bool {
         let is = |token: &Token, word: &str| self.text_of(*token).eq_ignore_ascii_case(word);
         let (before, after) = self.tokens.split_at(self.position.min(self.tokens.len()));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Operation, QueryPlan};
+use crate::relational::{Described, explain};
 
 impl QueryPlan {
     /// The names of the streams and tables that the query reads.
@@ -18,9 +19,19 @@ impl QueryPlan {
         sources
     }
 
+    /// The operators of a materialized view. `has_watermark` is false with `watermark.enable=false`.
+    pub(crate) fn view_operators(&self, has_watermark: bool) -> Option<Vec<Described>> {
+        let definition = self.materialized_view().ok()??.definition;
+        let names = Vec::from_iter(definition.inputs.into_iter().map(|input| input.name));
+        Some(definition.plan.describe(&names, has_watermark && definition.grace_ms.is_some()))
+    }
+
     /// The steps, from the sink to the sources.
     #[must_use]
     pub fn explain(&self) -> String {
+        if let Some(operators) = self.view_operators(true) {
+            return explain(&operators, true);
+        }
         let (mut text, mut steps) = (String::new(), vec![(0, &*self.steps)]);
         while let Some((depth, step)) = steps.pop() {
             let indent = "\t".repeat(depth);

@@ -66,6 +66,9 @@ impl Planner<'_> {
         if source.is_windowed() {
             return refuse(format!("Cannot insert values into {name}: only a query can produce windowed rows."));
         }
+        if source.is_view() {
+            return refuse(format!("{name} is a materialized view, which only its query can change."));
+        }
         if source.is_read_only {
             return refuse(format!(
                 "Cannot insert values into the {} {name}, which was created with SOURCE.",

@@ -35,7 +35,7 @@ fn is_comparison(operator: Operator) -> bool {
 }
 
 /// The same condition with milliseconds in place of such texts.
-pub(super) fn convert(condition: &Expression) -> Result<Expression, StatementError> {
+pub(crate) fn convert(condition: &Expression) -> Result<Expression, StatementError> {
     let mut problem = None;
     let mut millis = |expression: &Expression| match without_cast(expression) {
         Expression::Literal(Value::String(text)) => {

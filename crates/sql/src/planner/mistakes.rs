@@ -44,6 +44,11 @@ impl Scope for Sources<'_> {
 }
 
 impl Mistakes {
+    /// For a query that does not check its values while it runs.
+    pub(crate) fn without_value_checks() -> Self {
+        Self { is_persistent: true, ..Self::default() }
+    }
+
     /// The warnings for a statement. A scan finds more, because it knows the inferred columns.
     pub(crate) fn of_statement(statement: &Statement, catalog: &Catalog, functions: &Registry) -> Vec<Diagnostic> {
         let (query, properties) = match statement {
@@ -56,7 +61,7 @@ impl Mistakes {
         if let Some(Value::String(pattern)) = properties.and_then(|properties| properties.get("TIMESTAMP_FORMAT")) {
             mistakes.warnings.extend(java_pattern(pattern).map(warning));
         }
-        if let Some(query) = query {
+        if let Some(query) = query.filter(|query| query.relational_text().is_none()) {
             let all = query.select_and_filter().chain(&query.group_by).chain(&query.partition_by).chain(&query.having);
             let is_topic = catalog.source(&query.from.source).is_none();
             let functions = if is_topic { functions.with_rules(Rules::Standard) } else { functions };

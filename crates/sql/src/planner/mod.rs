@@ -37,6 +37,7 @@ mod text;
 mod tools;
 mod upgrade;
 mod version_1;
+mod view;
 mod walk;
 mod with;
 
@@ -46,18 +47,22 @@ use std::sync::Arc;
 use ottla_connect_api::SchemaStore;
 
 pub use insert_values::{Data, NewRow};
+pub(crate) use magic_times::convert as convert_magic_times;
 pub(crate) use mistakes::Mistakes;
 pub(crate) use names::{
     GENERATED, aggregate as aggregate_column, argument as argument_column, table_function as table_function_column,
 };
-pub(crate) use scan::{ScanPlan, ScanQuery, is_plain, with_resolved_times};
+pub(crate) use scan::{
+    ScanPlan, ScanQuery, UNCORRELATED, is_plain, make_unique, with_current_time, with_resolved_times,
+};
 pub use settings::Settings;
 pub(crate) use settings::{FINAL_ACROSS_PARTITIONS, LATEST_DEFAULTS};
 pub(crate) use step::DEFAULT_GRACE;
 pub use step::{Operation, Step};
 pub(crate) use subqueries::with_values;
 pub(crate) use tools::{RowScope, accumulator, aggregate as aggregate_overload};
-pub(crate) use walk::{columns, visit};
+pub(crate) use view::{InferredTopics, VIEW_DEFINITION};
+pub(crate) use walk::{column, columns, rewrite, try_rewrite, visit};
 
 use crate::ast::{Parsed, Query, SourceKind, Statement};
 use crate::catalog::{Catalog, Change, QueryEntry, QueryKind, StatementError, kind_name};
@@ -237,16 +242,25 @@ impl<'a> Planner<'a> {
     /// Plans a statement that changes the catalog or starts a query. `number` is unique for a statement: ids of queries
     /// end with it.
     pub fn plan(&self, parsed: &Parsed, number: u64) -> Result<Plan, StatementError> {
+        self.protect_views(&parsed.statement)?;
+        if let Some((create, query)) = parsed.statement.as_view() {
+            return self.create_view(create, query, number);
+        }
         match &*version_1::statement(&parsed.statement, self.settings) {
             Statement::CreateSource(create) => create::plan(self, create, &parsed.text, number),
             Statement::CreateAs(create) => sink::create_as(self, create, &parsed.text, number),
             Statement::InsertInto { target, properties, query } => {
                 sink::insert_into(self, target, properties, query, number)
             }
-            Statement::Query(_) if crate::parser::has_pull_clauses(&parsed.text) => {
+            Statement::Query(query)
+                if query.relational_text().is_some() || crate::parser::has_pull_clauses(&parsed.text) =>
+            {
                 refuse("DISTINCT, ORDER BY, OFFSET and subqueries cannot be planned as a streaming query.")
             }
             Statement::Query(query) => self.push_query(query, number),
+            Statement::DropSource { if_exists, name, .. } if crate::parser::names_views(&parsed.text) => {
+                self.drop_view(name, *if_exists)
+            }
             Statement::DropSource { kind, if_exists, name, delete_topic } => {
                 self.drop_source(*kind, *if_exists, name, *delete_topic)
             }
@@ -293,6 +307,9 @@ impl<'a> Planner<'a> {
             let hint = self.catalog.alternatives(name, Some(kind));
             return refuse(format!("{capital} {name} does not exist.{hint}"));
         };
+        if source.is_view() {
+            return refuse(format!("{name} is a materialized view: use DROP MATERIALIZED VIEW."));
+        }
         if source.kind != kind {
             let (found, wanted) = (kind_name(source.kind).to_uppercase(), wanted.to_uppercase());
             return refuse(format!("{name} is a {found}: use DROP {found} instead of DROP {wanted}."));

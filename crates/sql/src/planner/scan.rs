@@ -26,7 +26,8 @@ use crate::value::Value;
 const MAX_EXPRESSIONS: usize = 1_000;
 /// The number of columns that an error lists.
 const LISTED_COLUMNS: usize = 50;
-const UNCORRELATED: &str = "Correlated subqueries, which use columns of the enclosing query, are not supported.";
+/// Ends the error of a scalar subquery with an unknown column. The server then plans it as a relational query.
+pub(crate) const UNCORRELATED: &str = "The subquery may be correlated.";
 
 type Result<T> = std::result::Result<T, StatementError>;
 
@@ -85,7 +86,7 @@ pub(crate) fn is_plain(query: &Query, clauses: &PullClauses, functions: &Registr
 }
 
 /// Replaces the functions that read the clock by their values.
-fn with_current_time(expression: &Expression, now_ms: i64) -> Expression {
+pub(crate) fn with_current_time(expression: &Expression, now_ms: i64) -> Expression {
     rewrite(expression, &mut |part| match part {
         Expression::Call { name, arguments } if arguments.is_empty() => {
             let now = format_timestamp(now_ms);
@@ -116,7 +117,7 @@ pub(crate) fn with_resolved_times(filter: &Expression, now_ms: i64) -> Result<Ex
 }
 
 /// Appends its position to a repeated column name, which clients would reject.
-fn make_unique(names: &mut [String]) {
+pub(crate) fn make_unique(names: &mut [String]) {
     let (mut taken, mut seen): (HashSet<String>, _) = (names.iter().cloned().collect(), HashSet::new());
     for (index, name) in names.iter_mut().enumerate() {
         if !seen.insert(name.clone()) {

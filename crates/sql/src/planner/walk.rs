@@ -39,7 +39,7 @@ fn with_children(expression: &Expression, change: &mut dyn FnMut(&Expression) ->
 }
 
 /// Replaces the parts for which `replace` has something else, from the outside in.
-pub(super) fn rewrite(
+pub(crate) fn rewrite(
     expression: &Expression,
     replace: &mut dyn FnMut(&Expression) -> Option<Expression>,
 ) -> Expression {
@@ -47,6 +47,22 @@ pub(super) fn rewrite(
         Some(replaced) => replaced,
         None => with_children(expression, &mut |child| rewrite(child, replace)),
     }
+}
+
+/// As [`rewrite`], but the first error ends it.
+pub(crate) fn try_rewrite<E>(
+    expression: &Expression,
+    replace: &mut dyn FnMut(&Expression) -> Result<Option<Expression>, E>,
+) -> Result<Expression, E> {
+    let mut problem = None;
+    let rewritten = rewrite(expression, &mut |part| match problem {
+        Some(_) => Some(Expression::Star),
+        None => replace(part).unwrap_or_else(|error| {
+            problem = Some(error);
+            Some(Expression::Star)
+        }),
+    });
+    problem.map_or(Ok(rewritten), Err)
 }
 
 /// The direct parts of an expression in their order.
@@ -103,7 +119,7 @@ pub(crate) fn columns(expression: &Expression) -> Vec<(Option<String>, String)> 
 }
 
 /// A column without a source, as steps refer to it.
-pub(super) fn column(name: impl Into<String>) -> Expression {
+pub(crate) fn column(name: impl Into<String>) -> Expression {
     Expression::Column { source: None, name: name.into() }
 }
 

@@ -120,7 +120,7 @@ fn column_name(text: &str) -> String {
 }
 
 fn window(properties: &Properties) -> Result<Option<WindowInfo>, StatementError> {
-    let size = text(properties, "WINDOW_SIZE").map(|text| duration(&text)).transpose()?;
+    let size = text(properties, "WINDOW_SIZE").map(|text| duration("WINDOW_SIZE", &text)).transpose()?;
     let kind = match text(properties, "WINDOW_TYPE").map(|text| text.to_uppercase()).as_deref() {
         None => None,
         Some("SESSION") => Some(WindowType::Session),
@@ -142,9 +142,9 @@ fn window(properties: &Properties) -> Result<Option<WindowInfo>, StatementError>
 }
 
 /// "10 SECONDS".
-fn duration(text: &str) -> Result<Duration, StatementError> {
+pub(super) fn duration(property: &str, text: &str) -> Result<Duration, StatementError> {
     let refused = |cause: String| {
-        StatementError::new(format!("WINDOW_SIZE='{text}' is not a duration, such as '10 SECONDS'. {cause}"))
+        StatementError::new(format!("{property}='{text}' is not a duration, such as '10 SECONDS'. {cause}"))
     };
     let parts: Vec<&str> = text.split_whitespace().collect();
     let [size, unit] = parts.as_slice() else {

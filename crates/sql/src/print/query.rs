@@ -8,6 +8,9 @@ use crate::parser::Name;
 
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(text) = self.relational_text() {
+            return f.write_str(&text.replace("${", "$${"));
+        }
         f.write_str("SELECT")?;
         match self.select.as_slice() {
             [item] => write!(f, " {item}")?,

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{List, Literal, Names, Period, Text, Type};
+use crate::ast::relational::CREATE_VIEW;
 use crate::ast::{
     Assertion, ColumnDefinition, ColumnRole, CreateAs, CreateSource, Description, InsertValues, Listing, Properties,
     QueryChange, SourceKind, Statement,
@@ -94,6 +95,9 @@ fn create_source(f: &mut fmt::Formatter<'_>, verb: &str, create: &CreateSource) 
 fn create_as(f: &mut fmt::Formatter<'_>, create: &CreateAs) -> fmt::Result {
     let CreateAs { kind, or_replace, if_not_exists, name, properties, query } = create;
     let (replace, condition) = (when(*or_replace, "OR REPLACE "), when(*if_not_exists, "IF NOT EXISTS "));
+    if query.relational_text().is_some() {
+        return write!(f, "{CREATE_VIEW}{condition}{}{} AS {query}", Name(name), With(properties));
+    }
     write!(f, "CREATE {replace}{kind} {condition}{}{} AS {query}", Name(name), With(properties))
 }
 

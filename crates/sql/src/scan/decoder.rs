@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_connect_api::SchemaStore;
 use ottla_env::diagnostic::Diagnostic;
 use ottla_streams::Header;
 
@@ -12,7 +13,7 @@ use crate::catalog::{Source, StatementError, WindowType};
 use crate::formats::{FormatError, FormatName, JsonColumns, Layout, Part, ReadError, RowSerde, WindowedKey};
 use crate::planner::ScanPlan;
 use crate::time::{Pattern, Zone};
-use crate::topology::{Additions, Environment, NO_ROW_TIME, row_time, used_fields};
+use crate::topology::{Additions, NO_ROW_TIME, row_time, used_fields};
 use crate::types::{Field, SqlType};
 use crate::value::Value;
 
@@ -89,7 +90,8 @@ impl Decoder {
         plan: &ScanPlan,
         source: &Source,
         inferred: Option<Inferred>,
-        environment: &Environment<'_>,
+        schemas: Option<&Arc<dyn SchemaStore>>,
+        zone: Option<&Zone>,
     ) -> Result<Self, StatementError> {
         let indexes = |expressions: &[&Expression]| {
             let used = used_fields(&plan.input, expressions);
@@ -108,7 +110,7 @@ impl Decoder {
         let (headers_at, used_values) = (columns.len(), used_fields(&columns, &all));
         let time_at = headers_at + source.schema.headers().count();
         let serde = |layout: &Layout| {
-            layout.serde(environment.schemas.clone()).map(|serde| Codec::Serde(Box::new(serde.with_standard_text())))
+            layout.serde(schemas.cloned()).map(|serde| Codec::Serde(Box::new(serde.with_standard_text())))
         };
         let is_topic = inferred.is_some();
         let raw = |layout: &Layout| {
@@ -153,10 +155,10 @@ impl Decoder {
             Codec::Unused
         } else if let Some(reader) = inferred.and_then(|inferred| inferred.reader) {
             warnings.extend(reader.truncation_warning(&used_values));
-            let registry = environment.schemas.clone();
+            let registry = schemas.cloned();
             Codec::Serde(Box::new(RowSerde::resolving(&layout, registry, &reader, &used_values, plan.has_wildcard)?))
         } else if used_values != layout.columns
-            && let Some(partial) = RowSerde::partial(&layout, environment.schemas.clone(), &used_values)?
+            && let Some(partial) = RowSerde::partial(&layout, schemas.cloned(), &used_values)?
         {
             Codec::Serde(Box::new(partial))
         } else {
@@ -171,7 +173,7 @@ impl Decoder {
         let pattern =
             source.timestamp.as_ref().and_then(|column| column.format.as_deref()).map(Pattern::of).transpose();
         let pattern = pattern.map_err(|error| StatementError::new(error.to_string()))?;
-        let zone = environment.functions.time_zone().cloned().unwrap_or_else(Zone::utc);
+        let zone = zone.cloned().unwrap_or_else(Zone::utc);
         let timestamp = indexes(&Vec::from_iter(&time)).pop().map(|index| (index, pattern, zone));
         let (topic, additions) = (source.topic.name.clone(), Additions::new(source));
         Ok(Self {

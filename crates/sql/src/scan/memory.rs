@@ -23,7 +23,7 @@ pub(crate) struct Memory {
     reserve: Reserve,
 }
 
-pub(super) fn weight(row: &[Value]) -> usize {
+pub(crate) fn weight(row: &[Value]) -> usize {
     ROW_OVERHEAD + row.iter().map(value_weight).sum::<usize>()
 }
 
@@ -53,6 +53,12 @@ impl Memory {
             ));
         }
         self.cover(what)
+    }
+
+    /// Replaces the size of the state.
+    pub(crate) fn set_state(&mut self, bytes: usize, what: &str) -> Result<(), String> {
+        self.state = 0;
+        self.grow(bytes, what)
     }
 
     pub(super) fn shrink(&mut self, bytes: usize) {

@@ -16,13 +16,15 @@ mod key_set;
 mod memory;
 mod output;
 mod placement;
+mod reader;
 mod retention;
 mod sample;
 mod stage;
 
 pub(crate) use bounds::Bounds;
 pub(crate) use decoder::Record;
-pub(crate) use memory::{MEMORY_MAX, Memory};
+pub(crate) use memory::{MEMORY_MAX, Memory, weight};
+pub(crate) use reader::{Outcome, ReaderSettings, SourceReader};
 pub(crate) use sample::{Inferred, KEY, ROWKEY, SAMPLE_RECORDS, Sample, VALUE};
 
 use std::collections::VecDeque;
@@ -44,7 +46,6 @@ use crate::types::Field;
 use crate::value::Value;
 use decoder::Decoder;
 use evaluate::Evaluator;
-use memory::weight;
 use placement::Placement;
 use retention::Retention;
 use stage::Stage;
@@ -128,7 +129,13 @@ impl Scan {
             checks,
             skipped: Causes::default(),
             is_topic,
-            decoder: Decoder::new(plan, source, inferred, environment)?,
+            decoder: Decoder::new(
+                plan,
+                source,
+                inferred,
+                environment.schemas.as_ref(),
+                environment.functions.time_zone(),
+            )?,
             fails_on_invalid,
             fails_on_row_time: environment.settings.throws_on_invalid_timestamp(),
             row: vec![Value::Null; plan.input.len()],

@@ -33,7 +33,7 @@ pub(crate) struct Sample {
 #[derive(Debug, Default)]
 pub(crate) struct Inferred {
     /// The fields of the values, if these are JSON objects.
-    pub(super) object: Option<InferredObject>,
+    pub(crate) object: Option<InferredObject>,
     /// The schema of the values, if they have one.
     pub(crate) reader: Option<Arc<ReaderSchema>>,
     /// Columns that `*` omits.

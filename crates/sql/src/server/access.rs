@@ -189,7 +189,13 @@ impl Metastore {
     pub(super) fn topics_of(&self, id: &str) -> (Vec<&str>, Option<&str>) {
         let topic = |name: &String| self.catalog.source(name).map(|source| source.topic.name.as_str());
         let Some(query) = self.catalog.queries().get(id) else { return (Vec::new(), None) };
-        (query.sources.iter().filter_map(topic).collect(), query.sink.as_ref().and_then(topic))
+        // A view can also read topics that the catalog does not have.
+        let of_view = self.queries.get(id).filter(|own| own.plan.is_view()).map(|own| own.plan.read_sources());
+        let read = of_view.map_or_else(
+            || query.sources.iter().filter_map(topic).collect(),
+            |sources| sources.into_iter().map(|source| source.topic.name.as_str()).collect(),
+        );
+        (read, query.sink.as_ref().and_then(topic))
     }
 }
 

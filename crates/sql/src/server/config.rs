@@ -27,9 +27,10 @@ const PORT: u16 = 8088;
 const SERVICE_ID: &str = "ksql.service.id";
 pub(super) const REPLICAS: &str = "ksql.internal.topic.replicas";
 const DEFAULT_REPLICAS: i16 = 3;
+pub(super) const DEFAULT_COMMIT_INTERVAL: &str = "2000";
 /// Defaults of ksqlDB that are not those of Kafka Streams.
 const DEFAULTS: [(&str, &str); 2] = [
-    ("ksql.streams.commit.interval.ms", "2000"),
+    ("ksql.streams.commit.interval.ms", DEFAULT_COMMIT_INTERVAL),
     // `statestore.cache.max.bytes`, the newer name, precedes it.
     ("ksql.streams.cache.max.bytes.buffering", "10000000"),
 ];

@@ -14,12 +14,15 @@ use ottla_env::time;
 use ottla_journal::Journal;
 
 use super::metastore::Metastore;
+use crate::relational::PLAN_VERSION;
 
 /// The time for the coordinator to list the members, or to remove one.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after the coordinator has rejected a member.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(300);
+/// The client tag with the latest plan version of materialized views that a server can run.
+const VIEW_VERSION: &str = "ottla.sql.view.version";
 
 fn group(service: &str) -> String {
     format!("_confluent-ksql-{service}servers")
@@ -27,12 +30,19 @@ fn group(service: &str) -> String {
 
 /// The `HOST:PORT` of each member.
 pub(super) async fn servers(service: &str, admin: &Admin) -> Result<BTreeSet<String>, String> {
-    match time::timeout(TIMEOUT, Box::pin(admin.describe_streams_group(&group(service)))).await {
-        Ok(Ok(group)) => Ok(group.members.into_iter().map(|member| member.process_id).collect()),
-        Ok(Err(error)) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(BTreeSet::new()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("the group coordinator did not respond in time".to_owned()),
-    }
+    Ok(view_versions(service, admin).await?.into_keys().collect())
+}
+
+/// The `HOST:PORT` of each member, with the latest plan version of materialized views that it can run, or 0.
+pub(super) async fn view_versions(service: &str, admin: &Admin) -> Result<BTreeMap<String, u32>, String> {
+    let members = match time::timeout(TIMEOUT, Box::pin(admin.describe_streams_group(&group(service)))).await {
+        Ok(Ok(group)) => group.members,
+        Ok(Err(error)) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
+        Ok(Err(error)) => return Err(error.to_string()),
+        Err(_) => return Err("the group coordinator did not respond in time".to_owned()),
+    };
+    let version = |tags: &[(String, String)]| tags.iter().find(|(name, _)| name == VIEW_VERSION)?.1.parse().ok();
+    Ok(members.into_iter().map(|member| (member.process_id, version(&member.client_tags).unwrap_or(0))).collect())
 }
 
 /// This server's membership of the group.
@@ -95,7 +105,10 @@ fn options(service: &str, host: String, command_topic: String) -> MemberOptions 
         topology: Arc::new(Topology { epoch: 0, subtopologies: vec![commands] }),
         endpoint: None,
         // As in the groups of queries, a crashed server is removed within seconds.
-        client_tags: BTreeMap::from([("ottla.group.reconnect.ms".to_owned(), "2000".to_owned())]),
+        client_tags: BTreeMap::from([
+            ("ottla.group.reconnect.ms".to_owned(), "2000".to_owned()),
+            (VIEW_VERSION.to_owned(), PLAN_VERSION.to_string()),
+        ]),
         max_poll_interval: MAX_POLL_INTERVAL,
         offsets: TaskOffsets::default(),
     }

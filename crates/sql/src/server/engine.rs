@@ -39,7 +39,7 @@ use super::schemas;
 use super::topic_checks::TopicChecks;
 use crate::ast::{InsertValues, Parsed, Statement};
 use crate::functions::Registry;
-use crate::planner::{Planner, Settings, TopicDescription, Topics};
+use crate::planner::{Planner, Settings, TopicDescription, Topics, VIEW_DEFINITION};
 use crate::topology::Environment;
 
 /// Time for the queries to commit when the server stops.
@@ -256,19 +256,17 @@ impl Engine {
         Ok(views.iter().map(|view| (view.name.to_string(), description(view))).collect())
     }
 
-    /// Executes a statement that changes something. Returns its ID, its outcome and any warning. The server goes on
+    /// Executes a statement that changes something. Returns its ID, its outcome and its warnings. The server goes on
     /// when the client leaves: a statement that ends halfway leaves topics behind.
     pub(crate) async fn execute(
         self: &Arc<Self>,
         parsed: &Parsed,
         session: &Session,
         actor: &Actor,
-    ) -> Result<(CommandId, Arc<CommandStatus>, Option<Diagnostic>), Fault> {
-        let needs_registry = self.schemas.is_some() && is_planned(&parsed.statement) && {
-            let (state, settings) = (self.journal.state(), self.settings(session));
-            Planner { catalog: &state.catalog, functions: &self.functions, settings: &settings, topics: None }
-                .needs_registry(parsed)
-        };
+    ) -> Result<(CommandId, Arc<CommandStatus>, Vec<Diagnostic>), Fault> {
+        // A view takes its permit once it has been planned, which needs permits for the topics that it infers.
+        let needs_registry =
+            parsed.statement.as_view().is_none() && self.needs_registry(parsed, &self.settings(session));
         let permit = self.registry_permit(needs_registry).await?;
         let place = Arc::clone(&self.places).acquire_owned().await.map_err(Fault::server)?;
         let (engine, parsed, session, actor) = (Arc::clone(self), parsed.clone(), session.clone(), actor.clone());
@@ -279,12 +277,18 @@ impl Engine {
         executed.await.map_err(Fault::server)?
     }
 
+    fn needs_registry(&self, parsed: &Parsed, settings: &Settings) -> bool {
+        let state = self.journal.state();
+        let planner = Planner { catalog: &state.catalog, functions: &self.functions, settings, topics: None };
+        self.schemas.is_some() && is_planned(&parsed.statement) && planner.needs_registry(parsed)
+    }
+
     async fn execute_here(
-        &self,
+        self: &Arc<Self>,
         parsed: &Parsed,
         session: &Session,
         actor: Actor,
-    ) -> Result<(CommandId, Arc<CommandStatus>, Option<Diagnostic>), Fault> {
+    ) -> Result<(CommandId, Arc<CommandStatus>, Vec<Diagnostic>), Fault> {
         if let Statement::SetProperty { .. } = parsed.statement {
             access::check_server(&actor)?;
         }
@@ -294,8 +298,11 @@ impl Engine {
             .ok_or_else(|| Fault::statement("The statement cannot be executed here"))?;
         let refreshed = time::timeout(CLUSTER_PATIENCE, self.journal.refresh()).await;
         refreshed.map_err(|_| self.silent_cluster())??;
-        let settings = self.settings(session);
         let topics = self.topics().await?;
+        let view = Box::pin(self.define_view(parsed, session, &topics, &actor)).await?;
+        let settings = view.as_ref().map_or_else(|| self.settings(session), |view| view.settings(self));
+        let session = view.as_ref().map_or(session, |view| &view.session);
+        let _permit = self.registry_permit(view.is_some() && self.needs_registry(parsed, &settings)).await?;
         let parsed = self.complete(self.journal.state(), parsed, &settings, &actor).await?;
         let mut warning = new_topic::partitions_warning(&parsed.statement, &topics);
         self.check_count(&parsed.statement, &settings)?;
@@ -305,6 +312,14 @@ impl Engine {
         };
         let mut command =
             Command::new(parsed.text.clone(), session, settings.properties().clone()).with_latest_defaults();
+        // The definition can contain any text, which must not be omitted as if it were a secret.
+        command
+            .original_properties
+            .extend(settings.get(VIEW_DEFINITION).map(|text| (VIEW_DEFINITION.to_owned(), text.to_owned())));
+        let dropped_view = match &parsed.statement {
+            Statement::DropSource { name, .. } => self.journal.state().view_query(name).cloned(),
+            _ => None,
+        };
         let has_select = matches!(parsed.statement, Statement::CreateAs(_) | Statement::InsertInto { .. });
         if (has_select || matches!(parsed.statement, Statement::CreateSource(_)))
             && let Some(query) = self.journal.state().plan_for(&actor, &parsed, &settings, Some(&topics), 0)?.query
@@ -341,10 +356,13 @@ impl Engine {
         let status = self.journal.state().statuses.get(&id).cloned();
         let status = status.ok_or_else(|| Fault::server("the command is missing from the command topic"))?;
         if let Some(topic) = deleted.filter(|_| !status.is_error) {
+            if let Some(query) = dropped_view {
+                warning = Box::pin(self.await_drop(&query)).await;
+            }
             self.delete_topics(&[topic]).await?;
             schemas::delete(registry, &subjects).await?;
         }
-        Ok((id, status, warning))
+        Ok((id, status, view.into_iter().flat_map(|view| view.warnings).chain(warning).collect()))
     }
 
     /// Writes a command if the newest state passes `check`. Omits start offsets that make its record too large.
@@ -409,6 +427,10 @@ impl Engine {
     ) -> Result<Option<String>, Fault> {
         let plan = state.plan_for(actor, parsed, settings, Some(topics), 0)?;
         self.check_topics(&plan, &state.catalog).await?;
+        if let Some(topic) = plan.topic.as_ref().filter(|_| parsed.statement.as_view().is_some()) {
+            Box::pin(self.check_servers_run_views()).await?;
+            Box::pin(self.check_view_topic(&topic.name, topics)).await?;
+        }
         if let Statement::InsertInto { target, .. } = &parsed.statement
             && let Some(sink) = state.catalog.source(target)
         {

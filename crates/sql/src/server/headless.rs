@@ -37,6 +37,11 @@ impl Engine {
                     session.insert(name.clone(), value.clone());
                 }
                 Statement::UnsetProperty(name) => drop(session.remove(name)),
+                statement if statement.as_view().is_some() => {
+                    return Err(Fault::statement(
+                        "A queries file cannot create a materialized view, whose plan is stored in the command topic",
+                    ));
+                }
                 Statement::CreateSource(_)
                 | Statement::CreateAs(_)
                 | Statement::InsertInto { .. }

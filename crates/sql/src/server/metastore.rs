@@ -150,6 +150,11 @@ impl Metastore {
         Ok((message, started))
     }
 
+    /// The query of a materialized view, unless it has been terminated.
+    pub(crate) fn view_query(&self, name: &str) -> Option<&Arc<PersistentQuery>> {
+        self.catalog.writers(name).filter_map(|id| self.queries.get(id)).find(|query| query.plan.is_view())
+    }
+
     /// The ids of the queries that a statement names: one, or all.
     pub(crate) fn queries_of(&self, query: Option<&str>) -> Result<Vec<String>, StatementError> {
         match query {

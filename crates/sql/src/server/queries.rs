@@ -12,7 +12,9 @@ use ottla_connect_api::SchemaStore;
 use ottla_env::error_class::ClassifiedError;
 use ottla_env::{fs, task, time};
 use ottla_registry_client::Registry as RegistryClient;
-use ottla_streams::runtime::{Handlers, KafkaStreams, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse};
+use ottla_streams::runtime::{
+    Handlers, KafkaStreams, ProductionExceptionResponse, RuntimeError, StreamsConfig, Totals, UncaughtExceptionResponse,
+};
 use ottla_streams::{Flow, HandlerResponse, StreamsError, Subtopology, Topology};
 use parking_lot::Mutex;
 
@@ -31,6 +33,7 @@ use super::starts::Starts;
 use super::state::QueryState;
 use super::threads::{Load, ThreadLimits, needs_single_thread};
 use super::upstream::UpstreamCache;
+use super::views;
 use crate::catalog::StatementError;
 use crate::functions::Registry;
 use crate::planner::{QueryPlan, Settings};
@@ -358,7 +361,10 @@ impl Queries {
     /// Refuses a query that could not start.
     pub(crate) fn check(&self, plan: &QueryPlan, settings: &Settings) -> Result<(), StatementError> {
         task::blocking_here(|| build(plan, &self.environment(settings)))?;
-        let config = streams_config(&self.client, settings, &settings.application_id(&plan.id));
+        let mut config = streams_config(&self.client, settings, &settings.application_id(&plan.id));
+        if plan.is_view() {
+            views::configure(&mut config, settings);
+        }
         config.validate().map_err(|error| StatementError::new(error.to_string()))
     }
 
@@ -392,6 +398,11 @@ impl Queries {
         }
         let additional_threads = config.num_stream_threads.saturating_sub(1);
         let mut handlers = self.handlers(&config).on_uncaught_exception(response_to);
+        if query.plan.is_view() {
+            views::configure(&mut config, settings);
+            // A record that is left out would make the view wrong for good.
+            handlers = handlers.on_production_exception(|_, _| ProductionExceptionResponse::Fail);
+        }
         if let Some(registry) = registry.clone() {
             handlers = handlers.before_restart(move || Arc::clone(&registry).await_recovery());
         }

@@ -34,10 +34,12 @@ const START_PAUSE: Duration = Duration::from_millis(10);
 const STATES: [&str; 7] = ["ERROR", "STOPPED", "PAUSED", "WAITING", "RUNNING", "STARTING", "UNRESPONSIVE"];
 
 /// The state of the persistent queries on each server of the service.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Reports {
     /// The queries of each `HOST:PORT` by ID, or `None` if the server has not reported them.
     servers: BTreeMap<String, Option<BTreeMap<String, QueryReport>>>,
+    /// The percentage of their history that new materialized views have processed, by query ID.
+    pub(super) history: BTreeMap<String, i64>,
     /// Why the reports may be incomplete.
     pub(super) warnings: Vec<Diagnostic>,
 }
@@ -98,7 +100,14 @@ impl Reports {
                 move |warning: Diagnostic| Diagnostic { message: self.located(host, &warning.message), ..warning };
             warnings::read(&query.warnings).into_iter().map(locate)
         });
-        states.chain(changelogs.into_iter().map(retention)).chain(reported)
+        let history = self.history.get(id).map(|percent| {
+            Diagnostic::warning(
+                "view_catching_up",
+                id,
+                format!("{id} has processed {percent}% of the existing records"),
+            )
+        });
+        states.chain(history).chain(changelogs.into_iter().map(retention)).chain(reported)
     }
 }
 
@@ -129,7 +138,7 @@ impl Engine {
     /// The report of this server alone.
     pub(super) async fn local_reports(&self, actor: &Actor) -> Reports {
         self.await_starts(STATEMENT_START_TIMEOUT).await;
-        Reports { servers: [(self.config.host(), Some(self.query_reports(actor).await))].into(), warnings: Vec::new() }
+        Reports { servers: [(self.config.host(), Some(self.query_reports(actor).await))].into(), ..Reports::default() }
     }
 
     /// The reports of all servers.
@@ -137,6 +146,14 @@ impl Engine {
         let mut reports = self.local_reports(actor).await;
         let (others, warning) = Box::pin(self.statuses_of_others(login)).await;
         reports.warnings.extend(warning);
+        let state = self.journal.state();
+        let seen = Vec::from_iter(state.queries.iter().filter(|(id, _)| state.sees_query(actor, id)));
+        let mut requests = Vec::new();
+        for (_, query) in &seen {
+            requests.push(self.history_percent(query));
+        }
+        let progress = seen.iter().zip(join_all(requests).await);
+        reports.history = progress.filter_map(|((id, _), percent)| Some(((*id).clone(), percent?))).collect();
         for (host, status) in others {
             let queries = status.and_then(|status| {
                 BTreeMap::deserialize(&status[QUERIES]).map_err(|_| {
@@ -240,7 +257,7 @@ mod tests {
             "c:1": {},
             "d:1": null,
         });
-        let reports = Reports { servers: serde_json::from_value(servers).unwrap(), warnings: Vec::new() };
+        let reports = Reports { servers: serde_json::from_value(servers).unwrap(), ..Reports::default() };
         assert_eq!(reports.counts("Q"), [("ERROR", 1), ("RUNNING", 1), ("STARTING", 1), ("UNRESPONSIVE", 1)]);
         assert_eq!(
             Vec::from_iter(reports.warnings_of("Q").map(|warning| warning.message)),

@@ -37,6 +37,8 @@ pub(crate) struct Running {
     pub(super) changelogs: Vec<String>,
     /// Whether it had just been created when it started here, and no pull query has seen it catch up yet.
     pub(super) is_new: AtomicBool,
+    /// Whether it is a view that may not have processed the records that existed at its creation.
+    pub(super) reads_history: AtomicBool,
     /// The paths of its rows from topic to topic, if its topology could be built.
     pub(super) flows: Option<Vec<Flow>>,
     pub(super) registry: Option<Arc<QueryRegistry>>,
@@ -60,6 +62,7 @@ impl Running {
             repartitions: None,
             changelogs: Vec::new(),
             is_new: super::begin::is_recent(&query.settings).into(),
+            reads_history: query.plan.is_view().into(),
             flows: None,
             registry: None,
             standby: StandbySetting::default(),

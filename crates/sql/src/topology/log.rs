@@ -89,10 +89,10 @@ pub trait ProcessingLog: Debug + Send + Sync {
 
 /// The log of a step.
 #[derive(Debug, Clone)]
-pub(super) struct Logger {
-    pub(super) log: Arc<dyn ProcessingLog>,
-    pub(super) query: Arc<str>,
-    pub(super) step: Arc<str>,
+pub(crate) struct Logger {
+    pub(crate) log: Arc<dyn ProcessingLog>,
+    pub(crate) query: Arc<str>,
+    pub(crate) step: Arc<str>,
 }
 
 impl Logger {
@@ -110,12 +110,12 @@ impl Logger {
         self.record_as(Outcome::Failed, row, message, cause);
     }
 
-    pub(super) fn record_as(&self, outcome: Outcome, row: &[Value], message: impl Into<String>, cause: Option<String>) {
+    pub(crate) fn record_as(&self, outcome: Outcome, row: &[Value], message: impl Into<String>, cause: Option<String>) {
         self.error(outcome, ProcessingErrorKind::Record { record: self.text(|| shown(row)) }, message, cause);
     }
 
     /// Bytes of a topic are no row.
-    pub(super) fn deserialization(&self, outcome: Outcome, topic: &str, bytes: &[u8], cause: &str) {
+    pub(crate) fn deserialization(&self, outcome: Outcome, topic: &str, bytes: &[u8], cause: &str) {
         let record = self.text(|| BASE64_STANDARD.encode(bytes));
         let kind = ProcessingErrorKind::Deserialization { topic: topic.to_owned(), record };
         self.error(outcome, kind, cause, None);

@@ -24,6 +24,7 @@ use ottla_connect_api::SchemaStore;
 use ottla_streams::{AutoOffsetReset, StreamsBuilder, Topology};
 
 pub(crate) use aggregate::AggregateError;
+pub(crate) use log::Logger;
 pub use log::{Outcome, ProcessingError, ProcessingErrorKind, ProcessingLog};
 pub(crate) use output::build_push_for;
 pub use output::{Output, OutputRow, build_push};
@@ -57,6 +58,9 @@ pub struct Environment<'a> {
 /// # Errors
 /// When a step cannot run.
 pub fn build(query: &QueryPlan, environment: &Environment<'_>) -> Result<Topology, StatementError> {
+    if let Some(view) = query.materialized_view()? {
+        return crate::relational::build(view.definition, &view.sources, view.topic, &query.id, environment);
+    }
     let streams = StreamsBuilder::new();
     let build = Build {
         environment,
@@ -70,12 +74,15 @@ pub fn build(query: &QueryPlan, environment: &Environment<'_>) -> Result<Topolog
     Ok(topology.emit_all_closed())
 }
 
-/// The rows of a persistent query's table, as its stores have them. None for a stream, and for a join whose result is
-/// in no store.
+/// The rows of a persistent query's table, as its stores have them. None for a stream, a materialized view, and a
+/// join whose result is in no store.
 ///
 /// # Errors
 /// When a step cannot run.
 pub fn view(query: &QueryPlan, environment: &Environment<'_>) -> Result<Option<View>, StatementError> {
+    if query.is_view() {
+        return Ok(None);
+    }
     let streams = StreamsBuilder::new();
     let build = Build {
         environment,

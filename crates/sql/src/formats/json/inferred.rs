@@ -2,6 +2,7 @@
 
 use hashbrown::HashMap;
 use ottla_env::diagnostic::Diagnostic;
+use serde::{Deserialize, Serialize};
 
 use super::compact::compact;
 use super::locate::Target;
@@ -25,7 +26,7 @@ const MIN_PRECISION: u32 = 38;
 const MAX_PRECISION: u32 = 1_000;
 
 /// The maximum digits of the sampled numbers.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Digits {
     whole: u32,
     scale: u32,
@@ -63,7 +64,7 @@ impl Digits {
 }
 
 /// What the sampled strings contain.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Text {
     has_dates: bool,
     has_timestamps: bool,
@@ -72,7 +73,7 @@ struct Text {
     has_others: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 enum Kind {
     /// The sample has only nulls.
     Unknown,
@@ -198,7 +199,7 @@ impl Kind {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Member {
     name: String,
     upper: String,
@@ -206,8 +207,9 @@ struct Member {
     is_used: bool,
 }
 
-/// The fields of JSON objects, in order of appearance.
-#[derive(Debug, Default)]
+/// The fields of JSON objects, in order of appearance. A materialized view stores them with its plan.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(from = "Vec<(String, Kind)>", into = "Vec<(String, Kind)>")]
 pub(crate) struct InferredObject {
     members: Vec<Member>,
     indexes: HashMap<String, usize>,
@@ -215,6 +217,23 @@ pub(crate) struct InferredObject {
     nested: usize,
     /// Whether the query names its fields, so that new ones do not matter.
     ignores_new: bool,
+    /// Whether new fields do not matter even where the query uses a whole object.
+    is_fixed: bool,
+}
+
+impl From<Vec<(String, Kind)>> for InferredObject {
+    fn from(stored: Vec<(String, Kind)>) -> Self {
+        let member = |(name, kind): (String, Kind)| Member { upper: name.to_uppercase(), name, kind, is_used: true };
+        let members = Vec::from_iter(stored.into_iter().map(member));
+        let indexes = members.iter().enumerate().map(|(index, member)| (member.name.clone(), index)).collect();
+        Self { members, indexes, ..Self::default() }
+    }
+}
+
+impl From<InferredObject> for Vec<(String, Kind)> {
+    fn from(object: InferredObject) -> Self {
+        object.members.into_iter().map(|member| (member.name, member.kind)).collect()
+    }
 }
 
 impl InferredObject {
@@ -264,9 +283,23 @@ impl InferredObject {
         self.members.iter().map(field).collect()
     }
 
+    /// Ignores the fields that the sample lacked, at any depth.
+    pub(crate) fn fix_fields(&mut self) {
+        (self.is_fixed, self.ignores_new) = (true, true);
+        for Member { kind, .. } in &mut self.members {
+            let mut kind = kind;
+            while let Kind::Array(element) = kind {
+                kind = element;
+            }
+            if let Kind::Object(object) = kind {
+                object.fix_fields();
+            }
+        }
+    }
+
     /// Reads only `used`: some of the columns with some of their fields. With `is_whole`, a new field is an error.
     pub(crate) fn restrict(&mut self, used: &[Field], is_whole: bool) {
-        self.ignores_new = !is_whole;
+        self.ignores_new = !is_whole || self.is_fixed;
         for (field, member) in self.fields().into_iter().zip(&mut self.members) {
             let used = used.iter().find(|used| used.name == field.name).map(|used| &used.sql_type);
             member.is_used = used.is_some();

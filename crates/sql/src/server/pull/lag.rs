@@ -191,8 +191,9 @@ impl Writer<'_> {
         let sources = Vec::from_iter(self.query.plan.topics());
         let mut lag = self.stage(&sources).await?;
         let internal = if lag == 0 { self.repartitions().await? } else { Vec::new() };
-        // A record passes each repartition topic at most once, but not necessarily in this order.
-        for _ in 0..internal.len() {
+        // A record passes each repartition topic at most once, but not necessarily in this order. A task of a view that
+        // commits before it has finished its work sends itself another record.
+        for _ in 0..internal.len() * if self.query.plan.is_view() { 2 } else { 1 } {
             if lag == 0 {
                 lag = self.stage(&internal).await?;
             }
@@ -223,7 +224,17 @@ impl Writer<'_> {
     async fn await_ends(&self, topics: &[String]) -> Result<i64, Fault> {
         let (admin, began, group) = (&self.engine.admin, Instant::now(), self.query.application());
         let (mut wanted, mut ends) = (BTreeMap::new(), BTreeMap::new());
-        for topic in admin.describe_topics(topics).await? {
+        let mut described = admin.describe_topics(topics).await?;
+        while self.query.plan.is_view()
+            && described.iter().any(|topic| topic.partitions.is_empty() && topic.name.starts_with(&group))
+        {
+            if began.elapsed() >= self.wait || self.halted().is_some() {
+                return Err(Fault::server("it has not created its internal topics"));
+            }
+            time::sleep(POLL_INTERVAL).await;
+            described = admin.describe_topics(topics).await?;
+        }
+        for topic in described {
             // A new query may not have created its repartition topics yet.
             if topic.partitions.is_empty() && !topic.name.starts_with(&group) {
                 return Err(Fault::server(format!("the topic {} is unavailable", topic.name)));
@@ -250,6 +261,11 @@ impl Writer<'_> {
                     (*position, has_committed) = (found.offset, true);
                 }
             }
+            // Each task of a view's stage processes a first record, and may emit a row for it even without any input.
+            let is_stage =
+                |partition: &&TopicPartition| self.query.plan.is_view() && partition.topic.starts_with(&group);
+            let has_begun = |partition: &&TopicPartition| committed.get(*partition).is_some_and(|at| at.offset > 0);
+            let unstarted = ends.keys().filter(is_stage).filter(|partition| !has_begun(partition)).count() as i64;
             let mut lags = Vec::new();
             for ((partition, _), lag) in reader.read(positions, &ends).await {
                 // The reader also counts records that were written during the wait.
@@ -257,7 +273,7 @@ impl Writer<'_> {
                     lags.push(lag);
                 }
             }
-            let records: i64 = lags.iter().map(|lag| lag.records).sum();
+            let records = lags.iter().map(|lag| lag.records).sum::<i64>().max(unstarted);
             if records == 0 || self.halted().is_some() {
                 return Ok(records);
             }

@@ -13,6 +13,7 @@ mod encodings;
 mod forward;
 mod keys;
 mod lag;
+mod relational;
 mod routes;
 mod run;
 mod sample;
@@ -41,14 +42,14 @@ use crate::ast::{Parsed, PullClauses, Query, SourceKind};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, is_window_bound};
 use crate::catalog::{Column, Place, QueryKind, Source};
 use crate::causes::Causes;
-use crate::parser::EXPORT_HINT;
-use crate::planner::{QueryPlan, Settings, columns, is_plain};
+use crate::planner::{QueryPlan, Settings, UNCORRELATED, columns, is_plain};
 use crate::server::log::ResultLog;
 use crate::server::waiting;
 use crate::topology::{Environment, Selection, View};
 use crate::types::Field;
 use keys::{coerced, has_range, keys, names_key};
 use lag::Consistency;
+pub(super) use relational::parse_query;
 use scan::Origin;
 use stores::Wanted;
 
@@ -157,10 +158,15 @@ impl Engine {
 
     /// Answers a pull query.
     pub(crate) async fn pull(self: &Arc<Self>, asked: Asked<'_>, query: &Query) -> Result<Rows, Fault> {
+        if is_relational(query, asked.clauses) {
+            return Box::pin(self.pull_relational(asked)).await;
+        }
         if asked.clauses.scalars.is_empty() {
-            self.pull_resolved(asked, query).await
-        } else {
-            Box::pin(self.pull_with_subqueries(asked, query)).await
+            return self.pull_resolved(asked, query).await;
+        }
+        match Box::pin(self.pull_with_subqueries(asked, query)).await {
+            Err(fault) if fault.message.contains(UNCORRELATED) => Box::pin(self.pull_relational(asked)).await,
+            rows => rows,
         }
     }
 
@@ -212,11 +218,7 @@ impl Engine {
                         rows => rows,
                     };
                 }
-                if is_off(&settings, TABLE_SCAN) {
-                    return Err(Fault::statement(format!(
-                        "This query would scan the whole table. Set {TABLE_SCAN}=true"
-                    )));
-                }
+                check_table_scan(table, &settings)?;
             }
             _ => {}
         }
@@ -304,7 +306,7 @@ impl Engine {
             |id: &&str| state.catalog.queries().get(*id).is_some_and(|query| query.kind == QueryKind::CreateSource);
         let ids = state.catalog.writers(&table.name).chain(state.catalog.readers(&table.name).filter(is_source));
         let began = Instant::now();
-        for id in ids {
+        for id in ids.filter(|_| !table.is_view()) {
             // The server may have read the statement, and not started its query yet.
             while self.queries.get(id).is_none() && began.elapsed() < START_PATIENCE {
                 time::sleep(START_PAUSE).await;
@@ -331,12 +333,24 @@ fn is_off(settings: &Settings, name: &str) -> bool {
     settings.get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"))
 }
 
+fn check_table_scan(source: &Source, settings: &Settings) -> Result<(), Fault> {
+    match source.kind == SourceKind::Table && is_off(settings, TABLE_SCAN) {
+        true => Err(Fault::statement(format!("This query would scan the whole table. Set {TABLE_SCAN}=true"))),
+        false => Ok(()),
+    }
+}
+
+/// Whether a pull query needs the planner of materialized views.
+pub(super) fn is_relational(query: &Query, clauses: &PullClauses) -> bool {
+    let mut parts = clauses.outer.iter().chain(&clauses.scalars);
+    query.relational_text().is_some()
+        || !query.joins.is_empty()
+        || parts.any(|(query, clauses)| is_relational(query, clauses))
+}
+
 /// Refuses what only push queries have.
 fn check(query: &Query, settings: &Settings) -> Result<(), Fault> {
     const HINT: &str = "With EMIT CHANGES the statement runs as a push query, which allows this.";
-    if !query.joins.is_empty() {
-        return Err(Fault::statement(format!("JOIN clauses are not allowed in a pull query. {HINT} {EXPORT_HINT}.")));
-    }
     let refused =
         [(query.window.is_some(), "WINDOW clauses"), (!query.partition_by.is_empty(), "PARTITION BY clauses")];
     if let Some((_, what)) = refused.iter().find(|(is_there, _)| *is_there) {

@@ -16,14 +16,15 @@ use super::{Asked, MAX_WAITING, check};
 use crate::ast::{NO_SOURCE, Query, SourceKind};
 use crate::catalog::schema::{ROWOFFSET, ROWPARTITION, ROWTIME};
 use crate::catalog::{Coding, Column, Place, Schema, Source, Topic};
-use crate::formats::{Format, FormatName, ReaderSchema, Wrapping};
+use crate::formats::{Format, FormatName, InferredObject, ReaderSchema, Wrapping};
 use crate::functions::CHECKED_SUMS;
 use crate::planner::{ScanQuery, Settings, is_plain, with_resolved_times};
+use crate::relational::Input;
 use crate::scan::{Bounds, Inferred, KEY, MEMORY_MAX, Memory, Options, SAMPLE_RECORDS, Sample, Scan};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::policy::{PULL_QUERIES, fails_on_deserialization};
-use crate::server::rest::{Item, Rows};
+use crate::server::rest::{End, Item, Rows};
 use crate::server::waiting::Peak;
 use crate::topology::view;
 use crate::types::SqlType;
@@ -62,8 +63,18 @@ pub(super) struct Prepared {
     pub(super) columns: Vec<Column>,
 }
 
+/// The columns of a topic without a stream or table.
+pub(in crate::server) struct InferredTopic {
+    pub(in crate::server) input: Input,
+    /// The same without the types to which only a scan converts the fields of a schema.
+    pub(in crate::server) stored: Source,
+    pub(in crate::server) json: Option<InferredObject>,
+    /// Why the values have no fields, unless they are plain text.
+    pub(in crate::server) note: Option<&'static str>,
+}
+
 /// Removes a scan from `SHOW QUERIES` when it is dropped.
-struct Listing {
+pub(super) struct Listing {
     engine: Arc<Engine>,
     id: String,
 }
@@ -97,25 +108,25 @@ fn columns_of(scan: &Scan) -> Vec<Column> {
     scan.fields().iter().map(|field| Column { field: field.clone(), place: Place::Value }).collect()
 }
 
-/// Runs a scan in a task of its own, which keeps `held` until it has sent the rows.
-fn spawn(
-    run: Run,
-    scan: Scan,
-    snapshot: Option<Snapshot>,
+/// Runs a query in a task of its own, which keeps `held` until it has sent the rows.
+pub(super) fn start_task(
+    sender: mpsc::Sender<Item>,
+    serve: impl Future<Output = Result<End, Fault>> + Send + 'static,
     mut stopped: watch::Receiver<bool>,
     held: (Listing, OwnedSemaphorePermit),
 ) {
+    let serve = Box::pin(serve);
     task::spawn("scan", async move {
         let outcome = tokio::select! {
             biased;
-            () = run.sender.closed() => None,
+            () = sender.closed() => None,
             _ = stopped.changed() => None,
-            outcome = Box::pin(run.serve(scan, snapshot)) => Some(outcome),
+            outcome = serve => Some(outcome),
         };
         drop(held);
         let outcome = outcome.unwrap_or_else(|| Err(canceled()));
         // The client may have disconnected.
-        let _ = run.sender.send(outcome.map_or_else(|fault| Item::Error(fault.message), Item::End)).await;
+        let _ = sender.send(outcome.map_or_else(|fault| Item::Error(fault.message), Item::End)).await;
     });
 }
 
@@ -143,7 +154,7 @@ fn sample_size(settings: &Settings) -> Result<u64, Fault> {
 
 impl Engine {
     /// The memory limit of a query. Only the server's configuration and `ALTER SYSTEM` can raise it.
-    fn scan_memory(&self, settings: &Settings) -> Result<Memory, Fault> {
+    pub(super) fn scan_memory(&self, settings: &Settings) -> Result<Memory, Fault> {
         let limit = |settings: &Settings| match settings.get(MEMORY_MAX) {
             Some(value) => positive(MEMORY_MAX, value).map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX)),
             None => Ok(DEFAULT_MEMORY),
@@ -171,8 +182,7 @@ impl Engine {
         let hint = format!("`{topic}` is a topic, which SELECT can query directly");
         // The names of JSON fields are record data.
         if actor.sees(Operation::Read, &topic)
-            && let Ok(Ok(columns)) =
-                time::timeout(DESCRIBE_TIMEOUT, self.topic_columns(name.to_owned(), topic, settings)).await
+            && let Ok(Ok(columns)) = time::timeout(DESCRIBE_TIMEOUT, self.topic_columns(name, &topic, &settings)).await
         {
             return Some(format!("{hint}. The columns in a sample of its records are:{columns}"));
         }
@@ -180,23 +190,44 @@ impl Engine {
     }
 
     /// The columns of `SELECT *`, one per line.
-    async fn topic_columns(self: &Arc<Self>, name: String, topic: String, settings: Settings) -> Result<String, Fault> {
+    async fn topic_columns(self: &Arc<Self>, name: &str, topic: &str, settings: &Settings) -> Result<String, Fault> {
+        let Input { source, hidden, .. } = self.infer_topic(name, topic, settings).await?.input;
+        let mut columns = source.schema.columns().iter().filter(|column| !hidden.contains(&column.field.name.as_str()));
+        let mut lines = Vec::from_iter(columns.by_ref().take(DESCRIBED_COLUMNS).map(ToString::to_string));
+        let more = columns.count();
+        lines.extend((more > 0).then(|| format!("and {more} more")));
+        Ok(format!("\n  {}", lines.join("\n  ")))
+    }
+
+    /// Infers the columns of a topic from its schemas, or from a sample of its records.
+    pub(in crate::server) async fn infer_topic(
+        self: &Arc<Self>,
+        name: &str,
+        topic: &str,
+        settings: &Settings,
+    ) -> Result<InferredTopic, Fault> {
         let _place = self.readers.enter()?;
-        let snapshot = Snapshot::take(self.admin.cluster(), &topic, self.budget.memory()).await?;
-        let sampled = sample(&snapshot, sample_size(&settings)?, &Bounds::Any, &Progress::default()).await?;
+        let snapshot = Snapshot::take(self.admin.cluster(), topic, self.budget.memory()).await?;
+        let sampled = sample(&snapshot, sample_size(settings)?, &Bounds::Any, &Progress::default()).await?;
         let (engine, permit) = (Arc::clone(self), self.registry_permit(self.schemas.is_some()).await?);
-        let list = move || -> Result<String, Fault> {
+        let (name, topic, settings) = (name.to_owned(), topic.to_owned(), settings.clone());
+        let infer = move || {
             let _permit = permit;
             let (mut source, reader) = engine.topic_source(&settings, &name, &topic, &sampled)?;
-            let hidden = sampled.apply(&mut source, reader).hidden;
-            let mut columns =
-                source.schema.columns().iter().filter(|column| !hidden.contains(&column.field.name.as_str()));
-            let mut lines = Vec::from_iter(columns.by_ref().take(DESCRIBED_COLUMNS).map(ToString::to_string));
-            let more = columns.count();
-            lines.extend((more > 0).then(|| format!("and {more} more")));
-            Ok(format!("\n  {}", lines.join("\n  ")))
+            let of_schema = reader.as_ref().map(|_| Vec::from_iter(source.schema.value().cloned()));
+            let Inferred { object: json, hidden, note, .. } = sampled.apply(&mut source, reader);
+            source.kind = SourceKind::Stream;
+            let mut stored = source.clone();
+            if let Some(value) = of_schema {
+                stored.schema = Schema::of(source.schema.key().cloned().collect(), value);
+            }
+            Ok(InferredTopic { input: Input { source: Arc::new(source), is_topic: true, hidden }, stored, json, note })
         };
-        task::blocking("topic columns", list).await
+        task::blocking("topic columns", infer).await
+    }
+
+    pub(super) fn listing(self: &Arc<Self>, id: &str) -> Listing {
+        Listing { engine: Arc::clone(self), id: id.to_owned() }
     }
 
     /// How long the query that writes a table retains its windows. May block on the schema registry.
@@ -307,7 +338,10 @@ impl Engine {
                     (Arc::new(source), Some(inferred))
                 }
             };
-            let hidden = &inferred.as_ref().map(|inferred| inferred.hidden.clone()).unwrap_or_default();
+            let hidden = &inferred
+                .as_ref()
+                .map(|inferred| inferred.hidden.clone())
+                .unwrap_or_else(|| Input::declared(&source).hidden);
             let query = ScanQuery {
                 text: &text,
                 query: &query,
@@ -357,7 +391,7 @@ impl Engine {
         let is_topic = matches!(origin, Origin::Topic { .. });
         let id = format!("transient_{}_{}", query.from.alias, self.pushes.next_number());
         let mut stopped = self.pushes.register(&id, &asked.parsed.text, asked.actor);
-        let (listing, progress) = (Listing { engine: Arc::clone(self), id: id.clone() }, Progress::default());
+        let (listing, progress) = (self.listing(&id), Progress::default());
         let consistency =
             if self.is_ksqldb(asked, query, &origin) { Consistency::Recent } else { Consistency::Complete };
         let prepare = async {
@@ -398,7 +432,7 @@ impl Engine {
         let (sender, items) = mpsc::channel(MAX_WAITING);
         let rows = Rows { id: Some(id), requires_warnings: scan.is_standard(), ..Rows::new(columns, warnings, items) };
         let run = Run { engine: Arc::clone(self), actor: asked.actor.clone(), source, reader, sender };
-        spawn(run, scan, Some(snapshot), stopped, (listing, place));
+        start_task(run.sender.clone(), async move { run.serve(scan, Some(snapshot)).await }, stopped, (listing, place));
         Ok(rows)
     }
 
@@ -433,11 +467,11 @@ impl Engine {
         let (source, scan) = task::blocking("scan planning", plan).await?;
         let id = format!("transient_{}", self.pushes.next_number());
         let stopped = self.pushes.register(&id, &asked.parsed.text, asked.actor);
-        let listing = Listing { engine: Arc::clone(self), id: id.clone() };
+        let listing = self.listing(&id);
         let ((sender, items), warnings) = (mpsc::channel(MAX_WAITING), scan.plan_warnings().cloned().collect());
         let rows = Rows { id: Some(id), requires_warnings: true, ..Rows::new(columns_of(&scan), warnings, items) };
         let run = Run { engine: Arc::clone(self), actor: asked.actor.clone(), source, reader: None, sender };
-        spawn(run, scan, None, stopped, (listing, place));
+        start_task(run.sender.clone(), async move { run.serve(scan, None).await }, stopped, (listing, place));
         Ok(rows)
     }
 }

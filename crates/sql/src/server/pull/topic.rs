@@ -80,7 +80,7 @@ struct Found {
 impl Engine {
     /// The topic that a name in a statement means: in upper case, in lower case, or else as it was typed. Also returns
     /// a warning if another topic may have been meant.
-    pub(super) async fn topic_of(
+    pub(in crate::server) async fn topic_of(
         &self,
         name: &str,
         statement: &str,

@@ -13,13 +13,15 @@ use super::value::schema;
 use crate::ast::{Parsed, SourceKind, Statement};
 use crate::catalog::{Column, Place, Source};
 use crate::functions::Described;
-use crate::parser::{Variables, parse_with_clauses};
+use crate::parser::{Variables, names_views, parse_with_clauses};
 use crate::planner::{QueryPlan, is_plain};
+use crate::relational;
 use crate::server::access;
 use crate::server::engine::{Engine, Session};
 use crate::server::fault::Fault;
 use crate::server::metastore::{Metastore, PersistentQuery};
-use crate::server::pull::Asked;
+use crate::server::pull::{Asked, is_relational};
+use crate::server::queries::streams_config;
 use crate::server::reports::Reports;
 use crate::server::running::Running;
 use crate::server::warnings::objects;
@@ -34,11 +36,20 @@ fn kind(kind: SourceKind) -> &'static str {
 
 /// A stream or table in a list.
 pub(super) fn short(source: &Source) -> Json {
-    json!({
+    let listed = json!({
         "type": kind(source.kind), "name": source.name, "topic": source.topic.name,
         "keyFormat": source.topic.key.format.name().to_string(), "valueFormat": source.topic.value.format.name().to_string(),
         "isWindowed": source.is_windowed(),
-    })
+    });
+    with_view_flag(listed, source)
+}
+
+/// ksqlDB's clients know only streams and tables, so a materialized view is a table with another member.
+fn with_view_flag(mut description: Json, source: &Source) -> Json {
+    if source.is_view() {
+        description["isView"] = true.into();
+    }
+    description
 }
 
 /// Columns with their types.
@@ -92,7 +103,7 @@ async fn source(
     let errors = if is_extended { errors.join("\n") } else { String::new() };
     let constraints: Vec<&String> =
         state.catalog.readers(name).filter_map(|id| state.catalog.queries().get(id)?.sink.as_ref()).collect();
-    Ok(json!({
+    let description = json!({
         "name": source.name, "windowType": source.topic.window.map(|window| window.kind.to_string()),
         "readQueries": readers, "writeQueries": writers, "fields": fields(source.schema.columns()), "type": kind(source.kind),
         "timestamp": source.timestamp.as_ref().map(|column| column.name.as_str()).unwrap_or_default(),
@@ -100,7 +111,8 @@ async fn source(
         "keyFormat": source.topic.key.format.name().to_string(), "valueFormat": source.topic.value.format.name().to_string(),
         "topic": source.topic.name, "partitions": partitions, "replication": replication, "statement": source.text,
         "queryOffsetSummaries": [], "sourceConstraints": constraints, "clusterStatistics": [], "clusterErrorStats": [],
-    }))
+    });
+    Ok(with_view_flag(description, source))
 }
 
 /// `DESCRIBE` with a name. A topic is described in an error, because scripts use the statement to test whether a stream
@@ -131,7 +143,7 @@ pub(super) async fn with_topic_hint(
     request: &Request,
     mut fault: Fault,
 ) -> Fault {
-    let Statement::CreateAs(create) = &parsed.statement else { return fault };
+    let (Statement::CreateAs(create), None) = (&parsed.statement, parsed.statement.as_view()) else { return fault };
     let (name, settings) = (&create.query.from.source, engine.settings(&request.session));
     if engine.journal.state().catalog.source(name).is_none()
         && let Some(hint) = engine.topic_hint(name, &parsed.text, settings, &request.actor).await
@@ -145,6 +157,13 @@ pub(super) async fn with_topic_hint(
     fault
 }
 
+/// The streams, tables or materialized views that a statement lists for a user.
+pub(super) fn listed<'s>(state: &'s Metastore, actor: &Actor, parsed: &Parsed, kind: SourceKind) -> Vec<&'s Source> {
+    let only_views = names_views(&parsed.text);
+    let of_kind = state.catalog.sources().filter(|source| source.kind == kind && (!only_views || source.is_view()));
+    of_kind.filter(|source| access::sees(actor, source)).map(|source| &**source).collect()
+}
+
 /// `DESCRIBE STREAMS` and `DESCRIBE TABLES`.
 pub(super) async fn sources(
     engine: &Engine,
@@ -155,8 +174,7 @@ pub(super) async fn sources(
 ) -> Result<Json, Fault> {
     let state = engine.journal.state();
     let (reports, mut descriptions) = (engine.local_reports(actor).await, Vec::new());
-    let seen = state.catalog.sources().filter(|source| source.kind == kind && access::sees(actor, source));
-    for name in seen.map(|source| &source.name) {
+    for name in listed(&state, actor, parsed, kind).into_iter().map(|source| &source.name) {
         descriptions.push(source(engine, &reports, actor, name, is_extended).await?);
     }
     Ok(entity("source_descriptions", parsed, json!({ "sourceDescriptions": descriptions })))
@@ -186,6 +204,7 @@ pub(super) fn running(reports: &Reports, actor: &Actor, state: &Metastore, id: &
         "queryType": "PERSISTENT", "state": format!("{status}:1"), "serversByState": BTreeMap::from_iter(counts),
     });
     reports.restored_percent(id).into_iter().for_each(|percent| listed["restoredPercent"] = percent.into());
+    reports.history.get(id).into_iter().for_each(|percent| listed["historyPercent"] = (*percent).into());
     Some(listed)
 }
 
@@ -231,6 +250,7 @@ pub(super) fn query_description(engine: &Engine, reports: &Reports, actor: &Acto
     description["consumerGroupId"] = query.settings.application_id(id).into();
     description["tasksMetadata"] = tasks.into();
     reports.restored_percent(id).into_iter().for_each(|percent| description["restoredPercent"] = percent.into());
+    reports.history.get(id).into_iter().for_each(|percent| description["historyPercent"] = (*percent).into());
     engine.describe_event_time(id, actor).into_iter().for_each(|found| description["eventTime"] = found);
     description["state"] = reports.counts(id).first().map(|(status, _)| *status).into();
     description["ksqlHostQueryStatus"] =
@@ -244,22 +264,29 @@ fn description(engine: &Engine, plan: &QueryPlan, text: &str, session: &Session)
     // The result of a push query has no key.
     let is_shown = |column: &&Column| plan.entry.is_some() || column.place == Place::Value;
     let columns: Vec<Column> = plan.steps.schema.columns().iter().filter(is_shown).cloned().collect();
-    json!({
+    let mut description = json!({
         "id": plan.id, "statementText": text, "windowType": plan.steps.window.map(|window| window.kind.to_string()),
         "fields": fields(&columns), "sources": plan.sources(), "sinks": [],
         "topology": topology.unwrap_or_else(|error| error.to_string()), "executionPlan": plan.explain(),
         "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PUSH", "queryErrors": [], "tasksMetadata": [],
         "consumerGroupId": null, "state": null,
-    })
+    });
+    let has_watermark = streams_config(&engine.config.client, &settings, &plan.id).watermark_enable;
+    if let Some(operators) = plan.view_operators(has_watermark) {
+        (description["executionPlan"], description["operators"]) =
+            (relational::explain(&operators, true).into(), json!(operators));
+    }
+    description
 }
 
-/// `EXPLAIN` with the id of a query.
+/// `EXPLAIN` with the id of a query, or the name of a materialized view.
 pub(super) async fn query(engine: &Engine, request: &Request, parsed: &Parsed, id: &str) -> Result<Json, Fault> {
     let (state, actor) = (engine.journal.state(), &request.actor);
-    let query = state.queries.get(id).filter(|_| state.sees_query(actor, id)).map(Arc::clone);
+    let query = state.queries.get(id).or_else(|| state.view_query(id));
+    let query = query.filter(|query| state.sees_query(actor, &query.plan.id)).map(Arc::clone);
     let query =
         query.ok_or_else(|| Fault::statement(format!("No query has the ID {id}. SHOW QUERIES lists the IDs.")))?;
-    let reports = engine.reports(actor, request.login.as_deref()).await;
+    let (id, reports) = (&query.plan.id, engine.reports(actor, request.login.as_deref()).await);
     let warnings =
         objects(reports.warnings.iter().cloned().chain(reports.warnings_of(id)).chain(engine.event_time_warnings(id)));
     let description = query_description(engine, &reports, actor, &query);
@@ -269,13 +296,16 @@ pub(super) async fn query(engine: &Engine, request: &Request, parsed: &Parsed, i
 /// Describes a pull query that reads an undeclared topic, aggregates or sorts.
 async fn scan_description(engine: &Arc<Engine>, parsed: &Parsed, request: &Request) -> Result<Option<Json>, Fault> {
     let Statement::Query(query) = &parsed.statement else { return Ok(None) };
-    if query.emit.is_some() || query.window.is_some() || !query.joins.is_empty() {
+    if query.emit.is_some() || query.window.is_some() {
         return Ok(None);
     }
     let state = engine.journal.state();
     let (_, clauses) = parse_with_clauses(&parsed.text, state.catalog.types(), &Variables::new())
         .map_err(|error| Fault::statement(error.to_string()))?;
-    if state.catalog.source(&query.from.source).is_some() && is_plain(query, &clauses, &engine.functions) {
+    // ksqlDB explains a join as a push query, even without EMIT.
+    let is_push = || !query.joins.is_empty() && state.plan(parsed, &engine.settings(&request.session), None, 0).is_ok();
+    let is_declared = state.catalog.source(&query.from.source).is_some();
+    if is_declared && is_plain(query, &clauses, &engine.functions) && query.joins.is_empty() || is_push() {
         return Ok(None);
     }
     let asked = Asked {
@@ -288,15 +318,29 @@ async fn scan_description(engine: &Arc<Engine>, parsed: &Parsed, request: &Reque
         progress: None,
         now_ms: ottla_env::time::wall_clock_ms(),
     };
+    let description = |id: String, columns: &[Column], sources: BTreeSet<&String>, plan: String| {
+        json!({
+            "id": id, "statementText": parsed.text, "windowType": null,
+            "fields": fields(columns), "sources": sources, "sinks": [], "topology": "", "executionPlan": plan,
+            "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PULL", "queryErrors": [], "tasksMetadata": [],
+            "consumerGroupId": null, "state": null,
+        })
+    };
+    if is_relational(query, &clauses) {
+        // EXPLAIN reads no records: the console runs it for users who may not see them.
+        let Some(planned) = Box::pin(engine.plan_relational(asked, false)).await? else {
+            let plan = "Query of topics, which is planned when it runs and their columns are inferred".to_owned();
+            return Ok(Some(description("transient_0".to_owned(), &[], BTreeSet::new(), plan)));
+        };
+        let names = Vec::from_iter(planned.inputs.iter().map(|input| input.source.name.clone()));
+        let operators = planned.plan.describe(&names, false);
+        let plan = relational::explain(&operators, false);
+        return Ok(Some(description("transient_0".to_owned(), &planned.columns(), names.iter().collect(), plan)));
+    }
     let (columns, plan) = engine.explain_scan(asked, query).await?;
     let all = clauses.scalars.iter().map(|(inner, _)| inner).chain([query]);
-    let sources = BTreeSet::from_iter(all.filter(|one| one.has_source()).map(|one| &one.from.source));
-    Ok(Some(json!({
-        "id": format!("transient_{}_0", query.from.alias), "statementText": parsed.text, "windowType": null,
-        "fields": fields(&columns), "sources": sources, "sinks": [], "topology": "", "executionPlan": plan,
-        "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PULL", "queryErrors": [], "tasksMetadata": [],
-        "consumerGroupId": null, "state": null,
-    })))
+    let sources = all.filter(|one| one.has_source()).map(|one| &one.from.source).collect();
+    Ok(Some(description(format!("transient_{}_0", query.from.alias), &columns, sources, plan)))
 }
 
 /// `EXPLAIN` with a statement.
@@ -314,7 +358,9 @@ pub(super) async fn explain(
     if let Some(description) = Box::pin(scan_description(engine, explained, request)).await? {
         return Ok(entity("queryDescription", parsed, json!({ "queryDescription": description })));
     }
-    let (settings, topics) = (engine.settings(&request.session), engine.topics().await?);
+    let topics = engine.topics().await?;
+    let view = Box::pin(engine.define_view(explained, &request.session, &topics, &request.actor)).await?;
+    let settings = view.map_or_else(|| engine.settings(&request.session), |view| view.settings(engine));
     let plan = engine.journal.state().plan_for(&request.actor, explained, &settings, Some(&topics), 0)?;
     let query = plan.query.ok_or_else(|| Fault::statement(NOT_A_QUERY))?;
     let _permit = engine.registry_permit(!query.schema_ids().is_empty()).await?;

@@ -45,8 +45,8 @@ pub(super) async fn answer(
             if is_extended {
                 return describe::sources(engine, actor, parsed, kind, true).await;
             }
-            let of_kind = state.catalog.sources().filter(|source| source.kind == kind && access::sees(actor, source));
-            let list: Vec<Json> = of_kind.map(|source| describe::short(source)).collect();
+            let list: Vec<Json> =
+                describe::listed(&state, actor, parsed, kind).into_iter().map(describe::short).collect();
             match kind {
                 SourceKind::Stream => entity("streams", parsed, json!({ "streams": list })),
                 SourceKind::Table => entity("tables", parsed, json!({ "tables": list })),

@@ -35,6 +35,7 @@ use ottla_journal::Keeper;
 use ottla_metrics::Exposition;
 use parking_lot::Mutex;
 pub(crate) use query::{End, Item, Rows};
+pub(crate) use select::labels;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 
 use super::query::{Item, Rows};
 use super::{Body, Form, statements, texts};
-use crate::ast::{PullClauses, Statement};
+use crate::ast::Statement;
 use crate::catalog::Column;
 use crate::parser::{ParseError, parse_with_clauses};
 use crate::planner::{GENERATED, Mistakes};
@@ -27,8 +27,8 @@ pub(super) enum Selected {
 }
 
 /// The column names, with each generated one replaced by its expression. Empty if none can be replaced.
-fn labels(columns: &[Column], clauses: &PullClauses) -> Vec<String> {
-    let mut texts = clauses.outer.last().map_or(clauses, |(_, outermost)| outermost).labels.iter();
+pub(crate) fn labels(columns: &[Column], texts: &[String]) -> Vec<String> {
+    let mut texts = texts.iter();
     let names = columns.iter().map(|column| &column.field.name);
     // A source can have such names too.
     if texts.len() == 0 || names.clone().filter(|name| name.starts_with(GENERATED)).count() != texts.len() {
@@ -81,7 +81,10 @@ impl Body {
                 Mistakes::of_statement(&parsed.statement, &engine.journal.state().catalog, &engine.functions);
             mistakes.retain(|warning| !rows.warnings.contains(warning));
             rows.warnings.extend(mistakes);
-            rows.labels = labels(&rows.columns, &clauses);
+            if rows.labels.is_empty() {
+                rows.labels =
+                    labels(&rows.columns, &clauses.outer.last().map_or(&clauses, |(_, outermost)| outermost).labels);
+            }
             Selected::Rows(rows)
         };
         match &parsed.statement {

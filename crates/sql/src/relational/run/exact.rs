@@ -1,0 +1,147 @@
+//! [`ExactSum`]: a sum that does not depend on the order of its terms, and from which they can be subtracted again.
+
+use bigdecimal::num_bigint::BigInt;
+use bigdecimal::{ToPrimitive as _, Zero as _};
+
+use super::Result;
+use super::encoding::{Reader, put_big, put_int};
+
+/// The sum is `(small + big) * 2^exponent`. Only sums of doubles have an exponent.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ExactSum {
+    small: i128,
+    big: BigInt,
+    exponent: i32,
+    /// The numbers of terms that are positive infinity, negative infinity and NaN.
+    specials: [i64; 3],
+}
+
+impl ExactSum {
+    /// Adds `digits * 2^exponent`, `weight` times.
+    pub(super) fn add(&mut self, digits: i128, exponent: i32, weight: i64) {
+        if self.small == 0 && self.big.is_zero() {
+            self.exponent = exponent;
+        }
+        let shift = u32::try_from(exponent - self.exponent).ok().filter(|shift| *shift < 127);
+        let sum = || digits.checked_mul(weight.into())?.checked_mul(1 << shift?)?.checked_add(self.small);
+        match sum() {
+            Some(sum) => self.small = sum,
+            None => self.add_big(BigInt::from(digits) * weight, exponent),
+        }
+    }
+
+    pub(super) fn add_big(&mut self, digits: BigInt, exponent: i32) {
+        let lowest = exponent.min(self.exponent);
+        let sum = (self.digits() << (self.exponent - lowest)) + (digits << (exponent - lowest));
+        (self.small, self.big) = sum.to_i128().map_or((0, sum), |small| (small, BigInt::ZERO));
+        self.exponent = lowest;
+    }
+
+    pub(super) fn add_double(&mut self, value: f64, weight: i64) {
+        if !value.is_finite() {
+            self.specials[if value.is_nan() { 2 } else { usize::from(value < 0.0) }] += weight;
+        } else if value != 0.0 {
+            let (fraction, biased) = (value.to_bits() & ((1 << 52) - 1), (value.to_bits() >> 52 & 0x7ff) as i32);
+            let (digits, exponent) = if biased == 0 { (fraction, -1074) } else { (fraction | 1 << 52, biased - 1075) };
+            let (magnitude, zeros) = (i128::from(digits >> digits.trailing_zeros()), digits.trailing_zeros() as i32);
+            self.add(if value < 0.0 { -magnitude } else { magnitude }, exponent + zeros, weight);
+        }
+    }
+
+    pub(super) fn merge(&mut self, other: &Self) {
+        if other.small != 0 {
+            self.add(other.small, other.exponent, 1);
+        }
+        if !other.big.is_zero() {
+            self.add_big(other.big.clone(), other.exponent);
+        }
+        self.specials.iter_mut().zip(other.specials).for_each(|(own, other)| *own += other);
+    }
+
+    /// The sum of integers.
+    pub(super) fn digits(&self) -> BigInt {
+        &self.big + self.small
+    }
+
+    /// The sum of integers, if it fits.
+    pub(super) fn to_i64(&self) -> Option<i64> {
+        if self.big.is_zero() { self.small.try_into().ok() } else { self.digits().to_i64() }
+    }
+
+    /// The nearest double.
+    pub(super) fn to_f64(&self) -> f64 {
+        match self.specials.map(|count| count > 0) {
+            [_, _, true] | [true, true, _] => return f64::NAN,
+            [true, ..] => return f64::INFINITY,
+            [_, true, _] => return f64::NEG_INFINITY,
+            _ => {}
+        }
+        let (mut leading, mut exponent) = (self.small, self.exponent);
+        if !self.big.is_zero() {
+            // The lowest bit stands for all that are dropped, so that the conversion rounds correctly.
+            let (sign, magnitude) = self.digits().into_parts();
+            let dropped = magnitude.bits().saturating_sub(100);
+            let is_inexact = magnitude.trailing_zeros().is_some_and(|zeros| zeros < dropped);
+            leading = (magnitude >> dropped).to_i128().unwrap_or(0) | i128::from(is_inexact);
+            leading *= if sign == bigdecimal::num_bigint::Sign::Minus { -1 } else { 1 };
+            exponent += dropped as i32;
+        }
+        // Two factors, because the whole power of two need not be a double.
+        leading as f64 * 2f64.powi(exponent / 2) * 2f64.powi(exponent - exponent / 2)
+    }
+
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        put_int(out, self.exponent.into());
+        match self.to_i64().filter(|_| self.specials == [0; 3]) {
+            Some(small) => [0, small].into_iter().for_each(|number| put_int(out, number)),
+            None => {
+                std::iter::once(1).chain(self.specials).for_each(|number| put_int(out, number));
+                put_big(out, &self.digits());
+            }
+        }
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self> {
+        let exponent = reader.number::<i16>()?.into();
+        if reader.int()? == 0 {
+            return Ok(Self { small: reader.int()?.into(), exponent, ..Self::default() });
+        }
+        let mut sum = Self { exponent, specials: [reader.int()?, reader.int()?, reader.int()?], ..Self::default() };
+        sum.add_big(reader.big()?, exponent);
+        Ok(sum)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sum(terms: &[(f64, i64)]) -> f64 {
+        let mut sum = ExactSum::default();
+        for (value, weight) in terms {
+            let (mut one, mut bytes) = (ExactSum::default(), Vec::new());
+            one.add_double(*value, *weight);
+            sum.merge(&one);
+            sum.write(&mut bytes);
+            sum = ExactSum::read(&mut Reader(&bytes)).unwrap();
+        }
+        sum.to_f64()
+    }
+
+    #[test]
+    fn subtracting_a_double_leaves_no_trace() {
+        for large in [1e17, -1e300, f64::MAX, 5e-324, f64::INFINITY, f64::NAN] {
+            assert_eq!(sum(&[(0.1, 1), (large, 3), (0.2, 1), (large, -3)]), 0.1 + 0.2, "{large}");
+        }
+        assert_eq!(sum(&[(5e-324, 3)]), 1.5e-323);
+        assert_eq!(sum(&[(f64::MAX, 2)]), f64::INFINITY);
+        assert!(sum(&[(f64::INFINITY, 1), (f64::NEG_INFINITY, 1)]).is_nan());
+    }
+
+    #[test]
+    fn the_result_is_rounded_once() {
+        let (odd, tiny) = (2f64.powi(-53), 1e-200);
+        assert_eq!([sum(&[(1.0, 1), (odd, 1)]), sum(&[(1.0, 1), (odd, 1), (tiny, 1)])], [1.0, 1.0 + 2.0 * odd]);
+        assert_eq!(sum(&[(0.1, 10)]), 1.0);
+    }
+}

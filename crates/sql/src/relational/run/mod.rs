@@ -1,0 +1,28 @@
+//! Runs the operators of a plan. It performs no I/O: it reads a [`Store`], and returns [`Effect`]s.
+
+mod accumulator;
+mod aggregate;
+mod dataflow;
+mod encoding;
+mod exact;
+mod join;
+mod latest;
+mod operator;
+mod output;
+mod over;
+mod program;
+mod session;
+mod state;
+mod suspend;
+mod walk;
+
+pub(crate) use dataflow::{Dataflow, Effect, TaskPlace};
+pub(crate) use encoding::sort_key;
+pub(crate) use program::Program;
+use state::Entry;
+pub(crate) use state::{NoStore, Store};
+pub(super) use suspend::Host;
+
+use crate::topology::Row;
+
+type Result<T, E = ottla_streams::BoxError> = std::result::Result<T, E>;
