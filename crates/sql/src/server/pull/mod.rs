@@ -64,6 +64,8 @@ const TABLE_SCAN: &str = "ksql.query.pull.table.scan.enabled";
 const RANGE_SCAN: &str = "ksql.query.pull.range.scan.enabled";
 /// Whether pull queries may have `LIMIT`.
 const LIMIT: &str = "ksql.query.pull.limit.clause.enabled";
+/// Part of the error for a call whose arguments have the wrong types.
+const NO_SIGNATURE: &str = "has no signature for";
 
 /// A pull query with its request.
 #[derive(Debug, Clone, Copy)]
@@ -162,12 +164,24 @@ impl Engine {
             return Box::pin(self.pull_relational(asked)).await;
         }
         if asked.clauses.scalars.is_empty() {
-            return self.pull_resolved(asked, query).await;
+            return match self.pull_resolved(asked, query).await {
+                // A plain query has ksqlDB's rules, which never convert arguments to a common type. A view does.
+                Err(fault) if fault.message.contains(NO_SIGNATURE) && self.is_plain_and_declared(asked, query) => {
+                    Box::pin(self.pull_relational(asked)).await.map_err(|_| fault)
+                }
+                rows => rows,
+            };
         }
         match Box::pin(self.pull_with_subqueries(asked, query)).await {
             Err(fault) if fault.message.contains(UNCORRELATED) => Box::pin(self.pull_relational(asked)).await,
             rows => rows,
         }
+    }
+
+    fn is_plain_and_declared(&self, asked: Asked<'_>, query: &Query) -> bool {
+        is_plain(query, asked.clauses, &self.functions)
+            && self.journal.state().catalog.source(&query.from.source).is_some()
+            && !asked.session.contains_key(forward::IS_FORWARDED)
     }
 
     /// Answers a pull query in which constants have replaced any scalar subqueries.
