@@ -347,6 +347,24 @@ const steps = {
     await act("Resume", "resume_query", {}, { verb: "Resume" });
     await act("Terminate", "terminate_query", {}, { verb: "Terminate", typed: id });
   },
+  async views() {
+    await visit("/sql", "Running queries");
+    await page.select("select[aria-label^='Start position']", "latest");
+    const create = "CREATE MATERIALIZED VIEW ranked AS SELECT item, COUNT(*) AS pieces, RANK() OVER (ORDER BY COUNT(*) DESC) AS place FROM orders WHERE item <> '<b>' GROUP BY item;";
+    await enter(".editor textarea", `EXPLAIN ${create}\n${create}`);
+    await press("Run all");
+    await see("created", ".results");
+    await see("'<b>'", ".results .plan");
+    await see("RANKED\tmaterialized view", "main");
+    await judge("/sql with the plan of a view");
+    await press("RANKED");
+    await see("grows without bound", ".plan .unbounded");
+    await see("materialized view", "h1");
+    await judge("the page of a view");
+    await act("Drop view", "run_sql", {}, { verb: "Drop view", typed: "RANKED" });
+    await see("Running queries", "main");
+    await lose("RANKED");
+  },
   async access() {
     await visit("/acls", "ACLs");
     await act("Add ACL", "add_acl", { Principal: "alice", Operations: "Read\nDescribe", Resource: "orders" }, { verb: "Add" });

@@ -57,7 +57,7 @@ export async function act(name, given = {}, options = {}) {
     const filled = Object.entries(fields).map(([name, field]) => [name, field.value()]).filter(([, value]) => value !== undefined);
     return { ...given, ...(options.values ?? ((all) => all))(Object.fromEntries(filled)) };
   };
-  const main = h("button", { class: LOSES.test(name) ? "main danger" : "main" }, options.verb ?? title);
+  const main = h("button", { class: LOSES.test(name) || options.danger ? "main danger" : "main" }, options.verb ?? title);
   const look = first && h("button", { type: "button", click: () => form.reportValidity() && attempt(true) }, options.preview ? "Preview" : "Check");
 
   function update() {

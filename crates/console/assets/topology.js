@@ -2,7 +2,7 @@
 import { h } from "./dom.js";
 
 const WIDTH = 190, HEIGHT = 40, GAP_X = 26, GAP_Y = 28, MARGIN = 8;
-const svg = (tag, attributes, ...children) => {
+export const svg = (tag, attributes, ...children) => {
   const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
   for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
   element.append(...children);

@@ -65,6 +65,7 @@ const ASSETS: &[(&str, &str, &str)] = &[
     script!("sql-topics.js"),
     script!("topic-form.js"),
     script!("topology.js"),
+    script!("view-plan.js"),
     script!("write.js"),
     script!("pages/acls.js"),
     script!("pages/audit.js"),

@@ -36,7 +36,7 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         name: "list_sql_names",
         title: "List streams, tables and functions",
-        description: "Streams and tables with their topics and columns, and the names of functions.",
+        description: "Streams, tables and materialized views with their topics and columns, and the names of functions.",
         parameters: &[may("errors", Kind::Flag, "Include the processing errors of each stream and table")],
         route: "GET /sql",
         command: "ottla query list-names --errors={errors}",
@@ -160,14 +160,18 @@ async fn names(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Fault> 
     };
     let source = |source: &Value| {
         let columns: Vec<Value> = source["fields"].as_array().into_iter().flatten().map(column).collect();
-        let readers = source["readQueries"].as_array().into_iter().flatten().map(|query| query["id"].clone());
+        let ids = |list: &str| -> Value {
+            source[list].as_array().into_iter().flatten().map(|query| query["id"].clone()).collect()
+        };
+        let kind = if source["isView"] == true { "MATERIALIZED VIEW".into() } else { source["type"].clone() };
         json!({
             "name": source["name"],
-            "kind": source["type"],
+            "kind": kind,
             "topic": source["topic"],
             "columns": columns,
             "value_format": source["valueFormat"],
-            "read_by": readers.collect::<Value>(),
+            "read_by": ids("readQueries"),
+            "written_by": ids("writeQueries"),
             "errors": source["errorStats"],
         })
     };
@@ -305,6 +309,7 @@ async fn list(scope: Arc<Scope>) -> Result<Value, Fault> {
             "type": query["queryType"],
             "state": state,
             "restored_percent": query["restoredPercent"],
+            "history_percent": query["historyPercent"],
             "sinks": query["sinks"],
             "topics": query["sinkKafkaTopics"],
             "statement": query["queryString"],
@@ -330,6 +335,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         "query": query["id"],
         "state": query["state"],
         "restored_percent": query["restoredPercent"],
+        "history_percent": query["historyPercent"],
         "statement": query["statementText"],
         "sources": query["sources"],
         "sinks": query["sinks"],
@@ -343,6 +349,7 @@ async fn describe(scope: Arc<Scope>, arguments: Arguments) -> Result<Value, Faul
         "watermark_held_by": query["eventTime"]["heldBy"],
         "topology": query["topology"],
         "plan": query["executionPlan"],
+        "operators": query["operators"],
     }))
 }
 
