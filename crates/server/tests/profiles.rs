@@ -343,7 +343,12 @@ fn a_terminal_is_asked_before_destructive_sql() {
         let create = "CREATE STREAM sales (n INT) WITH (KAFKA_TOPIC='sales', PARTITIONS=1, VALUE_FORMAT='JSON');";
         let delete = "SHOW STREAMS; /* old */ drop stream ${name} delete\ntopic;";
         user.ok(&typed("n", "", &format!("{create} DROP STREAM sales; {create}")));
-        for (statements, shown) in [(delete, "SALES"), ("TERMINATE ALL;", "ALL"), ("DROP CONNECTOR c;", "CONNECTOR")] {
+        for (statements, shown) in [
+            (delete, "SALES"),
+            ("TERMINATE ALL;", "ALL"),
+            ("DROP CONNECTOR c;", "CONNECTOR"),
+            ("drop materialized view ${name};", "DROP MATERIALIZED VIEW SALES"),
+        ] {
             user.fails(&typed("n", "", statements), shown);
             assert!(user.ok("cat log").contains("were not run"), "{statements}");
         }

@@ -86,13 +86,20 @@ fn lines(name: &str, elements: &Value, of: fn(&Value) -> String) -> String {
     }
 }
 
+/// `STREAM`, `TABLE` or `MATERIALIZED VIEW`. The API describes a view as a table.
+pub(super) fn source_kind(source: &Value) -> String {
+    if source["isView"] == true { "MATERIALIZED VIEW".to_owned() } else { plain(&source["type"]) }
+}
+
 fn source(source: &Value) -> String {
-    let kind = plain(&source["type"]);
-    let is_table = kind.eq_ignore_ascii_case("TABLE");
+    let kind = source_kind(source);
+    let is_table = plain(&source["type"]).eq_ignore_ascii_case("TABLE");
+    let kind_line = line("Type", &kind.as_str().into());
     let name = line("Name", &source["name"]);
     if source["extended"] != true {
         let hint = "Add EXTENDED to see the topic, the queries and their statistics.";
-        return format!("{name}{}{hint}\n", fields(source, is_table));
+        let view = if source["isView"] == true { kind_line.as_str() } else { "" };
+        return format!("{name}{view}{}{hint}\n", fields(source, is_table));
     }
     let timestamp = match source["timestamp"].as_str() {
         None | Some("") => "ROWTIME (the record timestamp)".into(),
@@ -111,7 +118,7 @@ fn source(source: &Value) -> String {
     };
     [
         name,
-        line("Type", &source["type"]),
+        kind_line,
         line("Timestamp field", &timestamp),
         line("Key format", &source["keyFormat"]),
         line("Value format", &source["valueFormat"]),

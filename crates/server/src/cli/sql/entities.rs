@@ -96,8 +96,11 @@ pub(super) fn print(console: &mut Console, entities: &[Value]) -> anyhow::Result
 fn entity_text(console: &mut Console, entity: &Value) -> anyhow::Result<()> {
     let kind = entity["@type"].as_str().unwrap_or_default();
     if let Some((_, field, columns)) = LISTS.into_iter().find(|(known, ..)| *known == kind) {
-        let head: Vec<&str> = columns.iter().map(|(name, _)| *name).collect();
         let elements = entity[field].as_array().into_iter().flatten();
+        // Without views, the columns are those of ksqlDB.
+        let has_views = elements.clone().any(|element| element["isView"] == true);
+        let columns = [columns, if has_views { &[("Type", "/kind")] } else { &[] }].concat();
+        let head: Vec<&str> = columns.iter().map(|(name, _)| *name).collect();
         let row = |element| columns.iter().map(|(_, field)| cell(entity, element, field)).collect();
         let mut rows: Vec<Vec<String>> = elements.map(row).collect();
         if !matches!(kind, "queries" | "kafka_topics" | "kafka_topics_extended") {
@@ -149,6 +152,7 @@ fn cell(entity: &Value, element: &Value, field: &str) -> String {
     let is_in = |list: &str| entity[list].as_array().is_some_and(|names| names.contains(&element["name"]));
     match (field, &element[field.trim_start_matches('/')]) {
         ("/partitions", _) => element["replicaInfo"].as_array().map_or(0, Vec::len).to_string(),
+        ("/kind", _) => descriptions::source_kind(element),
         ("/override", _) if is_in("overwrittenProperties") => "SESSION".to_owned(),
         ("/override", _) if is_in("defaultProperties") => String::new(),
         ("/override", _) => "SERVER".to_owned(),
