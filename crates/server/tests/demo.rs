@@ -84,11 +84,16 @@ impl Demo {
 
     /// The number of orders that the query has counted.
     fn counted(&self) -> i64 {
-        let table = self.ottla("sql -e 'SELECT orders FROM sales;'");
+        self.sum("SELECT orders FROM sales")
+    }
+
+    /// The sum of the only column of a query.
+    fn sum(&self, query: &str) -> i64 {
+        let table = self.ottla(&format!("sql -e '{query};'"));
         table.lines().filter_map(|row| row.trim_matches(['|', ' ']).parse::<i64>().ok()).sum()
     }
 
-    /// Waits until both groups and the query have processed new orders, and the console shows all services.
+    /// Waits until both groups, the table and the view have processed new orders, and the console shows all services.
     async fn is_working(&self) {
         for group in ["billing", "shipping"] {
             let before = POLLING.find(group, async || Some(self.committed(group).await).filter(|sum| *sum > 0)).await;
@@ -96,6 +101,9 @@ impl Demo {
         }
         let before = POLLING.find("a result", async || Some(self.counted()).filter(|sum| *sum > 0)).await;
         POLLING.until("a new result", async || self.counted() > before).await;
+        let revenue = || self.sum("SELECT revenue FROM best_sellers");
+        let before = POLLING.find("a ranking", async || Some(revenue()).filter(|sum| *sum > 0)).await;
+        POLLING.until("a new ranking", async || revenue() > before).await;
         for (path, text) in [("connectors", "RUNNING"), ("queries", "RUNNING"), ("schemas", "sales-value")] {
             POLLING.until(path, async || self.api(path).await.to_string().contains(text)).await;
         }
@@ -137,6 +145,10 @@ fn typed_commands_change_the_cluster_while_the_shop_runs() {
         let mut demo = Demo::start(Stdio::piped()).await;
         assert!(demo.counted() > 0, "the query has a result when the shop is ready");
         assert!(demo.ottla("consume orders --from-beginning -n 1").contains(r#""product":"#));
+        for statement in ["SHOW TABLES", "DESCRIBE best_sellers"] {
+            let printed = demo.ottla(&format!("sql -e '{statement};'"));
+            assert_eq!(printed.matches("MATERIALIZED VIEW").count(), 1, "{printed}");
+        }
         demo.type_line("Add consumer", "billing has 3 consumers\n").await;
         demo.has_members("billing", 3).await;
         demo.type_line("remove shipping", "shipping has 0 consumers\n").await;

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   Datagen connector ──> topic `orders` ──┬──> groups `billing` and `shipping`, whose consumers run in this process
-//!                                          └──> windowed query ──> table and topic `sales`
+//!                                          ├──> windowed query ──> table and topic `sales`
+//!                                          └──> top-N query ──> materialized view and topic `best_sellers`
 //! ```
 
 mod groups;
@@ -45,7 +46,7 @@ const PROPERTIES: &[&str] = &[
     "ottla.connect.rebalance.timeout.ms=7000",
     "ottla.connect.request.timeout.ms=5000",
     "ottla.connect.offset.flush.interval.ms=1000",
-    // And to the query.
+    // And to the queries.
     "group.streams.initial.rebalance.delay.ms=0",
     "group.streams.assignment.interval.ms=0",
     "group.streams.heartbeat.interval.ms=500",
@@ -97,7 +98,8 @@ async fn serve(cluster: &mut Cluster) -> anyhow::Result<()> {
     println!(
         "ready: a shop is running on 3 nodes; open the console to watch it\n\n{}\n\
          A connector writes to the topic `orders`, which the groups `billing` and `shipping` read.\n\
-         A query totals the orders by product and minute in the table `sales`.\n\n\
+         A query totals the orders by product and minute in the table `sales`.\n\
+         The materialized view `best_sellers` ranks the three products with the highest revenue.\n\n\
          Type a command, such as `stop 3`:\n{help}",
         cluster.addresses()
     );

@@ -1,4 +1,4 @@
-//! The shop's topic, connector and query, which are created through the same APIs as a user's.
+//! The shop's topics, connector and queries, which are created through the same APIs as a user's.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const ORDERS_CONFIGS: [(&str, &str); 3] =
     [("segment.ms", "60000"), ("retention.ms", "1800000"), ("retention.bytes", "2097152")];
 
 /// The orders are JSON, which every client can read. The totals are Avro, so the schema registry has a subject.
-/// The statements can be repeated after a lost response.
+/// The view's state is a row for each product. The statements can be repeated after a lost response.
 const STATEMENTS: &str = "\
 CREATE STREAM IF NOT EXISTS orders (id BIGINT, customer VARCHAR, product VARCHAR, quantity INT, amount INT)
   WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');
@@ -30,7 +30,13 @@ CREATE TABLE IF NOT EXISTS sales
   FROM orders
   WINDOW TUMBLING (SIZE 1 MINUTE, RETENTION 1 HOUR, GRACE PERIOD 1 MINUTE)
   GROUP BY product
-  EMIT CHANGES;";
+  EMIT CHANGES;
+CREATE MATERIALIZED VIEW IF NOT EXISTS best_sellers
+  WITH (KAFKA_TOPIC='best_sellers', VALUE_FORMAT='JSON', PARTITIONS=1) AS
+  SELECT ROW_NUMBER() OVER (ORDER BY SUM(amount) DESC, product) AS place, product, SUM(amount) AS revenue
+  FROM orders
+  GROUP BY product
+  QUALIFY place <= 3;";
 
 /// How long a request is repeated while its service starts.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -39,13 +45,17 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) fn topics() -> Declared {
     let configs = ORDERS_CONFIGS.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let orders = Topic { partitions: Some(6), replicas: Some(3), configs };
+    // A topic that the view creates itself would have larger segments than the nodes' default.
+    let configs = [("cleanup.policy".to_owned(), "compact".to_owned())].into();
+    let best_sellers = Topic { partitions: Some(1), replicas: Some(3), configs };
+    let topics = [(ORDERS, orders), ("best_sellers", best_sellers)];
     Declared {
-        topics: BTreeMap::from([(ORDERS.to_owned(), (orders, "ottla demo".to_owned()))]),
+        topics: topics.map(|(name, topic)| (name.to_owned(), (topic, "ottla demo".to_owned()))).into(),
         users: BTreeMap::new(),
     }
 }
 
-/// Creates the connector and the query, and waits until the query has a result.
+/// Creates the connector and the queries, and waits until the table has a row.
 pub(super) async fn start(cluster: &Cluster) -> anyhow::Result<()> {
     let (connect, sql) = (client(cluster, CONNECT)?, client(cluster, SQL)?);
     let connector = json!({
@@ -66,7 +76,7 @@ pub(super) async fn start(cluster: &Cluster) -> anyhow::Result<()> {
         "ksql.streams.topic.segment.bytes": "1048576",
     });
     let statements = json!({"ksql": STATEMENTS, "streamsProperties": properties});
-    send(&sql, Method::POST, "/ksql", &statements, "").await.context("cannot create the query")?;
+    send(&sql, Method::POST, "/ksql", &statements, "").await.context("cannot create the queries")?;
     let query = json!({"ksql": "SELECT * FROM sales LIMIT 1;"});
     send(&sql, Method::POST, "/query", &query, r#""row""#).await.context("the query has no result")
 }
