@@ -205,22 +205,33 @@ fn the_deepest_statements_are_harmless() {
 }
 
 #[test]
-fn only_a_pull_query_gets_the_advice_to_export() {
-    let message = |text: &str| parse(text, &Types::new(), &Variables::new()).unwrap_err().to_string();
-    for (select, advice) in [
-        ("SELECT RANK() OVER (ORDER BY x) FROM s", "TOPK"),
-        ("SELECT * FROM s JOIN (SELECT * FROM t) u ON s.k = u.k", "second statement"),
-        ("SELECT * FROM s WHERE k IN (SELECT k FROM t)", "second statement"),
-        ("SELECT * FROM s UNION ALL SELECT * FROM t", "INSERT INTO"),
+fn relational_clauses_require_a_pull_query_or_a_view() {
+    let read = |text: &str| parse(text, &Types::new(), &Variables::new());
+    for select in [
+        "SELECT RANK() OVER (ORDER BY x) FROM s",
+        "SELECT * FROM s JOIN (SELECT * FROM t) u ON s.k = u.k",
+        "SELECT * FROM s WHERE k IN (SELECT k FROM t)",
+        "SELECT * FROM s UNION ALL SELECT * FROM t",
     ] {
         for text in [
             format!("SHOW TYPES; CREATE STREAM c AS {select};"),
             format!("INSERT INTO c {select};"),
             format!("{select} EMIT CHANGES;"),
         ] {
-            assert!(message(&text).contains(advice) && !message(&text).contains("DuckDB"), "{}", message(&text));
+            let message = read(&text).unwrap_err().to_string();
+            assert!(message.to_uppercase().contains("MATERIALIZED VIEW"), "{text} {message}");
         }
-        let pull = format!("CREATE STREAM c AS SELECT * FROM s; {select}; SELECT * FROM s EMIT CHANGES;");
-        assert!(message(&pull).contains("DuckDB"), "{}", message(&pull));
+        let parsed = read(&format!("{select}; CREATE MATERIALIZED VIEW v AS {select}; SELECT * FROM s EMIT CHANGES;"));
+        assert_eq!(parsed.unwrap().len(), 3);
+    }
+}
+
+#[test]
+fn the_words_of_views_remain_names() {
+    for word in ["materialized", "over", "qualify", "union", "using", "cross", "tumble", "hop", "rank", "range", "rows"]
+    {
+        let text = format!("CREATE STREAM {word} AS SELECT {word}.{word} {word} FROM {word} {word} WHERE {word} > 1;");
+        let parsed = parse(&text, &Types::new(), &Variables::new()).unwrap_or_else(|error| panic!("{text} {error}"));
+        assert!(parsed[0].statement.to_string().starts_with("CREATE STREAM"));
     }
 }

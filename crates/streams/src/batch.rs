@@ -95,6 +95,23 @@ impl BatchContext<'_> {
     pub fn count_late(&mut self, rows: u64) {
         self.0.time.counts.late += rows;
     }
+
+    /// Notes since when the current record has waited.
+    pub fn note_delay(&mut self, since_ms: i64) {
+        let delay_ms = u64::try_from(self.0.wall_clock_ms.saturating_sub(since_ms)).unwrap_or(0);
+        self.0.time.counts.delay_ms = self.0.time.counts.delay_ms.max(delay_ms);
+    }
+
+    /// Counts a record that was left out.
+    pub fn count_skipped(&mut self) {
+        self.0.time.counts.skipped += 1;
+    }
+
+    /// Counts rows whose computation has failed. A negative number retracts them.
+    pub fn count_failed(&mut self, rows: i64) {
+        let failed = &mut self.0.time.counts.failed;
+        *failed = failed.saturating_add_signed(rows);
+    }
 }
 
 /// A sub-topology that consists of one [`BatchProcessor`].

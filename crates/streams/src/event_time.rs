@@ -11,6 +11,9 @@ const WATERMARK: &str = "/watermark/observed";
 const OUTPUT_WATERMARK: &str = "/output/observed";
 const LATE: &str = "/late";
 const FUTURE: &str = "/future";
+const SKIPPED: &str = "/skipped";
+const FAILED: &str = "/failed";
+const DELAY: &str = "/delay";
 
 /// The entries of a task in the metadata of its committed offsets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -25,7 +28,13 @@ impl CommittedTime {
     /// Removes the entries from processor metadata.
     pub(crate) fn take(metadata: &mut BTreeMap<String, i64>) -> Self {
         let mut count = |name| metadata.remove(name).and_then(|count| u64::try_from(count).ok()).unwrap_or(0);
-        let counts = RecordCounts { late: count(LATE), future: count(FUTURE) };
+        let counts = RecordCounts {
+            late: count(LATE),
+            future: count(FUTURE),
+            skipped: count(SKIPPED),
+            failed: count(FAILED),
+            delay_ms: count(DELAY),
+        };
         Self { watermark_ms: metadata.remove(WATERMARK), output_ms: metadata.remove(OUTPUT_WATERMARK), counts }
     }
 
@@ -36,12 +45,15 @@ impl CommittedTime {
             (OUTPUT_WATERMARK, self.output_ms),
             (LATE, count(self.counts.late)),
             (FUTURE, count(self.counts.future)),
+            (SKIPPED, count(self.counts.skipped)),
+            (FAILED, count(self.counts.failed)),
+            (DELAY, count(self.counts.delay_ms)),
         ];
         entries.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
     }
 }
 
-/// Numbers of records with unexpected timestamps.
+/// Numbers of records that a task could not process as usual.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RecordCounts {
@@ -49,11 +61,23 @@ pub struct RecordCounts {
     pub late: u64,
     /// Records that were more than `watermark.future.ms` ahead of the wall clock.
     pub future: u64,
+    /// Records that a batch processor could not read.
+    pub skipped: u64,
+    /// Rows of a batch processor whose computation has failed, and which have not been retracted.
+    pub failed: u64,
+    /// The longest time for which a record has waited, if a batch processor reports that.
+    pub delay_ms: u64,
 }
 
 impl RecordCounts {
     pub(crate) fn combine(self, other: Self, operation: impl Fn(u64, u64) -> u64) -> Self {
-        Self { late: operation(self.late, other.late), future: operation(self.future, other.future) }
+        Self {
+            late: operation(self.late, other.late),
+            future: operation(self.future, other.future),
+            skipped: operation(self.skipped, other.skipped),
+            failed: operation(self.failed, other.failed),
+            delay_ms: self.delay_ms.max(other.delay_ms),
+        }
     }
 }
 

@@ -219,8 +219,10 @@ fn statements_need_the_permissions_of_their_user() {
         let rows = alice.send("POST /query-stream", JSON, &select("o")).await;
         assert!(rows.status == 200 && rows.body.contains("tea"), "{rows:?}");
         alice.is_denied("POST /query-stream", JSON, &select("p")).await;
-        let subquery = json!({ "sql": "SELECT (SELECT COUNT(*) FROM p) FROM o;" });
-        alice.is_denied("POST /query-stream", JSON, &subquery).await;
+        for query in ["SELECT (SELECT COUNT(*) FROM p) FROM o;", "SELECT * FROM o WHERE item IN (SELECT item FROM p);"]
+        {
+            alice.is_denied("POST /query-stream", JSON, &json!({ "sql": query })).await;
+        }
         let by_key = |topic: &str| json!({ "sql": format!("SELECT * FROM {topic} WHERE key = 'k';") });
         assert_eq!(alice.send("POST /query-stream", JSON, &by_key("orders")).await.status, 200);
         let unknown = alice.send("POST /query-stream", JSON, &by_key("payments")).await;
@@ -243,6 +245,9 @@ fn statements_need_the_permissions_of_their_user() {
             "CREATE TYPE numeric AS INT;",
             "CREATE STREAM own AS SELECT * FROM o;",
             "CREATE STREAM own AS SELECT * FROM p;",
+            "CREATE MATERIALIZED VIEW own AS SELECT * FROM o;",
+            "CREATE MATERIALIZED VIEW own AS SELECT unknown FROM p;",
+            "EXPLAIN SELECT * FROM o UNION SELECT * FROM p;",
             "INSERT INTO p SELECT * FROM o;",
             "DESCRIBE p;",
             "DROP STREAM sums;",

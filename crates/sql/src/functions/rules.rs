@@ -8,6 +8,8 @@ pub(crate) const EXPRESSION_VERSION: &str = "ottla.sql.expression.version";
 pub(crate) const FIRST_VERSION: &str = "1";
 pub(crate) const LATEST_VERSION: &str = "2";
 
+/// Materialized views run with `Pull` or `Standard`, and retract a row by computing it again. A change of a result
+/// under these rules therefore needs a new `PLAN_VERSION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rules {
     /// A null operand is an error, `::` means `CAST`, and `TO_DATE` parses like `STRPTIME`.

@@ -175,7 +175,7 @@ impl Parser<'_> {
 
     /// What stands after `IN`.
     fn in_predicate(&mut self, value: Box<Expression>) -> Result<Expression> {
-        if self.parts.is_some() && self.is_subquery() {
+        if self.parts.is_some() && self.is(0, "(") && self.encloses_query() {
             return self.marked_subquery(Marker::In, Some(*value));
         }
         self.want("(")?;
@@ -264,6 +264,11 @@ impl Parser<'_> {
         if self.is(0, "(") {
             self.advance();
             let inner = self.expression()?;
+            if self.parts.is_some() && self.is(0, ",") {
+                return Err(self.invalid(
+                    "Row values such as (a, b) are not supported: compare each column, in EXISTS for a subquery",
+                ));
+            }
             self.want(")")?;
             return Ok(inner);
         }

@@ -70,6 +70,9 @@ impl Parser<'_> {
         self.want("VIEW")?;
         let if_not_exists = self.take_all(&["IF", "NOT", "EXISTS"]);
         let name = self.source_name()?;
+        if self.is(0, "(") {
+            return Err(self.invalid("A column list is not supported here: name the columns with AS in the query"));
+        }
         let properties = self.properties()?;
         self.want("AS")?;
         let query = self.relational_query()?;
@@ -118,7 +121,7 @@ impl Parser<'_> {
 
     fn refuse_unsupported(&self) -> Result<()> {
         let is_next = |words: &[&str]| words.iter().enumerate().all(|(ahead, word)| self.is(ahead, word));
-        let found = UNSUPPORTED.iter().find(|(words, _)| is_next(words) && !self.is(2, "AS"));
+        let found = UNSUPPORTED.iter().find(|(words, _)| is_next(words) && !(self.is(0, "WINDOW") && self.is(2, "AS")));
         found.map_or(Ok(()), |(_, message)| Err(self.invalid(*message)))
     }
 
@@ -308,7 +311,7 @@ impl Parser<'_> {
     }
 
     /// Whether the next parenthesis contains a query, as opposed to a join, which may begin with a subquery too.
-    fn encloses_query(&self) -> bool {
+    pub(super) fn encloses_query(&self) -> bool {
         let opened = (0..).take_while(|ahead| self.is(*ahead, "(")).count();
         if !["SELECT", "WITH", "VALUES"].iter().any(|word| self.is(opened, word)) {
             return false;

@@ -39,6 +39,9 @@ impl Parser<'_> {
     pub(super) fn parsed(&mut self) -> Result<Parsed> {
         let start = self.current().start;
         let Some((_, read)) = STATEMENTS.into_iter().find(|(word, _)| self.is(0, word)) else {
+            if self.is(0, "REFRESH") {
+                return Err(self.invalid("REFRESH is not supported: a materialized view is updated continuously"));
+            }
             return Err(self.expecting(STATEMENT));
         };
         self.advance();
@@ -85,6 +88,9 @@ impl Parser<'_> {
         if self.take_all(&["MATERIALIZED", "VIEW"]) {
             let if_exists = self.take_all(&["IF", "EXISTS"]);
             let name = self.source_name()?;
+            if self.is(0, "CASCADE") {
+                return Err(self.invalid("CASCADE is not supported: drop the views that read this one first"));
+            }
             return Ok(Statement::DropSource { kind: SourceKind::Table, if_exists, name, delete_topic: true });
         }
         let kind = self.source_kind()?;

@@ -46,8 +46,10 @@ impl Parser<'_> {
             Ok(_) => self.expecting(";"),
             Err(error) => error,
         };
-        // The error of the grammar that read further is more likely to be the cause. A refusal by name always is.
-        let is_refusal = matches!((&first.cause, &second.cause), (Cause::Syntax { .. }, Cause::Invalid(_)));
+        // The error of the grammar that read further is more likely to be the cause. So is a refusal by name, unless it
+        // refuses a clause of the first grammar.
+        let is_refusal = matches!((&first.cause, &second.cause), (Cause::Syntax { .. }, Cause::Invalid(_)))
+            && !["WINDOW", "WITHIN", "PARTITION"].iter().any(|word| self.is(0, word));
         Err(if is_refusal || (second.line, second.column) > (first.line, first.column) { second } else { first })
     }
 

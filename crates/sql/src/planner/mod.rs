@@ -248,9 +248,11 @@ impl<'a> Planner<'a> {
         }
         match &*version_1::statement(&parsed.statement, self.settings) {
             Statement::CreateSource(create) => create::plan(self, create, &parsed.text, number),
-            Statement::CreateAs(create) => sink::create_as(self, create, &parsed.text, number),
+            Statement::CreateAs(create) => {
+                self.protect_view_topics(sink::create_as(self, create, &parsed.text, number)?)
+            }
             Statement::InsertInto { target, properties, query } => {
-                sink::insert_into(self, target, properties, query, number)
+                self.protect_view_topics(sink::insert_into(self, target, properties, query, number)?)
             }
             Statement::Query(query)
                 if query.relational_text().is_some() || crate::parser::has_pull_clauses(&parsed.text) =>
@@ -262,7 +264,7 @@ impl<'a> Planner<'a> {
                 self.drop_view(name, *if_exists)
             }
             Statement::DropSource { kind, if_exists, name, delete_topic } => {
-                self.drop_source(*kind, *if_exists, name, *delete_topic)
+                self.protect_view_topics(self.drop_source(*kind, *if_exists, name, *delete_topic)?)
             }
             Statement::AlterSource { kind, name, columns } => create::alter(self, *kind, name, columns, &parsed.text),
             Statement::CreateType { if_not_exists, name, sql_type } => match self.catalog.types().get(name) {

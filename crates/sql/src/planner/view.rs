@@ -24,18 +24,14 @@ pub(crate) const VIEW_DEFINITION: &str = "ksql.ottla.view";
 /// The name of the column that carries the definition.
 const DEFINITION: &str = "(definition)";
 const GRACE_PERIOD: &str = "GRACE_PERIOD";
+const PROTOBUF_NULLS: &str = "VALUE_PROTOBUF_NULLABLE_REPRESENTATION";
 /// The properties of the `WITH` clause. A view chooses its key and its cleanup policy itself.
-const PROPERTIES: [&str; 7] = [
-    GRACE_PERIOD,
-    "KAFKA_TOPIC",
-    "PARTITIONS",
-    "REPLICAS",
-    "VALUE_FORMAT",
-    "VALUE_PROTOBUF_NULLABLE_REPRESENTATION",
-    "VALUE_SCHEMA_FULL_NAME",
-];
+const PROPERTIES: [&str; 7] =
+    [GRACE_PERIOD, "KAFKA_TOPIC", "PARTITIONS", "REPLICAS", "VALUE_FORMAT", PROTOBUF_NULLS, "VALUE_SCHEMA_FULL_NAME"];
 /// Compaction skips the active segment, and a pull query reads all of it.
 const SEGMENT_BYTES: &str = "52428800";
+/// Leaves room for the rest of the query ID and for the name of a stage in the 249 characters of a topic name.
+const MAX_APPLICATION_ID: usize = 200;
 
 type Result<T> = std::result::Result<T, StatementError>;
 
@@ -62,6 +58,11 @@ impl QueryPlan {
     /// Whether the query maintains a materialized view.
     pub(crate) fn is_view(&self) -> bool {
         self.view_parts().is_some()
+    }
+
+    /// The topic that has the rows of a materialized view.
+    pub(crate) fn view_topic(&self) -> Option<&String> {
+        self.view_parts().map(|(.., topic)| &topic.name)
     }
 
     pub(crate) fn materialized_view(&self) -> Result<Option<MaterializedView<'_>>> {
@@ -99,7 +100,7 @@ fn with_clause(create: &CreateAs) -> Result<(With, Option<i64>)> {
 
 fn check_columns(fields: &[Field]) -> Result<()> {
     for (index, Field { name, .. }) in fields.iter().enumerate() {
-        if is_system_column(name) || name == VIEW_KEY {
+        if is_system_column(name) || name.eq_ignore_ascii_case(VIEW_KEY) {
             return refuse(format!("A column of a view cannot have the reserved name {name}. Give it an alias."));
         }
         if fields[..index].iter().any(|other| other.name.eq_ignore_ascii_case(name)) {
@@ -124,6 +125,9 @@ impl Planner<'_> {
         mut topics: InferredTopics,
     ) -> Result<Definition> {
         let ((with, grace_ms), output) = (with_clause(create)?, self.view_topic(create));
+        if self.settings.application_id(&create.name).len() > MAX_APPLICATION_ID {
+            return refuse("The name of the view is too long for the names of its internal topics.");
+        }
         let (mut inputs, mut stored) = (Vec::new(), Vec::new());
         for name in source_names(syntax) {
             let (input, topic) = match (self.catalog.source(&name), topics.remove(&name)) {
@@ -198,8 +202,12 @@ impl Planner<'_> {
         {
             return refuse(format!("The topic {} belongs to {}. Set KAFKA_TOPIC.", topic.name, other.name));
         }
+        let max_bytes =
+            ["topic.max.message.bytes", "ksql.streams.topic.max.message.bytes"].map(|name| self.settings.get(name));
+        let max_bytes = max_bytes.into_iter().flatten().next().unwrap_or(relational::MAX_RECORD_BYTES);
         let new_topic = self.topics.map(|topics| {
-            let configs = [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES)];
+            let configs =
+                [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES), ("max.message.bytes", max_bytes)];
             let of_source = topics.get(&sources[0].topic.name).map(|topic| topic.replicas);
             Ok::<_, StatementError>(NewTopic {
                 name: topic.name.clone(),
@@ -248,8 +256,13 @@ impl Planner<'_> {
     fn view_source(&self, create: &CreateAs, definition: &Definition, first: &Source) -> Result<(Source, Layout)> {
         let inherited = first.topic.value.format.name();
         let default = if inherited == FormatName::Avro { inherited } else { FormatName::Json };
+        let mut properties = create.properties.clone();
+        // Otherwise Protobuf turns a null into 0 or an empty string.
+        if text(&properties, "VALUE_FORMAT").is_some_and(|name| name.eq_ignore_ascii_case("PROTOBUF")) {
+            properties.entry(PROTOBUF_NULLS.to_owned()).or_insert_with(|| Value::string("OPTIONAL"));
+        }
         let format =
-            Format::of(Part::Value, &create.properties, Some(default), &create.name)?.unwrap_or_else(|| default.into());
+            Format::of(Part::Value, &properties, Some(default), &create.name)?.unwrap_or_else(|| default.into());
         if !matches!(format.name(), FormatName::Json | FormatName::Avro | FormatName::JsonSr | FormatName::Protobuf) {
             return refuse(format!(
                 "A view supports the value formats JSON, AVRO, JSON_SR and PROTOBUF, not {}.",
@@ -291,6 +304,20 @@ impl Planner<'_> {
         match self.catalog.source(name).is_some_and(|source| source.is_view()) {
             true => refuse(format!("{name} is a materialized view, which only its query can change.")),
             false => Ok(()),
+        }
+    }
+
+    /// Refuses a statement that would write or delete the topic of a view.
+    pub(super) fn protect_view_topics(&self, plan: Plan) -> Result<Plan> {
+        let topic = match plan.query.as_ref().map(|query| &query.steps.operation) {
+            Some(Operation::Sink { topic, .. }) => Some(&topic.name),
+            _ => plan.deleted_topic.as_ref(),
+        };
+        match self.catalog.sources().find(|source| Some(&source.topic.name) == topic && source.is_view()) {
+            Some(view) => {
+                refuse(format!("The topic {} belongs to the materialized view {}.", view.topic.name, view.name))
+            }
+            None => Ok(plan),
         }
     }
 

@@ -24,6 +24,8 @@ pub(crate) struct Definition {
     pub(crate) partitions: i32,
     /// How long after the watermark state is released. `None` keeps it.
     pub(crate) grace_ms: Option<i64>,
+    /// When a server created the view.
+    pub(crate) created_ms: Option<i64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -54,7 +56,7 @@ struct Side {
 
 impl Definition {
     pub(crate) fn new(plan: Plan, inputs: Vec<ViewInput>, partitions: i32, grace_ms: Option<i64>) -> Self {
-        Self { version: PLAN_VERSION, plan, inputs, partitions, grace_ms }
+        Self { version: PLAN_VERSION, plan, inputs, partitions, grace_ms, created_ms: None }
     }
 
     /// Fails unless the text means the same plan when it is read again.

@@ -105,9 +105,9 @@ impl Plan {
             let of_inputs = operator.inputs.iter().map(|input| known[*input].1);
             let mut rows = of_inputs.max_by_key(|growth| *growth as u8).unwrap_or(Growth::None);
             let is_append_only = operator.inputs.iter().all(|input| self.operators[*input].is_append_only);
-            let (mut is_fixed, mut state) = (false, None);
+            let (mut is_fixed, mut has_few_rows, mut state) = (false, false, None);
             let (kind, detail) = match &operator.kind {
-                Kind::Combine(_) | Kind::Consolidate => {
+                Kind::Combine(_) | Kind::Consolidate | Kind::AtMostOne(_) => {
                     known.push((known[operator.inputs[0]].0, rows));
                     continue;
                 }
@@ -149,12 +149,15 @@ impl Plan {
                 }
                 Kind::Aggregate(aggregate) => {
                     let (detail, stored) = aggregate_text(aggregate);
-                    (is_fixed, state) = (stored == "one row", Some(stored));
+                    (is_fixed, has_few_rows, state) = (stored == "one row", aggregate.keys.is_empty(), Some(stored));
                     (if aggregate.calls.is_empty() { "DISTINCT" } else { "AGGREGATE" }, detail)
                 }
                 Kind::Over(over) | Kind::First(over) => {
                     let is_trimmed = is_append_only && over.limit.is_some();
-                    is_fixed = is_trimmed && over.partition.is_empty() && over.functions == [WindowFunction::RowNumber];
+                    has_few_rows = over.limit.is_some()
+                        && over.partition.is_empty()
+                        && over.functions == [WindowFunction::RowNumber];
+                    is_fixed = is_trimmed && has_few_rows;
                     state = Some(
                         if is_trimmed { "the top rows of each partition" } else { "all rows of each partition" }
                             .to_owned(),
@@ -180,9 +183,8 @@ impl Plan {
                 Some(_) if !is_fixed => rows,
                 _ => Growth::None,
             };
-            let has_one_row = matches!(&operator.kind, Kind::Aggregate(aggregate) if aggregate.keys.is_empty());
             let inputs = operator.inputs.iter().map(|input| known[*input].0).collect();
-            known.push((id, if is_fixed || has_one_row { Growth::None } else { rows }));
+            known.push((id, if has_few_rows { Growth::None } else { rows }));
             described.push(Described { id, inputs, kind, detail: format!("{detail:.MAX_DETAIL$}"), state, growth });
         }
         described

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use super::bind::{Bound, Input, Node, Purpose, Symbols};
-use super::plan::{Aggregate, Column, Join, JoinKind, Kind, Operator, OutputKey, Over, Plan, WindowFunction};
-use super::time_bounds::{Time, Times, join_range};
+use super::bind::{Bound, Input, Node, Purpose, Symbols, unique};
+use super::plan::{Aggregate, Column, Join, JoinKind, Kind, Operator, OutputKey, Over, Plan, Sql, WindowFunction};
+use super::time_bounds::{Time, Times, is_converted, join_range};
 use crate::ast::SourceKind;
 use crate::catalog::schema::ROWTIME;
 use crate::types::SqlType;
@@ -36,7 +36,7 @@ struct Lowering<'l> {
 }
 
 pub(super) fn lower(bound: Bound<'_>, inputs: &[Input], purpose: Purpose) -> Plan {
-    let Bound { root, result, order, page, labels, symbols } = bound;
+    let Bound { root, result, order, page, labels, symbols, .. } = bound;
     let is_view = purpose == Purpose::View;
     let mut lowering = Lowering { operators: Vec::new(), stages: Vec::new(), inputs, symbols: &symbols, is_view };
     let (names, mut columns): (Vec<_>, Vec<_>) = result.into_iter().unzip();
@@ -121,7 +121,17 @@ impl Lowering<'_> {
                 let times = computed.iter().zip(&columns);
                 let times =
                     times.filter_map(|(sql, column)| Some((column.0.clone(), own.times.of(&sql.0, self.symbols)?)));
-                own.times = Times(times.collect());
+                let times = Times(times.collect());
+                // A key stays unique if one of its columns is replaced by one that determines it.
+                let determines = |id: &String, (sql, other): &(&Sql, &Column)| {
+                    let group = own.times.0.get(id).map(|time| time.group);
+                    is_converted(&sql.0, id) || group.is_some() && group == times.0.get(&other.0).map(|time| time.group)
+                };
+                for id in own.keys.iter_mut().flatten().filter(|id| columns.iter().all(|kept| kept.0 != **id)) {
+                    let found = computed.iter().zip(&columns).find(|other| determines(id, other));
+                    found.into_iter().for_each(|(_, other)| id.clone_from(&other.0));
+                }
+                (own.keys, own.times) = (own.keys.into_iter().map(unique).collect(), times);
             }
             Kind::Hop { ref time, size_ms, slide_ms } => {
                 if let (Some(Time { lag_ms, .. }), [.., start, end]) = (own.times.0.get(time).copied(), &*columns) {

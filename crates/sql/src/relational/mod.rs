@@ -30,11 +30,16 @@ pub(crate) use topology::build;
 use crate::ast::relational::Syntax;
 use crate::catalog::StatementError;
 use crate::functions::{Registry, Rules};
+use crate::size;
+use crate::types::SqlType;
 
 type Result<T, E = StatementError> = std::result::Result<T, E>;
 
 /// The hidden key column of a view.
 pub(crate) const VIEW_KEY: &str = "ROWKEY";
+/// The largest record of a view's topics. A row of a join can be larger than any record of its sources.
+pub(crate) const MAX_RECORD_BYTES: &str = "8388608";
+const LARGE_TYPES: &str = "The combined size of the column types is too large.";
 
 /// Plans a query. `inputs` has an entry for each of its [`source_names`].
 pub(crate) fn plan(syntax: &Syntax, inputs: &[Input], purpose: Purpose, functions: &Registry) -> Result<Plan> {
@@ -44,6 +49,11 @@ pub(crate) fn plan(syntax: &Syntax, inputs: &[Input], purpose: Purpose, function
     let mut bound = bind::bind(syntax, inputs, purpose, functions)?;
     optimize::optimize(&mut bound)?;
     let plan = Plan { is_standard, ..lower::lower(bound, inputs, purpose) };
+    let (mut bytes, mut all) = (0, plan.operators.iter().flat_map(|operator| &operator.columns));
+    all.try_for_each(|column| add_size(&mut bytes, &column.1))?;
+    if size::of_columns(&plan.fields()).is_none() {
+        return refuse(LARGE_TYPES);
+    }
     let mut sessions = plan.operators.iter().filter(|operator| matches!(operator.kind, plan::Kind::Session { .. }));
     if sessions.any(|session| !plan.operators[session.inputs[0]].is_append_only) {
         return refuse(
@@ -51,6 +61,12 @@ pub(crate) fn plan(syntax: &Syntax, inputs: &[Input], purpose: Purpose, function
         );
     }
     Ok(plan)
+}
+
+/// Adds the size of a column's type to that of a plan.
+fn add_size(bytes: &mut usize, sql_type: &SqlType) -> Result<()> {
+    *bytes += size::of_type(sql_type).unwrap_or(size::MAX_PLAN);
+    if *bytes < size::MAX_PLAN { Ok(()) } else { refuse(LARGE_TYPES) }
 }
 
 fn rules(is_standard: bool) -> Rules {

@@ -6,18 +6,22 @@ use super::Result;
 use super::bind::{Bound, Node, Symbols, wider};
 use super::plan::{Column, Join, JoinKind, Kind, Over, Sql, VERSION_FIELDS, WindowFunction};
 use crate::ast::{Expression, Operator};
-use crate::planner::{column, columns, rewrite};
+use crate::planner::{column, columns, rewrite, visit};
 use crate::types::SqlType;
 use crate::value::Value;
 
 type Ids = BTreeSet<String>;
+
+/// The limits of the conditions that are copied into each input of a union.
+const MAX_COPIED_CONDITIONS: usize = 8;
+const MAX_COPIED_TERMS: usize = 200;
 
 pub(super) fn optimize(bound: &mut Bound<'_>) -> Result<()> {
     let root = std::mem::replace(&mut bound.root, Node::empty());
     let mut root = push_down(root, Vec::new(), &bound.symbols);
     find_keys(&mut root, &mut bound.symbols)?;
     let needed = bound.result.iter().map(|(_, id)| id).chain(bound.order.iter().map(|(id, _)| id));
-    bound.root = narrow(root, &needed.cloned().collect());
+    bound.root = narrow(root, &needed.cloned().collect(), &bound.pinned);
     Ok(())
 }
 
@@ -72,13 +76,21 @@ fn distribute(
             let is_copy = |id: String| own.iter().zip(computed).any(|(own, sql)| own.0 == id && sql.0 == column(&id));
             ids_of(condition).all(is_copy)
         }
-        Kind::Union => true,
+        Kind::Union => {
+            let mut terms = 0;
+            visit(condition, &mut |part| {
+                terms += 1 + if let Expression::Literal(value) = part { value.weight() / 100 } else { 0 };
+                true
+            });
+            terms <= MAX_COPIED_TERMS
+        }
         Kind::Hop { .. } => inputs[0].covers(condition),
         Kind::Aggregate(aggregate) => !aggregate.keys.is_empty() && only(&aggregate.keys, condition),
         Kind::Over(Over { partition, .. }) | Kind::Session { partition, .. } => only(partition, condition),
         _ => false,
     };
-    let passed = Vec::from_iter(conditions.extract_if(.., passes));
+    let most = if below.len() > 1 { MAX_COPIED_CONDITIONS } else { usize::MAX };
+    let passed = Vec::from_iter(conditions.extract_if(.., passes).take(most));
     below.iter_mut().for_each(|conditions| conditions.clone_from(&passed));
     conditions
 }
@@ -144,8 +156,8 @@ fn key_pair(condition: &Expression, inputs: &[Node], symbols: &Symbols<'_>) -> R
 }
 
 /// As [`prune`], but the result has no other columns.
-fn narrow(node: Node, needed: &Ids) -> Node {
-    let node = prune(node, needed);
+fn narrow(node: Node, needed: &Ids, pinned: &Ids) -> Node {
+    let node = prune(node, needed, pinned);
     let kept = Vec::from_iter(node.columns.iter().filter(|column| needed.contains(&column.0)).cloned());
     project(kept.iter().map(|kept| Sql(column(&kept.0))).collect(), node, kept)
 }
@@ -179,11 +191,12 @@ fn retain<T>(elements: &mut Vec<T>, columns: &mut Vec<Column>, needed: &Ids) {
 }
 
 /// Removes what does not contribute to the needed columns. The inputs of operators with state get no other columns.
-fn prune(mut node: Node, needed: &Ids) -> Node {
+fn prune(mut node: Node, needed: &Ids, pinned: &Ids) -> Node {
+    let needed = &needed.iter().chain(pinned.iter().filter(|id| node.has(id))).cloned().collect();
     let (wanted, added) = requirements(&mut node, needed);
-    let has_state = !matches!(node.kind, Kind::Filter(_) | Kind::Project(_) | Kind::Aggregate(_));
+    let has_state = !matches!(node.kind, Kind::Filter(_) | Kind::AtMostOne(_) | Kind::Project(_) | Kind::Aggregate(_));
     for input in std::mem::take(&mut node.inputs) {
-        node.inputs.push(if has_state { narrow(input, &wanted) } else { prune(input, &wanted) });
+        node.inputs.push(if has_state { narrow(input, &wanted, pinned) } else { prune(input, &wanted, pinned) });
     }
     finish(node, needed, added)
 }
@@ -200,6 +213,7 @@ fn requirements(node: &mut Node, needed: &Ids) -> (Ids, Vec<Column>) {
             wanted.extend(version.map(|column| column.0.clone()).chain(keys.iter().cloned()));
         }
         Kind::Filter(condition) => wanted.extend(ids_of(&condition.0)),
+        Kind::AtMostOne(count) => _ = wanted.insert(count.clone()),
         Kind::Project(computed) => {
             retain(computed, &mut node.columns, needed);
             wanted = computed.iter().flat_map(|sql| ids_of(&sql.0)).collect();

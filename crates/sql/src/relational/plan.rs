@@ -68,6 +68,8 @@ pub(super) enum Kind {
         keys: Vec<String>,
     },
     Filter(Sql),
+    /// Reports an error for a row in which this column, the number of rows of a scalar subquery, exceeds 1.
+    AtMostOne(String),
     /// Computes each column.
     Project(Vec<Sql>),
     /// Appends the start and end of each window that contains the row.
@@ -184,7 +186,7 @@ pub(super) enum Function {
     Avg,
     Min,
     Max,
-    /// The value of a scalar subquery. More than one row is an error.
+    /// The value of a scalar subquery. It is null if there is more than one row.
     Only,
 }
 

@@ -6,6 +6,7 @@ use super::bind::Symbols;
 use super::plan::{Closing, Join, Sql, TimeRange};
 use crate::ast::{Expression, Operator};
 use crate::functions::canonical;
+use crate::planner::column;
 use crate::time::Interval;
 use crate::value::Value;
 
@@ -46,6 +47,11 @@ impl Times {
         let (id, offset_ms) = shifted(expression, symbols)?;
         self.0.get(id).map(|time| Time { lag_ms: time.lag_ms - offset_ms, ..*time })
     }
+}
+
+/// Whether an expression is a column of milliseconds as a `TIMESTAMP`.
+pub(super) fn is_converted(expression: &Expression, id: &str) -> bool {
+    matches!(expression, Expression::Call { name, arguments } if canonical(name) == "FROM_UNIXTIME" && *arguments == [column(id)])
 }
 
 /// The column and the milliseconds of `column + constant`.

@@ -32,6 +32,7 @@ struct View {
     inputs: Vec<ViewSource>,
     stage_partitions: Vec<i32>,
     grace_ms: Option<i64>,
+    created_ms: Option<i64>,
     /// The topic of the result, with the number of partitions that it had at first.
     output: (Arc<str>, i32),
     values: RowSerde,
@@ -144,6 +145,7 @@ impl View {
             inputs,
             stage_partitions: definition.stage_partitions(),
             grace_ms: definition.grace_ms,
+            created_ms: definition.created_ms,
             output: (output.name.as_str().into(), definition.partitions),
             values: layout.serde(environment.schemas.clone())?.with_standard_text(),
             logger: Logger { log: Arc::clone(&environment.log), query: query.into(), step: "View".into() },
@@ -172,6 +174,10 @@ struct ViewTask {
     /// The record that was read last: the rows of its inputs and its position, or the changes for a stage.
     rows: Vec<(usize, Row)>,
     position: (i32, i64),
+    /// Whether an input has left that record out.
+    is_skipped: bool,
+    /// If it belongs to a table, since when it has waited. Compaction removes the tombstones that wait too long.
+    waiting_since_ms: Option<i64>,
     changes: Bytes,
 }
 
@@ -185,6 +191,8 @@ impl ViewTask {
             stage_topics: Vec::new(),
             rows: Vec::new(),
             position: (0, 0),
+            is_skipped: false,
+            waiting_since_ms: None,
             changes: Bytes::new(),
         }
     }
@@ -211,6 +219,8 @@ impl ViewTask {
         let (key, value, headers) = (record.key.as_deref(), record.value.as_deref(), &record.headers[..]);
         let (mut times, mut invalid) = (Vec::new(), None);
         self.position = (partition, offset);
+        let has_table = inputs.iter().any(|index| view.inputs[*index].is_table);
+        self.waiting_since_ms = view.created_ms.filter(|_| has_table).map(|created_ms| created_ms.max(timestamp_ms));
         self.rows.clear();
         for (index, reader) in inputs.iter().zip(&mut self.readers) {
             let (input, mut time_ms) = (&view.inputs[*index], None);
@@ -240,6 +250,7 @@ impl ViewTask {
             }
             times.extend((*has_time && !input.is_table).then_some(time_ms));
         }
+        self.is_skipped = self.rows.len() < inputs.len();
         match invalid.filter(|_| self.rows.is_empty()) {
             // The deserialization exception handler decides whether the view continues.
             Some(cause) => Err(ClassifiedError::invalid_record(cause).into()),
@@ -271,11 +282,15 @@ impl BatchProcessor for ViewTask {
         match &self.reads {
             Reads::Stage(_) => dataflow.receive(&std::mem::take(&mut self.changes))?,
             Reads::Source { inputs, .. } => {
+                if self.is_skipped {
+                    context.count_skipped();
+                }
+                self.waiting_since_ms.into_iter().for_each(|since_ms| context.note_delay(since_ms));
                 dataflow.set_origin(format_args!("{}-{}-{}", inputs[0], self.position.0, self.position.1));
                 self.rows.drain(..).for_each(|(input, row)| dataflow.add(input, row));
             }
         }
-        self.drive(context, |dataflow, host| dataflow.run(host))
+        self.drive(context, |dataflow, host| dataflow.run(host).map(drop))
     }
 
     fn resume(&mut self, context: &mut BatchContext<'_>, watermark_ms: Option<i64>) -> Result<bool> {
@@ -283,7 +298,7 @@ impl BatchProcessor for ViewTask {
         let clock_ms = known.map_or(i64::MIN, |(watermark_ms, grace_ms)| watermark_ms - grace_ms);
         self.drive(context, |dataflow, host| {
             dataflow.raise_clock(clock_ms);
-            dataflow.run(host)
+            dataflow.run(host).map(drop)
         })?;
         Ok(self.dataflow.as_ref().is_none_or(|dataflow| dataflow.clock_ms() >= clock_ms))
     }
@@ -330,10 +345,10 @@ impl Host for TaskHost<'_, '_> {
                     self.context.send((&self.stage_topics[stage], partition), None, Some(value.into()))?;
                 }
                 Effect::Record { key, row } => self.write_record(key, row.as_deref())?,
-                Effect::Error { message, weight: 1.. } => {
-                    self.report("an expression has failed, and its value is null", &message)
+                Effect::Error { message, weight } => {
+                    self.report("an expression has failed, and its value is null", &message, weight);
                 }
-                Effect::Error { .. } | Effect::Change { .. } => {}
+                Effect::Change { .. } => {}
             }
         }
         Ok(())
@@ -342,13 +357,14 @@ impl Host for TaskHost<'_, '_> {
 
 impl TaskHost<'_, '_> {
     fn write_record(&mut self, key: String, row: Option<&[Value]>) -> Result<()> {
-        let (topic, partitions) = &self.view.output;
+        let view = self.view;
+        let (topic, partitions) = &view.output;
         let value = match row.map(|row| self.view.values.serialize(topic, row)).transpose() {
             Ok(value) => value.flatten().map(Bytes::from),
             Err(error) if error.is_registry_failure() => return Err(error.into()),
             // A tombstone, so that no outdated row stays under the key.
             Err(error) => {
-                self.report("a row does not fit the value format, and is missing", &error.to_string());
+                self.report("a row does not fit the value format, and is missing", &error.to_string(), 1);
                 None
             }
         };
@@ -356,8 +372,12 @@ impl TaskHost<'_, '_> {
         self.context.send((topic, partition_of_key(key.as_bytes(), *partitions)), Some(key.into()), value)
     }
 
-    /// Logs an error, and makes queries of the view warn about it.
-    fn report(&self, effect: &'static str, cause: &str) {
+    /// Logs an error, and makes queries of the view warn about it until its rows are retracted.
+    fn report(&mut self, effect: &'static str, cause: &str, rows: i64) {
+        self.context.count_failed(rows);
+        if rows < 0 {
+            return;
+        }
         self.view.logger.record_as(Outcome::Reported, &[], effect, Some(cause.to_owned()));
         ottla_connect_api::warnings::diagnostics()
             .report(PROCESSING_ERROR, effect, |first| first.with_message(format!("{effect}: {cause:.200}")));

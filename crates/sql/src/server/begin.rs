@@ -115,10 +115,11 @@ pub(super) fn warning(state: &Metastore, id: &str) -> Option<Diagnostic> {
 
 /// The warning for a new query that omits the existing records of a stream only because that is the default.
 pub(super) fn omission_warning(state: &Metastore, id: &str, settings: &Settings) -> Option<Diagnostic> {
+    let query = state.queries.get(id).filter(|query| !query.plan.is_view())?;
     if settings.get("auto.offset.reset").or_else(|| settings.get("ksql.streams.auto.offset.reset")).is_some() {
         return None;
     }
-    let ends = Vec::from_iter(Begin::of(&state.queries.get(id)?.settings)?.offsets());
+    let ends = Vec::from_iter(Begin::of(&query.settings)?.offsets());
     let mut sources = state.catalog.queries().get(id)?.sources.iter().filter_map(|name| state.catalog.source(name));
     let has_records = |topic: &str| ends.iter().any(|(tp, end)| *tp.topic == *topic && *end > 0);
     let stream = sources.find(|source| source.kind == SourceKind::Stream && has_records(&source.topic.name))?;

@@ -356,11 +356,14 @@ impl Engine {
         let status = self.journal.state().statuses.get(&id).cloned();
         let status = status.ok_or_else(|| Fault::server("the command is missing from the command topic"))?;
         if let Some(topic) = deleted.filter(|_| !status.is_error) {
-            if let Some(query) = dropped_view {
-                warning = Box::pin(self.await_drop(&query)).await;
+            if let Some(query) = &dropped_view {
+                warning = Box::pin(self.await_drop(query)).await;
             }
-            self.delete_topics(&[topic]).await?;
-            schemas::delete(registry, &subjects).await?;
+            let done =
+                if dropped_view.is_some() { "The view was dropped, but delete what remains of it: " } else { "" };
+            let explained = |fault: Fault| Fault { message: format!("{done}{}", fault.message), ..fault };
+            self.delete_topics(&[topic]).await.map_err(explained)?;
+            schemas::delete(registry, &subjects).await.map_err(explained)?;
         }
         Ok((id, status, view.into_iter().flat_map(|view| view.warnings).chain(warning).collect()))
     }
@@ -397,7 +400,7 @@ impl Engine {
     }
 
     /// The error of a statement while the cluster does not answer.
-    fn silent_cluster(&self) -> Fault {
+    pub(super) fn silent_cluster(&self) -> Fault {
         let servers = self.config.client.bootstrap_servers.join(",");
         Fault::server(format!(
             "The Kafka cluster at {servers} is not responding: check bootstrap.servers and try again"

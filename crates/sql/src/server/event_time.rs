@@ -10,13 +10,18 @@ use super::engine::Engine;
 use super::warnings::count_warnings;
 
 impl Engine {
+    /// A materialized view has counts even without windows.
     fn event_time(&self, id: &str) -> Option<EventTimeStatus> {
-        self.queries.get(id)?.streams.as_ref().ok()?.event_time()
+        let running = self.queries.get(id)?;
+        let streams = running.streams.as_ref().ok()?;
+        let of_view = || EventTimeStatus { counts: streams.committed_counts(), ..EventTimeStatus::default() };
+        streams.event_time().or_else(|| running.query.plan.is_view().then(of_view))
     }
 
     /// The member `eventTime` of a query with windows.
     pub(super) fn describe_event_time(&self, id: &str, actor: &Actor) -> Option<Json> {
-        let EventTimeStatus { counts, watermark_ms, held_by, .. } = self.event_time(id)?;
+        let EventTimeStatus { counts, watermark_ms, held_by, .. } =
+            self.queries.get(id)?.streams.as_ref().ok()?.event_time()?;
         let internal = format!("{}-", self.queries.get(id)?.query.application());
         // An upstream query can read topics that the user may not see.
         let visible =

@@ -49,6 +49,7 @@ mod terminate;
 mod threads;
 mod topic_checks;
 mod upstream;
+mod view_settings;
 mod views;
 mod waiting;
 mod warnings;

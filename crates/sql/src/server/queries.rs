@@ -33,7 +33,7 @@ use super::starts::Starts;
 use super::state::QueryState;
 use super::threads::{Load, ThreadLimits, needs_single_thread};
 use super::upstream::UpstreamCache;
-use super::views;
+use super::view_settings;
 use crate::catalog::StatementError;
 use crate::functions::Registry;
 use crate::planner::{QueryPlan, Settings};
@@ -363,7 +363,7 @@ impl Queries {
         task::blocking_here(|| build(plan, &self.environment(settings)))?;
         let mut config = streams_config(&self.client, settings, &settings.application_id(&plan.id));
         if plan.is_view() {
-            views::configure(&mut config, settings);
+            view_settings::configure(&mut config, settings);
         }
         config.validate().map_err(|error| StatementError::new(error.to_string()))
     }
@@ -399,7 +399,7 @@ impl Queries {
         let additional_threads = config.num_stream_threads.saturating_sub(1);
         let mut handlers = self.handlers(&config).on_uncaught_exception(response_to);
         if query.plan.is_view() {
-            views::configure(&mut config, settings);
+            view_settings::configure(&mut config, settings);
             // A record that is left out would make the view wrong for good.
             handlers = handlers.on_production_exception(|_, _| ProductionExceptionResponse::Fail);
         }

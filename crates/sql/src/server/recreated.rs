@@ -26,6 +26,9 @@ pub(super) struct StateSources {
     cluster: Option<String>,
     /// The ID of each topic, once it is known. A topic is removed when it has been reported.
     topics: BTreeMap<String, Option<String>>,
+    /// The topic of a materialized view. It is among `topics`, because only it has the rows.
+    #[serde(skip)]
+    view_topic: Option<String>,
 }
 
 impl StateSources {
@@ -34,6 +37,8 @@ impl StateSources {
         let stored = settings.and_then(|settings| serde_json::from_str(settings.get(PROPERTY)?).ok());
         let mut sources: Self = stored.unwrap_or_default();
         sources.add(&plan.steps, false);
+        sources.view_topic = plan.view_topic().cloned();
+        sources.view_topic.iter().for_each(|topic| _ = sources.topics.entry(topic.clone()).or_default());
         sources
     }
 
@@ -72,11 +77,15 @@ impl StateSources {
             |name: &String, id: &mut Option<String>| id_of(name, current).is_some_and(|now| Some(now) != *id);
         for (topic, _) in self.topics.extract_if(.., is_recreated) {
             diagnostics().report("source_replaced", &topic, |first| {
+                if self.view_topic.as_ref() == Some(&topic) {
+                    let message = format!("the topic {topic} was recreated, so the view has lost its earlier rows");
+                    return first.with_message(message).with_remedy("Drop the view, and create it again");
+                }
                 let message =
                     format!("the topic {topic} was recreated, and results may still include rows of the deleted topic");
                 first.with_message(message).with_remedy(
                     "To remove them, drop the query with its table or stream and any output topic, and create it again \
-                     with auto.offset.reset=earliest",
+                     with auto.offset.reset=earliest; for a view, run DROP and CREATE MATERIALIZED VIEW",
                 )
             });
         }

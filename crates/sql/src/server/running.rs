@@ -99,7 +99,7 @@ impl Running {
 
     /// The topics that it reads or writes: sources, repartition topics, sinks and changelogs.
     pub(super) fn topics(&self) -> impl Iterator<Item = String> {
-        let sinks = self.flows.iter().flatten().map(|flow| &flow.output);
+        let sinks = self.flows.iter().flatten().map(|flow| &flow.output).chain(self.query.plan.view_topic());
         let others = self.repartitions.iter().flatten().chain(sinks).chain(&self.changelogs);
         self.query.plan.topics().into_iter().chain(others.cloned())
     }

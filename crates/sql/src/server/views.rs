@@ -8,63 +8,32 @@ use std::time::Duration;
 use ottla_client::admin::{ConfigResource, OffsetSpec};
 use ottla_client::rights::{Actor, Operation};
 use ottla_client::{ErrorCode, TopicPartition};
-use ottla_env::diagnostic::Diagnostic;
+use ottla_env::diagnostic::{Diagnostic, Severity};
 use ottla_env::task;
 use ottla_env::time::{self, Instant};
-use ottla_streams::runtime::{ProcessingGuarantee, StreamsConfig};
+use ottla_streams::RecordCounts;
 
-use super::command::STREAMS;
-use super::config::DEFAULT_COMMIT_INTERVAL;
 use super::engine::{Engine, Session};
 use super::fault::Fault;
 use super::metastore::PersistentQuery;
 use super::pull::parse_query;
+use super::view_settings::view_session;
+use super::warnings::count_warnings;
 use super::{access, begin, clean_up, discovery};
 use crate::ast::Parsed;
-use crate::functions::{EXPRESSION_VERSION, LATEST_VERSION};
+use crate::causes::PROCESSING_ERROR;
 use crate::planner::{InferredTopics, Planner, Settings, Topics, VIEW_DEFINITION};
 use crate::relational::{PLAN_VERSION, TopicColumns, source_names};
 
-/// The properties that a view always has, each with the values that a session may set and the reason.
-const REQUIRED: [(&str, &[&str], &str); 4] = [
-    ("auto.offset.reset", &["earliest"], "reads its sources from the beginning"),
-    ("processing.guarantee", &["exactly_once_v2", "exactly_once", "exactly_once_beta"], "must count each change once"),
-    ("isolation.level", &["read_committed"], "reads only committed records"),
-    (EXPRESSION_VERSION, &[LATEST_VERSION], "has the latest rules for expressions"),
-];
-/// The largest record of an internal topic. A row of a join can be larger than any record of its sources.
-const MAX_INTERNAL_RECORD: &str = "8388608";
 /// How long `DROP` waits for the servers to stop the view, so that none writes to its topic afterward.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a listing waits for the progress of a view.
+/// A shorter delay cannot have hidden a tombstone, because the log cleaner needs two passes to remove one.
+const MIN_DELAY: Duration = Duration::from_secs(1);
+/// How long a listing or a pull query waits for the offsets of a view.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The offsets that a partition can be behind although it has no unprocessed record: transaction markers.
 const MARKER_OFFSETS: i64 = 4;
-
-/// The value of a Streams property, with or without its prefix.
-fn streams_property<'s>(settings: &'s Settings, name: &str) -> Option<&'s str> {
-    settings.get(name).or_else(|| settings.get(&format!("{STREAMS}{name}")))
-}
-
-/// Applies what a view requires, and its own defaults. `settings` includes those of the server.
-pub(super) fn configure(config: &mut StreamsConfig, settings: &Settings) {
-    config.processing_guarantee = ProcessingGuarantee::ExactlyOnceV2;
-    config.retained_output = None;
-    // Every stage delays a change by the commit interval, so ksqlDB's default of two seconds does not apply.
-    if streams_property(settings, "commit.interval.ms") == Some(DEFAULT_COMMIT_INTERVAL)
-        && settings.get("commit.interval.ms").is_none()
-    {
-        config.commit_interval = None;
-    }
-    // One record from a wrong clock would make all later ones late.
-    config.watermark_future_ignore |=
-        config.watermark_enable && streams_property(settings, "watermark.future.ignore").is_none();
-    config.topic_configs.entry("max.message.bytes".to_owned()).or_insert_with(|| MAX_INTERNAL_RECORD.to_owned());
-    if !settings.properties().keys().any(|name| name.ends_with("max.request.size")) {
-        let _ = config.set("producer.max.request.size", MAX_INTERNAL_RECORD);
-    }
-}
 
 /// A new view that has been planned.
 pub(super) struct NewView {
@@ -83,23 +52,18 @@ impl NewView {
     }
 }
 
-fn view_session(session: &Session) -> Result<Session, Fault> {
-    for (name, value) in session {
-        let required =
-            REQUIRED.iter().find(|(required, ..)| name == required || name.ends_with(&format!(".{required}")));
-        if let Some((_, allowed, reason)) = required
-            && !allowed.iter().any(|allowed| allowed.eq_ignore_ascii_case(value.trim()))
-        {
-            return Err(Fault::statement(format!(
-                "{name}={value} does not apply to a materialized view, which {reason}. Run UNSET '{name}'; first."
-            )));
-        }
-    }
-    let fixed = [REQUIRED[0], REQUIRED[3]].map(|(name, allowed, _)| (name.to_owned(), allowed[0].to_owned()));
-    Ok(session.clone().into_iter().chain(fixed).collect())
-}
-
 impl Engine {
+    /// Whether a statement creates a view that reads a topic without a stream or table.
+    pub(super) async fn infers_columns(&self, parsed: &Parsed, actor: &Actor) -> Result<bool, Fault> {
+        let (Some((_, text)), state) = (parsed.statement.as_view(), self.journal.state()) else { return Ok(false) };
+        for name in source_names(&parse_query(text, &state).await?) {
+            if state.catalog.source(&name).is_none() && self.topic_of(&name, text, actor).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Plans the query of `CREATE MATERIALIZED VIEW`. Returns `None` for any other statement.
     pub(super) async fn define_view(
         self: &Arc<Self>,
@@ -121,6 +85,19 @@ impl Engine {
                 access::check(actor, Operation::Read, [source.topic.name.as_str()])?;
             } else if let Some((topic, warning)) = self.topic_of(&name, text, actor).await? {
                 access::check(actor, Operation::Read, [topic.as_str()])?;
+                if let Some(declared) = state.catalog.source(&name.to_uppercase()).filter(|one| one.topic.name == topic)
+                {
+                    let name = &declared.name;
+                    return Err(Fault::statement(format!(
+                        "The quoted name means the topic {topic}. To read {name}, write {name}."
+                    )));
+                }
+                if self.is_compacted(&topic).await.ok_or_else(|| self.silent_cluster())? {
+                    return Err(Fault::statement(format!(
+                        "The topic {topic} is compacted, so its old records can disappear. Declare it with CREATE TABLE \
+                         to read the latest record of each key, or with CREATE STREAM to read all."
+                    )));
+                }
                 let found = Box::pin(self.infer_topic(&name, &topic, &settings)).await?;
                 if let Some(note) = found.note {
                     return Err(Fault::statement(format!("Cannot infer the columns of the topic {topic}. {note}.")));
@@ -137,7 +114,8 @@ impl Engine {
                 settings: &settings,
                 topics: Some(&topics),
             };
-            let definition = planner.define_view(&create, &syntax, inferred)?;
+            let mut definition = planner.define_view(&create, &syntax, inferred)?;
+            definition.created_ms = Some(time::wall_clock_ms());
             Ok::<_, Fault>((definition.to_text()?, definition.plan.mistakes(&state.functions)))
         };
         let (definition, mistakes) = task::blocking("view planning", define).await?;
@@ -214,6 +192,67 @@ impl Engine {
         };
         let message = format!("The internal topics and the group of {id} may remain for now: {cause}");
         Some(Diagnostic::warning("cleanup_pending", id, message))
+    }
+
+    /// Replaces what the servers remember about the views upstream of a topic by what these have committed.
+    pub(super) async fn update_view_warnings(&self, topic: &str, actor: &Actor, warnings: &mut Vec<Diagnostic>) {
+        let state = self.journal.state();
+        for id in self.queries.upstream.of(&state, topic).iter() {
+            let Some(view) = state.queries.get(id).filter(|query| query.plan.is_view()) else { continue };
+            let is_visible = state.sees_query(actor, id);
+            let name = if is_visible { id } else { "An upstream view" };
+            let mut committed = match self.committed_warnings(view, name).await {
+                Some(committed) => {
+                    let (prefix, has) = (format!("{id}: "), |code: &str| committed.iter().any(|own| own.code == code));
+                    warnings.retain(|known| {
+                        let is_replaced = known.subject == *id && has(&known.code);
+                        // The rows with errors can have been retracted since.
+                        let is_retracted = known.code == PROCESSING_ERROR && !has(PROCESSING_ERROR);
+                        !(known.message.starts_with(&prefix) && (is_replaced || is_retracted))
+                    });
+                    committed
+                }
+                None => {
+                    let message = format!("{name}: the counts of its late and invalid records are unavailable");
+                    vec![Diagnostic::warning("watermark_outdated", name, message)]
+                }
+            };
+            if !is_visible {
+                let others = self.warnings_of(id, actor).into_iter().filter(|other| other.code != PROCESSING_ERROR);
+                committed.extend(others.filter(|other| other.severity != Severity::Advice).map(|other| Diagnostic {
+                    message: format!("{name} has reported {}", other.code),
+                    remedy: None,
+                    ..other
+                }));
+                committed.iter_mut().for_each(|warning| warning.subject.clear());
+            }
+            warnings.append(&mut committed);
+        }
+    }
+
+    /// The warnings for the counts in the offsets of a view. Each of its tasks reads one partition.
+    async fn committed_warnings(&self, view: &PersistentQuery, name: &str) -> Option<Vec<Diagnostic>> {
+        let offsets =
+            time::timeout(PROGRESS_TIMEOUT, self.admin.group_offsets(&view.application())).await.ok()?.ok()?;
+        let mut by_topic = BTreeMap::<&str, Vec<RecordCounts>>::new();
+        for (partition, at) in &offsets {
+            by_topic.entry(&partition.topic).or_default().push(RecordCounts::of_metadata(&at.metadata));
+        }
+        let mut warnings = count_warnings(name, by_topic.values().flatten().copied().sum());
+        for (topic, counts) in by_topic {
+            let delay = Duration::from_millis(counts.into_iter().sum::<RecordCounts>().delay_ms);
+            if delay >= MIN_DELAY
+                && let Some(found) = self.tombstone_warning(topic, delay).await
+            {
+                let message = format!(
+                    "{name} may contain deleted rows: it has read records of a table after {} s, which can exceed that \
+                     topic's delete.retention.ms",
+                    delay.as_secs()
+                );
+                warnings.push(found.with_message(message).with_remedy("Drop the view, and create it again"));
+            }
+        }
+        Some(warnings)
     }
 
     /// How much of the records that existed at its creation a view has processed, unless it has processed all.

@@ -4,16 +4,27 @@ use ottla_env::diagnostic::Diagnostic;
 use ottla_streams::RecordCounts;
 use serde_json::{Value as Json, json};
 
+use crate::causes::{PROCESSING_ERROR, RECORDS_SKIPPED};
+
 /// Says which query or server a warning comes from.
 pub(super) fn prefixed(origin: &str, warning: Diagnostic) -> Diagnostic {
     Diagnostic { message: format!("{origin}: {}", warning.message), ..warning }
 }
 
 /// The warnings for the counts of a query.
-pub(super) fn count_warnings(id: &str, RecordCounts { late, future }: RecordCounts) -> Vec<Diagnostic> {
+pub(super) fn count_warnings(
+    id: &str,
+    RecordCounts { late, future, skipped, failed, .. }: RecordCounts,
+) -> Vec<Diagnostic> {
     let late_message = format!("{id}: late records that are missing from closed windows: {late}");
     let future_message = format!("{id}: records with timestamps far in the future: {future}");
     let warnings = [
+        Diagnostic::warning(RECORDS_SKIPPED, id, format!("{id}: skipped records since its creation: {skipped}"))
+            .with_count(skipped)
+            .with_remedy("The server log has the causes"),
+        Diagnostic::warning(PROCESSING_ERROR, id, format!("{id}: null values or missing rows due to errors: {failed}"))
+            .with_count(failed)
+            .with_remedy("The server log has the causes"),
         Diagnostic::warning("late_records", id, late_message)
             .with_count(late)
             .with_remedy("A longer GRACE PERIOD accepts such records"),

@@ -29,4 +29,5 @@ mod subqueries;
 mod support;
 mod threads;
 mod value_checks;
+mod views;
 mod ways;

@@ -12,9 +12,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::BufMut;
 
-use crate::BoxError;
 use crate::event_time::CommittedTime;
 use crate::serde::{take, take_slice};
+use crate::{BoxError, RecordCounts};
 
 /// `offset.metadata.max.bytes`: brokers refuse longer metadata by default.
 const MAX_LENGTH: usize = 4096;
@@ -38,6 +38,14 @@ pub(crate) struct OffsetTimes {
 impl Default for OffsetTimes {
     fn default() -> Self {
         Self { partition_ms: -1, processors: BTreeMap::new(), timed_offset: None, task: CommittedTime::default() }
+    }
+}
+
+impl RecordCounts {
+    /// The counts that a task has committed with an offset.
+    #[must_use]
+    pub fn of_metadata(metadata: &str) -> Self {
+        OffsetTimes::read(metadata).unwrap_or_default().task.counts
     }
 }
 
@@ -118,7 +126,7 @@ mod tests {
         let partition_only = OffsetTimes { partition_ms: 258, ..OffsetTimes::default() };
         assert_eq!(OffsetTimes::decode(&first_version), partition_only);
         let many = (0..200).map(|number| (format!("a store with the number {number}"), 1)).collect();
-        let counts = crate::RecordCounts { late: 3, future: 4 };
+        let counts = RecordCounts { late: 3, future: 4, skipped: 5, failed: 6, delay_ms: 7 };
         let task = CommittedTime { watermark_ms: Some(9), output_ms: Some(-1), counts };
         let oversized = OffsetTimes { partition_ms: 258, processors: many, timed_offset: None, task };
         assert_eq!(OffsetTimes::decode(&oversized.encode()), OffsetTimes { task, ..partition_only });

@@ -249,12 +249,19 @@ impl KafkaStreams {
         application.has_windows.then(|| application.event_time.lock().clone())
     }
 
+    /// The counts that all instances had committed at the last poll.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn committed_counts(&self) -> Option<RecordCounts> {
+        self.supervised.application.event_time.lock().counts
+    }
+
     /// The late and future records that this instance has committed since its start.
     #[doc(hidden)]
     #[must_use]
     pub fn record_counts(&self) -> RecordCounts {
         let metrics = &self.supervised.application.metrics;
-        RecordCounts { late: metrics.late.get(), future: metrics.future.get() }
+        RecordCounts { late: metrics.late.get(), future: metrics.future.get(), ..RecordCounts::default() }
     }
 
     /// Describes the changelogs of windows whose retention the application cannot manage.

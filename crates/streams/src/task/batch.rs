@@ -20,7 +20,7 @@ impl Task {
     pub(super) fn process_batch(&mut self, input: usize, record: &InputRecord) -> Result<(), StreamsError> {
         let Some(processor) = &mut self.batch else { return Ok(()) };
         match processor.read(record) {
-            Err(cause) => return self.unreadable(record, cause),
+            Err(cause) => return self.unreadable(record, cause).map(|()| self.state.time.counts.skipped += 1),
             Ok(Some(time_ms)) if time_ms >= 0 && self.state.check_timestamp(time_ms, false) => {
                 if let Some(input) = self.inputs.get_mut(input) {
                     (input.time_ms, input.timed_offset) = (time_ms.max(input.time_ms), record.offset);

@@ -6,7 +6,7 @@ use crate::ast::relational::{Alias, JoinCondition, Query, Table, TimeWindows};
 use crate::ast::{self, Expression, Operator, SourceKind};
 use crate::catalog::schema::is_pseudo_column;
 use crate::planner::column;
-use crate::relational::plan::{Aggregate, Join, JoinKind, Kind, Sql, VERSION_FIELDS};
+use crate::relational::plan::{Aggregate, Frame, Join, JoinKind, Kind, Sql, VERSION_FIELDS, WindowFunction};
 use crate::relational::{Result, refuse};
 use crate::time::Interval;
 use crate::types::SqlType;
@@ -27,6 +27,15 @@ fn windows_per_row(node: &Node) -> i64 {
     let below = node.inputs.iter().map(windows_per_row).max().unwrap_or(1);
     let Kind::Hop { size_ms, slide_ms, .. } = node.kind else { return below };
     below.saturating_mul((size_ms + slide_ms - 1) / slide_ms)
+}
+
+/// Whether the result of a node can depend on the order of rows with equal sort keys.
+fn breaks_ties(node: &Node) -> bool {
+    use WindowFunction::{Aggregate, Offset, RowNumber};
+    let counts_rows =
+        |one: &WindowFunction| matches!(one, RowNumber | Offset { .. } | Aggregate(_, Frame::Rows { .. }));
+    matches!(&node.kind, Kind::Over(over) if over.functions.iter().any(counts_rows))
+        || node.inputs.iter().any(breaks_ties)
 }
 
 impl<'a> Binder<'a> {
@@ -63,7 +72,11 @@ impl<'a> Binder<'a> {
         let (alias, query) = later[0];
         let table = self.derived_table(query);
         self.common_tables.extend(later);
-        aliased(table?, alias)
+        let (node, names) = table?;
+        if breaks_ties(&node) {
+            self.tie_breakers.push((query, names.0.iter().map(|one| one.id.clone()).collect()));
+        }
+        aliased((node, names), alias)
     }
 
     fn source(&mut self, name: &str) -> Result<(Node, Names)> {

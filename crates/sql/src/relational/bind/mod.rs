@@ -7,13 +7,13 @@ mod sources;
 mod subquery;
 mod window;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use sources::source_names;
 
 use super::plan::{Aggregate, Column, Kind, Over, Sql, WindowFunction};
-use super::{Result, refuse};
+use super::{Result, add_size, refuse};
 use crate::ast::relational::{Alias, Body, Parts, Query, Syntax};
 use crate::ast::{Expression, Operator, SortOrder};
 use crate::catalog::Source;
@@ -29,6 +29,8 @@ const MAX_NODES: usize = 500;
 const MAX_NESTING: usize = 32;
 const MAX_COLUMNS: usize = 20_000;
 const MAX_TERMS: usize = 200_000;
+/// Each node can list all columns.
+const MAX_NODE_COLUMNS: usize = 1_000_000;
 
 /// A stream, a table, a view or a topic that a query reads.
 #[derive(Debug, Clone)]
@@ -66,6 +68,8 @@ pub(super) struct Bound<'a> {
     pub(super) order: Vec<(String, SortOrder)>,
     pub(super) page: (u64, Option<u64>),
     pub(super) labels: Vec<String>,
+    /// The IDs of the columns that must not be removed even if they are unused.
+    pub(super) pinned: BTreeSet<String>,
     pub(super) symbols: Symbols<'a>,
 }
 
@@ -74,6 +78,8 @@ pub(super) struct Symbols<'a> {
     types: BTreeMap<String, SqlType>,
     /// The last number that was appended to each name.
     suffixes: BTreeMap<String, usize>,
+    /// The size of the types with all their parts written out.
+    bytes: usize,
     functions: &'a Registry,
 }
 
@@ -98,6 +104,8 @@ struct Binder<'a> {
     purpose: Purpose,
     symbols: Symbols<'a>,
     common_tables: CommonTables<'a>,
+    /// Each use of a `WITH` query that breaks ties, with the IDs of its columns.
+    tie_breakers: Vec<(&'a Query, Vec<String>)>,
     /// The distinct window functions that expressions refer to.
     windows: Vec<window::Signature>,
     nesting: usize,
@@ -115,8 +123,9 @@ pub(super) fn bind<'a>(
         parts: &syntax.parts,
         inputs,
         purpose,
-        symbols: Symbols { types: BTreeMap::new(), suffixes: BTreeMap::new(), functions },
+        symbols: Symbols { types: BTreeMap::new(), suffixes: BTreeMap::new(), bytes: 0, functions },
         common_tables: Vec::new(),
+        tie_breakers: Vec::new(),
         windows: Vec::new(),
         nesting: 0,
         nodes: 0,
@@ -133,7 +142,11 @@ pub(super) fn bind<'a>(
     let (node, order) = binder.sort_keys(relation.node, order)?;
     let (root, result) = binder.symbols.named(node, relation.outputs)?;
     let page = if is_paged { (query.offset, query.limit) } else { (0, None) };
-    Ok(Bound { root, result, order, page, labels: relation.labels, symbols: binder.symbols })
+    // Ties are broken by the columns that remain, so all uses of a query must keep the same ones.
+    let uses = |query: &Query| binder.tie_breakers.iter().filter(|(other, _)| std::ptr::eq(*other, query)).count();
+    let pinned =
+        binder.tie_breakers.iter().filter(|(query, _)| uses(query) > 1).flat_map(|(_, ids)| ids.clone()).collect();
+    Ok(Bound { root, result, order, page, labels: relation.labels, pinned, symbols: binder.symbols })
 }
 
 impl Node {
@@ -176,6 +189,7 @@ impl Symbols<'_> {
         if self.types.len() >= MAX_COLUMNS {
             return refuse(format!("The query is too large: it has more than {MAX_COLUMNS} columns in all its parts."));
         }
+        add_size(&mut self.bytes, &sql_type)?;
         let (name, mut id) = (format!("{name:.200}"), format!("{name:.200}"));
         while self.types.contains_key(&id) {
             let suffix = self.suffixes.entry(name.clone()).or_insert(1);
@@ -229,7 +243,7 @@ impl Symbols<'_> {
         for (name, expression) in expressions {
             check_visible(&node, &expression)?;
             let expression = Sql(expression);
-            let index = computed.iter().position(|known| *known == expression).unwrap_or(computed.len());
+            let index = computed.iter().position(|known| is_same(&known.0, &expression.0)).unwrap_or(computed.len());
             if index == computed.len() {
                 let sql_type = self.type_of(&expression.0)?.unwrap_or(SqlType::String);
                 all.push(self.define(&name, sql_type)?);
@@ -258,7 +272,7 @@ impl<'a> Binder<'a> {
     /// Counts nodes, so that the depth of the tree is bounded.
     fn count_nodes(&mut self, count: usize) -> Result<()> {
         self.nodes += count;
-        match self.nodes > MAX_NODES {
+        match self.nodes > MAX_NODES || self.nodes * self.symbols.types.len() > MAX_NODE_COLUMNS {
             true => {
                 refuse("The query is too large. Each use of a WITH query counts: move a part into a view of its own.")
             }
@@ -289,15 +303,23 @@ impl<'a> Binder<'a> {
         self.nesting += 1;
         let relation = match &query.body {
             Body::Select(select) => self.select(select, &query.order_by, outer),
-            Body::Union { parts, distinct } => self.union(parts, *distinct, &query.order_by),
+            Body::Union { parts, distinct } => self.union(parts, *distinct, &query.order_by, outer),
         };
         self.nesting -= 1;
         self.common_tables.truncate(known);
         relation
     }
 
-    fn union(&mut self, parts: &'a [Query], distinct: usize, order: &[(Expression, SortOrder)]) -> Result<Relation> {
-        let mut parts = parts.iter().map(|part| self.query(part, None)).collect::<Result<Vec<_>>>()?;
+    fn union(
+        &mut self,
+        parts: &'a [Query],
+        distinct: usize,
+        order: &[(Expression, SortOrder)],
+        outer: Option<&Names>,
+    ) -> Result<Relation> {
+        // A single part is a query in parentheses.
+        let outer = outer.filter(|_| parts.len() == 1);
+        let mut parts = parts.iter().map(|part| self.query(part, outer)).collect::<Result<Vec<_>>>()?;
         if distinct > 0 {
             let rest = parts.split_off(distinct);
             let mut first = self.concatenate(parts)?;
@@ -425,6 +447,11 @@ pub(super) fn binary(operator: Operator, left: Expression, right: Expression) ->
     Expression::Binary { operator, left: Box::new(left), right: Box::new(right) }
 }
 
+/// Whether two expressions have the same values and type. The literals `1.0` and `1.00` are equal, but not the same.
+fn is_same(left: &Expression, right: &Expression) -> bool {
+    left == right && left.to_string() == right.to_string()
+}
+
 /// The literal that the parser makes of a number.
 fn literal(number: i64) -> Expression {
     Expression::Literal(i32::try_from(number).map_or(Value::Bigint(number), Value::Integer))
@@ -447,7 +474,7 @@ pub(super) fn conjuncts(condition: Expression) -> Vec<Expression> {
 }
 
 /// Keeps the first occurrence of each element.
-fn unique<T: PartialEq>(all: impl IntoIterator<Item = T>) -> Vec<T> {
+pub(super) fn unique<T: PartialEq>(all: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut kept = Vec::new();
     for one in all {
         if !kept.contains(&one) {

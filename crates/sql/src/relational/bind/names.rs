@@ -109,6 +109,11 @@ impl Names {
     }
 }
 
+/// Whether a function is one of Flink's older window functions, such as `TUMBLE` in `GROUP BY` or `TUMBLE_START`.
+fn is_group_window(name: &str) -> bool {
+    matches!(name.split('_').next(), Some("TUMBLE" | "HOP" | "SESSION"))
+}
+
 fn alias<'o>(outputs: &'o [(String, Expression)], name: &str) -> Result<Option<&'o Expression>> {
     Ok(only(outputs.iter(), name, |one| &one.0, |a, b| a.1 == b.1)?.map(|(_, expression)| expression))
 }
@@ -130,6 +135,10 @@ impl Binder<'_> {
                 None if self.symbols.functions.is_table_function(name) => refuse(format!(
                     "{name} is not supported in this kind of query. Use it in CREATE STREAM … AS SELECT first."
                 )),
+                None if is_group_window(name) => refuse(format!(
+                    "{name} is not supported in expressions. Write FROM TUMBLE(source, ts, INTERVAL '1' HOUR), or HOP or \
+                     SESSION, and group by window_start and window_end."
+                )),
                 None if arguments.is_empty() => self.volatile(name),
                 _ => Ok(None),
             },
@@ -137,7 +146,7 @@ impl Binder<'_> {
         })
     }
 
-    fn count_terms(&mut self, expression: &Expression) -> Result<()> {
+    pub(super) fn count_terms(&mut self, expression: &Expression) -> Result<()> {
         visit(expression, &mut |part| {
             self.terms += 1 + if let Expression::Literal(value) = part { value.weight() / 100 } else { 0 };
             true

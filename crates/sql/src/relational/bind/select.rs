@@ -2,7 +2,7 @@
 
 use super::names::{Context, Names};
 use super::subquery::has_subquery;
-use super::{Binder, Node, Relation, binary, check_visible, conjuncts, unique};
+use super::{Binder, Node, Relation, binary, check_visible, conjuncts, is_same, unique};
 use crate::ast::relational::{Marker, Select};
 use crate::ast::{DISTINCT, Expression, Operator, SelectItem, SortOrder};
 use crate::functions::average::DecimalAverage;
@@ -133,6 +133,7 @@ impl<'a> Binder<'a> {
                     let Some(SqlType::Struct(fields)) = self.symbols.type_of(&base)? else {
                         return refuse(format!("{item} requires a STRUCT."));
                     };
+                    fields.iter().try_for_each(|_| self.count_terms(&base))?;
                     let field = |name: &String| (name.clone(), Expression::Field(Box::new(base.clone()), name.clone()));
                     outputs.extend(fields.iter().map(|one| field(&one.name)));
                 }
@@ -164,7 +165,7 @@ impl<'a> Binder<'a> {
             keys => keys.iter().map(|key| self.key("GROUP BY", key, context)).collect::<Result<Vec<_>>>()?,
         };
         keys.iter().try_for_each(|key| self.refuse_aggregates("GROUP BY", key))?;
-        Ok(unique(keys))
+        Ok(keys)
     }
 
     fn is_aggregate(&self, expression: &Expression) -> bool {
@@ -218,7 +219,8 @@ impl<'a> Binder<'a> {
         for expression in clauses.all() {
             visit(expression, &mut |part| {
                 let is_aggregate = self.is_aggregate(part);
-                if is_aggregate && written.len() <= MAX_EXPRESSIONS && !written.contains(part) {
+                if is_aggregate && written.len() <= MAX_EXPRESSIONS && !written.iter().any(|known| is_same(known, part))
+                {
                     written.push(part.clone());
                 }
                 !is_aggregate
@@ -256,7 +258,7 @@ impl<'a> Binder<'a> {
         }
         for expression in clauses.all() {
             *expression = rewrite(expression, &mut |part| {
-                let found = replacements.iter().find(|(known, _)| known == part);
+                let found = replacements.iter().find(|(known, _)| is_same(known, part));
                 found.filter(|_| !matches!(part, Expression::Literal(_))).map(|(_, id)| column(id))
             });
         }
@@ -280,6 +282,7 @@ impl<'a> Binder<'a> {
                 },
                 _ => return refuse(NOT_AN_EQUALITY),
             };
+            self.count_nodes(1)?;
             let ids;
             (node, ids) = self.symbols.computed(node, "KEY", vec![(**inner).clone()])?;
             *condition = binary(Operator::Equal, (**outer).clone(), column(&ids[0]));
@@ -320,6 +323,13 @@ impl<'a> Binder<'a> {
                 return refuse(format!("With SELECT DISTINCT, ORDER BY {by} must be in the SELECT list."));
             };
             order.push((index, *direction));
+        }
+        // Rows must be distinct for each value that the enclosing query can ask for.
+        let mut equalities = relation.correlation.clone();
+        if !equalities.is_empty()
+            && let Ok((keyed, _)) = self.correlation_keys(relation.node.clone(), &mut equalities)
+        {
+            (relation.node, relation.correlation) = (keyed, equalities);
         }
         let (node, named) = self.symbols.named(relation.node, relation.outputs)?;
         let correlated = relation.correlation.iter().flat_map(columns).map(|(_, id)| id).filter(|id| node.has(id));

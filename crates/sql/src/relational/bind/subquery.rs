@@ -151,8 +151,9 @@ impl<'a> Binder<'a> {
     }
 
     fn join_scalar(&mut self, node: &mut Node, inner: Relation, mut value: Expression) -> Result<Expression> {
-        self.count_nodes(2)?;
+        self.count_nodes(3)?;
         let Relation { node: mut right, mut correlation, single_row, .. } = inner;
+        let mut rows = None;
         if let Some(counts) = single_row {
             // A correlated aggregation has no group for the rows without a match.
             value = rewrite(&value, &mut |part| {
@@ -166,13 +167,20 @@ impl<'a> Binder<'a> {
             let (keys, argument) = (unique(keys), self.symbols.get(&ids[0]));
             let only = self.symbols.define("SUBQUERY", argument.1.clone())?;
             value = column(&only.0);
-            let columns = keys.iter().map(|id| self.symbols.get(id)).chain([only]).collect();
-            let calls = vec![Call { function: Function::Only, argument: Some(argument), is_distinct: false }];
+            let count = rows.insert(self.symbols.define("ROWS", SqlType::Bigint)?).clone();
+            let columns = keys.iter().map(|id| self.symbols.get(id)).chain([only, count]).collect();
+            let calls = [(Function::Only, Some(argument)), (Function::Count, None)];
+            let calls = calls.map(|(function, argument)| Call { function, argument, is_distinct: false }).into();
             right = Node::new(Kind::Aggregate(Aggregate { keys, calls, ..Aggregate::default() }), input, columns);
         }
         // An uncorrelated subquery has exactly one row by now.
         let kind = if correlation.is_empty() { JoinKind::Inner } else { JoinKind::Left };
         *node = self.checked_join(kind, std::mem::replace(node, Node::empty()), right, correlation)?;
+        // Several rows are an error only for a row of the enclosing query that uses them.
+        if let Some(count) = rows {
+            let columns = node.columns.clone();
+            *node = Node::new(Kind::AtMostOne(count.0), std::mem::replace(node, Node::empty()), columns);
+        }
         Ok(value)
     }
 }

@@ -1,5 +1,6 @@
 //! Binds window functions. Those with the same partitions and order share an operator.
 
+use super::is_same;
 use super::names::Context;
 use super::select::{contains, split_call};
 use super::{Binder, Node};
@@ -162,7 +163,7 @@ impl Binder<'_> {
         for expression in &expressions {
             visit(expression, &mut |part| {
                 let is_marker = Marker::of(part).is_some();
-                markers.extend((is_marker && !markers.contains(part)).then(|| part.clone()));
+                markers.extend((is_marker && !markers.iter().any(|known| is_same(known, part))).then(|| part.clone()));
                 !is_marker
             });
         }
@@ -192,7 +193,7 @@ impl Binder<'_> {
         }
         for expression in &mut expressions {
             **expression = rewrite(expression, &mut |part| {
-                replacements.iter().find(|(known, _)| known == part).map(|(_, replacement)| replacement.clone())
+                replacements.iter().find(|(known, _)| is_same(known, part)).map(|(_, replacement)| replacement.clone())
             });
         }
         Ok(node)

@@ -3,7 +3,7 @@
 use bigdecimal::{BigDecimal, ToPrimitive as _};
 
 use super::Result;
-use super::encoding::{Reader, put_int, put_value};
+use super::encoding::{Reader, canonical_double, put_int, put_value};
 use super::exact::ExactSum;
 use crate::functions::Accumulator as _;
 use crate::functions::average::DecimalAverage;
@@ -89,24 +89,18 @@ impl Aggregator {
         let decimal = |scale: u32| Value::Decimal(BigDecimal::new(state.sum.digits(), scale.into()));
         Ok(match (self.function, &self.input_type) {
             (Function::Count, _) => Value::Bigint(state.count),
-            (Function::Only, _) if rows > 1 => {
-                return Err(
-                    "A subquery in an expression returned more than one row. Use an aggregate function, or ORDER \
-                            BY with LIMIT 1"
-                        .to_owned(),
-                );
-            }
+            (Function::Only, _) if rows > 1 => Value::Null,
             _ if state.count <= 0 => Value::Null,
             (Function::Min | Function::Max | Function::Only, _) => state.extreme.clone(),
             (Function::Sum, SqlType::Decimal { scale, .. }) => decimal(*scale),
-            (Function::Sum, SqlType::Double) => Value::Double(state.sum.to_f64()),
+            (Function::Sum, SqlType::Double) => Value::Double(canonical_double(state.sum.to_f64())),
             (Function::Sum, _) => Value::Bigint(
                 state.sum.to_i64().ok_or("SUM exceeds the range of BIGINT. Cast its argument to DECIMAL(38, 0)")?,
             ),
             (Function::Avg, &SqlType::Decimal { precision, scale }) => DecimalAverage { precision, scale }
                 .result(&Value::Struct([decimal(scale), Value::Bigint(state.count)].into()))
                 .map_err(|error| error.0)?,
-            (Function::Avg, _) => Value::Double(state.sum.to_f64() / state.count as f64),
+            (Function::Avg, _) => Value::Double(canonical_double(state.sum.to_f64() / state.count as f64)),
         })
     }
 

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use super::aggregate::Groups;
-use super::encoding::{Reader, corrupt, put_int, put_row, row_bytes};
-use super::operator::{BATCH_ROWS, Change, Context, Marks, Produced, millis, row_weight, time_like};
+use super::encoding::{Reader, canonicalize, corrupt, put_int, put_row, row_bytes};
+use super::operator::{BATCH_ROWS, Change, Context, Marks, Produced, row_weight};
 use super::program::{Action, Program, evaluate, holds};
 use super::state::{State, Store, Writes};
 use super::{Result, Row};
@@ -31,6 +31,8 @@ const EARLY_MARKS: usize = 4_096;
 const EARLY_CHANGES: usize = if cfg!(test) { 7 } else { 16_384 };
 /// The memory of a buffered entry, beside its bytes.
 const ENTRY_OVERHEAD: usize = 96;
+const SEVERAL_ROWS: &str =
+    "A subquery in an expression returned more than one row. Use an aggregate function, or a join with ROW_NUMBER";
 
 /// What the caller must carry out.
 #[derive(Debug)]
@@ -148,7 +150,8 @@ impl Dataflow {
     }
 
     /// Adds a row of an input, which has the columns of [`Plan::fields_of`](crate::relational::Plan::fields_of).
-    pub(crate) fn add(&mut self, input: usize, row: Row) {
+    pub(crate) fn add(&mut self, input: usize, mut row: Row) {
+        row.iter_mut().for_each(canonicalize);
         let program = Arc::clone(&self.program);
         if let [(only, _)] = program.scans[input][..] {
             return self.forward(&program, only, row, 1);
@@ -195,7 +198,8 @@ impl Dataflow {
         self.clock_ms
     }
 
-    /// Ends an input of a pull query. [`Self::run`] then completes the operators whose inputs have all ended.
+    /// Ends an input of a pull query, whose rows must have been processed. [`Self::run`] then completes the operators
+    /// whose inputs have all ended.
     pub(crate) fn end_input(&mut self, input: Option<usize>) {
         for (step, slot) in self.program.steps.iter().zip(&mut self.slots) {
             slot.has_ended |= matches!(step.action, Action::Scan(own) if own == input);
@@ -228,10 +232,10 @@ impl Dataflow {
         std::mem::take(&mut self.produced.late)
     }
 
-    /// Does a bounded amount of work.
-    pub(crate) fn run(&mut self, store: &dyn Store) -> Result<()> {
+    /// Does a bounded amount of work, and returns the bytes that it has read and emitted.
+    pub(crate) fn run(&mut self, store: &dyn Store) -> Result<usize> {
         if !self.is_busy() && (self.place.is_none() || self.buffered_bytes() < BUFFER_BYTES) {
-            return Ok(());
+            return Ok(0);
         }
         let program = Arc::clone(&self.program);
         self.produced.cost = 0;
@@ -245,10 +249,15 @@ impl Dataflow {
             }
         }
         if self.place.is_some() && self.buffered_bytes() >= BUFFER_BYTES {
-            self.is_flushing |= self.slots.iter().any(|slot| slot.has_buffer() || !slot.marks.is_empty());
+            // A flush would wait for the queues, which a large fan-out keeps busy.
+            for (index, slot) in self.slots.iter_mut().enumerate() {
+                if slot.has_buffer() || !slot.marks.is_empty() {
+                    (slot.is_settling, self.last_busy) = (true, self.last_busy.max(Some(index)));
+                }
+            }
             self.send_buffers();
         }
-        Ok(())
+        Ok(self.produced.cost)
     }
 
     /// Begins to settle the first step that holds anything back, or else ends the flush.
@@ -381,6 +390,9 @@ impl Dataflow {
                 Action::Scan(_) | Action::Union => {}
                 Action::Filter(condition) if holds(condition, &row, weight, errors) => {}
                 Action::Filter(_) => return,
+                Action::AtMostOne(count) => {
+                    errors.extend(matches!(row[*count], Value::Bigint(2..)).then(|| (SEVERAL_ROWS.to_owned(), weight)));
+                }
                 Action::Project(computed) => {
                     let value = |(expression, scale): &(_, Option<i64>)| match (
                         evaluate(expression, &row, weight, errors),
@@ -390,20 +402,16 @@ impl Dataflow {
                         (Value::Decimal(number), Some(scale)) if number.fractional_digit_count() != *scale => {
                             Value::Decimal(number.with_scale_round(*scale, bigdecimal::RoundingMode::HalfUp))
                         }
-                        (value, _) => value,
+                        (mut value, _) => {
+                            canonicalize(&mut value);
+                            value
+                        }
                     };
                     row = limit::of_row(|| computed.iter().map(value).collect());
                 }
-                &Action::Hop { time, size_ms, slide_ms } => {
-                    let Some(time_ms) = millis(&row[time]).filter(|ms| ms.unsigned_abs() < 1 << 62) else { return };
-                    let starts =
-                        std::iter::successors(Some(time_ms - time_ms.rem_euclid(slide_ms)), |ms| Some(ms - slide_ms));
-                    for start_ms in starts.take_while(|start_ms| start_ms + size_ms > time_ms) {
-                        let bounds = [start_ms, start_ms + size_ms].map(|ms| time_like(&row[time], ms));
-                        self.produced.cost += ENTRY_OVERHEAD;
-                        self.forward(program, index, row.iter().cloned().chain(bounds).collect(), weight);
-                    }
-                    return;
+                Action::Tumble(windows) => {
+                    let Some(start_ms) = windows.starts(&row).next() else { return };
+                    row.extend(windows.bounds(&row, start_ms));
                 }
                 Action::Combine(aggregate) => return self.slots[index].groups.add(aggregate, &row, weight),
                 Action::Consolidate => return self.consolidate(index, row, weight),

@@ -77,10 +77,7 @@ pub(super) fn put_value(out: &mut Vec<u8>, value: &Value) {
         Value::Time(value) => number(TIME, (*value).into()),
         Value::Date(value) => number(DATE, (*value).into()),
         Value::Timestamp(value) => number(TIMESTAMP, *value),
-        // The addition turns -0.0 into 0.0.
-        Value::Double(value) => {
-            number(DOUBLE, ordered_bits(if value.is_nan() { f64::NAN } else { value + 0.0 }.to_bits() as i64))
-        }
+        Value::Double(value) => number(DOUBLE, ordered_bits(canonical_double(*value).to_bits() as i64)),
         Value::Null => out.push(NULL),
         Value::Boolean(value) => out.push(if *value { TRUE } else { FALSE }),
         Value::Decimal(value) => {
@@ -94,6 +91,37 @@ pub(super) fn put_value(out: &mut Vec<u8>, value: &Value) {
         Value::Array(all) => put_nested(out, ARRAY, all.iter()),
         Value::Struct(all) => put_nested(out, STRUCT, all.iter()),
         Value::Map(all) => put_nested(out, MAP, all.iter().flat_map(|(key, value)| [key, value])),
+    }
+}
+
+/// One NaN for all, and 0.0 for -0.0.
+pub(super) fn canonical_double(value: f64) -> f64 {
+    if value.is_nan() { f64::NAN } else { value + 0.0 }
+}
+
+/// Makes a value equal to the one that is read from its bytes, so that a row and its retraction have the same results.
+#[inline]
+pub(super) fn canonicalize(value: &mut Value) {
+    match value {
+        Value::Double(number) => *number = canonical_double(*number),
+        Value::Array(_) | Value::Struct(_) | Value::Map(_) => canonicalize_nested(value),
+        _ => {}
+    }
+}
+
+fn canonicalize_nested(value: &mut Value) {
+    fn differs(value: &Value) -> bool {
+        match value {
+            Value::Double(number) => number.to_bits() != canonical_double(*number).to_bits(),
+            Value::Array(all) | Value::Struct(all) => all.iter().any(differs),
+            Value::Map(all) => all.iter().any(|(key, value)| differs(key) || differs(value)),
+            _ => false,
+        }
+    }
+    if differs(value)
+        && let Ok(read) = Reader(&row_bytes([&*value])).value()
+    {
+        *value = read;
     }
 }
 
@@ -289,7 +317,9 @@ mod tests {
                     values.reverse();
                 }
                 values.insert(if nulls_first { 0 } else { values.len() }, Value::Null);
-                let key = |value: &Value| sort_key(&[value.clone()], &[(0, SortOrder { is_descending, nulls_first })]);
+                let key = |value: &Value| {
+                    sort_key(std::slice::from_ref(value), &[(0, SortOrder { is_descending, nulls_first })])
+                };
                 assert!(values.iter().map(key).is_sorted_by(|a, b| a < b), "{values:?}");
             }
         }

@@ -5,6 +5,7 @@ mod aggregate;
 mod dataflow;
 mod encoding;
 mod exact;
+mod hop;
 mod join;
 mod latest;
 mod operator;

@@ -1,7 +1,7 @@
 //! [`Operator`]: what the operators with state have in common.
 //!
-//! Every key of an operator begins with its number and a byte for the kind of entry. No call does more than one batch
-//! of work, so that a hot key cannot exhaust the memory or outlast a transaction.
+//! Every key of an operator begins with its number and a byte for the kind of entry. No call emits or keeps more than
+//! one batch of rows, so that a hot key cannot exhaust the memory, and a commit can follow any call.
 
 use std::collections::BTreeMap;
 

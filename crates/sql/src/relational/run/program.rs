@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::accumulator::Aggregator;
 use super::aggregate::Aggregate;
+use super::hop::Hop;
 use super::join::Join;
 use super::latest::{First, Latest};
 use super::operator::{Operator, TimeColumn};
@@ -42,13 +43,11 @@ pub(super) enum Action {
     Scan(Option<usize>),
     Union,
     Filter(Compiled),
+    AtMostOne(usize),
     /// Each expression, with the scale of its column if that is a decimal.
     Project(Vec<(Compiled, Option<i64>)>),
-    Hop {
-        time: usize,
-        size_ms: i64,
-        slide_ms: i64,
-    },
+    /// A row has at most one such window, so it needs no queue.
+    Tumble(Hop),
     Combine(Arc<Aggregate>),
     Consolidate,
     Exchange {
@@ -153,6 +152,7 @@ fn action(plan: &Plan, operator: &plan::Operator, functions: &Registry) -> Resul
         Kind::Union => Action::Union,
         Kind::Consolidate => Action::Consolidate,
         Kind::Filter(condition) => Action::Filter(compiled(condition, input)?),
+        Kind::AtMostOne(count) => Action::AtMostOne(position(input, count)?),
         Kind::Project(computed) => {
             let scale =
                 |column: &Column| if let SqlType::Decimal { scale, .. } = column.1 { Some(scale.into()) } else { None };
@@ -161,7 +161,8 @@ fn action(plan: &Plan, operator: &plan::Operator, functions: &Registry) -> Resul
             Action::Project(all.collect::<Result<_>>()?)
         }
         Kind::Hop { time, size_ms, slide_ms } => {
-            Action::Hop { time: position(input, time)?, size_ms: *size_ms, slide_ms: *slide_ms }
+            let hop = Hop { time: position(input, time)?, size_ms: *size_ms, slide_ms: *slide_ms };
+            if size_ms == slide_ms { Action::Tumble(hop) } else { shared(Arc::new(hop)) }
         }
         Kind::Exchange { keys, stage, .. } => Action::Exchange { keys: positions(input, keys)?, stage: *stage },
         Kind::Latest { keys } => shared(Arc::new(Latest { keys: positions(input, keys)? })),

@@ -39,7 +39,7 @@ impl Engine {
     }
 
     /// `None` if the brokers do not respond.
-    async fn is_compacted(&self, topic: &str) -> Option<bool> {
+    pub(in crate::server) async fn is_compacted(&self, topic: &str) -> Option<bool> {
         if let Some(known) = self.topic_checks.is_compacted.get(topic, Instant::now()) {
             return Some(known);
         }
@@ -52,7 +52,7 @@ impl Engine {
     }
 
     /// Warns if compaction may have removed the tombstone of a row that a scan of this duration had already read.
-    pub(super) async fn tombstone_warning(&self, topic: &str, elapsed: Duration) -> Option<Diagnostic> {
+    pub(in crate::server) async fn tombstone_warning(&self, topic: &str, elapsed: Duration) -> Option<Diagnostic> {
         const DEFAULT_RETENTION_MS: u128 = 86_400_000;
         let Ok(entries) = self.topic_config(topic).await else {
             let message = "The result may contain deleted rows: the brokers did not report delete.retention.ms in time";

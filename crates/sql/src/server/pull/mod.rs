@@ -368,7 +368,9 @@ fn check(query: &Query, settings: &Settings) -> Result<(), Fault> {
     let refused =
         [(query.window.is_some(), "WINDOW clauses"), (!query.partition_by.is_empty(), "PARTITION BY clauses")];
     if let Some((_, what)) = refused.iter().find(|(is_there, _)| *is_there) {
-        return Err(Fault::statement(format!("{what} are not allowed in a pull query. {HINT}")));
+        let other =
+            if query.window.is_some() { " Or write FROM TUMBLE(source, ROWTIME, INTERVAL '1' HOUR)." } else { "" };
+        return Err(Fault::statement(format!("{what} are not allowed in a pull query. {HINT}{other}")));
     }
     if query.limit.is_some() && is_off(settings, LIMIT) {
         return Err(Fault::statement(format!("A pull query cannot have a LIMIT while {LIMIT}=false. {HINT}")));

@@ -34,8 +34,8 @@ use crate::value::Value;
 const MAX_SOURCES: usize = 64;
 /// The size of the rows that go to the blocking pool together, and of those that come back.
 const BATCH_BYTES: usize = 512 << 10;
-/// The steps of the operators after which a query gives up its thread.
-const SLICE_STEPS: usize = 16;
+/// The bytes that the operators process before a query gives up its thread, and can be canceled.
+const SLICE_BYTES: usize = 8 << 20;
 /// The distinct error messages that a query keeps.
 const MAX_ERRORS: usize = 100;
 const STATE: &str = "joins, groups and results";
@@ -185,14 +185,14 @@ impl Work {
     }
 
     fn process(&mut self) -> Result<(), String> {
-        let mut steps = 0;
-        while self.is_busy() && steps < SLICE_STEPS && !(self.streams && self.result_bytes >= BATCH_BYTES) {
-            if self.dataflow.is_busy() {
-                steps += 1;
-            } else if let Some(row) = self.input.1.pop_front() {
+        let mut bytes = 0;
+        while self.is_busy() && bytes < SLICE_BYTES && !(self.streams && self.result_bytes >= BATCH_BYTES) {
+            if !self.dataflow.is_busy()
+                && let Some(row) = self.input.1.pop_front()
+            {
                 self.dataflow.add(self.input.0, row);
             }
-            self.dataflow.run(&NoStore).map_err(|error| error.to_string())?;
+            bytes += self.dataflow.run(&NoStore).map_err(|error| error.to_string())?;
             self.collect()?;
             self.memory
                 .set_state(self.dataflow.buffered_bytes() + if self.streams { 0 } else { self.result_bytes }, STATE)?;

@@ -410,6 +410,7 @@ impl Engine {
         let Prepared { source, reader, scan, snapshot, columns } = *prepared;
         warnings.extend(self.upstream_warnings(None, &source.topic.name, asked.actor));
         warnings.extend(self.late_warnings(&source.topic.name, asked.actor));
+        Box::pin(self.update_view_warnings(&source.topic.name, asked.actor, &mut warnings)).await;
         warnings.extend(snapshot.warnings());
         warnings.extend(scan.plan_warnings().cloned());
         if scan.expires_windows() {

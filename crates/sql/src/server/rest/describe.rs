@@ -284,13 +284,35 @@ pub(super) async fn query(engine: &Engine, request: &Request, parsed: &Parsed, i
     let (state, actor) = (engine.journal.state(), &request.actor);
     let query = state.queries.get(id).or_else(|| state.view_query(id));
     let query = query.filter(|query| state.sees_query(actor, &query.plan.id)).map(Arc::clone);
-    let query =
-        query.ok_or_else(|| Fault::statement(format!("No query has the ID {id}. SHOW QUERIES lists the IDs.")))?;
+    let query = query.ok_or_else(|| {
+        match state.catalog.source(id).filter(|source| source.is_view() && access::sees(actor, source)) {
+            Some(_) => Fault::statement(format!(
+                "The query of the view {id} was terminated, or you may not describe its sources."
+            )),
+            None => Fault::statement(format!("No query has the ID {id}. SHOW QUERIES lists the IDs.")),
+        }
+    })?;
     let (id, reports) = (&query.plan.id, engine.reports(actor, request.login.as_deref()).await);
     let warnings =
         objects(reports.warnings.iter().cloned().chain(reports.warnings_of(id)).chain(engine.event_time_warnings(id)));
     let description = query_description(engine, &reports, actor, &query);
     Ok(entity("queryDescription", parsed, json!({ "queryDescription": description, "warnings": warnings })))
+}
+
+/// The description of a query without a topology.
+fn scan_json(parsed: &Parsed, id: &str, columns: &[Column], sources: &BTreeSet<&String>, plan: &str) -> Json {
+    json!({
+        "id": id, "statementText": parsed.text, "windowType": null,
+        "fields": fields(columns), "sources": sources, "sinks": [], "topology": "", "executionPlan": plan,
+        "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PULL", "queryErrors": [], "tasksMetadata": [],
+        "consumerGroupId": null, "state": null,
+    })
+}
+
+/// EXPLAIN reads no records, because the console runs it for users who may not see them.
+fn without_plan(parsed: &Parsed) -> Json {
+    let plan = "Query of topics, which is planned when it runs and their columns are inferred";
+    scan_json(parsed, "transient_0", &[], &BTreeSet::new(), plan)
 }
 
 /// Describes a pull query that reads an undeclared topic, aggregates or sorts.
@@ -318,29 +340,19 @@ async fn scan_description(engine: &Arc<Engine>, parsed: &Parsed, request: &Reque
         progress: None,
         now_ms: ottla_env::time::wall_clock_ms(),
     };
-    let description = |id: String, columns: &[Column], sources: BTreeSet<&String>, plan: String| {
-        json!({
-            "id": id, "statementText": parsed.text, "windowType": null,
-            "fields": fields(columns), "sources": sources, "sinks": [], "topology": "", "executionPlan": plan,
-            "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PULL", "queryErrors": [], "tasksMetadata": [],
-            "consumerGroupId": null, "state": null,
-        })
-    };
     if is_relational(query, &clauses) {
-        // EXPLAIN reads no records: the console runs it for users who may not see them.
         let Some(planned) = Box::pin(engine.plan_relational(asked, false)).await? else {
-            let plan = "Query of topics, which is planned when it runs and their columns are inferred".to_owned();
-            return Ok(Some(description("transient_0".to_owned(), &[], BTreeSet::new(), plan)));
+            return Ok(Some(without_plan(parsed)));
         };
         let names = Vec::from_iter(planned.inputs.iter().map(|input| input.source.name.clone()));
         let operators = planned.plan.describe(&names, false);
         let plan = relational::explain(&operators, false);
-        return Ok(Some(description("transient_0".to_owned(), &planned.columns(), names.iter().collect(), plan)));
+        return Ok(Some(scan_json(parsed, "transient_0", &planned.columns(), &names.iter().collect(), &plan)));
     }
     let (columns, plan) = engine.explain_scan(asked, query).await?;
     let all = clauses.scalars.iter().map(|(inner, _)| inner).chain([query]);
     let sources = all.filter(|one| one.has_source()).map(|one| &one.from.source).collect();
-    Ok(Some(description(format!("transient_{}_0", query.from.alias), &columns, sources, plan)))
+    Ok(Some(scan_json(parsed, &format!("transient_{}_0", query.from.alias), &columns, &sources, &plan)))
 }
 
 /// `EXPLAIN` with a statement.
@@ -357,6 +369,9 @@ pub(super) async fn explain(
     }
     if let Some(description) = Box::pin(scan_description(engine, explained, request)).await? {
         return Ok(entity("queryDescription", parsed, json!({ "queryDescription": description })));
+    }
+    if Box::pin(engine.infers_columns(explained, &request.actor)).await? {
+        return Ok(entity("queryDescription", parsed, json!({ "queryDescription": without_plan(explained) })));
     }
     let topics = engine.topics().await?;
     let view = Box::pin(engine.define_view(explained, &request.session, &topics, &request.actor)).await?;

@@ -12,7 +12,7 @@ use ottla_journal::JournalError;
 use serde_json::{Value as Json, json};
 
 use super::{audit, describe, list};
-use crate::ast::{Assertion, Description, Parsed, Statement};
+use crate::ast::{Assertion, Description, Parsed, QueryChange, Statement};
 use crate::parser::{Variables, parse, split};
 use crate::server::access;
 use crate::server::begin;
@@ -199,6 +199,21 @@ async fn one(
                 "/ksql does not return rows. Send this statement to /query: {}",
                 parsed.text
             )));
+        }
+        Statement::ChangeQuery { change: QueryChange::Terminate, query: Some(id) }
+            if engine
+                .pushes
+                .texts(&request.actor)
+                .iter()
+                .any(|(own, _)| own.eq_ignore_ascii_case(id) && engine.close_push(own, &request.actor)) =>
+        {
+            let status = json!({ "status": "SUCCESS", "message": "Query terminated.", "queryId": null });
+            let id = format!("terminate/{id}/execute");
+            Some(entity(
+                "currentStatus",
+                parsed,
+                json!({ "commandId": id, "commandStatus": status, "commandSequenceNumber": -1 }),
+            ))
         }
         Statement::Assert(_) => {
             return Err(Fault::statement(format!(

@@ -21,7 +21,7 @@ impl StreamThread {
     /// To be called after a commit, so that a record that is processed again is counted once.
     pub(super) fn report_counts(&mut self) {
         let (application, id) = (&self.application, &self.application.config.application_id);
-        let RecordCounts { late, future } = self.tasks.take_new_counts();
+        let RecordCounts { late, future, .. } = self.tasks.take_new_counts();
         application.metrics.late.add(late);
         application.metrics.future.add(future);
         if late > 0 && application.log_limit.allow("late").is_some() {
