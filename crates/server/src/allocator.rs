@@ -8,8 +8,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// `mi_option_purge_delay`, for which the bindings have no constant: how long freed pages stay resident.
 const PURGE_DELAY: c_int = 15;
 const SHORT_DELAY_MS: c_long = 5;
-#[cfg(feature = "connect")]
-const CONNECT_DELAY_MS: c_long = 100;
+#[cfg(any(feature = "connect", feature = "sql"))]
+const SERVICE_DELAY_MS: c_long = 100;
 const SMALL_LIMIT_BYTES: u64 = 1 << 30;
 
 // SAFETY: These are the declarations of `mimalloc.h`. The functions check the option's number, and access one integer.
@@ -28,10 +28,11 @@ pub(crate) fn fit_queries(limit_bytes: u64) {
     }
 }
 
-/// Returns freed pages to the kernel sooner in a Connect worker, whose fetch responses are large and short-lived.
-#[cfg(feature = "connect")]
-pub(crate) fn fit_connect() {
-    mi_option_set_default(PURGE_DELAY, CONNECT_DELAY_MS);
+/// Returns freed pages to the kernel sooner in a Connect worker or a SQL server, whose buffers are large and
+/// short-lived.
+#[cfg(any(feature = "connect", feature = "sql"))]
+pub(crate) fn fit_service() {
+    mi_option_set_default(PURGE_DELAY, SERVICE_DELAY_MS);
 }
 
 #[cfg(test)]

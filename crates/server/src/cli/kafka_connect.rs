@@ -45,7 +45,7 @@ pub(crate) struct StandaloneArgs {
 }
 
 pub(super) async fn run(command: KafkaConnectCommand) -> anyhow::Result<ExitCode> {
-    crate::allocator::fit_connect();
+    crate::allocator::fit_service();
     service::run(begin(&command), Worker::urls, Worker::stop).await
 }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::accumulator::{Accumulator, Aggregator};
 use super::encoding::{Reader, after, corrupt, put_int, put_row, put_slice, put_sorted};
 use super::operator::{BATCH_ROWS, Change, Context, Operator, TimeColumn, with_int};
-use super::{Result, Row};
+use super::{Buffer, Result, Row};
 use crate::ast::SortOrder;
 use crate::relational::plan::Function;
 use crate::value::Value;
@@ -46,7 +46,7 @@ struct Partial {
 /// The changes since the last flush, by the bytes of their keys.
 #[derive(Default)]
 pub(super) struct Groups {
-    partials: BTreeMap<Vec<u8>, Partial>,
+    partials: Buffer<Vec<u8>, Partial>,
     pub(super) bytes: usize,
     scratch: Vec<u8>,
 }
@@ -109,7 +109,7 @@ impl Groups {
 
     /// Removes a batch of groups. Each becomes its keys with a partial aggregate, or several if `splits` allows it.
     pub(super) fn drain(&mut self, aggregate: &Aggregate, splits: bool, out: &mut Vec<(Row, i64)>) -> Result<()> {
-        for (key, Partial { mut totals, values }) in std::iter::from_fn(|| self.partials.pop_first()).take(BATCH_ROWS) {
+        for (key, Partial { mut totals, values }) in std::iter::from_fn(|| self.partials.pop()).take(BATCH_ROWS) {
             let of_values: usize = values.keys().map(|value| value.len() + ENTRY_OVERHEAD).sum();
             self.bytes = self.bytes.saturating_sub(aggregate.group_bytes(&key) + of_values);
             let mut values = values.into_iter().filter(|(_, weight)| *weight != 0).peekable();
@@ -131,7 +131,7 @@ impl Groups {
             }
         }
         if self.partials.is_empty() {
-            self.bytes = 0;
+            *self = Self::default();
         }
         Ok(())
     }

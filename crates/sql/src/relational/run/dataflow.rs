@@ -5,17 +5,18 @@
 //! settles the marks, from the first operator to the last.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Write as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use super::aggregate::Groups;
-use super::encoding::{Reader, canonicalize, corrupt, put_int, put_row, row_bytes};
+use super::encoding::{Reader, canonicalize, corrupt, put_int, put_row};
 use super::operator::{BATCH_ROWS, Change, Context, Marks, Produced, row_weight};
 use super::program::{Action, Program, evaluate, holds};
 use super::state::{State, Store, Writes};
-use super::{Result, Row};
+use super::{Buffer, Result, Row};
 use crate::functions::limit;
 use crate::value::Value;
 
@@ -67,7 +68,7 @@ pub(super) struct Slot {
     /// Whether its marks or its buffer are being emptied. It takes no changes meanwhile.
     pub(super) is_settling: bool,
     groups: Groups,
-    rows: BTreeMap<Vec<u8>, (Row, i64)>,
+    rows: Buffer<Vec<u8>, (Row, i64)>,
     applied: usize,
     expired_to: Vec<u8>,
     may_expire: bool,
@@ -95,7 +96,7 @@ pub(crate) struct Dataflow {
     pub(super) has_started: bool,
     pub(super) is_suspended: bool,
     batches: BTreeMap<(usize, i32), Vec<u8>>,
-    records: BTreeMap<String, Option<Row>>,
+    records: Buffer<String, Option<Row>>,
     /// The bytes of `batches`, `records`, and the rows of the slots, or more.
     buffered: usize,
     produced: Produced,
@@ -141,7 +142,7 @@ impl Dataflow {
             has_started: false,
             is_suspended: false,
             batches: BTreeMap::new(),
-            records: BTreeMap::new(),
+            records: Buffer::default(),
             buffered: 0,
             produced: Produced::default(),
             scratch: Vec::new(),
@@ -164,7 +165,8 @@ impl Dataflow {
     /// Sets the prefix of the keys for the rows that the next source record adds to the view.
     pub(crate) fn set_origin(&mut self, origin: std::fmt::Arguments<'_>) {
         if matches!(self.program.steps.last().map(|step| &step.action), Some(Action::Append(_))) {
-            self.sequence = (origin.to_string(), 0);
+            self.sequence.0.clear();
+            (_, self.sequence.1) = (self.sequence.0.write_fmt(origin), 0);
         }
     }
 
@@ -337,8 +339,10 @@ impl Dataflow {
         for _ in 0..change.weight {
             let row = Row::from_iter(columns.iter().map(|index| change.row[*index].clone()));
             self.produced.cost += row_weight(&row);
-            self.effects
-                .push(Effect::Record { key: format!("{}-{}", self.sequence.0, self.sequence.1), row: Some(row) });
+            let mut key = String::with_capacity(self.sequence.0.len() + 8);
+            key.push_str(&self.sequence.0);
+            let _ = write!(key, "-{}", self.sequence.1);
+            self.effects.push(Effect::Record { key, row: Some(row) });
             self.sequence.1 += 1;
         }
         // The sequence of a stage is saved by the next flush.
@@ -351,7 +355,10 @@ impl Dataflow {
         if let Action::Combine(aggregate) = &program.steps[index].action {
             return slot.groups.drain(aggregate, self.place.is_some(), out);
         }
-        out.extend(std::iter::from_fn(|| slot.rows.pop_first()).take(BATCH_ROWS).map(|(_, change)| change));
+        out.extend(std::iter::from_fn(|| slot.rows.pop()).take(BATCH_ROWS).map(|(_, change)| change));
+        if slot.rows.is_empty() {
+            slot.rows.shrink_to_fit();
+        }
         Ok(())
     }
 
@@ -431,15 +438,17 @@ impl Dataflow {
     }
 
     fn consolidate(&mut self, index: usize, row: Row, weight: i64) {
-        use std::collections::btree_map::Entry;
-        match self.slots[index].rows.entry(row_bytes(&row)) {
+        use indexmap::map::Entry;
+        self.scratch.clear();
+        put_row(&mut self.scratch, &row);
+        match self.slots[index].rows.entry(self.scratch.clone()) {
             Entry::Vacant(entry) => {
                 self.buffered += entry.key().len() + row_weight(&row) + ENTRY_OVERHEAD;
                 entry.insert((row, weight));
             }
             Entry::Occupied(entry) if entry.get().1 == -weight => {
                 self.buffered = self.buffered.saturating_sub(entry.key().len() + row_weight(&row) + ENTRY_OVERHEAD);
-                entry.remove();
+                entry.swap_remove();
             }
             Entry::Occupied(mut entry) => entry.get_mut().1 += weight,
         }

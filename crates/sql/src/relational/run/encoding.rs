@@ -141,7 +141,7 @@ pub(super) fn put_row<'v>(out: &mut Vec<u8>, values: impl IntoIterator<Item = &'
 }
 
 pub(super) fn row_bytes<'v>(values: impl IntoIterator<Item = &'v Value>) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(64);
+    let mut bytes = Vec::with_capacity(256);
     put_row(&mut bytes, values);
     bytes
 }
@@ -276,7 +276,8 @@ impl<'b> Reader<'b> {
     }
 
     pub(super) fn row(&mut self, width: usize) -> Result<Row> {
-        let mut row = Row::with_capacity(width);
+        // Most operators append a column or two.
+        let mut row = Row::with_capacity(width + 2);
         for _ in 0..width {
             row.push(self.value()?);
         }

@@ -26,4 +26,6 @@ pub(super) use suspend::Host;
 
 use crate::topology::Row;
 
+/// Changes that wait for a flush. Their order depends only on the input, unlike that of a hash map.
+type Buffer<K, V> = indexmap::IndexMap<K, V, ottla_env::collections::SeededState>;
 type Result<T, E = ottla_streams::BoxError> = std::result::Result<T, E>;

@@ -25,7 +25,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// The values as a JSON array, or their hash.
 fn key_text<'v>(values: impl Iterator<Item = &'v Value> + Clone) -> String {
-    let mut text = String::from("[");
+    let mut text = String::with_capacity(48) + "[";
     for value in values.clone() {
         text.push_str(if text.len() > 1 { "," } else { "" });
         let written = match value {
@@ -44,6 +44,11 @@ fn key_text<'v>(values: impl Iterator<Item = &'v Value> + Clone) -> String {
     text + "]"
 }
 
+/// The row that the record of a key has.
+fn visible<'r>(rows: &[(&'r [u8], i64)]) -> Option<&'r [u8]> {
+    rows.iter().rfind(|(_, weight)| *weight > 0).map(|(row, _)| *row)
+}
+
 impl Output {
     /// While changes are on their way, a key can have several rows. Its state lists them, and its record has the last.
     fn keep_latest(&self, key: &[u8], row: Row, weight: i64, context: &mut Context<'_>) -> Result<Option<Option<Row>>> {
@@ -52,14 +57,12 @@ impl Output {
         while !reader.0.is_empty() {
             rows.push((reader.slice()?, reader.int()?));
         }
-        let visible =
-            |rows: &[(&'_ [u8], i64)]| rows.iter().rfind(|(_, weight)| *weight > 0).map(|(row, _)| row.to_vec());
         let old = visible(&rows);
         match rows.iter_mut().find(|(known, _)| **known == *bytes) {
             Some((_, known)) => *known += weight,
             None => rows.push((&bytes, weight)),
         }
-        let mut value = Vec::with_capacity(bytes.len() + 8);
+        let mut value = Vec::with_capacity(bytes.len() + 16);
         for (row, weight) in rows.iter().filter(|(_, weight)| *weight != 0) {
             put_slice(&mut value, row);
             put_int(&mut value, *weight);
@@ -68,7 +71,7 @@ impl Output {
         Ok(match visible(&rows) {
             new if new == old => None,
             Some(new) if new == bytes => Some(Some(row)),
-            new => Some(new.map(|new| Reader(&new).row(row.len())).transpose()?),
+            new => Some(new.map(|new| Reader(new).row(row.len())).transpose()?),
         })
     }
 }
