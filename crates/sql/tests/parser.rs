@@ -84,7 +84,7 @@ fn errors_say_where_and_what() {
         ("SELECT (SELECT a FROM s EMIT CHANGES);", "A subquery requires a pull query"),
         ("CREATE STREAM t AS SELECT a FROM s WHERE a > (SELECT 1);", "A subquery requires a pull query"),
         ("INSERT INTO t VALUES ((SELECT 1));", "A subquery requires a pull query"),
-        ("SELECT a FROM s WHERE a > ALL (SELECT 1);", "A subquery with IN, EXISTS, ANY or ALL is not supported"),
+        ("SELECT a FROM s WHERE a > ALL (SELECT 1);", "ANY and ALL are not supported"),
         ("SELECT 1 EMIT CHANGES;", "SELECT without FROM requires a pull query"),
         ("CREATE STREAM t AS SELECT 1;", "SELECT without FROM requires a pull query"),
         ("SELECT *;", "Syntax Error at ;: expecting , or FROM"),

@@ -1,7 +1,7 @@
 //! Refusals, limits, `EXPLAIN`, and the stored form of plans.
 
 use super::histories::round;
-use super::simulation::{Event, Simulation, pull};
+use super::simulation::{Event, Random, Simulation, pull};
 use super::{PULL, Planned};
 use crate::relational::{Definition, Purpose, explain};
 
@@ -154,33 +154,22 @@ const STORED_QUERY: &str = "
     FROM (SELECT k, n FROM sessions WHERE mean > 1.5 UNION ALL SELECT * FROM pairs UNION ALL SELECT * FROM latest) u
     WHERE k IN (SELECT k FROM t) AND n <> COALESCE((SELECT v FROM t WHERE id = k), 0) WINDOW w AS (ORDER BY n)";
 
-/// A released plan, its state and its repartition records must keep their meaning. Never update the file or the hash.
+/// The files have the plan of [`STORED_QUERY`], and its topics in the middle of the second round. Never update them.
 #[test]
-fn a_plan_of_version_1_has_the_same_result_and_stored_bytes() {
+fn a_view_of_version_1_continues_with_its_stored_data() {
     let definition = Definition::parse(include_str!("plan_v1.json")).unwrap();
     let inputs = definition.inputs.into_iter().map(|input| input.name).collect();
-    let mut view = Simulation::new(Planned { plan: definition.plan, inputs }, 1);
-    let events = [0, 12, 24].map(|start_ms| round(&mut view.random, start_ms)).concat();
-    view.write(&events);
+    let (mut view, mut random) = (Simulation::new(Planned { plan: definition.plan, inputs }, 1), Random(2));
+    let rounds = [0, 12, 24].map(|start_ms| round(&mut random, start_ms));
+    view.load(include_str!("topics_v1.txt"));
+    view.write(&rounds[2]);
     view.catch_up(0);
-    assert_eq!(view.rows(), pull(STORED_QUERY, &events));
+    assert_eq!(view.rows(), pull(STORED_QUERY, &rounds.concat()));
     assert!(view.rows().len() > 5);
-    assert_eq!(view.digest(), 357_710_020_165_970_674);
 }
 
 #[test]
 fn a_plan_of_a_later_version_is_refused() {
     let error = Definition::parse(r#"{"version": 4000, "plan": "other"}"#).unwrap_err();
     assert!(error.0.contains("requires a later release"), "{error}");
-}
-
-#[test]
-fn tmp_write() {
-    let planned = Planned::view(STORED_QUERY);
-    let inputs = planned.inputs.into_iter().map(|name| crate::relational::ViewInput { name, topic: None }).collect();
-    ottla_env::fs::write_atomically(
-        "/tmp/plan_v1.json",
-        Definition::new(planned.plan, inputs, 2, Some(0)).to_text().unwrap(),
-    )
-    .unwrap();
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ottla_streams::BoxError;
 use ottla_streams::store::ByteEntries;
@@ -58,19 +60,13 @@ impl Planned {
     }
 }
 
-fn sorted<'r>(rows: impl Iterator<Item = &'r Row>) -> Vec<String> {
-    let mut all = Vec::from_iter(rows.map(|row| format!("{row:?}")));
-    all.sort();
-    all
-}
-
 /// The rows and errors of a pull query over the streams and the final rows of the table.
 pub(super) fn pull(query: &str, events: &[Event]) -> Vec<String> {
     let planned = Planned::new(query, PULL).unwrap();
     let (table, streams): (Vec<_>, Vec<_>) = events.iter().partition(|event| event.source == "T");
     let latest = BTreeMap::from_iter(table.into_iter().map(|event| (event.id, event)));
     let all = streams.into_iter().chain(latest.into_values().filter(|event| !event.is_deleted));
-    let (mut dataflow, mut weights) = (Dataflow::new(planned.program(), None), BTreeMap::<String, (Row, i64)>::new());
+    let (mut dataflow, mut weights) = (Dataflow::new(planned.program(), None), BTreeMap::<String, i64>::new());
     let rows = Vec::from_iter(all.filter_map(|event| planned.read(event)));
     let finish = |dataflow: &mut Dataflow| {
         while dataflow.is_busy() {
@@ -89,9 +85,9 @@ pub(super) fn pull(query: &str, events: &[Event]) -> Vec<String> {
             Effect::Error { message, weight } => (vec![Value::string(message)], weight),
             _ => continue,
         };
-        weights.entry(format!("{row:?}")).or_insert((row, 0)).1 += weight;
+        *weights.entry(format!("{row:?}")).or_default() += weight;
     }
-    sorted(weights.values().flat_map(|(row, weight)| std::iter::repeat_n(row, usize::try_from(*weight).unwrap())))
+    weights.into_iter().flat_map(|(row, weight)| std::iter::repeat_n(row, usize::try_from(weight).unwrap())).collect()
 }
 
 #[derive(Clone)]
@@ -196,7 +192,7 @@ pub(super) struct Simulation {
     planned: Planned,
     program: Arc<Program>,
     tasks: Vec<Task>,
-    topic: BTreeMap<String, Row>,
+    topic: BTreeMap<String, String>,
     pub(super) random: Random,
 }
 
@@ -239,7 +235,7 @@ impl Simulation {
         for effect in std::mem::take(&mut task.storage.output) {
             match effect {
                 Effect::Send { stage, partition, value } => self.append(Some(stage), partition, Record::Changes(value)),
-                Effect::Record { key, row: Some(row) } => _ = self.topic.insert(key, row),
+                Effect::Record { key, row: Some(row) } => _ = self.topic.insert(key, format!("{row:?}")),
                 Effect::Record { key, row: None } => _ = self.topic.remove(&key),
                 _ => {}
             }
@@ -277,7 +273,9 @@ impl Simulation {
     }
 
     pub(super) fn rows(&self) -> Vec<String> {
-        sorted(self.topic.values())
+        let mut all = Vec::from_iter(self.topic.values().cloned());
+        all.sort();
+        all
     }
 
     pub(super) fn late(&self) -> u64 {
@@ -293,14 +291,23 @@ impl Simulation {
         self.tasks.iter().map(|task| task.storage.entries.len().saturating_sub(1)).sum()
     }
 
-    /// A hash of everything that the view has stored in its topics.
-    pub(super) fn digest(&self) -> u64 {
-        let entries = self.tasks.iter().flat_map(|task| &task.storage.entries);
-        let mut bytes = Vec::from_iter(entries.flat_map(|(key, value)| key.iter().chain(value).copied()));
-        for record in self.tasks.iter().flat_map(|task| &task.input) {
-            bytes.extend(if let Record::Changes(value) = record { &value[..] } else { &[] });
+    /// Continues with the topics of an earlier run. Each line has a kind, a task or a key, and data.
+    pub(super) fn load(&mut self, text: &str) {
+        let bytes = |text: &str| STANDARD.decode(text).unwrap();
+        for line in text.lines() {
+            match Vec::from_iter(line.split('\t'))[..] {
+                ["row", key, row] => _ = self.topic.insert(key.to_owned(), row.to_owned()),
+                ["changes", task, value] => {
+                    self.tasks[task.parse::<usize>().unwrap()].input.push(Record::Changes(bytes(value)))
+                }
+                ["entry", task, key, value] => {
+                    self.tasks[task.parse::<usize>().unwrap()]
+                        .storage
+                        .set(bytes(key).into(), Some(bytes(value).into()));
+                }
+                _ => panic!("{line}"),
+            }
         }
-        bytes.extend(self.topic.keys().flat_map(|key| key.bytes()));
-        XxHash3_64::oneshot(&bytes)
+        self.tasks.iter_mut().for_each(|task| task.restart(&self.program));
     }
 }
