@@ -96,10 +96,21 @@ impl BatchContext<'_> {
         self.0.time.counts.late += rows;
     }
 
-    /// Notes since when the current record has waited.
+    /// Notes since when a record has waited.
     pub fn note_delay(&mut self, since_ms: i64) {
         let delay_ms = u64::try_from(self.0.wall_clock_ms.saturating_sub(since_ms)).unwrap_or(0);
         self.0.time.counts.delay_ms = self.0.time.counts.delay_ms.max(delay_ms);
+    }
+
+    /// A number that was committed with the offsets of the task.
+    #[must_use]
+    pub fn metadata(&self, name: &str) -> Option<i64> {
+        self.0.emitted_ms.get(name).copied()
+    }
+
+    /// Sets such a number for the next commit.
+    pub fn set_metadata(&mut self, name: &str, value: i64) {
+        self.0.emitted_ms.insert(name.to_owned(), value);
     }
 
     /// Counts a record that was left out.

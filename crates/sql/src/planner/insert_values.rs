@@ -66,8 +66,8 @@ impl Planner<'_> {
         if source.is_windowed() {
             return refuse(format!("Cannot insert values into {name}: only a query can produce windowed rows."));
         }
-        if source.is_view() {
-            return refuse(format!("{name} is a materialized view, which only its query can change."));
+        if let Some(view) = self.catalog.sources().find(|one| one.topic.name == source.topic.name && one.is_view()) {
+            return refuse(format!("{} is a materialized view, which only its query can change.", view.name));
         }
         if source.is_read_only {
             return refuse(format!(

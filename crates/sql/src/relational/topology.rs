@@ -13,7 +13,7 @@ use ottla_streams::{BoxError, InputRecord, Topology};
 
 use super::Definition;
 use super::plan::{Kind, Plan, VERSION_FIELDS};
-use super::run::{Dataflow, Effect, Host, NoStore, Program, Store, TaskPlace};
+use super::run::{Dataflow, Effect, Gaps, Host, NoStore, Program, Store, TaskPlace};
 use crate::ast::SourceKind;
 use crate::catalog::{Source, StatementError, Topic};
 use crate::causes::PROCESSING_ERROR;
@@ -25,6 +25,10 @@ use crate::types::Field;
 use crate::value::Value;
 
 type Result<T, E = BoxError> = std::result::Result<T, E>;
+
+/// The entries of [`Gaps`] in the metadata of committed offsets.
+const LAST_OFFSET: &str = "last-offset";
+const LAST_TIMESTAMP: &str = "last-timestamp";
 
 /// What the tasks of a view share.
 struct View {
@@ -176,7 +180,8 @@ struct ViewTask {
     position: (i32, i64),
     /// Whether an input has left that record out.
     is_skipped: bool,
-    /// If it belongs to a table, since when it has waited. Compaction removes the tombstones that wait too long.
+    gaps: Gaps,
+    /// Since when the records that are missing before it can have waited, if it belongs to a table.
     waiting_since_ms: Option<i64>,
     changes: Bytes,
 }
@@ -192,6 +197,7 @@ impl ViewTask {
             rows: Vec::new(),
             position: (0, 0),
             is_skipped: false,
+            gaps: Gaps::default(),
             waiting_since_ms: None,
             changes: Bytes::new(),
         }
@@ -219,8 +225,6 @@ impl ViewTask {
         let (key, value, headers) = (record.key.as_deref(), record.value.as_deref(), &record.headers[..]);
         let (mut times, mut invalid) = (Vec::new(), None);
         self.position = (partition, offset);
-        let has_table = inputs.iter().any(|index| view.inputs[*index].is_table);
-        self.waiting_since_ms = view.created_ms.filter(|_| has_table).map(|created_ms| created_ms.max(timestamp_ms));
         self.rows.clear();
         for (index, reader) in inputs.iter().zip(&mut self.readers) {
             let (input, mut time_ms) = (&view.inputs[*index], None);
@@ -250,6 +254,10 @@ impl ViewTask {
             }
             times.extend((*has_time && !input.is_table).then_some(time_ms));
         }
+        if let Some(created_ms) = view.created_ms.filter(|_| inputs.iter().any(|index| view.inputs[*index].is_table)) {
+            let since_ms = self.gaps.add(offset, timestamp_ms).map(|since_ms| since_ms.max(created_ms));
+            self.waiting_since_ms = self.waiting_since_ms.or(since_ms);
+        }
         self.is_skipped = self.rows.len() < inputs.len();
         match invalid.filter(|_| self.rows.is_empty()) {
             // The deserialization exception handler decides whether the view continues.
@@ -265,6 +273,7 @@ impl BatchProcessor for ViewTask {
         self.stage_topics = (0..partitions.len()).map(|stage| context.internal_topic(&stage_topic(stage))).collect();
         let stage = if let Reads::Stage(stage) = self.reads { Some(stage) } else { None };
         let place = TaskPlace { stage, partition: context.partition(), partitions };
+        self.gaps = Gaps(context.metadata(LAST_OFFSET).zip(context.metadata(LAST_TIMESTAMP)));
         self.dataflow = Some(Dataflow::new(Arc::clone(&self.view.program), Some(place)));
         self.drive(context, |dataflow, host| dataflow.restore(host))
     }
@@ -285,7 +294,7 @@ impl BatchProcessor for ViewTask {
                 if self.is_skipped {
                     context.count_skipped();
                 }
-                self.waiting_since_ms.into_iter().for_each(|since_ms| context.note_delay(since_ms));
+                self.waiting_since_ms.take().into_iter().for_each(|since_ms| context.note_delay(since_ms));
                 dataflow.set_origin(format_args!("{}-{}-{}", inputs[0], self.position.0, self.position.1));
                 self.rows.drain(..).for_each(|(input, row)| dataflow.add(input, row));
             }
@@ -304,6 +313,10 @@ impl BatchProcessor for ViewTask {
     }
 
     fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        if let Gaps(Some((offset, timestamp_ms))) = self.gaps {
+            context.set_metadata(LAST_OFFSET, offset);
+            context.set_metadata(LAST_TIMESTAMP, timestamp_ms);
+        }
         self.drive(context, |dataflow, host| dataflow.flush(host))
     }
 

@@ -18,6 +18,7 @@ use super::policy::Policy;
 use super::properties::{PARTS, STATEMENTS, UNSERVED};
 use super::standby;
 use super::status::SqlStatus;
+use super::view_settings::DEFAULT_COMMIT_INTERVAL;
 use crate::functions::{EXPRESSION_VERSION, Rules};
 use crate::planner::FINAL_ACROSS_PARTITIONS;
 use crate::time::Zone;
@@ -27,7 +28,6 @@ const PORT: u16 = 8088;
 const SERVICE_ID: &str = "ksql.service.id";
 pub(super) const REPLICAS: &str = "ksql.internal.topic.replicas";
 const DEFAULT_REPLICAS: i16 = 3;
-pub(super) const DEFAULT_COMMIT_INTERVAL: &str = "2000";
 /// Defaults of ksqlDB that are not those of Kafka Streams.
 const DEFAULTS: [(&str, &str); 2] = [
     ("ksql.streams.commit.interval.ms", DEFAULT_COMMIT_INTERVAL),

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use ottla_streams::runtime::{ProcessingGuarantee, StreamsConfig};
 
 use super::command::STREAMS;
-use super::config::DEFAULT_COMMIT_INTERVAL;
 use super::fault::Fault;
 use crate::functions::{EXPRESSION_VERSION, LATEST_VERSION};
 use crate::planner::Settings;
 use crate::relational::MAX_RECORD_BYTES;
 
+/// The default of `commit.interval.ms` for all other queries, as in ksqlDB.
+pub(super) const DEFAULT_COMMIT_INTERVAL: &str = "2000";
 /// The properties that a view always has, each with the values that a session may set and the reason.
 const REQUIRED: [(&str, &[&str], &str); 4] = [
     ("auto.offset.reset", &["earliest"], "reads its sources from the beginning"),
@@ -57,5 +58,8 @@ pub(super) fn view_session(session: &BTreeMap<String, String>) -> Result<BTreeMa
         }
     }
     let fixed = [REQUIRED[0], REQUIRED[3]].map(|(name, allowed, _)| (name.to_owned(), allowed[0].to_owned()));
-    Ok(session.clone().into_iter().chain(fixed).collect())
+    // Without its prefix, the interval of a session differs from the server's default even if it has the same value.
+    let interval =
+        session.get(&format!("{STREAMS}commit.interval.ms")).map(|ms| ("commit.interval.ms".to_owned(), ms.clone()));
+    Ok(interval.into_iter().chain(session.clone()).chain(fixed).collect())
 }

@@ -56,12 +56,17 @@ impl Engine {
     /// Whether a statement creates a view that reads a topic without a stream or table.
     pub(super) async fn infers_columns(&self, parsed: &Parsed, actor: &Actor) -> Result<bool, Fault> {
         let (Some((_, text)), state) = (parsed.statement.as_view(), self.journal.state()) else { return Ok(false) };
-        for name in source_names(&parse_query(text, &state).await?) {
-            if state.catalog.source(&name).is_none() && self.topic_of(&name, text, actor).await?.is_some() {
-                return Ok(true);
+        let mut names = source_names(&parse_query(text, &state).await?);
+        names.retain(|name| state.catalog.source(name).is_none());
+        for name in &names {
+            if self.topic_of(name, text, actor).await?.is_none() {
+                return Err(Fault::statement(format!(
+                    "{name} does not exist.{}",
+                    state.catalog.alternatives(name, None)
+                )));
             }
         }
-        Ok(false)
+        Ok(!names.is_empty())
     }
 
     /// Plans the query of `CREATE MATERIALIZED VIEW`. Returns `None` for any other statement.
@@ -245,8 +250,8 @@ impl Engine {
                 && let Some(found) = self.tombstone_warning(topic, delay).await
             {
                 let message = format!(
-                    "{name} may contain deleted rows: it has read records of a table after {} s, which can exceed that \
-                     topic's delete.retention.ms",
+                    "{name} may contain deleted rows: compaction has removed records of a table that it had not read for up \
+                     to {} s, which exceeds delete.retention.ms",
                     delay.as_secs()
                 );
                 warnings.push(found.with_message(message).with_remedy("Drop the view, and create it again"));

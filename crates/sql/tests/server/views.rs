@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_client::ProducerRecord;
 use ottla_client::admin::NewTopic;
 use ottla_client::streams_group::{Member, MemberOptions, Subtopology, TaskOffsets, Topology};
 use ottla_env::polling::Polling;
-use ottla_env::time::Instant;
 use serde_json::{Value as Json, json};
 
 use crate::server::event_time::explain;
-use crate::server::scans::{check, response};
+use crate::server::scans::{check, producer, response};
 use crate::server::support::{Cluster, Node, PATIENCE, Sql, eventually, with_node, with_runtime};
 
 const SOURCES: &str = "
@@ -78,6 +78,8 @@ fn a_view_is_restored_followed_and_dropped() {
                 "CREATE STREAM changes (total BIGINT) WITH (KAFKA_TOPIC='TOP', FORMAT='JSON'); DROP STREAM changes DELETE TOPIC;",
                 "belongs to",
             ),
+            ("INSERT INTO changes VALUES (1);", "TOP is a materialized view"),
+            ("EXPLAIN CREATE MATERIALIZED VIEW v AS SELECT * FROM kept, nowhere;", "NOWHERE does not exist"),
             (&format!("CREATE MATERIALIZED VIEW {} AS SELECT * FROM orders;", "v".repeat(230)), "too long"),
             ("CREATE MATERIALIZED VIEW v WITH (KEY_FORMAT='JSON') AS SELECT * FROM orders;", "KEY_FORMAT"),
             ("SET 'auto.offset.reset'='latest'; CREATE MATERIALIZED VIEW v AS SELECT * FROM orders;", "beginning"),
@@ -228,22 +230,35 @@ fn a_view_keeps_large_rows_and_nulls_in_protobuf() {
 
 #[test]
 fn a_view_warns_if_it_may_have_missed_a_tombstone_or_has_lost_its_topic() {
-    with_node(async |cluster| {
-        let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "1000")];
+    with_runtime(async || {
+        let node = Node::start_with(&[("log.cleaner.backoff.ms", "100")]).await;
+        let cluster = node.cluster.clone();
+        let configs = [
+            ("cleanup.policy", "compact"),
+            ("delete.retention.ms", "1000"),
+            ("segment.ms", "100"),
+            ("min.cleanable.dirty.ratio", "0"),
+        ];
         let configs = configs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let topic = NewTopic { name: "products".to_owned(), partitions: Some(3), configs, ..NewTopic::default() };
+        let topic = NewTopic { name: "products".to_owned(), partitions: Some(1), configs, ..NewTopic::default() };
         cluster.admin().await.create_topic_if_missing(topic, false).await.unwrap();
         let sql = cluster.sql(&[]).await;
-        sql.execute(&format!("{SOURCES} CREATE MATERIALIZED VIEW t AS SELECT COUNT(*) n FROM products;")).await;
+        sql.execute(&SOURCES.replace(", PARTITIONS=3", "")).await;
+        sql.execute("CREATE MATERIALIZED VIEW t AS SELECT COUNT(*) n FROM products;").await;
         sql.has("SELECT * FROM t;", &[json!([2])]).await;
         sql.server.stop().await;
-        cluster.produce("products", &[("jug", "{}".to_owned())]).await;
-        let written = Instant::now();
-        eventually("the record is old", async || written.elapsed().as_millis() > 1_000).await;
 
+        let producer = producer(&cluster, &[]).await;
+        let tombstone = ProducerRecord { topic: "products", key: Some(b"cup"), ..ProducerRecord::default() };
+        producer.send(tombstone).await.unwrap().wait().await.unwrap();
+        eventually("compaction has removed the tombstone", async || {
+            cluster.produce("products", &[("pot", "{}".to_owned())]).await;
+            cluster.records("products", 1).await.iter().all(|record| record.key.as_deref() != Some(b"cup"))
+        })
+        .await;
         let sql = cluster.sql(&[]).await;
-        sql.has("SELECT * FROM t;", &[json!([3])]).await;
-        assert!(response(&sql, "* FROM t", &json!({})).await.contains("may contain deleted rows"));
+        let warns = async || response(&sql, "* FROM t", &json!({})).await.contains("may contain deleted rows");
+        eventually("the view warns about the tombstone", warns).await;
 
         cluster.admin().await.delete_topics(&["T".to_owned()]).await.unwrap().remove("T").unwrap().unwrap();
         cluster

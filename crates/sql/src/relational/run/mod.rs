@@ -5,6 +5,7 @@ mod aggregate;
 mod dataflow;
 mod encoding;
 mod exact;
+mod gaps;
 mod hop;
 mod join;
 mod latest;
@@ -19,6 +20,7 @@ mod walk;
 
 pub(crate) use dataflow::{Dataflow, Effect, TaskPlace};
 pub(crate) use encoding::sort_key;
+pub(super) use gaps::Gaps;
 pub(crate) use program::Program;
 use state::Entry;
 pub(crate) use state::{NoStore, Store};

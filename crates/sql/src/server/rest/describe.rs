@@ -269,7 +269,7 @@ fn description(engine: &Engine, plan: &QueryPlan, text: &str, session: &Session)
         "fields": fields(&columns), "sources": plan.sources(), "sinks": [],
         "topology": topology.unwrap_or_else(|error| error.to_string()), "executionPlan": plan.explain(),
         "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PUSH", "queryErrors": [], "tasksMetadata": [],
-        "consumerGroupId": null, "state": null,
+        "consumerGroupId": "", "state": null,
     });
     let has_watermark = streams_config(&engine.config.client, &settings, &plan.id).watermark_enable;
     if let Some(operators) = plan.view_operators(has_watermark) {
@@ -305,7 +305,7 @@ fn scan_json(parsed: &Parsed, id: &str, columns: &[Column], sources: &BTreeSet<&
         "id": id, "statementText": parsed.text, "windowType": null,
         "fields": fields(columns), "sources": sources, "sinks": [], "topology": "", "executionPlan": plan,
         "overriddenProperties": {}, "ksqlHostQueryStatus": {}, "queryType": "PULL", "queryErrors": [], "tasksMetadata": [],
-        "consumerGroupId": null, "state": null,
+        "consumerGroupId": "", "state": null,
     })
 }
 
