@@ -48,7 +48,9 @@ impl Json {
     }
 
     pub(super) fn serialize(&self, row: &[Value]) -> Result<Option<Vec<u8>>, FormatError> {
-        let mut out = Vec::with_capacity(64);
+        let text_bytes: usize =
+            row.iter().map(|value| if let Value::String(text) = value { text.len() } else { 0 }).sum();
+        let mut out = Vec::with_capacity(text_bytes + 32 * row.len());
         let written = match (&self.shape.kind, row) {
             (_, [Value::Null]) if self.is_unwrapped => return Ok(None),
             (_, [only]) if self.is_unwrapped => write::value(&mut out, &self.shape, only),

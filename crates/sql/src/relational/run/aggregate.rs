@@ -5,8 +5,6 @@
 //! group | 1 | call | value   the number of rows with the value, for DISTINCT, and for MIN and MAX with retractions
 //! ```
 
-use std::collections::BTreeMap;
-
 use super::accumulator::{Accumulator, Aggregator};
 use super::encoding::{Reader, after, corrupt, put_int, put_row, put_slice, put_sorted};
 use super::operator::{BATCH_ROWS, Change, Context, Operator, TimeColumn, with_int};
@@ -23,6 +21,8 @@ const ENTRY_OVERHEAD: usize = 96;
 pub(super) struct Aggregate {
     /// The positions of the keys in the input of [`Groups`].
     pub(super) keys: Vec<usize>,
+    /// The same in a partial aggregate, which begins with them.
+    pub(super) key_positions: Vec<usize>,
     /// Each function, with whether its values are stored one by one.
     pub(super) calls: Vec<(Aggregator, bool)>,
     pub(super) has_retractions: bool,
@@ -40,7 +40,7 @@ struct Totals {
 struct Partial {
     totals: Totals,
     /// The weights of the values that are stored one by one, by the end of their keys.
-    values: BTreeMap<Vec<u8>, i64>,
+    values: Buffer<Vec<u8>, i64>,
 }
 
 /// The changes since the last flush, by the bytes of their keys.
@@ -80,7 +80,7 @@ impl Groups {
             Some(partial) => partial,
             None => {
                 self.bytes += aggregate.group_bytes(&self.scratch);
-                let partial = Partial { totals: aggregate.empty(), values: BTreeMap::new() };
+                let partial = Partial { totals: aggregate.empty(), values: Buffer::default() };
                 self.partials.entry(self.scratch.clone()).or_insert(partial)
             }
         };
@@ -109,9 +109,10 @@ impl Groups {
 
     /// Removes a batch of groups. Each becomes its keys with a partial aggregate, or several if `splits` allows it.
     pub(super) fn drain(&mut self, aggregate: &Aggregate, splits: bool, out: &mut Vec<(Row, i64)>) -> Result<()> {
-        for (key, Partial { mut totals, values }) in std::iter::from_fn(|| self.partials.pop()).take(BATCH_ROWS) {
+        for (key, Partial { mut totals, mut values }) in std::iter::from_fn(|| self.partials.pop()).take(BATCH_ROWS) {
             let of_values: usize = values.keys().map(|value| value.len() + ENTRY_OVERHEAD).sum();
             self.bytes = self.bytes.saturating_sub(aggregate.group_bytes(&key) + of_values);
+            values.sort_unstable_keys();
             let mut values = values.into_iter().filter(|(_, weight)| *weight != 0).peekable();
             loop {
                 let mut bytes = Vec::with_capacity(32);
@@ -223,8 +224,9 @@ impl Operator for Aggregate {
         let Some(Value::Bytes(partial)) = keys.pop() else { return Err(corrupt()) };
         let mut reader = Reader(&partial);
         let change = self.read(&mut reader)?;
-        let all = Vec::from_iter(0..keys.len());
-        let Some(mut key) = context.group_key(&keys, &all, self.time, change.rows) else { return Ok(None) };
+        let Some(mut key) = context.group_key(&keys, &self.key_positions, self.time, change.rows) else {
+            return Ok(None);
+        };
         let values_key = if reader.0.is_empty() { Vec::new() } else { [&key[..], &[1]].concat() };
         key.push(0);
         let stored = context.state.get(&key)?;

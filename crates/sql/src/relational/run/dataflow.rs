@@ -324,7 +324,8 @@ impl Dataflow {
             Action::Append(columns) => {
                 let Some(mut change) = slot.queue.pop_front() else { return Ok(()) };
                 change.split_off().into_iter().for_each(|rest| slot.queue.push_front(rest));
-                self.append(columns, &change);
+                self.produced.cost += change.weight.unsigned_abs() as usize * row_weight(&change.row);
+                (0..change.weight).for_each(|_| self.append(columns, change.row.clone()));
             }
             _ => {
                 self.drain(program, index)?;
@@ -335,16 +336,16 @@ impl Dataflow {
         Ok(())
     }
 
-    fn append(&mut self, columns: &[usize], change: &Change) {
-        for _ in 0..change.weight {
-            let row = Row::from_iter(columns.iter().map(|index| change.row[*index].clone()));
-            self.produced.cost += row_weight(&row);
-            let mut key = String::with_capacity(self.sequence.0.len() + 8);
-            key.push_str(&self.sequence.0);
-            let _ = write!(key, "-{}", self.sequence.1);
-            self.effects.push(Effect::Record { key, row: Some(row) });
-            self.sequence.1 += 1;
+    /// Adds a row to a view without retractions.
+    fn append(&mut self, columns: &[usize], mut row: Row) {
+        if !columns.iter().copied().eq(0..row.len()) {
+            row = columns.iter().map(|index| row[*index].clone()).collect();
         }
+        let mut key = String::with_capacity(self.sequence.0.len() + 8);
+        key.push_str(&self.sequence.0);
+        let _ = write!(key, "-{}", self.sequence.1);
+        self.sequence.1 += 1;
+        self.effects.push(Effect::Record { key, row: Some(row) });
         // The sequence of a stage is saved by the next flush.
         self.buffered += usize::from(self.stage().is_some());
     }
@@ -414,7 +415,10 @@ impl Dataflow {
                             value
                         }
                     };
-                    row = limit::of_row(|| computed.iter().map(value).collect());
+                    // Most operators append a column or two.
+                    let mut projected = Row::with_capacity(computed.len() + 2);
+                    limit::of_row(|| projected.extend(computed.iter().map(value)));
+                    row = projected;
                 }
                 Action::Tumble(windows) => {
                     let Some(start_ms) = windows.starts(&row).next() else { return };
@@ -427,6 +431,7 @@ impl Dataflow {
                     let row = columns.iter().map(|index| row[*index].clone()).collect();
                     return self.effects.push(Effect::Change { row, weight });
                 }
+                Action::Append(columns) if weight == 1 => return self.append(columns, row),
                 Action::Operator(_) | Action::Append(_) => {
                     self.slots[index].queue.push_back(Change { side, row, weight, cursor: Vec::new() });
                     self.last_busy = self.last_busy.max(Some(index));

@@ -1,8 +1,8 @@
 //! [`Hop`]: gives a row the bounds of each window that contains it. It has no state.
 
+use super::Result;
 use super::encoding::Reader;
 use super::operator::{Change, Context, Operator, copies_per_batch, millis, time_like, with_int};
-use super::{Result, Row};
 use crate::value::Value;
 
 #[derive(Clone, Copy)]
@@ -33,7 +33,7 @@ impl Operator for Hop {
         let (mut starts, most) = (self.starts(&change.row).skip(done), copies_per_batch(&change.row));
         for start_ms in starts.by_ref().take(most) {
             let bounds = self.bounds(&change.row, start_ms);
-            context.emit(Row::from_iter(change.row.iter().cloned().chain(bounds)), change.weight);
+            context.emit([&change.row[..], &bounds].concat(), change.weight);
         }
         Ok(starts.next().map(|_| {
             change.cursor = with_int(&[], (done + most) as i64);

@@ -234,7 +234,13 @@ fn grouping(aggregate: &plan::Aggregate, input: &[Column]) -> Result<Aggregate> 
         let has_values = call.is_distinct || has_retractions && aggregator.has_extreme();
         calls.push((aggregator, has_values));
     }
-    Ok(Aggregate { keys: positions(input, &aggregate.keys)?, calls, has_retractions, time: None })
+    Ok(Aggregate {
+        keys: positions(input, &aggregate.keys)?,
+        key_positions: (0..aggregate.keys.len()).collect(),
+        calls,
+        has_retractions,
+        time: None,
+    })
 }
 
 fn window(over: &plan::Over, input: &[Column], is_append_only: bool) -> Result<Over> {

@@ -1,6 +1,6 @@
 //! [`State`]: the ordered entries of a task, which are a [`Store`] with the writes since the last flush on top of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::iter::Peekable;
 use std::ops::Bound;
 
@@ -74,15 +74,20 @@ impl State<'_> {
         let (value, may_be_stored) = (value.map(Bytes::copy_from_slice), may_exist && !*is_permanent);
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
         *bytes += length(&value);
-        if let Some(write) = entries.get_mut(key) {
-            *bytes -= length(&std::mem::replace(&mut write.value, value));
-            if write.value.is_none() && !write.may_be_stored {
-                entries.remove(key);
-                *bytes -= key.len() + ENTRY_OVERHEAD;
+        // Most keys are new, and copying one costs less than a second search.
+        match entries.entry(Bytes::copy_from_slice(key)) {
+            btree_map::Entry::Occupied(mut entry) => {
+                *bytes -= length(&std::mem::replace(&mut entry.get_mut().value, value));
+                if entry.get().value.is_none() && !entry.get().may_be_stored {
+                    entry.remove();
+                    *bytes -= key.len() + ENTRY_OVERHEAD;
+                }
             }
-        } else if value.is_some() || may_be_stored {
-            *bytes += key.len() + ENTRY_OVERHEAD;
-            entries.insert(Bytes::copy_from_slice(key), Write { value, may_be_stored });
+            btree_map::Entry::Vacant(entry) if value.is_some() || may_be_stored => {
+                *bytes += key.len() + ENTRY_OVERHEAD;
+                entry.insert(Write { value, may_be_stored });
+            }
+            btree_map::Entry::Vacant(_) => {}
         }
     }
 
@@ -102,11 +107,7 @@ impl State<'_> {
         merge(written.rev().peekable(), stored.rev().peekable(), |written, stored| written >= stored)
     }
 
-    fn ranges<'a>(
-        &'a self,
-        from: &[u8],
-        to: &[u8],
-    ) -> (std::collections::btree_map::Range<'a, Bytes, Write>, ByteEntries<'a>) {
+    fn ranges<'a>(&'a self, from: &[u8], to: &[u8]) -> (btree_map::Range<'a, Bytes, Write>, ByteEntries<'a>) {
         let written = self.writes.entries.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to.max(from))));
         (written, if from < to { self.store.range(from, to) } else { NoStore.range(from, to) })
     }
