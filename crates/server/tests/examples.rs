@@ -19,6 +19,8 @@ const NAMESPACES: [&str; 5] = ["--map-root-user", "--net", "--mount", "--pid", "
 const RELEASES: [&str; 2] = ["7e6ff98f", "ba7f1b76"];
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const TOUR: &str = "docs/start/tour.md";
+/// Its queries would change the query IDs in the examples of other pages.
+const VIEWS: &str = "docs/use/materialized-views.md";
 /// The pages that have a Simplified Chinese translation.
 const TRANSLATED: [&str; 2] = ["README.md", TOUR];
 
@@ -132,8 +134,12 @@ fn run_examples(root: &Path, at_terminal: bool) {
     let mut calls = "start_shared_node\n".to_owned();
     let [readme, mut tutorial] = ["README.md", "docs/start/csv-to-postgresql.md"].map(|page| vec![page.to_owned()]);
     tutorial.retain(|page| root == Path::new(ROOT) || fs::exists(root.join(page)));
-    for page in [readme, pages(root, "docs/use"), pages(root, "docs/operate"), tutorial].concat() {
-        calls += &page_script(&page, &fs::read_to_string(root.join(&page)).unwrap()).unwrap();
+    for page in [readme, pages(root, "docs/use"), pages(root, "docs/operate"), tutorial]
+        .concat()
+        .iter()
+        .filter(|page| *page != VIEWS)
+    {
+        calls += &page_script(page, &fs::read_to_string(root.join(page)).unwrap()).unwrap();
     }
     run_calls(&calls, Limits { wait_seconds: 30, total_seconds: 300 }, at_terminal);
 }
@@ -170,6 +176,13 @@ fn run_calls(calls: &str, Limits { wait_seconds, total_seconds }: Limits, at_ter
 #[test]
 fn the_examples_work_in_order_on_one_node() {
     run_examples(Path::new(ROOT), false);
+}
+
+#[test]
+#[cfg(feature = "sql")]
+fn the_examples_of_views_work_on_a_new_node() {
+    let calls = format!("start_shared_node\n{}", page_script(VIEWS, &read(VIEWS)).unwrap());
+    run_calls(&calls, Limits { wait_seconds: 30, total_seconds: 300 }, false);
 }
 
 #[test]

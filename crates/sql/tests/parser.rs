@@ -87,7 +87,6 @@ fn errors_say_where_and_what() {
         ("SELECT a FROM s WHERE a > ALL (SELECT 1);", "ANY and ALL are not supported"),
         ("SELECT 1 EMIT CHANGES;", "SELECT without FROM requires a pull query"),
         ("CREATE STREAM t AS SELECT 1;", "SELECT without FROM requires a pull query"),
-        ("SELECT *;", "Syntax Error at ;: expecting , or FROM"),
         ("SELECT f(x => 1) FROM s;", "Syntax Error at =>"),
         ("SELECT f(a, x => 1, 2) FROM s;", "only lambdas can follow a lambda argument"),
     ] {

@@ -187,7 +187,10 @@ impl Engine {
                     Err(error) => error.code() == Some(ErrorCode::GroupIdNotFound),
                 };
             let cause = match is_stopped {
-                true => clean_up::clean_up(&self.admin, None, &group).await.err()?.to_string(),
+                true => match clean_up::clean_up(&self.admin, None, &group).await.err()? {
+                    error if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => break error.to_string(),
+                    error => error.to_string(),
+                },
                 false => "a server has not stopped it yet".to_owned(),
             };
             if began.elapsed() >= STOP_TIMEOUT {

@@ -36,8 +36,8 @@ fn a_scalar_subquery_is_a_constant_of_its_type() {
             ("(SELECT a, g FROM t LIMIT 1)", "must return one column, not 2"),
             ("(SELECT MAX(1 / (a - 1)) FROM t)", "Division by zero"),
             ("(SELECT MAX(a) FROM nothing)", "NOTHING does not exist"),
-            ("a FROM t o WHERE a = (SELECT MAX(a) FROM t WHERE g = o.g)", "Correlated subqueries"),
-            ("(SELECT a) FROM t", "Correlated subqueries"),
+            ("a FROM t o WHERE a = (SELECT MAX(a) FROM t WHERE g = o.g) ORDER BY a", "[4][7]"),
+            ("(SELECT a) FROM t", "only in its own WHERE clause"),
         ];
         check(&sql, json!({}), &cases).await;
 
@@ -72,7 +72,8 @@ fn limits_and_warnings_apply_to_subqueries() {
         let long = "LEN((SELECT REPEAT('x', 600000)))";
         let cases = [
             (&*sum(32), "[32]"),
-            (&sum(33), "at most 32 subqueries"),
+            (&sum(33), "[33]"),
+            (&sum(100), "The query is too large"),
             (&nested(15), "[1]"),
             (&nested(17), "nested too deeply"),
             (long, "[600000]"),

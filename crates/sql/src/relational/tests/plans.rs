@@ -29,6 +29,7 @@ fn unsupported_forms_are_refused_with_an_alternative() {
         ("SELECT RANDOM() FROM s", "RANDOM"),
         ("SELECT k, v FROM s GROUP BY k", "must appear in GROUP BY"),
         ("SELECT k FROM s, r", "ambiguous"),
+        ("SELECT *", "does not match any column"),
         ("SELECT * FROM SESSION((SELECT k, MAX(ts) ts FROM s GROUP BY k), ts, INTERVAL '1' SECOND)", "never updated"),
         ("SELECT LAG(v, 1001) OVER (ORDER BY v) FROM s", "from 0 to 1000"),
         ("SELECT * FROM HOP(s, ts, INTERVAL '1' SECOND, INTERVAL '1001' SECOND)", "more than 1000 windows"),
