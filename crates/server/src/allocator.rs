@@ -28,8 +28,15 @@ pub(crate) fn fit_queries(limit_bytes: u64) {
     }
 }
 
-/// Returns freed pages to the kernel sooner in a Connect worker or a SQL server, whose buffers are large and
-/// short-lived.
+/// Shortens the delay of a SQL server once it runs a materialized view. Other queries would only lose speed by that.
+#[cfg(feature = "sql")]
+pub(crate) fn fit_views(limit_bytes: Option<u64>) {
+    if limit_bytes.is_none_or(|bytes| bytes > SMALL_LIMIT_BYTES) {
+        ottla_sql::server::BEFORE_VIEW.get_or_init(|| fit_service);
+    }
+}
+
+/// Returns freed pages to the kernel sooner in a process whose buffers are large and short-lived.
 #[cfg(any(feature = "connect", feature = "sql"))]
 pub(crate) fn fit_service() {
     mi_option_set_default(PURGE_DELAY, SERVICE_DELAY_MS);

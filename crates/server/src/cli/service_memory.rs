@@ -25,8 +25,9 @@ pub(super) fn fit() {
 /// Leaves memory for the state of SQL queries. Returns its default limit with a state directory, and without one.
 #[cfg(feature = "sql")]
 pub(super) fn fit_sql() -> Option<(u64, u64)> {
-    crate::allocator::fit_service();
-    let limit_bytes = limit()?;
+    let limit_bytes = limit();
+    crate::allocator::fit_views(limit_bytes);
+    let limit_bytes = limit_bytes?;
     crate::allocator::fit_queries(limit_bytes);
     set_listener_memory(limit_bytes / 4);
     Some((limit_bytes / 2, limit_bytes / 3 * 2))

@@ -70,6 +70,8 @@ use engine::Engine;
 use metastore::Metastore;
 use rest::{OPEN_PATHS, Rest};
 pub use status::{SqlFigures, SqlStatus};
+#[doc(hidden)]
+pub use view_settings::BEFORE_VIEW;
 
 /// A running server.
 #[derive(Debug)]

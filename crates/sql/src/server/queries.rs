@@ -400,6 +400,7 @@ impl Queries {
         let mut handlers = self.handlers(&config).on_uncaught_exception(response_to);
         if query.plan.is_view() {
             view_settings::configure(&mut config, settings);
+            view_settings::BEFORE_VIEW.get().into_iter().for_each(|prepare| prepare());
             // A record that is left out would make the view wrong for good.
             handlers = handlers.on_production_exception(|_, _| ProductionExceptionResponse::Fail);
         }

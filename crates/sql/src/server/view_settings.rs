@@ -1,6 +1,7 @@
 //! The properties in which a materialized view differs from other persistent queries.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 
 use ottla_streams::runtime::{ProcessingGuarantee, StreamsConfig};
 
@@ -19,6 +20,10 @@ const REQUIRED: [(&str, &[&str], &str); 4] = [
     ("isolation.level", &["read_committed"], "reads only committed records"),
     (EXPRESSION_VERSION, &[LATEST_VERSION], "has the latest rules for expressions"),
 ];
+
+/// Called before a view starts, so that the process can adapt its allocator.
+#[doc(hidden)]
+pub static BEFORE_VIEW: OnceLock<fn()> = OnceLock::new();
 
 /// The value of a Streams property, with or without its prefix.
 fn streams_property<'s>(settings: &'s Settings, name: &str) -> Option<&'s str> {
