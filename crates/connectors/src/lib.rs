@@ -62,6 +62,8 @@ mod renamed;
 mod retry;
 mod selection;
 mod sink_task;
+#[cfg(test)]
+mod testing;
 mod warnings;
 
 #[doc(hidden)]

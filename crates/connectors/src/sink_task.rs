@@ -8,13 +8,22 @@ use ottla_connect_api::sink::{Sink, SinkBatch, SinkContext, SinkError, SinkResul
 use ottla_connect_api::{DataError, Health, Work};
 
 pub(crate) fn adapt(sink: Box<dyn Sink>) -> Box<dyn SinkTask> {
-    Box::new(TaskAdapter::new(sink))
+    Box::new(TaskAdapter {
+        sink,
+        context: SinkContext::default(),
+        is_open: false,
+        origins: Vec::new(),
+        rejected: Vec::new(),
+        pending: 0,
+        rewind: Offsets::new(),
+        is_permanent: false,
+    })
 }
 
 /// Collects the arguments of a call before it, and keeps its outcome until the caller asks for the parts.
 #[derive(Debug)]
-pub(crate) struct TaskAdapter<S: ?Sized> {
-    sink: Box<S>,
+struct TaskAdapter {
+    sink: Box<dyn Sink>,
     context: SinkContext,
     is_open: bool,
     origins: Vec<Origin>,
@@ -24,26 +33,13 @@ pub(crate) struct TaskAdapter<S: ?Sized> {
     is_permanent: bool,
 }
 
-impl<S: Sink + ?Sized> TaskAdapter<S> {
-    pub(crate) fn new(sink: Box<S>) -> Self {
-        Self {
-            sink,
-            context: SinkContext::default(),
-            is_open: false,
-            origins: Vec::new(),
-            rejected: Vec::new(),
-            pending: 0,
-            rewind: Offsets::new(),
-            is_permanent: false,
-        }
-    }
-
+impl TaskAdapter {
     /// The context is complete only when the first work begins.
-    fn opened(&mut self) -> &mut S {
+    fn opened(&mut self) -> &mut dyn Sink {
         if !std::mem::replace(&mut self.is_open, true) {
             self.sink.open(&mut self.context);
         }
-        &mut self.sink
+        &mut *self.sink
     }
 
     fn keep(&mut self, outcome: SinkResult) -> Result<(), DataError> {
@@ -60,7 +56,7 @@ fn cause(error: SinkError) -> DataError {
     error.cause().clone()
 }
 
-impl<S: Sink + ?Sized> SinkTask for TaskAdapter<S> {
+impl SinkTask for TaskAdapter {
     fn guard(&mut self, guard: Arc<dyn Guard>) {
         self.context.guard = Some(guard);
     }
@@ -148,19 +144,69 @@ impl<S: Sink + ?Sized> SinkTask for TaskAdapter<S> {
     }
 }
 
-/// Lets tests inspect the sink.
 #[cfg(test)]
-impl<S> std::ops::Deref for TaskAdapter<S> {
-    type Target = S;
+mod tests {
+    use ottla_connect_api::config::Config;
+    use ottla_connect_api::connector::Direction;
+    use ottla_connect_api::sink::Progress;
+    use ottla_env::task::Runtime;
 
-    fn deref(&self) -> &S {
-        &self.sink
+    use super::*;
+    use crate::login::NamedOnly;
+
+    /// Fails permanently for a batch without origins, and temporarily in each flush.
+    #[derive(Debug)]
+    struct Stub;
+
+    fn progress() -> Progress {
+        let rejected = vec![Errant { place: 1, cause: DataError::new("invalid") }];
+        Progress::default().with_rejected(rejected).with_pending(2).with_rewind([(("t".to_owned(), 0), 3)].into())
     }
-}
 
-#[cfg(test)]
-impl<S> std::ops::DerefMut for TaskAdapter<S> {
-    fn deref_mut(&mut self) -> &mut S {
-        &mut self.sink
+    impl Sink for Stub {
+        fn open(&mut self, context: &mut SinkContext) {
+            assert!(context.guard.is_some() && context.max_poll_interval == Duration::from_secs(1));
+            context.health.blocked("opened");
+        }
+
+        fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+            let error = SinkError::Permanent(DataError::new("no origins"));
+            Box::pin(std::future::ready(if batch.origins.is_empty() { Err(error) } else { Ok(progress()) }))
+        }
+
+        fn flush(&mut self) -> Work<'_, SinkResult> {
+            Box::pin(async { Err(SinkError::Retriable(DataError::new("busy"))) })
+        }
+    }
+
+    #[test]
+    fn arguments_reach_the_sink_and_its_outcome_is_returned_in_parts() {
+        Runtime::new(1).unwrap().block_on(async {
+            let mut task = adapt(Box::new(Stub));
+            task.guard(Arc::new(NamedOnly));
+            task.max_poll_interval(Duration::from_secs(1));
+            let health = task.health();
+            task.origins(vec![Origin { topic: "t".into(), topic_id: None, records: 0 }]);
+            task.put(Vec::new()).await.unwrap();
+            assert!(health.outage().is_some());
+            assert_eq!((task.errant(), task.unjudged(), task.rewound()), (progress().rejected, 2, progress().rewind));
+            assert!(task.errant().is_empty() && task.rewound().is_empty(), "each is returned once");
+            assert_eq!((task.put(Vec::new()).await, task.needs_user()), (Err(DataError::new("no origins")), true));
+            assert_eq!((task.flush().await, task.needs_user()), (Err(DataError::new("busy")), false));
+        });
+    }
+
+    #[test]
+    fn every_built_in_sink_defines_sink_task() {
+        Runtime::new(1).unwrap().block_on(async {
+            for plugin in crate::ALL.iter().filter(|plugin| plugin.direction() == Direction::Sink) {
+                // The default of `sink_task` has an error of its own.
+                assert_eq!(
+                    plugin.sink_task(Config::default()).err(),
+                    plugin.sink(Config::default()).err(),
+                    "{plugin:?}"
+                );
+            }
+        });
     }
 }

@@ -3,6 +3,7 @@
 use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
+use ottla_connect_api::sink::SinkBatch;
 use ottla_connectors::clickhouse::ClickHouseSink;
 use ottla_env::task::Runtime;
 use serde_json::json;
@@ -13,6 +14,7 @@ use crate::systems::clickhouse::ClickHouse;
 use crate::systems::sinks::{DEAD_LETTERS, RestWorker, SHORT_SESSION};
 use crate::systems::with_access;
 use crate::systems::worker::KilledWorker;
+use crate::testing::{batch, places};
 
 const TABLE: &str = "CREATE TABLE orders (id Int64, item LowCardinality(String), at Nullable(DateTime64(3, 'UTC'))) \
                      ENGINE = MergeTree ORDER BY id SETTINGS non_replicated_deduplication_window = 1000";
@@ -431,10 +433,10 @@ fn keys_collide_exactly_if_the_server_merges_them() {
                 (0..).zip(times).map(|(n, time)| event(&table, n, &format!("{}.{n}", SAME_SECOND[1]), time)).collect()
             };
             let mut checked = start(&ClickHouseSink, &with_access(&DEAD_LETTERS, &access));
-            checked.put(events()).await.unwrap();
+            let errant = checked.put(SinkBatch::new(events())).await.unwrap().rejected;
             put(&mut sink(LOSSY_KEYS), events()).await.unwrap();
             let rows = clickhouse.run(&format!("SELECT uniqExact(_partition_id, at) FROM {table}")).await;
-            assert_eq!(rows, [(times.len() - checked.errant().len()).to_string()], "{key}");
+            assert_eq!(rows, [(times.len() - errant.len()).to_string()], "{key}");
         }
         clickhouse.run("CREATE TABLE days (at DateTime, day Date) ENGINE = ReplacingMergeTree PARTITION BY toYYYYMM(day) ORDER BY at").await;
         for (at, day, collides) in [(0, 0, false), (1, 30, true), (1, 31, false)] {
@@ -465,14 +467,12 @@ fn a_crash_before_the_dead_letters_are_written_loses_no_record() {
         };
         put(&mut sink(("retryCount", "3")), vec![event("t", 0, SAME_SECOND[0], "0")]).await.unwrap();
         // The second record collides, and the server refuses the third.
-        let batch = [("2026-01-01", "1"), (SAME_SECOND[1], "2"), ("2026-01-03", "bad"), ("2026-01-04", "4")];
+        let values = [("2026-01-01", "1"), (SAME_SECOND[1], "2"), ("2026-01-03", "bad"), ("2026-01-04", "4")];
         // Like a new worker, the second task does not detect the collision.
         for allows in ["auto", "true"] {
             let mut task = sink((LOSSY_KEYS.0, allows));
-            task.put((1..).zip(batch).map(|(offset, (at, value))| event("t", offset, at, value)).collect())
-                .await
-                .unwrap();
-            assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2], "{allows}");
+            let events = (1..).zip(values).map(|(offset, (at, value))| event("t", offset, at, value));
+            assert_eq!(places(&task.put(batch(events)).await.unwrap().rejected), [1, 2], "{allows}");
             assert_eq!(clickhouse.run("SELECT created FROM t FINAL ORDER BY created").await, ["0", "1", "4"]);
         }
     });
@@ -541,11 +541,10 @@ fn valid_records_between_many_rejections_are_inserted_after_a_failed_insert() {
             // Every second value is out of range.
             let record = |offset: i64| SinkRecord { offset, ..row(&table, offset, "int64", json!(offset % 2 * 1_000)) };
             let records: Vec<SinkRecord> = (0..7_000).map(record).collect();
-            sink().put(records.clone()).await.unwrap_err();
+            sink().put(batch(records.clone())).await.unwrap_err();
             clickhouse.run(&format!("ALTER TABLE {table} DROP CONSTRAINT fails")).await;
-            let mut task = sink();
-            task.put(records).await.unwrap();
-            assert_eq!(task.errant().iter().filter(|errant| errant.place % 2 == 1).count(), 3_500);
+            let errant = sink().put(batch(records)).await.unwrap().rejected;
+            assert_eq!(errant.iter().filter(|errant| errant.place % 2 == 1).count(), 3_500);
             assert_eq!(clickhouse.run(&format!("SELECT count(), uniqExact(id) FROM {table}")).await, ["3500\t3500"]);
         }
         assert_eq!(clickhouse.run("SELECT max(countSubstrings(state, ' ')) <= 2000 FROM connect_state").await, ["1"]);
@@ -565,8 +564,8 @@ fn a_failed_view_neither_rejects_nor_repeats_rows() {
         }
         let mut task = start(&ClickHouseSink, &with_access(&DEAD_LETTERS, &clickhouse.access()));
         let records = ["1", "x", "3"].into_iter().zip(0..).map(|(text, id)| row("t", id, "string", json!(text)));
-        let error = task.put(records.collect()).await.unwrap_err();
-        assert!(error.0.contains("while pushing to view") && task.errant().is_empty() && task.needs_user(), "{error}");
+        let error = task.put(batch(records)).await.unwrap_err();
+        assert!(error.cause().0.contains("while pushing to view") && !error.is_retriable(), "{error}");
         assert_eq!(clickhouse.run("SELECT count() - uniqExact(id) FROM t").await, ["0"]);
     });
 }

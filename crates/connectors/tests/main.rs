@@ -24,5 +24,8 @@ mod stalls;
 mod support;
 mod systems;
 mod tasks;
+#[allow(dead_code, reason = "the unit tests use the rest")]
+#[path = "../src/testing.rs"]
+mod testing;
 mod tiered_storage;
 mod topic_creation;

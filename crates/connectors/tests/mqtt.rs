@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Plugin as _, SinkRecord};
+use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::{Data, Record, Value};
 use ottla_connectors::mqtt::MqttSink;
 use ottla_env::task::Runtime;
@@ -14,6 +14,7 @@ use crate::support::{Node, config, eventually, get, with_node};
 use crate::systems::mosquitto::Mosquitto;
 use crate::systems::with_access;
 use crate::systems::worker::KilledWorker;
+use crate::testing::{batch, open};
 
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
 
@@ -196,7 +197,7 @@ fn a_batch_of_several_mebibytes_is_published_in_order() {
         for qos in ["1", "2"] {
             let properties = broker.access().into_iter().chain([("mqtt.qos", qos.to_owned())]);
             let properties = Config(properties.map(|(name, value)| (name.to_owned(), value)).collect());
-            MqttSink.sink_task(properties).unwrap().put((0..).zip(&values).map(record).collect()).await.unwrap();
+            open(&MqttSink, properties).put(batch((0..).zip(&values).map(record))).await.unwrap();
             let mut messages = Vec::new();
             eventually("all messages arrive", async || {
                 messages.extend(broker.kept("orders"));

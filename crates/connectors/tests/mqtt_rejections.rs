@@ -1,9 +1,8 @@
 //! The MQTT sink with brokers that reject messages or MQTT 5.
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::Plugin as _;
 use ottla_connect_api::data::Value;
+use ottla_connect_api::sink::SinkResult;
 use ottla_connectors::mqtt::MqttSink;
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
@@ -12,11 +11,12 @@ use crate::redis_failover::records;
 use crate::support::config;
 use crate::systems::mosquitto::Mosquitto;
 use crate::systems::with_access;
+use crate::testing::{batch, open, places};
 
-async fn publish(properties: &[(&str, &str)], topic: &str, count: i64) -> Result<(), DataError> {
+async fn publish(properties: &[(&str, &str)], topic: &str, count: i64) -> SinkResult {
     let mut records = records(&[topic], 0..count);
     records.iter_mut().for_each(|record| record.record.value.value = Value::String("x".to_owned()));
-    MqttSink.sink_task(Config(config(properties))).unwrap().put(records).await
+    open(&MqttSink, Config(config(properties))).put(batch(records)).await
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn a_message_that_the_acl_denies_fails_the_task() {
             let properties = with_access(&[("mqtt.qos", qos)], &access);
             publish(&properties, "allowed", 200).await.unwrap();
             let error = publish(&properties, "denied", 1).await.unwrap_err();
-            assert!(error.0.contains("topic denied: not authorized"), "{error}");
+            assert!(error.cause().0.contains("topic denied: not authorized"), "{error}");
         }
     });
 }
@@ -89,8 +89,8 @@ fn a_tolerant_task_skips_only_the_messages_that_are_too_large_or_invalid() {
             }
             stream
         };
-        let mut task = MqttSink.sink_task(Config(config(&properties))).unwrap();
-        tokio::join!(task.put(records), broker).0.unwrap();
-        assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2]);
+        let mut task = open(&MqttSink, Config(config(&properties)));
+        let progress = tokio::join!(task.put(batch(records)), broker).0.unwrap();
+        assert_eq!(places(&progress.rejected), [1, 2]);
     });
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Origin, Plugin as _};
 use ottla_connectors::object_storage::ObjectSink;
 use ottla_env::task::Runtime;
 use ottla_object_store::{ObjectStoreExt as _, open};
@@ -14,6 +13,7 @@ use crate::support::{Node, config, eventually, with_node};
 use crate::systems::object_stores::{BUCKET, SECRET, Store};
 use crate::systems::sinks::{RestWorker, SHORT_SESSION, delete, produce_all};
 use crate::systems::worker::KilledWorker;
+use crate::testing::{self, batch_with_topic_id};
 
 const RECORDS: usize = 600;
 const SINK: [(&str, &str); 7] = [
@@ -151,14 +151,13 @@ fn a_recreated_topic_with_an_equal_first_record_overwrites_nothing() {
             ("flush.size", "2"),
         ];
         let write = async |id: &str, offsets: Range<i64>| {
-            let mut task = ObjectSink::S3.sink_task(Config(config(&own))).unwrap();
-            let records = records(&["t"], offsets);
-            task.origins(vec![Origin { topic: "t".into(), topic_id: Some(id.to_owned()), records: records.len() }]);
-            task.put(records).await.map(|()| task.offsets().unwrap().into_values().sum::<i64>())
+            let mut task = testing::open(&ObjectSink::S3, Config(config(&own)));
+            let batch = batch_with_topic_id(records(&["t"], offsets), Some(id));
+            task.put(batch).await.map(|_| task.offsets().unwrap().into_values().sum::<i64>())
         };
         assert_eq!(write("old", 0..4).await, Ok(4));
         assert_eq!(write("old", 0..4).await, Ok(4), "a replay");
-        assert!(write("new", 0..4).await.unwrap_err().0.contains("refusing to overwrite"));
+        assert!(write("new", 0..4).await.unwrap_err().cause().0.contains("refusing to overwrite"));
         assert_eq!(write("copy", 2..6).await, Ok(6), "a failover");
     });
 }

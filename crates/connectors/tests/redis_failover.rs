@@ -13,6 +13,7 @@ use crate::support::{config, eventually};
 use crate::systems::redis::{Redis, RedisCluster};
 use crate::systems::with_access;
 use crate::tasks::Offset;
+use crate::testing::{batch, open};
 
 fn body(number: i64) -> Value {
     Value::Map(vec![(Value::String("n".to_owned()), Value::String(number.to_string()))])
@@ -52,14 +53,14 @@ fn tasks_follow_a_sentinel_failover() {
         access[0].1 = format!("rediss-sentinel://localhost:{},localhost:{}/1#main", stopped.port, sentinel.port);
         let properties = |own| Config(config(&with_access(&[own], &access)));
         let source = |plugin: &dyn Plugin, own| plugin.source_task(properties(own), Arc::new(Offset(None))).unwrap();
-        let mut sink = RedisSink.sink_task(properties(("redis.multiexec", "true"))).unwrap();
+        let mut sink = open(&RedisSink, properties(("redis.multiexec", "true")));
         let mut stream = source(&RedisStreamSource, ("redis.stream.name", "s"));
         let mut keys = source(&RedisKeysSource, ("redis.keys.pattern", "key:*"));
         let mut expect_key = async |key: &str| {
             let key = Value::String(key.to_owned());
             while !keys.poll().await.unwrap().iter().any(|record| record.record.key.value == key) {}
         };
-        sink.put(records(&["s"], 0..100)).await.unwrap();
+        sink.put(batch(records(&["s"], 0..100))).await.unwrap();
         expect(&mut *stream, 0..100).await;
         primary.run(&["SET", "key:before", "1"]);
         expect_key("key:before").await;
@@ -69,7 +70,7 @@ fn tasks_follow_a_sentinel_failover() {
         })
         .await;
         primary.kill();
-        sink.put(records(&["s"], 100..200)).await.unwrap();
+        sink.put(batch(records(&["s"], 100..200))).await.unwrap();
         expect(&mut *stream, 100..200).await;
         assert_eq!(replica.run(&["XLEN", "s"]), ["200"]);
         replica.run(&["SET", "key:after", "1"]);
@@ -90,12 +91,12 @@ fn entries_are_written_once_and_in_order_while_their_slot_migrates() {
         let properties = |own| Config(config(&[("redis.uri", &uri), ("redis.cluster", "true"), own]));
         // The first node has all three, and two are in slot 5061.
         let streams = ["{bar}early", "{bar}late", "hello"];
-        let mut sink = RedisSink.sink_task(properties(("redis.key.ttl", "1000"))).unwrap();
+        let mut sink = open(&RedisSink, properties(("redis.key.ttl", "1000")));
         let source =
             RedisStreamSource.source_task(properties(("redis.stream.name", streams[0])), Arc::new(Offset(None)));
         let mut source = source.unwrap();
         let mut transfer = async |numbers: Range<i64>| {
-            sink.put(records(&streams, numbers.clone())).await.unwrap();
+            sink.put(batch(records(&streams, numbers.clone()))).await.unwrap();
             expect(&mut *source, numbers).await;
         };
         transfer(0..50).await;
@@ -125,10 +126,10 @@ fn a_planned_failover_loses_no_records() {
         let (mut first, sentinel) = (primary.sentinel().await, primary.sentinel().await);
         let mut access = primary.access();
         access[0].1 = format!("rediss-sentinel://localhost:{},localhost:{}/1#main", first.port, sentinel.port);
-        let mut sink = RedisSink.sink_task(Config(config(&with_access(&[], &access)))).unwrap();
-        sink.put(records(&["s"], 0..1)).await.unwrap();
+        let mut sink = open(&RedisSink, Config(config(&with_access(&[], &access))));
+        sink.put(batch(records(&["s"], 0..1))).await.unwrap();
         first.kill();
-        sink.put(records(&["s"], 1..2)).await.unwrap();
+        sink.put(batch(records(&["s"], 1..2))).await.unwrap();
         assert_eq!(primary.run(&["XLEN", "s"]), ["2"], "the loss of a Sentinel causes no duplicate");
         eventually("the replica is up to date and monitored", async || {
             replica.run(&["XLEN", "s"]) == ["2"]
@@ -141,7 +142,7 @@ fn a_planned_failover_loses_no_records() {
             replica.client(&["ROLE"]).is_some_and(|role| role[0] == "master")
         })
         .await;
-        sink.put(records(&["s"], 2..10)).await.unwrap();
+        sink.put(batch(records(&["s"], 2..10))).await.unwrap();
         assert_eq!(replica.run(&["XLEN", "s"]), ["10"]);
     });
 }
@@ -160,15 +161,15 @@ fn a_failover_by_an_unlisted_sentinel_loses_no_records() {
         .await;
         let mut access = primary.access();
         access[0].1 = format!("rediss-sentinel://localhost:{}/1#main", listed.port);
-        let mut sink = RedisSink.sink_task(Config(config(&with_access(&[], &access)))).unwrap();
-        sink.put(records(&["s"], 0..1)).await.unwrap();
+        let mut sink = open(&RedisSink, Config(config(&with_access(&[], &access))));
+        sink.put(batch(records(&["s"], 0..1))).await.unwrap();
         eventually("the replica is up to date", async || replica.run(&["XLEN", "s"]) == ["1"]).await;
         other.run(&["SENTINEL", "FAILOVER", "main"]);
         eventually("the replica is promoted", async || {
             replica.client(&["ROLE"]).is_some_and(|role| role[0] == "master")
         })
         .await;
-        sink.put(records(&["s"], 1..10)).await.unwrap();
+        sink.put(batch(records(&["s"], 1..10))).await.unwrap();
         assert_eq!(replica.run(&["XLEN", "s"]), ["10"]);
     });
 }

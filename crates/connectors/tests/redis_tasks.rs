@@ -15,6 +15,7 @@ use crate::systems::redis::Redis;
 use crate::systems::sinks::RestWorker;
 use crate::systems::with_access;
 use crate::tasks::{poll, source};
+use crate::testing::{batch, open};
 
 fn with_redis(test: impl AsyncFnOnce(Redis)) {
     Runtime::new(2).unwrap().block_on(async {
@@ -29,7 +30,7 @@ fn with_redis(test: impl AsyncFnOnce(Redis)) {
 fn a_missing_replica_causes_no_duplicates() {
     with_redis(async |redis| {
         let own = [("redis.wait.replicas", "1"), ("redis.wait.timeout", "20")];
-        let mut sink = RedisSink.sink_task(Config(config(&with_access(&own, &redis.access())))).unwrap();
+        let mut sink = open(&RedisSink, Config(config(&with_access(&own, &redis.access()))));
         let waits = || {
             let calls =
                 |line: &String| line.strip_prefix("cmdstat_wait:calls=")?.split(',').next()?.parse::<u32>().ok();
@@ -43,7 +44,7 @@ fn a_missing_replica_causes_no_duplicates() {
                 assert_eq!(redis.run(&["XLEN", "s"]), [while_waiting]);
                 redis.replica().await
             };
-            let (written, replica) = tokio::join!(sink.put(records(&["s"], number..number + 1)), late_replica);
+            let (written, replica) = tokio::join!(sink.put(batch(records(&["s"], number..number + 1))), late_replica);
             written.unwrap();
             assert_eq!(replica.run(&["XLEN", "s"]), [(number + 1).to_string()]);
         }
@@ -149,8 +150,8 @@ fn batches_and_notifications_beyond_the_buffers_are_complete() {
         // One pipeline holds 1 MiB.
         let (access, stream) = (redis.access(), "s".repeat(200));
         let mut task = source(&RedisKeysSource, &with_access(&[("batch.size", "500")], &access), None);
-        let mut sink = RedisSink.sink_task(Config(config(&with_access(&[], &access)))).unwrap();
-        sink.put(records(&[&stream], 0..6_000)).await.unwrap();
+        let mut sink = open(&RedisSink, Config(config(&with_access(&[], &access))));
+        sink.put(batch(records(&[&stream], 0..6_000))).await.unwrap();
         assert_eq!(redis.run(&["XLEN", &stream]), ["6000"]);
 
         // The source queues 10,000 notifications and 100,000 keys.

@@ -6,16 +6,17 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Plugin as _, SinkRecord};
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
+use ottla_connect_api::sink::{Progress, SinkError};
 use ottla_env::task::Runtime;
 use ottla_http::{Handler, HttpServer, Incoming, Reply, Request, StatusCode, read_body, text};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use super::DocumentSink::{self, Elasticsearch, OpenSearch};
+use crate::testing::{batch, open, places};
 
 const CONFLICT: &str = r#"{"errors":true,"items":[{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"[k0]: version conflict, current version [5] is higher or equal to the one provided [0]"}}}]}"#;
 const MALFORMED: &str = r#"{"errors":true,"items":[{"index":{"status":400,"error":{"type":"mapper_parsing_exception","reason":"failed to parse field [n] of type [integer] in document with id 'k0'","caused_by":{"type":"number_format_exception","reason":"For input string: \"x\""}}}},{"index":{"status":201}}]}"#;
@@ -51,7 +52,7 @@ impl Handler for Node {
 
 /// What a task did with records.
 struct Outcome {
-    errant: Result<Vec<Errant>, DataError>,
+    errant: Result<Vec<Errant>, SinkError>,
     /// The requests that are not about documents.
     prepared: Vec<String>,
     /// The lines of each bulk request.
@@ -77,18 +78,15 @@ fn put(
         let server = HttpServer::start("node", listen, Arc::clone(&node)).await.unwrap();
         let config = config(&server.address().to_string(), properties);
         assert_eq!(sink.check(&config), []);
-        let mut task = sink.sink_task(config).unwrap();
+        let mut task = open(&sink, config);
         let count = records.len();
         let outcome = async {
-            task.put(records).await?;
-            let mut errant = task.errant();
+            let Progress { rejected: mut errant, pending, .. } = task.put(batch(records)).await?;
             // The worker forgets the records that are judged. The places of later ones begin after them.
-            let judged = count - task.unjudged();
-            task.flush().await?;
-            errant.extend(
-                task.errant().into_iter().map(|Errant { place, cause }| Errant { place: place + judged, cause }),
-            );
-            assert_eq!(task.unjudged(), 0);
+            let judged = count - pending;
+            let Progress { rejected, pending, .. } = task.flush().await?;
+            errant.extend(rejected.into_iter().map(|Errant { place, cause }| Errant { place: place + judged, cause }));
+            assert_eq!(pending, 0);
             Ok(errant)
         };
         let errant = outcome.await;
@@ -227,7 +225,7 @@ fn one_bad_record_does_not_refuse_a_whole_request() {
         [(400, INVALID), (400, INVALID), (400, INVALID), (200, r#"{"errors":false}"#), (200, r#"{"errors":false}"#)];
     let outcome = put(Elasticsearch, &halves, &[("linger.ms", "60000")], numbers(4));
     let errant = outcome.errant.unwrap();
-    assert_eq!(errant.iter().map(|errant| errant.place).collect::<Vec<_>>(), [0]);
+    assert_eq!(places(&errant), [0]);
     assert_eq!(outcome.bulks.iter().map(|lines| lines.len() / 2).collect::<Vec<_>>(), [4, 2, 1, 1, 2]);
 }
 
@@ -239,13 +237,13 @@ fn busy_nodes_are_asked_again() {
     assert_eq!(outcome.bulks.iter().map(|lines| lines.len() / 2).collect::<Vec<_>>(), [2, 2, 1]);
     assert_eq!(outcome.bulks[2][1], json!({"n": 1}), "only the rejected document");
     let outcome = put(Elasticsearch, &[(503, "a"), (503, "b")], &[linger, ("max.retries", "1")], numbers(1));
-    assert!(outcome.errant.unwrap_err().0.contains("status 503: b"));
+    assert!(outcome.errant.unwrap_err().cause().0.contains("status 503: b"));
     let outcome = put(Elasticsearch, &[(401, "who")], &[linger, ("max.retries", "1")], numbers(1));
-    assert!(outcome.errant.unwrap_err().0.contains("status 401: who"));
+    assert!(outcome.errant.unwrap_err().cause().0.contains("status 401: who"));
     let outcome = put(Elasticsearch, &[(200, "<html>")], &[linger], numbers(1));
-    assert!(outcome.errant.unwrap_err().0.contains("not valid JSON"));
+    assert!(outcome.errant.unwrap_err().cause().0.contains("not valid JSON"));
     let outcome = put(Elasticsearch, &[(400, "<html>")], &[linger], numbers(2));
-    assert!(outcome.errant.unwrap_err().0.contains("status 400: <html>"), "no record is to blame");
+    assert!(outcome.errant.unwrap_err().cause().0.contains("status 400: <html>"), "no record is to blame");
 }
 
 #[test]
@@ -317,7 +315,6 @@ fn an_ambiguous_error_rejects_a_document_only_if_its_index_accepts_another() {
         records[0].record.topic = topic.to_owned();
         let outcome = put(Elasticsearch, &[(200, answer)], &[("behavior.on.null.values", "delete")], records);
         assert_eq!(outcome.bulks.len(), 1);
-        let places = outcome.errant.ok().map(|errant| errant.iter().map(|errant| errant.place).collect());
-        assert_eq!(places, expected, "{topic}");
+        assert_eq!(outcome.errant.ok().as_deref().map(places), expected, "{topic}");
     }
 }

@@ -12,6 +12,7 @@ use ottla_env::task::Runtime;
 use ottla_schemas::json::Json;
 
 use super::{FileStreamSink, FileStreamSource};
+use crate::testing::{batch, open};
 
 /// What the worker has stored, for any partition.
 #[derive(Debug)]
@@ -96,10 +97,10 @@ fn tasks_that_share_a_file_keep_the_lines_of_each_other() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("out");
     let write = async |text: &str| {
-        let mut task = FileStreamSink.sink_task(config(&path, &[])).unwrap();
+        let mut task = open(&FileStreamSink, config(&path, &[]));
         for _ in 0..LINES {
             let value = Data { schema: None, value: Value::String(text.to_owned()) };
-            task.put(vec![sink_record(value)]).await.unwrap();
+            task.put(batch([sink_record(value)])).await.unwrap();
         }
     };
     Runtime::new(2).unwrap().block_on(async { tokio::join!(write("left"), write("right")) });
@@ -127,10 +128,10 @@ fn the_sink_appends_a_line_for_each_value() {
         (None, Value::Null),
         (None, Value::Bytes("raw".into())),
     ];
-    let records = data.into_iter().map(|(schema, value)| sink_record(Data { schema, value })).collect();
+    let records = data.into_iter().map(|(schema, value)| sink_record(Data { schema, value }));
     Runtime::new(1).unwrap().block_on(async {
-        let mut task = FileStreamSink.sink_task(config(&path, &[])).unwrap();
-        task.put(records).await.unwrap();
+        let mut task = open(&FileStreamSink, config(&path, &[]));
+        task.put(batch(records)).await.unwrap();
         task.flush().await.unwrap();
     });
     let written = fs::read_to_string(&path).unwrap();

@@ -8,11 +8,13 @@ use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Plugin as _, SinkRecord};
 use ottla_connect_api::data::{Data, Record, Value};
+use ottla_connect_api::sink::SinkError;
 use ottla_env::task::Runtime;
 use ottla_http::{Handler, HttpServer, Incoming, Reply, Request, StatusCode, read_body, text};
 use parking_lot::Mutex;
 
 use super::HttpSink;
+use crate::testing::{batch, open};
 
 /// The status that the server sends with `Retry-After: 1`.
 const THROTTLED: u16 = 509;
@@ -60,7 +62,7 @@ fn put(
     statuses: &[u16],
     properties: &[(&str, &str)],
     values: &[Value],
-) -> (Result<Vec<Errant>, DataError>, Vec<String>) {
+) -> (Result<Vec<Errant>, SinkError>, Vec<String>) {
     let record = |(offset, value): (i64, &Value)| SinkRecord {
         record: Record {
             topic: "t".to_owned(),
@@ -73,15 +75,15 @@ fn put(
         partition: 3,
         offset,
     };
-    let records = (0..).zip(values).map(record).collect();
+    let records = (0..).zip(values).map(record);
     Runtime::new(2).unwrap().block_on(async {
         let target = Arc::new(Target { statuses: Mutex::new(statuses.iter().copied().collect()), ..Target::default() });
         let listen = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))];
         let server = HttpServer::start("target", listen, Arc::clone(&target)).await.unwrap();
         let config = config(&format!("http://{}{path}", server.address()), properties);
         assert_eq!(HttpSink.check(&config), []);
-        let mut task = HttpSink.sink_task(config).unwrap();
-        let outcome = task.put(records).await.map(|()| task.errant());
+        let mut task = open(&HttpSink, config);
+        let outcome = task.put(batch(records)).await.map(|progress| progress.rejected);
         server.stop().await;
         let seen = target.seen.lock().clone();
         (outcome, seen)
@@ -213,7 +215,7 @@ fn an_error_of_the_token_endpoint_rejects_no_record() {
         ("oauth2.client.secret", "wrong"),
     ];
     for status in [200, 400, 401] {
-        assert!(put("/", &[status], &properties, &strings(["a"])).0.unwrap_err().0.contains("token endpoint"));
+        assert!(put("/", &[status], &properties, &strings(["a"])).0.unwrap_err().cause().0.contains("token endpoint"));
     }
 }
 

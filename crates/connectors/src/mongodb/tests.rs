@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{
-    OffsetReader, Plugin as _, SinkRecord, SinkTask, SourceKey, SourceRecord, SourceTask,
-};
+use ottla_connect_api::connector::{OffsetReader, Plugin as _, SinkRecord, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record, Value};
+use ottla_connect_api::sink::{Sink, SinkContext};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::task::Runtime;
 
 use super::Mongo;
 use super::bson::{Bson, Document, Style};
 use super::client::{Access, Client};
+use crate::testing::{batch, open_with, places};
 use server::MongoDb;
 
 mod connections;
@@ -217,10 +217,14 @@ fn record(offset: i64, key: &str, value: &str) -> SinkRecord {
     SinkRecord { record, partition: 0, offset }
 }
 
-fn sink(server: &MongoDb, properties: &[(&str, &str)]) -> Box<dyn SinkTask> {
+fn sink(server: &MongoDb, properties: &[(&str, &str)]) -> Box<dyn Sink> {
+    sink_with(server, properties, &mut SinkContext::default())
+}
+
+fn sink_with(server: &MongoDb, properties: &[(&str, &str)], context: &mut SinkContext) -> Box<dyn Sink> {
     let config = config(server, "", &[&[("database", "shop")], properties].concat());
     assert_eq!(Mongo::Sink.check(&config), []);
-    Mongo::Sink.sink_task(config).unwrap()
+    open_with(&Mongo::Sink, config, context)
 }
 
 #[test]
@@ -233,17 +237,16 @@ fn each_document_is_written_once_though_the_server_is_killed() {
             ("max.batch.size", "100"),
         ];
         let mut task = sink(&server, &inserts);
-        let records = |from: i64| (from..from + 2_000).map(|n| record(n, "", &format!("{{n: {n}}}"))).collect();
-        task.put(records(0)).await.unwrap();
+        let records = |from: i64| (from..from + 2_000).map(|n| record(n, "", &format!("{{n: {n}}}")));
+        task.put(batch(records(0))).await.unwrap();
         // The server dies while the next records are on their way.
         let killed = async {
             ottla_env::time::sleep(std::time::Duration::from_millis(30)).await;
             server.kill();
             server.run_again().await;
         };
-        let (written, ()) = tokio::join!(task.put(records(2_000)), killed);
-        written.unwrap();
-        assert_eq!(task.errant(), []);
+        let (written, ()) = tokio::join!(task.put(batch(records(2_000))), killed);
+        assert_eq!(written.unwrap().rejected, []);
         let mut client = client(&server);
         let count = run(&mut client, "{count: 'orders'}").await;
         assert_eq!(count.get("n").and_then(Bson::as_i64), Some(4_000));
@@ -271,10 +274,9 @@ fn documents_are_replaced_deleted_and_refused() {
             record(5, "{k: 4}", ""),
             record(6, "no document", "{n: 6}"),
         ];
-        task.put(records).await.unwrap();
-        let errant: Vec<_> = task.errant().into_iter().map(|errant| (errant.place, errant.cause.0)).collect();
-        assert_eq!(errant.iter().map(|(place, _)| *place).collect::<Vec<_>>(), [1, 6], "{errant:?}");
-        assert!(errant[0].1.contains("duplicate key"), "{errant:?}");
+        let errant = task.put(batch(records)).await.unwrap().rejected;
+        assert_eq!(places(&errant), [1, 6], "{errant:?}");
+        assert!(errant[0].cause.0.contains("duplicate key"), "{errant:?}");
         let expected = [r#"{"_id": {"k": 1}, "n": 1}"#, r#"{"_id": {"k": 3}, "n": 5}"#];
         assert_eq!(documents(&mut client, "orders").await, expected);
 
@@ -287,18 +289,18 @@ fn documents_are_replaced_deleted_and_refused() {
         let mut task = sink(&server, &series);
         let values =
             ["{_id: 1, at: 1000, who: 'a'}", "{_id: 2, at: '1970-01-01 00:00:02', who: 'a'}", "{_id: 3, at: 'x'}"];
-        task.put(values.iter().zip(0..).map(|(value, n)| record(n, "", value)).collect()).await.unwrap();
-        assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [2], "x is no date");
+        let records = values.iter().zip(0..).map(|(value, n)| record(n, "", value));
+        assert_eq!(places(&task.put(batch(records)).await.unwrap().rejected), [2], "x is no date");
         let expected =
             [1, 2].map(|n| format!(r#"{{"at": {{"$date": "1970-01-01T00:00:0{n}Z"}}, "who": "a", "_id": {n}}}"#));
         assert_eq!(documents(&mut client, "series").await, expected);
         run(&mut client, "{drop: 'series'}").await;
-        task.put(vec![record(3, "", values[0])]).await.unwrap();
+        task.put(batch([record(3, "", values[0])])).await.unwrap();
         let listed = run(&mut client, "{listCollections: 1, filter: {name: 'series'}}").await.to_json(Style::Relaxed);
         assert!(listed.contains("timeField"), "{listed}");
         let mut task = sink(&server, &[("collection", "orders"), ("timeseries.timefield", "at")]);
-        let refused = task.put(vec![record(0, "", "{at: 1}")]).await.unwrap_err();
-        assert!(refused.0.contains("not a time series"), "{refused}");
+        let refused = task.put(batch([record(0, "", "{at: 1}")])).await.unwrap_err();
+        assert!(refused.cause().0.contains("not a time series"), "{refused}");
     });
 }
 
@@ -387,11 +389,11 @@ fn an_unmatched_update_is_counted_and_a_view_rejects_no_record() {
             record(id, "", &format!("{{operationType: 'update', documentKey: {{_id: {id}}}, {changes}}}"))
         };
         let diagnostics = ottla_env::diagnostic::Diagnostics::default();
-        diagnostics.scope(sink(&server, &[handler]).put((0..3).map(update).collect())).await.unwrap();
+        diagnostics.scope(sink(&server, &[handler]).put(batch((0..3).map(update)))).await.unwrap();
         let counts: Vec<_> = diagnostics.list().iter().map(|entry| (entry.code.to_string(), entry.count)).collect();
         assert_eq!(counts, [("update_unmatched".to_owned(), 2)]);
         run(&mut client, "{create: 'shown', viewOn: 'orders', pipeline: []}").await;
         let mut task = sink(&server, &[("collection", "shown"), ("errors.tolerance", "all")]);
-        assert!(task.put(vec![record(0, "", "{n: 1}")]).await.is_err());
+        assert!(task.put(batch([record(0, "", "{n: 1}")])).await.is_err());
     });
 }

@@ -17,6 +17,7 @@ use super::write::commands;
 use super::{RedisSink, RedisStreamSource, keys};
 use crate::capture_task::CaptureTask;
 use crate::login::NamedOnly;
+use crate::testing::{batch, open};
 
 mod capacities;
 
@@ -233,14 +234,13 @@ fn a_sample_that_comes_again_is_no_error() {
     Runtime::new(2).unwrap().block_on(async {
         let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).await.unwrap();
         let uri = format!("redis://{}", listener.local_addr().unwrap());
-        let mut task = RedisSink.sink_task(config(&[("redis.uri", &uri), ("redis.type", "TIMESERIES")])).unwrap();
+        let mut task = open(&RedisSink, config(&[("redis.uri", &uri), ("redis.type", "TIMESERIES")]));
         let [time, sample] = [Value::Int64(9), Value::Float64(2.0)].map(|value| Data { schema: None, value });
         let records = vec![SinkRecord { record: record(time, sample), partition: 0, offset: 0 }];
         let cause = "TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode";
         let answers = ["+OK\r\n", &format!("-{cause}\r\n")];
-        let (written, _connection) = tokio::join!(task.put(records), serve(&listener, &answers));
-        written.unwrap();
-        assert_eq!(task.errant(), []);
+        let (written, _connection) = tokio::join!(task.put(batch(records)), serve(&listener, &answers));
+        assert_eq!(written.unwrap().rejected, []);
     });
 }
 

@@ -1,7 +1,8 @@
 //! The diagnostics for string keys that a column can merge.
 
-use ottla_connect_api::connector::{SinkRecord, SinkTask};
+use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::Data;
+use ottla_connect_api::sink::Sink;
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 use serde_json::json;
@@ -16,7 +17,7 @@ fn records(table: &str, keys: &[&str]) -> Vec<SinkRecord> {
 }
 
 /// Writes records, and returns the codes of the diagnostics for their keys.
-async fn codes(sink: &mut Box<dyn SinkTask>, records: Vec<SinkRecord>) -> String {
+async fn codes(sink: &mut Box<dyn Sink>, records: Vec<SinkRecord>) -> String {
     let task = Diagnostics::default();
     task.scope(put(sink, records)).await.unwrap();
     task.list().iter().map(|entry| &*entry.code).filter(|code| code.starts_with("key_")).collect::<Vec<_>>().join(" ")

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::sink::{Target, keyed, put, row};
 use crate::systems::postgres::Postgres;
+use crate::testing::{batch, places};
 
 const TOLERANT: (&str, &str) = ("errors.tolerance", "all");
 
@@ -18,13 +19,11 @@ fn rows(table: &str, ids: Range<i64>, value: i64) -> Vec<SinkRecord> {
 
 /// Returns the places of the rejected records, whose errors must contain `cause`.
 async fn rejected(target: &Target<'_>, own: &[(&str, &str)], records: Vec<SinkRecord>, cause: &str) -> Vec<usize> {
-    let mut sink = target.sink(own);
-    sink.put(records).await.unwrap();
-    let errant = sink.errant();
+    let errant = target.sink(own).put(batch(records)).await.unwrap().rejected;
     for errant in &errant {
         assert!(errant.cause.0.contains(cause), "{}", errant.cause.0);
     }
-    errant.iter().map(|errant| errant.place).collect()
+    places(&errant)
 }
 
 #[test]

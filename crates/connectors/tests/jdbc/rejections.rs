@@ -1,7 +1,8 @@
 //! The sink rejects only invalid records, and counts the writes that did not store their record.
 
-use ottla_connect_api::connector::{SinkRecord, SinkTask};
+use ottla_connect_api::connector::SinkRecord;
 use ottla_connect_api::data::Data;
+use ottla_connect_api::sink::Sink;
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::task::Runtime;
 use serde_json::json;
@@ -9,6 +10,7 @@ use serde_json::json;
 use super::sink::{LOSSY_KEYS, Target, data, put, row};
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
+use crate::testing::{batch, places};
 
 const TOLERANT: (&str, &str) = ("errors.tolerance", "all");
 /// Inserts the field `v` alone.
@@ -19,7 +21,7 @@ fn rows(table: &str, pairs: &[(i64, i64)]) -> Vec<SinkRecord> {
     pairs.iter().map(|(id, value)| row(table, *id, "int64", json!(value))).collect()
 }
 
-async fn count(code: &str, sink: &mut Box<dyn SinkTask>, records: Vec<SinkRecord>) -> u64 {
+async fn count(code: &str, sink: &mut Box<dyn Sink>, records: Vec<SinkRecord>) -> u64 {
     let task = Diagnostics::default();
     task.scope(put(sink, records)).await.unwrap();
     task.list().iter().filter(|entry| entry.code == code).map(|entry| entry.count).sum()
@@ -49,9 +51,9 @@ async fn counts_overwritten_rows(target: &Target<'_>) {
 }
 
 /// The places of the rejected records, or the error that has stopped the task.
-async fn rejected(mut sink: Box<dyn SinkTask>, records: Vec<SinkRecord>) -> Result<Vec<usize>, String> {
-    sink.put(records).await.map_err(|error| error.0)?;
-    Ok(sink.errant().iter().map(|errant| errant.place).collect())
+async fn rejected(mut sink: Box<dyn Sink>, records: Vec<SinkRecord>) -> Result<Vec<usize>, String> {
+    let progress = sink.put(batch(records)).await.map_err(|error| error.to_string())?;
+    Ok(places(&progress.rejected))
 }
 
 /// `trigger` creates a trigger on the table `checked`, which rejects the values from 1 to 3 in different ways.
@@ -162,13 +164,10 @@ async fn waits_for_a_privilege(target: &Target<'_>, password: &str) {
     let mut tombstone = rows("guarded", &[(1, 1)]);
     tombstone[0].record.value = Data::NULL;
     for records in [rows("guarded", &[(1, 1)]), tombstone] {
-        let mut sink = sink();
-        assert!(sink.put(records).await.is_err() && sink.errant().is_empty() && !sink.needs_user());
+        assert!(sink().put(batch(records)).await.unwrap_err().is_retriable());
     }
     (target.run)("GRANT ALL ON guarded TO guest");
-    let mut sink = sink();
-    sink.put(rows("guarded", &[(1, 1), (2, 0), (3, 3)])).await.unwrap();
-    assert_eq!(sink.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1]);
+    assert_eq!(rejected(sink(), rows("guarded", &[(1, 1), (2, 0), (3, 3)])).await, Ok(vec![1]));
     target.has(2, "guarded");
 }
 
@@ -177,8 +176,8 @@ async fn skips_a_value_above_the_packet_limit(target: &Target<'_>) {
     let mut sink = target.sink(&[TOLERANT]);
     let records =
         [1, 2 << 20, 1].into_iter().zip(1..).map(|(size, id)| row("large", id, "string", json!("x".repeat(size))));
-    sink.put(records.collect()).await.unwrap();
-    assert!(sink.errant()[0].cause.0.contains("max_allowed_packet"));
+    let errant = sink.put(batch(records)).await.unwrap().rejected;
+    assert!(errant[0].cause.0.contains("max_allowed_packet"));
     target.has(2, "large");
     (target.run)("SET GLOBAL max_allowed_packet = DEFAULT");
 }

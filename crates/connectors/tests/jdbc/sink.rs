@@ -1,9 +1,10 @@
 //! The sink stores a value exactly, or rejects its record and names the table, the column and the remedy.
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Plugin, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Plugin, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
 use ottla_connect_api::data::{Data, Decimal, Record, Value};
+use ottla_connect_api::sink::Sink;
 use ottla_connectors::jdbc::JdbcSink;
 use ottla_env::task::Runtime;
 use serde_json::{Value as Json, json};
@@ -11,6 +12,7 @@ use serde_json::{Value as Json, json};
 use crate::support::config;
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
+use crate::testing::{batch, open, places};
 
 /// 2026-03-04 15:30 UTC.
 pub(crate) const AT: i64 = 1_772_638_200_000;
@@ -69,14 +71,14 @@ pub(crate) fn row(table: &str, id: i64, kind: &str, value: Json) -> SinkRecord {
     record(table, data(&fields[..1]), data(&fields))
 }
 
-pub(crate) fn start(plugin: &dyn Plugin, properties: &[(&str, &str)]) -> Box<dyn SinkTask> {
-    plugin.sink_task(Config(config(properties))).unwrap()
+pub(crate) fn start(plugin: &dyn Plugin, properties: &[(&str, &str)]) -> Box<dyn Sink> {
+    open(plugin, Config(config(properties)))
 }
 
 /// Fails with the cause if a record is rejected.
-pub(crate) async fn put(task: &mut Box<dyn SinkTask>, records: Vec<SinkRecord>) -> Result<(), String> {
-    task.put(records).await.map_err(|error| error.0)?;
-    task.errant().pop().map_or(Ok(()), |errant| Err(errant.cause.0))
+pub(crate) async fn put(task: &mut Box<dyn Sink>, records: Vec<SinkRecord>) -> Result<(), String> {
+    let mut progress = task.put(batch(records)).await.map_err(|error| error.to_string())?;
+    progress.rejected.pop().map_or(Ok(()), |errant| Err(errant.cause.0))
 }
 
 #[track_caller]
@@ -108,7 +110,7 @@ impl<'t> Target<'t> {
         Self { access: [&[("connection.url", url)], login].concat(), run }
     }
 
-    pub(super) fn sink(&self, own: &[(&str, &str)]) -> Box<dyn SinkTask> {
+    pub(super) fn sink(&self, own: &[(&str, &str)]) -> Box<dyn Sink> {
         let upsert =
             [("insert.mode", "upsert"), ("pk.mode", "record_key"), ("delete.enabled", "true"), ("max.retries", "0")];
         start(&JdbcSink, &[&self.access[..], &upsert, own].concat())
@@ -186,8 +188,8 @@ impl<'t> Target<'t> {
         let price = |id, value: &str| row("e", id, "Decimal", json!(value));
         put(&mut sink, vec![price(4, "1.20")]).await.unwrap();
         (self.run)(&format!("ALTER TABLE e {alter} decimal(9,1)"));
-        sink.put(vec![price(5, "1.20"), price(6, "1.25"), price(7, "1.255"), price(8, "1.30")]).await.unwrap();
-        assert_eq!(sink.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2]);
+        let records = [price(5, "1.20"), price(6, "1.25"), price(7, "1.255"), price(8, "1.30")];
+        assert_eq!(places(&sink.put(batch(records)).await.unwrap().rejected), [1, 2]);
         self.has(2, "e WHERE id > 4");
     }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_api::connector::{Origin, SinkTask};
+use ottla_connect_api::sink::Sink;
 
 use super::super::generations::VERSIONS;
 use super::*;
+use crate::testing::batch_with_topic_id;
 
 #[derive(Default)]
 struct Mappings {
@@ -41,22 +42,20 @@ impl Handler for Mappings {
 
 impl Mappings {
     /// Writes a record of each topic, which all have this ID. Returns the generations of the documents.
-    async fn write(&self, task: &mut dyn SinkTask, topics: &[&str], id: &str) -> Result<Vec<i64>, DataError> {
-        let origin = |topic: &&str| Origin { topic: (*topic).into(), topic_id: Some(id.to_owned()), records: 1 };
-        task.origins(topics.iter().map(origin).collect());
+    async fn write(&self, task: &mut dyn Sink, topics: &[&str], id: &str) -> Result<Vec<i64>, SinkError> {
         let mut records = numbers(topics.len() as i64);
         records.iter_mut().zip(topics).for_each(|(record, topic)| record.record.topic = (*topic).to_owned());
-        task.put(records).await?;
+        task.put(batch_with_topic_id(records, Some(id))).await?;
         task.flush().await?;
         Ok(self.versions.lock().drain(..).map(|version| version / VERSIONS).collect())
     }
 }
 
-fn with_tasks(node: Mappings, test: impl AsyncFnOnce(&Mappings, &mut dyn SinkTask, &mut dyn SinkTask)) {
+fn with_tasks(node: Mappings, test: impl AsyncFnOnce(&Mappings, &mut dyn Sink, &mut dyn Sink)) {
     Runtime::new(2).unwrap().block_on(async {
         let (node, listen) = (Arc::new(node), vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))]);
         let server = HttpServer::start("node", listen, Arc::clone(&node)).await.unwrap();
-        let task = || Elasticsearch.sink_task(config(&server.address().to_string(), &[])).unwrap();
+        let task = || open(&Elasticsearch, config(&server.address().to_string(), &[]));
         test(&node, &mut *task(), &mut *task()).await;
         server.stop().await;
     });
@@ -68,7 +67,7 @@ fn generations_survive_eviction_until_there_are_too_many() {
         for (generation, id) in (0..).zip(["x", "y", "z"]) {
             assert_eq!(node.write(task, &["a", "b", "c", "a", "b"], id).await, Ok(vec![generation; 5]));
         }
-        assert!(node.write(task, &["a"], "last").await.unwrap_err().0.contains("use a new index"));
+        assert!(node.write(task, &["a"], "last").await.unwrap_err().cause().0.contains("use a new index"));
     });
 }
 
@@ -95,7 +94,8 @@ fn without_access_to_mappings_a_recreated_topic_fails_the_task() {
         for _ in 0..2 {
             assert_eq!(node.write(task, &["a"], "old").await, Ok(vec![0]));
         }
-        assert!(node.write(task, &["a"], "new").await.unwrap_err().0.contains("status 403"));
-        assert!(task.needs_user());
+        let error = node.write(task, &["a"], "new").await.unwrap_err();
+        assert!(error.cause().0.contains("status 403"));
+        assert!(!error.is_retriable());
     });
 }

@@ -29,7 +29,7 @@ fn oversized_metadata_commits_no_offset() {
         write(&mut *task, numbers(0, 0..1)).await;
         let file = directory.path().join("shop/orders/metadata/v2.metadata.json");
         fs::write_atomically(&file, fs::read_to_string(&file).unwrap() + &" ".repeat(1 << 20)).unwrap();
-        task.put(numbers(0, 1..2)).await.unwrap();
-        assert_eq!(task.rewound(), [(("orders".to_owned(), 0), 1)].into());
+        let rewind = task.put(batch(numbers(0, 1..2))).await.unwrap().rewind;
+        assert_eq!(rewind, [(("orders".to_owned(), 0), 1)].into());
     });
 }

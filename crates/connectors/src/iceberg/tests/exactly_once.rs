@@ -1,9 +1,11 @@
 //! Each record is once in its table, whatever happens to tasks.
 
-use ottla_connect_api::connector::Origin;
+use ottla_connect_api::connector::Offsets;
+use ottla_connect_api::sink::SinkContext;
 
-use super::{commit, metadata, numbers, run, stored, task, write};
+use super::{commit, metadata, numbers, put, run, stored, task, task_with, write};
 use crate::iceberg::format::metadata::MAIN;
+use crate::testing::{batch, batch_with_topic_id};
 
 #[test]
 fn a_task_that_reads_records_again_leaves_out_those_of_the_table() {
@@ -11,7 +13,7 @@ fn a_task_that_reads_records_again_leaves_out_those_of_the_table() {
     run(async {
         let mut first = task(directory.path(), &[]);
         write(&mut *first, numbers(0, 0..3)).await;
-        first.put(numbers(0, 3..5)).await.unwrap();
+        first.put(batch(numbers(0, 3..5))).await.unwrap();
         // The worker is killed before it commits any offset.
         drop(first);
         let mut second = task(directory.path(), &[]);
@@ -29,24 +31,23 @@ fn a_task_that_reads_records_again_leaves_out_those_of_the_table() {
 fn rows_of_a_file_that_cannot_end_are_read_again() {
     let directory = tempfile::tempdir().unwrap();
     run(async {
-        let mut task = task(directory.path(), &[]);
+        let mut context = SinkContext::default();
+        let mut task = task_with(directory.path(), &[], &mut context);
         write(&mut *task, numbers(0, 0..1)).await;
-        task.put(numbers(0, 1..3)).await.unwrap();
+        put(&mut *task, batch(numbers(0, 1..3))).await;
         // A file is where the directory for data was.
         let data = directory.path().join("shop/orders/data");
         let away = directory.path().join("away");
         ottla_env::fs::rename(&data, &away).unwrap();
         ottla_env::fs::write_atomically(&data, "").unwrap();
-        commit(&mut *task).await;
-        assert_eq!(task.rewound(), [(("orders".to_owned(), 0), 1)].into());
-        assert_eq!(task.health().outage(), None);
-        task.put(numbers(0, 1..3)).await.unwrap();
-        commit(&mut *task).await;
-        assert!(!task.rewound().is_empty() && task.health().outage().is_some());
+        assert_eq!(commit(&mut *task).await, [(("orders".to_owned(), 0), 1)].into());
+        assert_eq!(context.health.outage(), None);
+        put(&mut *task, batch(numbers(0, 1..3))).await;
+        assert!(!commit(&mut *task).await.is_empty() && context.health.outage().is_some());
         ottla_env::fs::remove_file(&data).unwrap();
         ottla_env::fs::rename(&away, &data).unwrap();
         write(&mut *task, numbers(0, 1..4)).await;
-        assert_eq!(task.health().outage(), None);
+        assert_eq!(context.health.outage(), None);
     });
     assert_eq!(stored(directory.path()), [0, 1, 2, 3]);
 }
@@ -75,13 +76,12 @@ fn a_task_that_has_lost_its_partition_adds_nothing() {
     run(async {
         let mut old = task(directory.path(), &[]);
         write(&mut *old, numbers(0, 0..2)).await;
-        old.put([numbers(0, 2..4), numbers(1, 0..2)].concat()).await.unwrap();
+        put(&mut *old, batch([numbers(0, 2..4), numbers(1, 0..2)].concat())).await;
         // The group has removed the task, which does not know it yet.
         let mut new = task(directory.path(), &[]);
         write(&mut *new, numbers(0, 2..6)).await;
-        commit(&mut *old).await;
         let at = |partition, offset| (("orders".to_owned(), partition), offset);
-        assert_eq!(old.rewound(), [at(0, 2), at(1, 0)].into());
+        assert_eq!(commit(&mut *old).await, [at(0, 2), at(1, 0)].into());
         assert_eq!(stored(directory.path()), [0, 1, 2, 3, 4, 5]);
         write(&mut *old, numbers(1, 0..2)).await;
     });
@@ -94,11 +94,11 @@ fn partitions_that_stay_are_read_again_when_one_leaves() {
     run(async {
         let mut task = task(directory.path(), &[]);
         write(&mut *task, numbers(0, 0..1)).await;
-        task.put([numbers(0, 1..3), numbers(1, 0..2)].concat()).await.unwrap();
+        put(&mut *task, batch([numbers(0, 1..3), numbers(1, 0..2)].concat())).await;
         task.close(&[("orders".to_owned(), 1)]).await;
         // The worker has not yet gone back.
-        task.put(numbers(0, 3..4)).await.unwrap();
-        assert_eq!(task.rewound(), [(("orders".to_owned(), 0), 1)].into());
+        let rewind = task.put(batch(numbers(0, 3..4))).await.unwrap().rewind;
+        assert_eq!(rewind, [(("orders".to_owned(), 0), 1)].into());
         write(&mut *task, numbers(0, 1..4)).await;
         // What was written before is gone from the directory.
         let data = directory.path().join("shop/orders/data");
@@ -131,19 +131,16 @@ fn records_of_a_recreated_topic_are_new_and_those_of_a_copy_are_not() {
         for (step, id, offsets, timestamp_ms, added) in steps {
             let mut task = task(directory.path(), if step == "routed" { &routed } else { &[] });
             assert!(task.needs_group_offset("orders", 0));
-            task.group_offsets([(("orders".to_owned(), 0), offsets.start)].into()).await.unwrap();
-            let mut records = numbers(0, offsets);
+            let mut records = numbers(0, offsets.clone());
             records.iter_mut().for_each(|record| record.record.timestamp_ms = Some(timestamp_ms));
-            task.origins(vec![Origin {
-                topic: "orders".into(),
-                topic_id: id.map(str::to_owned),
-                records: records.len(),
-            }]);
+            let mut batch = batch_with_topic_id(records, id);
+            batch.group_offsets.insert(("orders".to_owned(), 0), offsets.start);
             let Some(added) = added else {
-                assert!(task.put(records).await.unwrap_err().0.contains("iceberg.control.topic"), "{step}");
+                assert!(task.put(batch).await.unwrap_err().cause().0.contains("iceberg.control.topic"), "{step}");
                 continue;
             };
-            write(&mut *task, records).await;
+            put(&mut *task, batch).await;
+            assert_eq!(commit(&mut *task).await, Offsets::new());
             total += added;
             assert_eq!(stored(directory.path()).len(), total, "{step}");
         }

@@ -4,6 +4,7 @@ use ottla_connect_api::connector::Guard;
 use ottla_connect_api::{DataError, Work};
 
 use super::*;
+use crate::testing::guarded;
 
 #[derive(Debug)]
 struct NoFiles;
@@ -22,9 +23,8 @@ impl Guard for NoFiles {
 fn a_refused_location_is_not_written() {
     Runtime::new(1).unwrap().block_on(async {
         let root = tempfile::tempdir().unwrap();
-        let mut task = task(root.path(), &[]);
-        task.guard(Arc::new(NoFiles));
-        assert!(task.put(numbers(0, 0..1)).await.unwrap_err().0.contains("not allowed"));
+        let mut task = task_with(root.path(), &[], &mut guarded(NoFiles));
+        assert!(task.put(batch(numbers(0, 0..1))).await.unwrap_err().cause().0.contains("not allowed"));
         assert_eq!(fs::read_dir(root.path()).unwrap(), []);
     });
 }

@@ -13,8 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, Plugin as _, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Errant, Offsets, Plugin as _, SinkRecord};
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
+use ottla_connect_api::sink::{Sink, SinkBatch, SinkContext};
 use ottla_env::{fs, task::Runtime, time};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::{Field as Cell, Row};
@@ -24,6 +25,7 @@ use super::IcebergSink;
 use super::format::manifest::locations;
 use super::format::manifest_list::ManifestList;
 use super::format::metadata::{MAIN, Metadata};
+use crate::testing::{batch, open_with};
 
 fn config(properties: &[(&str, &str)]) -> Config {
     let basic = [("name", "lake"), ("iceberg.tables", "shop.orders"), ("iceberg.control.commit.interval-ms", "1")];
@@ -31,7 +33,11 @@ fn config(properties: &[(&str, &str)]) -> Config {
 }
 
 /// A task for the tables of a directory, which it makes.
-fn task(root: &Path, properties: &[(&str, &str)]) -> Box<dyn SinkTask> {
+fn task(root: &Path, properties: &[(&str, &str)]) -> Box<dyn Sink> {
+    task_with(root, properties, &mut SinkContext::default())
+}
+
+fn task_with(root: &Path, properties: &[(&str, &str)], context: &mut SinkContext) -> Box<dyn Sink> {
     let warehouse = root.to_str().unwrap();
     let basic = [
         ("iceberg.catalog.type", "hadoop"),
@@ -40,7 +46,7 @@ fn task(root: &Path, properties: &[(&str, &str)]) -> Box<dyn SinkTask> {
     ];
     let config = config(&[&basic, properties].concat());
     assert_eq!(IcebergSink.check(&config), []);
-    IcebergSink.sink_task(config).unwrap()
+    open_with(&IcebergSink, config, context)
 }
 
 fn text(text: &str) -> Value {
@@ -70,20 +76,27 @@ fn numbers(partition: i32, offsets: std::ops::Range<i64>) -> Vec<SinkRecord> {
     offsets.map(|offset| record(partition, offset, number(offset))).collect()
 }
 
-/// Lets a task commit, as the worker does when it wants to.
-async fn commit(task: &mut dyn SinkTask) {
+/// Lets a task commit, as the worker does when it wants to. Returns the offsets from which it must read again.
+async fn commit(task: &mut dyn Sink) -> Offsets {
     while !task.wants_commit() {
         time::sleep(Duration::from_millis(1)).await;
     }
-    task.committed().await.unwrap();
+    let offsets = task.offsets().unwrap();
+    task.committed(offsets).await.unwrap();
+    task.finish_commit().await.unwrap().rewind
+}
+
+/// Puts a batch into a task, which must not rewind. Returns the rejected records.
+async fn put(task: &mut dyn Sink, batch: SinkBatch) -> Vec<Errant> {
+    let progress = task.put(batch).await.unwrap();
+    assert_eq!(progress.rewind, Offsets::new());
+    progress.rejected
 }
 
 /// Puts records into a task, and commits them.
-async fn write(task: &mut dyn SinkTask, records: Vec<SinkRecord>) -> Vec<Errant> {
-    task.put(records).await.unwrap();
-    let errant = task.errant();
-    commit(task).await;
-    assert_eq!(task.rewound(), Default::default());
+async fn write(task: &mut dyn Sink, records: Vec<SinkRecord>) -> Vec<Errant> {
+    let errant = put(task, batch(records)).await;
+    assert_eq!(commit(task).await, Offsets::new());
     errant
 }
 

@@ -1,14 +1,16 @@
 //! Tasks with a REST catalog.
 
-use ottla_connect_api::connector::{Plugin as _, SinkTask};
+use ottla_connect_api::connector::{Offsets, Plugin as _};
 use ottla_connect_api::data::{Data, Schema, Type, Value};
+use ottla_connect_api::sink::Sink;
 
 use super::server::{CatalogServer, Fault};
-use super::{commit, config, numbers, object, record, rows, run, write};
+use super::{commit, config, numbers, object, put, record, rows, run, write};
 use crate::iceberg::IcebergSink;
 use crate::iceberg::format::metadata::MAIN;
+use crate::testing::{batch, open};
 
-fn task(uri: &str, properties: &[(&str, &str)]) -> Box<dyn SinkTask> {
+fn task(uri: &str, properties: &[(&str, &str)]) -> Box<dyn Sink> {
     let basic = [
         ("iceberg.catalog.type", "rest"),
         ("iceberg.catalog.uri", uri),
@@ -19,7 +21,7 @@ fn task(uri: &str, properties: &[(&str, &str)]) -> Box<dyn SinkTask> {
     ];
     let config = config(&[&basic, properties].concat());
     assert_eq!(IcebergSink.check(&config), []);
-    IcebergSink.sink_task(config).unwrap()
+    open(&IcebergSink, config)
 }
 
 fn stored(server: &CatalogServer) -> Vec<i64> {
@@ -64,15 +66,15 @@ fn a_commit_that_takes_too_long_keeps_its_files_for_the_next_one() {
         let mut task = task(&uri, &limits);
         write(&mut *task, numbers(0, 0..2)).await;
         server.faults.lock().push_back(Fault::Busy);
-        task.put(numbers(0, 2..3)).await.unwrap();
-        commit(&mut *task).await;
+        put(&mut *task, batch(numbers(0, 2..3))).await;
+        assert_eq!(commit(&mut *task).await, Offsets::new());
         assert_eq!((stored(&server).len(), task.offsets().unwrap()[&("orders".to_owned(), 0)]), (2, 2));
         write(&mut *task, numbers(0, 3..4)).await;
         assert_eq!((stored(&server), task.offsets().unwrap()[&("orders".to_owned(), 0)]), (vec![0, 1, 2, 3], 4));
         server.faults.lock().extend([Fault::Busy, Fault::Busy]);
-        task.put(numbers(0, 4..5)).await.unwrap();
+        task.put(batch(numbers(0, 4..5))).await.unwrap();
         commit(&mut *task).await;
-        assert!(task.committed().await.unwrap_err().0.contains("2 consecutive commits failed"));
+        assert!(task.finish_commit().await.unwrap_err().cause().0.contains("2 consecutive commits failed"));
         http.stop().await;
     });
 }
@@ -87,8 +89,8 @@ fn a_revoked_token_and_endless_schema_conflicts_lose_no_record() {
         *server.token.lock() += 1;
         server.faults.lock().extend([Fault::Conflict; 11]);
         let wider = || vec![record(0, 1, object(&[("n", Value::Int64(1)), ("m", Value::Int64(1))]))];
-        task.put(wider()).await.unwrap();
-        assert_eq!(task.rewound(), [(("orders".to_owned(), 0), 1)].into());
+        let rewind = task.put(batch(wider())).await.unwrap().rewind;
+        assert_eq!(rewind, [(("orders".to_owned(), 0), 1)].into());
         write(&mut *task, wider()).await;
         assert_eq!(stored(&server), [0, 1]);
         http.stop().await;
@@ -111,7 +113,7 @@ fn no_record_is_skipped_when_the_catalog_changes_its_prefix() {
         let mut task = task(&uri, &routed);
         write(&mut *task, row(1)).await;
         *server.prefix.lock() = Some("before-a-write");
-        task.put(row(2)).await.unwrap();
+        task.put(batch(row(2))).await.unwrap();
         *server.prefix.lock() = Some("before-a-commit");
         commit(&mut *task).await;
         assert_eq!(stored(&server), [0, 1, 2]);
@@ -124,7 +126,7 @@ fn a_changed_name_mapping_is_used_before_the_next_commit() {
     run(async {
         let (server, _http, uri) = CatalogServer::start(directory.path().to_str().unwrap()).await;
         let mut task = task(&uri, &[]);
-        task.put(numbers(0, 0..1)).await.unwrap();
+        put(&mut *task, batch(numbers(0, 0..1))).await;
         server.tables.lock().get_mut("shop.orders").unwrap()["properties"]["schema.name-mapping.default"] =
             r#"[{"field-id": 1, "names": ["n", "number"]}]"#.into();
         write(&mut *task, vec![record(0, 1, object(&[("number", Value::Int64(1))]))]).await;

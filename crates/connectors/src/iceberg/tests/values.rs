@@ -89,10 +89,10 @@ fn tables_and_columns_that_others_add_are_used_before_the_next_commit() {
             ("iceberg.tables.auto-create-enabled", "false"),
         ];
         let (mut sink, mut other) = (task(directory.path(), &routed), task(directory.path(), &[EVOLVE]));
-        sink.put(row(0, 0, &["n"])).await.unwrap();
+        put(&mut *sink, batch(row(0, 0, &["n"]))).await;
         write(&mut *other, row(1, 0, &["n"])).await;
         // More fields without a column than the task remembers.
-        sink.put(row(0, 1, &["n", "a", "b", "c"])).await.unwrap();
+        put(&mut *sink, batch(row(0, 1, &["n", "a", "b", "c"]))).await;
         write(&mut *other, row(1, 1, &["n", "added"])).await;
         write(&mut *sink, row(0, 2, &["n", "added"])).await;
     });

@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
-use ottla_connect_api::connector::SinkTask as _;
 use ottla_connect_api::data::{Data, Field, Logical, Record, Type};
 use ottla_env::task::Runtime;
 
 use super::super::credentials;
 use super::*;
-use crate::sink_task::TaskAdapter;
+use crate::testing::{batch, places};
 
 /// A file, and a task with the properties that all tests share.
 struct Shop {
@@ -24,11 +23,17 @@ impl Shop {
         self.directory.path().join("shop.db").to_str().unwrap().to_owned()
     }
 
-    fn task(&self, properties: &[(&str, &str)]) -> TaskAdapter<JdbcSinkTask> {
+    fn task(&self, properties: &[(&str, &str)]) -> JdbcSinkTask {
+        self.task_with(properties, &mut SinkContext::default())
+    }
+
+    fn task_with(&self, properties: &[(&str, &str)], context: &mut SinkContext) -> JdbcSinkTask {
         let url = format!("jdbc:sqlite:{}", self.path());
         let all = [("connection.url", url.as_str()), ("retry.backoff.ms", "1")];
         let config = all.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        TaskAdapter::new(Box::new(JdbcSinkTask::new(&Config(config.collect())).unwrap()))
+        let mut task = JdbcSinkTask::new(&Config(config.collect())).unwrap();
+        task.open(context);
+        task
     }
 
     /// The rows of a query, with their values between bars.
@@ -94,8 +99,7 @@ fn upserts_and_deletes_follow_each_other_in_order() {
             record(5, key(3), Data::NULL),
             record(6, key(3), order(3, "back")),
         ];
-        task.put(records).await.unwrap();
-        assert_eq!(task.errant(), []);
+        assert_eq!(task.put(batch(records)).await.unwrap().rejected, []);
         assert_eq!(shop.rows("SELECT * FROM orders ORDER BY id").await, ["1|paid", "3|back"]);
     });
 }
@@ -105,29 +109,26 @@ fn a_table_gets_the_columns_of_later_records() {
     let shop = Shop::new();
     run(async {
         let mut task = shop.task(&UPSERT);
-        task.put(vec![record(0, key(1), order(1, "new"))]).await.unwrap();
+        task.put(batch([record(0, key(1), order(1, "new"))])).await.unwrap();
         let price = (("price"), Logical::Decimal { scale: 2 }.schema().optional(), Value::Bytes(vec![4, 226].into()));
         let paid = (("paid"), Logical::Timestamp.schema().optional(), Value::Int64(1_000));
-        task.put(vec![record(1, key(2), data(vec![price, paid]))]).await.unwrap();
-        assert_eq!(task.errant(), []);
+        assert_eq!(task.put(batch([record(1, key(2), data(vec![price, paid]))])).await.unwrap().rejected, []);
         assert_eq!(shop.rows("SELECT id, state, price, paid FROM orders").await, ["1|new||", "2||12.5|1000"]);
         let required = data(vec![("weight", Schema::new(Type::Int32), Value::Int32(1))]);
-        task.put(vec![record(2, key(3), required)]).await.unwrap();
-        assert!(task.errant()[0].cause.to_string().contains("not optional and has no default"));
+        let errant = task.put(batch([record(2, key(3), required)])).await.unwrap().rejected;
+        assert!(errant[0].cause.to_string().contains("not optional and has no default"));
     });
 }
 
 #[test]
 fn a_record_that_the_database_refuses_leaves_the_others() {
     let shop = Shop::new();
-    let records =
-        || (1..=5).map(|id| record(id, Data::NULL, order(id, if id == 3 { "bad" } else { "good" }))).collect();
+    let records = || (1..=5).map(|id| record(id, Data::NULL, order(id, if id == 3 { "bad" } else { "good" })));
     run(async {
         let mut database = Database::connect(&shop.task(&[]).settings.access.url, &credentials()).await.unwrap();
         database.execute("CREATE TABLE orders (id INT, state TEXT CHECK (state <> 'bad'))").await.unwrap();
         let mut task = shop.task(&[]);
-        task.put(records()).await.unwrap();
-        let errant = task.errant();
+        let errant = task.put(batch(records())).await.unwrap().rejected;
         assert_eq!((errant.len(), errant[0].place), (1, 2));
         assert!(errant[0].cause.to_string().contains("CHECK constraint failed"), "{errant:?}");
         assert!(
@@ -135,8 +136,7 @@ fn a_record_that_the_database_refuses_leaves_the_others() {
             "the task fails, and puts all again when it is restarted"
         );
         let mut task = shop.task(&[("errors.tolerance", "all")]);
-        task.put(records()).await.unwrap();
-        assert_eq!(task.errant(), errant);
+        assert_eq!(task.put(batch(records())).await.unwrap().rejected, errant);
         assert_eq!(shop.rows("SELECT id FROM orders").await, ["1", "2", "4", "5"]);
     });
 }
@@ -156,8 +156,7 @@ fn records_that_have_no_columns_name_the_cause() {
     run(async {
         for (properties, key, value, cause) in cases {
             let mut task = shop.task(properties);
-            task.put(vec![record(0, key, value)]).await.unwrap();
-            let errant = task.errant();
+            let errant = task.put(batch([record(0, key, value)])).await.unwrap().rejected;
             assert!(errant[0].cause.to_string().contains(cause), "{cause}: {errant:?}");
         }
     });
@@ -170,11 +169,11 @@ fn a_name_with_a_database_before_the_schema_is_no_other_table() {
         let own = |format| [("auto.create", "true"), ("table.name.format", format)];
         for name in ["copy.main.${topic}", "copy.shop.main.${topic}"] {
             let mut task = shop.task(&own(name));
-            let error = task.put(vec![record(0, Data::NULL, order(1, "new"))]).await.unwrap_err();
-            assert!(error.0.contains("is not a table in this database"), "{name}");
+            let error = task.put(batch([record(0, Data::NULL, order(1, "new"))])).await.unwrap_err();
+            assert!(error.cause().0.contains("is not a table in this database"), "{name}");
         }
         assert!(shop.rows("SELECT name FROM sqlite_schema").await.is_empty());
-        shop.task(&own("main.${topic}")).put(vec![record(0, Data::NULL, order(1, "new"))]).await.unwrap();
+        shop.task(&own("main.${topic}")).put(batch([record(0, Data::NULL, order(1, "new"))])).await.unwrap();
         assert_eq!(shop.rows("SELECT * FROM orders").await, ["1|new"]);
     });
 }
@@ -188,8 +187,7 @@ fn keys_come_from_coordinates_values_and_headers() {
             let mut task = shop.task(&[&own, properties].concat());
             let mut record = record(7, Data::NULL, order(1, "new"));
             record.record.headers.push(("shop".to_owned(), key(5)));
-            task.put(vec![record]).await.unwrap();
-            assert_eq!(task.errant(), []);
+            assert_eq!(task.put(batch([record])).await.unwrap().rejected, []);
             shop.rows(&format!("SELECT * FROM {table}")).await
         };
         assert_eq!(in_table("a", &[("pk.mode", "kafka")]).await, ["orders|0|7|1|new"]);
@@ -208,7 +206,7 @@ fn a_database_that_is_out_of_reach_fails_the_task_after_the_retries() {
         let missing = format!("jdbc:sqlite:{}/no/shop.db", Path::new(&shop.path()).parent().unwrap().display());
         let own = [("connection.url", missing.as_str()), ("connection.attempts", "1"), ("max.retries", "2")];
         let mut task = shop.task(&own);
-        let error = task.put(vec![record(0, Data::NULL, order(1, "new"))]).await.unwrap_err();
+        let error = task.put(batch([record(0, Data::NULL, order(1, "new"))])).await.unwrap_err();
         assert!(error.to_string().contains("unable to open"), "{error}");
         assert_eq!(task.retries, 0);
     });
@@ -232,20 +230,22 @@ fn a_record_waits_for_its_parent_row_and_violations_name_a_remedy() {
             while shop.rows("SELECT state FROM orders").await.is_empty() {}
             execute("INSERT INTO states VALUES ('paid')").await;
         };
-        let put = patient.put(vec![record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))]);
+        let put = patient.put(batch([record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))]));
         tokio::join!(put, time::timeout(Duration::from_secs(60), parent)).0.unwrap();
         assert_eq!(shop.rows("SELECT state FROM orders ORDER BY id").await, ["new", "paid"]);
         for (state, remedy) in [("lost", "drop the foreign key"), ("new", "drop unique indexes")] {
             let mut task = task("2").await;
-            task.put(vec![record(2, key(3), order(3, state))]).await.unwrap();
-            assert!(task.errant()[0].cause.0.contains(remedy), "{state}");
+            let errant = task.put(batch([record(2, key(3), order(3, state))])).await.unwrap().rejected;
+            assert!(errant[0].cause.0.contains(remedy), "{state}");
         }
     });
 }
 
 /// A task for a table whose foreign key allows only the state `new`.
-async fn child_task(shop: &Shop, properties: &[(&str, &str)]) -> TaskAdapter<JdbcSinkTask> {
-    let mut task = shop.task(properties);
+async fn child_task(shop: &Shop, properties: &[(&str, &str)], max_poll_interval: Duration) -> JdbcSinkTask {
+    let mut context = SinkContext::default();
+    context.max_poll_interval = max_poll_interval;
+    let mut task = shop.task_with(properties, &mut context);
     for sql in [
         "CREATE TABLE states (name TEXT PRIMARY KEY)",
         "CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT REFERENCES states)",
@@ -261,14 +261,14 @@ async fn child_task(shop: &Shop, properties: &[(&str, &str)]) -> TaskAdapter<Jdb
 fn a_failed_batch_of_inserts_can_be_repeated_after_its_parent_row_arrives() {
     let shop = Shop::new();
     run(async {
-        let mut task = child_task(&shop, &[("retry.backoff.ms", "30")]).await;
-        let batch = || vec![record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))];
-        task.put(batch()).await.unwrap();
+        let mut task = child_task(&shop, &[("retry.backoff.ms", "30")], Duration::MAX).await;
+        let records = || vec![record(0, key(1), order(1, "new")), record(1, key(2), order(2, "paid"))];
+        let errant = task.put(batch(records())).await.unwrap().rejected;
         assert!(task.put_at.elapsed() >= Duration::from_millis(300), "the batch is retried ten times");
-        assert_eq!(task.errant()[0].place, 1);
+        assert_eq!(errant[0].place, 1);
         assert_eq!(shop.rows("SELECT state FROM orders").await, [""; 0]);
         task.connected().await.unwrap().execute("INSERT INTO states VALUES ('paid')").await.unwrap();
-        task.put(batch()).await.unwrap();
+        task.put(batch(records())).await.unwrap();
         assert_eq!(shop.rows("SELECT state FROM orders ORDER BY id").await, ["new", "paid"]);
     });
 }
@@ -287,12 +287,11 @@ fn assert_orphans_are_rejected(mode: &[(&str, &str)], max_poll_interval: Duratio
     let shop = Shop::new();
     run(async {
         let properties = [("errors.tolerance", "all"), ("max.retries", "1000000"), ("batch.size", "2")];
-        let mut task = child_task(&shop, &[mode, &properties].concat()).await;
-        task.max_poll_interval(max_poll_interval);
+        let mut task = child_task(&shop, &[mode, &properties].concat(), max_poll_interval).await;
         let records = ["new", "lost", "lost", "new"].into_iter().zip(0..);
-        let put = task.put(records.map(|(state, id)| record(id, key(id), order(id, state))).collect());
-        time::timeout(Duration::from_secs(60), put).await.unwrap().unwrap();
-        assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), [1, 2]);
+        let put = task.put(batch(records.map(|(state, id)| record(id, key(id), order(id, state)))));
+        let errant = time::timeout(Duration::from_secs(60), put).await.unwrap().unwrap().rejected;
+        assert_eq!(places(&errant), [1, 2]);
         assert_eq!(shop.rows("SELECT state FROM orders").await, ["new", "new"]);
     });
 }
@@ -304,13 +303,15 @@ fn an_error_about_the_table_rejects_no_record() {
         let tolerant = ("errors.tolerance", "all");
         let records = || vec![record(0, key(1), order(1, "new"))];
         let mut task = shop.task(&[tolerant]);
-        assert!(task.put(records()).await.unwrap_err().0.contains("auto.create is false"));
-        assert!(!task.needs_user());
+        let error = task.put(batch(records())).await.unwrap_err();
+        assert!(error.cause().0.contains("auto.create is false"));
+        assert!(error.is_retriable());
         task.connected().await.unwrap().execute("CREATE TABLE orders (id INT, state TEXT)").await.unwrap();
-        let error = shop.task(&[&UPSERT[..], &[tolerant]].concat()).put(records()).await.unwrap_err();
-        assert!(error.0.contains("no unique index"), "{error}");
-        task.put(records()).await.unwrap();
+        let error = shop.task(&[&UPSERT[..], &[tolerant]].concat()).put(batch(records())).await.unwrap_err();
+        assert!(error.cause().0.contains("no unique index"), "{error}");
+        task.put(batch(records())).await.unwrap();
         task.connected().await.unwrap().execute("DROP TABLE orders").await.unwrap();
-        assert!(task.put(records()).await.is_err() && task.needs_user(), "a restart would repeat the first insert");
+        let error = task.put(batch(records())).await.unwrap_err();
+        assert!(!error.is_retriable(), "a restart would repeat the first insert");
     });
 }

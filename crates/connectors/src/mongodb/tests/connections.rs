@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpSocket};
 
 use super::*;
 use crate::login::NamedOnly;
+use crate::testing::guarded;
 
 const INSERTS: (&str, &str) =
     ("writemodel.strategy", "com.mongodb.kafka.connect.sink.writemodel.strategy.InsertOneDefaultStrategy");
@@ -37,13 +38,13 @@ fn tasks_discover_members_and_outlive_the_only_configured_host() {
         reader.poll().await.unwrap();
         let uri = format!("{uri}&readPreference=secondary");
         let mut writer = sink(&servers, &[("connection.uri", &uri), INSERTS, BY_VALUE, ("max.batch.size", "10")]);
-        let (written, records) = tokio::join!(writer.put(orders(0..1_000)), async {
+        let (written, records) = tokio::join!(writer.put(batch(orders(0..1_000))), async {
             let (mut records, _) = polled(&mut *reader, 10).await;
             servers.kill_member(place);
             records.extend(polled(&mut *reader, 1_000 - records.len()).await.0);
             records
         });
-        assert_eq!((written, writer.errant()), (Ok(()), Vec::new()));
+        assert_eq!(written.unwrap().rejected, []);
         assert_eq!(keys(&records), ids(0..1_000));
         reader.stop().await;
 
@@ -53,10 +54,9 @@ fn tasks_discover_members_and_outlive_the_only_configured_host() {
         let mut others = hosts.filter(|host| Some(*host) != hello.get("me")).filter_map(Bson::as_str);
         let secondary = others.find(|host| *host != primary).unwrap();
         let uri = format!("mongodb://{secondary}/?tls=true&replicaSet=rs&serverSelectionTimeoutMS=0");
-        let mut writer = sink(&servers, &[("connection.uri", &uri)]);
-        writer.guard(Arc::new(NamedOnly));
-        let refused = writer.put(orders(0..1)).await.unwrap_err();
-        assert!(refused.0.contains("is not allowed"), "{refused}");
+        let mut writer = sink_with(&servers, &[("connection.uri", &uri)], &mut guarded(NamedOnly));
+        let refused = writer.put(batch(orders(0..1))).await.unwrap_err();
+        assert!(refused.cause().0.contains("is not allowed"), "{refused}");
     });
 }
 
@@ -77,11 +77,10 @@ fn certificates_are_verified_as_the_connection_string_says() {
         ] {
             let uri = format!("mongodb://{host}:{}/?tls=true&replicaSet=rs&{option}", server.port(0));
             let own = [("connection.uri", &*uri), ("connection.ssl.truststore", store), ("server.api.version", "1")];
-            let mut task = sink(&server, &own);
-            task.guard(Arc::new(NamedOnly));
-            match (task.put(orders(0..1)).await, cause) {
-                (Ok(()), None) => {}
-                (Err(error), Some(cause)) if error.0.contains(cause) => {}
+            let mut task = sink_with(&server, &own, &mut guarded(NamedOnly));
+            match (task.put(batch(orders(0..1))).await, cause) {
+                (Ok(_), None) => {}
+                (Err(error), Some(cause)) if error.cause().0.contains(cause) => {}
                 (outcome, _) => panic!("{uri}: {outcome:?}"),
             }
         }
@@ -106,7 +105,7 @@ fn retried_and_large_writes_are_applied_once() {
                 &format!("{{configureFailPoint: 'failCommand', mode: {{times: 2}}, {data}}}"),
             )
             .await;
-            assert_eq!((task.put(orders(id..id + 1)).await, task.errant()), (Ok(()), Vec::new()), "{fault}");
+            assert_eq!(task.put(batch(orders(id..id + 1))).await.expect(fault).rejected, [], "{fault}");
         }
         let mut task = sink(&server, &[BY_VALUE]);
         let of_size = |id: i32, size: usize| {
@@ -118,14 +117,14 @@ fn retried_and_large_writes_are_applied_once() {
         let nested = |depth| record(0, "", &format!("{{_id: 9, a: {}1{}}}", "[".repeat(depth), "]".repeat(depth)));
         let mut records = vec![of_size(3, 9 << 20), of_size(4, 16 << 20), of_size(5, (16 << 20) + 1)];
         records.extend((192..200).map(nested));
-        task.put(records).await.unwrap();
-        assert_eq!(task.errant().iter().map(|errant| errant.place).collect::<Vec<_>>(), (2..11).collect::<Vec<_>>());
+        let rejected = task.put(batch(records)).await.unwrap().rejected;
+        assert_eq!(places(&rejected), (2..11).collect::<Vec<_>>());
         assert_eq!(run(&mut client, "{count: 'orders'}").await.get("n").and_then(Bson::as_i64), Some(5));
     });
 }
 
 /// A listener for a proxy, and a sink that connects to it.
-fn proxied_sink(server: &MongoDb, options: &str) -> (TcpListener, Box<dyn SinkTask>) {
+fn proxied_sink(server: &MongoDb, options: &str) -> (TcpListener, Box<dyn Sink>) {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let uri = format!("mongodb://localhost:{}/?tls=true&{options}", socket.local_addr().unwrap().port());
@@ -159,10 +158,10 @@ fn a_sink_follows_a_proxy_to_the_new_primary() {
         let port = Cell::new(primary(&mut client).await);
         let (listener, mut writer) = proxied_sink(&servers, "w=2");
         let work = Box::pin(async {
-            writer.put(orders(0..1)).await.unwrap();
+            writer.put(batch(orders(0..1))).await.unwrap();
             command(&mut client, "admin", "{replSetStepDown: 120}").await;
             port.set(servers.port(usize::from(port.get() == servers.port(0))));
-            writer.put(orders(1..2)).await.unwrap();
+            writer.put(batch(orders(1..2))).await.unwrap();
         });
         with_proxy(&listener, &port, work).await;
         assert_eq!((documents(&mut client, "orders").await.len(), primary(&mut client).await), (2, port.get()));
@@ -177,8 +176,9 @@ fn a_member_behind_a_tunnel_is_not_reached_at_its_advertised_address() {
         let mut client = client(&server);
         client.limits().await.unwrap();
         let (listener, mut writer) = proxied_sink(&server, "replicaSet=rs&serverSelectionTimeoutMS=5000");
-        with_proxy(&listener, &Cell::new(server.port(0)), async { writer.put(orders(0..1)).await.unwrap() }).await;
-        writer.put(orders(1..2)).await.unwrap_err();
+        let work = async { drop(writer.put(batch(orders(0..1))).await.unwrap()) };
+        with_proxy(&listener, &Cell::new(server.port(0)), work).await;
+        writer.put(batch(orders(1..2))).await.unwrap_err();
         assert_eq!(documents(&mut client, "orders").await.len(), 1);
     });
 }
@@ -236,12 +236,11 @@ fn srv_and_txt_records_name_the_hosts_and_the_options() {
         let mut reader = source(&server, &[uri], None);
         let partition = format!("{:?}", reader.poll().await.unwrap()[0].source_partition);
         assert!(partition.contains("\"mongodb+srv://cluster.db.test/shop.orders\""), "{partition}");
-        sink(&server, &[uri, BY_VALUE]).put(orders(0..3)).await.unwrap();
+        sink(&server, &[uri, BY_VALUE]).put(batch(orders(0..3))).await.unwrap();
         assert_eq!(keys(&polled(&mut *reader, 3).await.0), ids(0..3));
         reader.stop().await;
-        let mut writer = sink(&server, &[uri]);
-        writer.guard(Arc::new(NamedOnly));
-        let refused = writer.put(orders(0..1)).await.unwrap_err();
-        assert!(refused.0.contains("is not allowed") && !refused.0.contains('²'), "{refused}");
+        let mut writer = sink_with(&server, &[uri], &mut guarded(NamedOnly));
+        let refused = writer.put(batch(orders(0..1))).await.unwrap_err();
+        assert!(refused.cause().0.contains("is not allowed") && !refused.cause().0.contains('²'), "{refused}");
     });
 }

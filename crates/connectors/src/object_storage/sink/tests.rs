@@ -5,10 +5,10 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{Errant, Offsets, Plugin as _, SinkRecord, SinkTask as _};
+use ottla_connect_api::connector::{Errant, Offsets, Plugin as _, SinkRecord};
 use ottla_connect_api::data::{Data, Field, Logical, Record, Schema, Type, Value};
+use ottla_connect_api::sink::{Sink as _, SinkContext, SinkError};
 use ottla_env::fs;
 use ottla_env::polling::eventually;
 use ottla_env::task::Runtime;
@@ -18,7 +18,7 @@ use parquet::record::RowAccessor as _;
 
 use super::super::ObjectSink;
 use super::{ObjectTask, Settings};
-use crate::sink_task::TaskAdapter;
+use crate::testing::batch;
 
 fn config(properties: &[(&str, &str)]) -> Config {
     let basic = [
@@ -30,12 +30,18 @@ fn config(properties: &[(&str, &str)]) -> Config {
     Config(basic.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
 }
 
-pub(in super::super) fn task(root: &Path, properties: &[(&str, &str)]) -> TaskAdapter<ObjectTask> {
+pub(in super::super) fn task(root: &Path, properties: &[(&str, &str)]) -> ObjectTask {
+    task_with(root, properties, &mut SinkContext::default())
+}
+
+fn task_with(root: &Path, properties: &[(&str, &str)], context: &mut SinkContext) -> ObjectTask {
     let config = config(properties);
     assert_eq!(ObjectSink::S3.check(&config), []);
     let mut settings = Settings::new(ObjectSink::S3, &config).unwrap();
     settings.store = ObjectStoreConfig::Directory(root.to_owned());
-    TaskAdapter::new(Box::new(ObjectTask::new(settings).unwrap()))
+    let mut task = ObjectTask::new(settings).unwrap();
+    task.open(context);
+    task
 }
 
 pub(in super::super) fn record(partition: i32, offset: i64, value: Data) -> SinkRecord {
@@ -84,10 +90,10 @@ fn put(
     root: &Path,
     properties: &[(&str, &str)],
     records: Vec<SinkRecord>,
-) -> (Result<Vec<Errant>, DataError>, Offsets) {
+) -> (Result<Vec<Errant>, SinkError>, Offsets) {
     Runtime::new(2).unwrap().block_on(async {
         let mut task = task(root, properties);
-        let outcome = task.put(records).await.map(|()| task.errant());
+        let outcome = task.put(batch(records)).await.map(|progress| progress.rejected);
         (outcome, task.offsets().unwrap())
     })
 }
@@ -98,7 +104,7 @@ fn offsets_are_committed_for_finished_files_only() {
     let root = directory.path();
     Runtime::new(2).unwrap().block_on(async {
         let mut task = task(root, &[]);
-        task.put(numbers(5..8)).await.unwrap();
+        task.put(batch(numbers(5..8))).await.unwrap();
         task.flush().await.unwrap();
         let id = ("t".to_owned(), 0);
         assert_eq!(task.offsets(), Some([(id.clone(), 7)].into()));
@@ -108,7 +114,7 @@ fn offsets_are_committed_for_finished_files_only() {
         // Another task reads from the committed offset.
         task.close(std::slice::from_ref(&id)).await;
         assert_eq!(task.offsets(), Some(Offsets::new()));
-        task.put(numbers(7..9)).await.unwrap();
+        task.put(batch(numbers(7..9))).await.unwrap();
         assert_eq!(task.offsets(), Some([(id, 9)].into()));
         assert_eq!(files(root)["topics/t/partition=0/t+0+0000000007.json"], b"{\"n\":7}\n{\"n\":8}\n");
     });
@@ -119,19 +125,20 @@ fn records_are_read_again_after_the_store_has_failed() {
     let directory = tempfile::tempdir().unwrap();
     let root = directory.path();
     Runtime::new(2).unwrap().block_on(async {
-        let mut task = task(root, &[]);
+        let mut context = SinkContext::default();
+        let mut task = task_with(root, &[], &mut context);
         fs::write_atomically(root.join("topics"), "a file in the place of the directory").unwrap();
         let other = record(1, 9, number(9));
-        task.put([numbers(0..5), vec![other]].concat()).await.unwrap();
+        let rewind = task.put(batch([numbers(0..5), vec![other]].concat())).await.unwrap().rewind;
         let id = ("t".to_owned(), 0);
-        assert_eq!((task.rewound(), task.rewound()), ([(id.clone(), 0)].into(), Offsets::new()));
+        assert_eq!((rewind, task.flush().await.unwrap().rewind), ([(id.clone(), 0)].into(), Offsets::new()));
         let other = ("t".to_owned(), 1);
         assert_eq!(task.offsets(), Some([(other.clone(), 9)].into()), "its file goes on");
-        assert!(task.health().outage().is_some());
+        assert!(context.health.outage().is_some());
         fs::remove_file(root.join("topics")).unwrap();
-        task.put(numbers(0..2)).await.unwrap();
-        assert_eq!(task.health().outage(), None);
-        assert_eq!((task.rewound(), task.offsets()), (Offsets::new(), Some([(id, 2), (other, 9)].into())));
+        let rewind = task.put(batch(numbers(0..2))).await.unwrap().rewind;
+        assert_eq!(context.health.outage(), None);
+        assert_eq!((rewind, task.offsets()), (Offsets::new(), Some([(id, 2), (other, 9)].into())));
         assert_eq!(names(root), ["topics/t/partition=0/t+0+0000000000.json"]);
     });
 }
@@ -144,13 +151,13 @@ fn scheduled_ends_wait_for_a_commit() {
         let schedule = [("flush.size", "10"), ("rotate.schedule.interval.ms", "1"), ("timezone", "UTC")];
         let mut task = task(root, &schedule);
         assert!(!task.wants_commit(), "there is no file");
-        task.put(numbers(5..6)).await.unwrap();
+        task.put(batch(numbers(5..6))).await.unwrap();
         eventually("the rotation is due", async || task.wants_commit()).await;
-        task.put(numbers(6..7)).await.unwrap();
+        task.put(batch(numbers(6..7))).await.unwrap();
         let id = ("t".to_owned(), 0);
         assert_eq!((names(root), task.offsets()), (vec![], Some([(id.clone(), 5)].into())));
         assert!(task.wants_commit());
-        task.committed().await.unwrap();
+        task.finish_commit().await.unwrap();
         assert_eq!((names(root).len(), task.offsets()), (1, Some([(id, 7)].into())));
         assert!(!task.wants_commit());
     });
@@ -359,8 +366,8 @@ fn sinks_with_different_file_boundaries_detect_each_other() {
     let directory = tempfile::tempdir().unwrap();
     Runtime::new(2).unwrap().block_on(async {
         let [mut first, mut replay, mut second] = [(); 3].map(|()| task(directory.path(), &[]));
-        let write = async |task: &mut TaskAdapter<ObjectTask>, offsets| {
-            task.put(numbers(offsets)).await.unwrap();
+        let write = async |task: &mut ObjectTask, offsets| {
+            task.put(batch(numbers(offsets))).await.unwrap();
             task.partitions[&("t".to_owned(), 0)].overlaps.found.as_ref()?.filename().map(str::to_owned)
         };
         assert_eq!(write(&mut first, 0..20).await, None);
@@ -376,7 +383,7 @@ fn interleaved_files_of_many_directories_are_complete_and_do_not_overlap() {
     Runtime::new(2).unwrap().block_on(async {
         let by_field = [("partitioner.class", "FieldPartitioner"), ("partition.field.name", "n"), ("flush.size", "10")];
         let mut task = task(directory.path(), &by_field);
-        task.put((0..20).map(|offset| record(0, offset, number(offset % 5))).collect()).await.unwrap();
+        task.put(batch((0..20).map(|offset| record(0, offset, number(offset % 5))))).await.unwrap();
         assert!(task.partitions.values().all(|partition| partition.overlaps.found.is_none()));
     });
     let expected = (0..10).map(|file| format!("{{\"n\":{}}}\n", file / 2).repeat(2).into_bytes());
@@ -388,11 +395,11 @@ fn overlap_checks_continue_after_a_truncated_listing() {
     let directory = tempfile::tempdir().unwrap();
     Runtime::new(2).unwrap().block_on(async {
         let [mut first, mut second] = [(); 2].map(|()| task(directory.path(), &[]));
-        first.put(numbers(0..40)).await.unwrap();
+        first.put(batch(numbers(0..40))).await.unwrap();
         assert_eq!(files(directory.path()).len(), 20);
         // More files follow the first one than a listing holds.
         for (offsets, overlaps) in [(0..2, false), (2..30, false), (31..39, true)] {
-            second.put(numbers(offsets)).await.unwrap();
+            second.put(batch(numbers(offsets))).await.unwrap();
             assert_eq!(second.partitions[&("t".to_owned(), 0)].overlaps.found.is_some(), overlaps);
         }
     });

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{
-    OffsetReader, Plugin as _, SinkTask as _, SourceKey, SourceRecord, SourceTask as _, offset_tombstone,
+    OffsetReader, Plugin as _, SourceKey, SourceRecord, SourceTask as _, offset_tombstone,
 };
+use ottla_connect_api::sink::Sink as _;
 use ottla_connect_api::{DataError, Work};
 use ottla_env::task::Runtime;
 use ottla_env::time;
@@ -18,6 +19,7 @@ use super::super::ObjectSource;
 use super::super::sink::tests::{record, row, row_schema, task};
 use super::progress::{MAX_TOMBSTONES, PAGE_FILES};
 use super::{MAX_FILES, ObjectSourceTask, Settings, Skipped};
+use crate::testing::batch;
 
 /// The offsets that a worker has stored.
 #[derive(Debug, Default)]
@@ -85,7 +87,7 @@ fn files_are_read_back_into_their_partitions() {
             let mut sink = task(root, &[&[("flush.size", "3")], format].concat());
             let written: Vec<_> =
                 (0..6).map(|offset| row(0, offset)).chain((0..3).map(|offset| row(1, offset))).collect();
-            sink.put(written.clone()).await.unwrap();
+            sink.put(batch(written.clone())).await.unwrap();
 
             let read_all = read(&mut source(root, format, Arc::default()), written.len()).await;
             let places: Vec<_> = read_all.iter().map(|record| record.record.partition).collect();
@@ -101,7 +103,7 @@ fn files_are_read_back_into_their_partitions() {
             // Another task goes on after the last record whose offset is stored.
             let mut next = source(root, format, Stored::of(&read_all[..4]));
             assert_eq!(read(&mut next, 5).await, read_all[4..]);
-            sink.put((6..9).map(|offset| row(0, offset)).collect()).await.unwrap();
+            sink.put(batch((6..9).map(|offset| row(0, offset)))).await.unwrap();
             assert_eq!(read(&mut next, 3).await.len(), 3, "new files are found");
         });
     }
@@ -218,10 +220,10 @@ fn a_file_can_exceed_the_size_limit_of_a_record() {
         let directory = tempfile::tempdir().unwrap();
         Runtime::new(2).unwrap().block_on(async {
             let mut sink = task(directory.path(), &[format, ("flush.size", "20")]);
-            sink.put((0..20).map(|offset| record(0, offset, text(1_000))).collect()).await.unwrap();
+            sink.put(batch((0..20).map(|offset| record(0, offset, text(1_000))))).await.unwrap();
             let mut source = source(directory.path(), &[format], Arc::default());
             assert!(read(&mut source, 20).await.iter().all(|read| read.record.value.value == text(1_000).value));
-            sink.put((20..40).map(|offset| record(0, offset, text(20_000))).collect()).await.unwrap();
+            sink.put(batch((20..40).map(|offset| record(0, offset, text(20_000))))).await.unwrap();
             let error = loop {
                 match source.poll().await {
                     Ok(records) => assert_eq!(records, []),

@@ -7,10 +7,10 @@ use std::time::Duration;
 use ottla_connect::runtime::Plugins;
 use ottla_connect_api::config::{Config, ConfigKey};
 use ottla_connect_api::connector::{
-    Connector, Direction, NumberedTasks, OffsetReader, Plugin, SinkRecord, SinkTask, SourceKey, SourceRecord,
-    SourceTask,
+    Connector, Direction, NumberedTasks, OffsetReader, Plugin, SinkRecord, SourceKey, SourceRecord, SourceTask,
 };
 use ottla_connect_api::data::{Data, Record, Value};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::{sim, time};
 use serde_json::json;
@@ -72,8 +72,8 @@ impl Plugin for Class {
         Ok(Box::new(Source { connection: Connection::new(self.database, &config), offsets, next }))
     }
 
-    fn sink_task(&self, config: Config) -> Result<Box<dyn SinkTask>, DataError> {
-        Ok(Box::new(Sink {
+    fn sink(&self, config: Config) -> Result<Box<dyn Sink>, DataError> {
+        Ok(Box::new(UpsertSink {
             connection: Connection::new(self.database, &config),
             writes: self.writes,
             buffer: Vec::new(),
@@ -148,7 +148,7 @@ impl SourceTask for Source {
 }
 
 #[derive(Debug)]
-struct Sink {
+struct UpsertSink {
     connection: Connection,
     writes: Writes,
     buffer: Vec<SinkRecord>,
@@ -156,7 +156,7 @@ struct Sink {
     last_writes: BTreeMap<i32, u64>,
 }
 
-impl Sink {
+impl UpsertSink {
     /// No other task may write to a partition between two writes of its owner.
     fn check_ownership(&mut self, partition: i32) {
         let Connection { database, instance } = &self.connection;
@@ -170,10 +170,10 @@ impl Sink {
     }
 }
 
-impl SinkTask for Sink {
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
-        self.buffer.extend(records);
-        if self.buffer.len() >= self.writes.batch { self.flush() } else { Box::pin(async { Ok(()) }) }
+impl Sink for UpsertSink {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
+        self.buffer.extend(batch.records);
+        if self.buffer.len() >= self.writes.batch { self.flush() } else { Box::pin(async { Ok(Progress::default()) }) }
     }
 
     fn close<'a>(&'a mut self, partitions: &'a [(String, i32)]) -> Work<'a, ()> {
@@ -181,17 +181,19 @@ impl SinkTask for Sink {
         Box::pin(async {})
     }
 
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         Box::pin(async {
             time::sleep(self.writes.latency).await;
             let mut targets = self.connection.database.targets.lock();
             let table = targets.entry(self.connection.instance.connector.clone()).or_default();
             for SinkRecord { record, partition, .. } in std::mem::take(&mut self.buffer) {
                 self.check_ownership(partition);
-                let Value::String(change) = record.value.value else { return Err(DataError::new("not a string")) };
+                let Value::String(change) = record.value.value else {
+                    return Err(DataError::new("not a string").into());
+                };
                 upsert(table, partition as usize, change.parse().expect("a number"));
             }
-            Ok(())
+            Ok(Progress::default())
         })
     }
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ottla_connect_api::config::{Config, ConfigKey};
-use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Offsets, Plugin, SinkRecord, SinkTask};
+use ottla_connect_api::connector::{Connector, Direction, NumberedTasks, Offsets, Plugin, SinkRecord};
+use ottla_connect_api::sink::{Progress, Sink, SinkBatch, SinkResult};
 use ottla_connect_api::{DataError, Work};
 use ottla_env::time;
 use parking_lot::Mutex;
@@ -47,7 +48,7 @@ impl Plugin for Class {
         Ok(Box::new(NumberedTasks::new(config, "task")))
     }
 
-    fn sink_task(&self, _: Config) -> Result<Box<dyn SinkTask>, DataError> {
+    fn sink(&self, _: Config) -> Result<Box<dyn Sink>, DataError> {
         self.0.lock().tasks += 1;
         Ok(Box::new(Task { target: self.0, buffer: Vec::new(), files: BTreeMap::new() }))
     }
@@ -75,7 +76,7 @@ impl Task {
     }
 }
 
-impl SinkTask for Task {
+impl Sink for Task {
     fn offsets(&self) -> Option<Offsets> {
         self.target.lock().file_records?;
         Some(self.files.iter().map(|(partition, (offset, _))| (("rows".to_owned(), *partition), *offset)).collect())
@@ -85,7 +86,7 @@ impl SinkTask for Task {
         self.complete_file().is_some()
     }
 
-    fn committed(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn finish_commit(&mut self) -> Work<'_, SinkResult> {
         let (partition, size) = self.complete_file().unwrap();
         let (offset, records) = self.files.get_mut(&partition).unwrap();
         *offset += size as i64;
@@ -98,19 +99,19 @@ impl SinkTask for Task {
         Box::pin(async {})
     }
 
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Result<(), DataError>> {
+    fn put(&mut self, batch: SinkBatch) -> Work<'_, SinkResult> {
         if self.target.lock().file_records.is_some() {
-            for record in records {
+            for record in batch.records {
                 self.files.entry(record.partition).or_insert((record.offset, Vec::new())).1.push(record);
             }
-            return Box::pin(async { Ok(()) });
+            return Box::pin(async { Ok(Progress::default()) });
         }
-        self.buffer.extend(records);
-        if self.target.lock().is_buffered { Box::pin(async { Ok(()) }) } else { self.flush() }
+        self.buffer.extend(batch.records);
+        if self.target.lock().is_buffered { Box::pin(async { Ok(Progress::default()) }) } else { self.flush() }
     }
 
     /// A transaction: a canceled write has no effect.
-    fn flush(&mut self) -> Work<'_, Result<(), DataError>> {
+    fn flush(&mut self) -> Work<'_, SinkResult> {
         Box::pin(async {
             let records = std::mem::take(&mut self.buffer);
             let (per_record, writes) = {
@@ -124,7 +125,7 @@ impl SinkTask for Task {
                 target.has_overlap |= target.writes[partition as usize] != writes[partition as usize];
                 target.repeated += usize::from(!target.rows.insert((partition, offset)));
             }
-            Ok(())
+            Ok(Progress::default())
         })
     }
 }
