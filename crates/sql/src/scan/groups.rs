@@ -350,7 +350,7 @@ impl Groups {
         if self.returned == self.keys.count() {
             return Ok(None);
         }
-        let mut row = self.keys.get(self.returned).to_vec();
+        let mut row = self.keys.get(self.returned);
         for (aggregate, state) in self.aggregates.iter_mut().zip(self.states.get(self.returned)) {
             row.push(aggregate.result(self.returned, state).map_err(|error| error.0)?);
         }

@@ -1,4 +1,6 @@
-//! [`KeySet`]: numbers distinct rows of equal width, in order of appearance.
+//! [`KeySet`]: numbers distinct rows, in order of appearance.
+//!
+//! With many keys, cache misses dominate the time of a lookup. The table and the keys are therefore kept small.
 
 use std::hash::BuildHasher;
 
@@ -6,35 +8,100 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::blocks::Blocks;
 use super::memory::{Memory, weight};
+use super::packed_key::PackedKey;
 use crate::value::Value;
+
+/// The size of a key's slot in the table, with the unused slots and those of the old table during a resize.
+const SLOT_BYTES: usize = 32;
+
+enum Key {
+    Packed(PackedKey),
+    Values(Box<[Value]>),
+}
 
 #[derive(Default)]
 pub(super) struct KeySet {
-    keys: Blocks<Value>,
+    keys: Blocks<Key>,
     /// The hash and number of each key.
-    table: HashTable<(u64, usize)>,
+    table: HashTable<(u32, u32)>,
     hasher: DefaultHashBuilder,
+    /// What the keys have added to the memory of the query.
+    pub(super) bytes: usize,
+}
+
+/// The table chooses a slot by the low bits of a hash, and compares its high bits first.
+fn table_hash(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl KeySet {
     /// Returns the number of a key, and whether it is new.
     pub(super) fn insert(&mut self, key: &[Value], memory: &mut Memory, what: &str) -> Result<(usize, bool), String> {
-        let hash = self.hasher.hash_one(key);
-        if let Some((_, number)) = self.table.find(hash, |(other, number)| *other == hash && self.get(*number) == key) {
-            return Ok((*number, false));
+        let packed = PackedKey::new(key);
+        let hash = match &packed {
+            Some(packed) => self.hasher.hash_one(packed),
+            None => self.hasher.hash_one(key),
+        } as u32;
+        let is_equal = |number: u32| match self.key(number as usize) {
+            Key::Packed(other) => packed.as_ref() == Some(other),
+            Key::Values(other) => **other == *key,
+        };
+        if let Some((_, number)) = self.table.find(table_hash(hash), |(other, at)| *other == hash && is_equal(*at)) {
+            return Ok((*number as usize, false));
         }
-        memory.grow(weight(key), what)?;
-        let number = self.table.len();
-        self.keys.push(key.iter().cloned());
-        self.table.insert_unique(hash, (hash, number), |(hash, _)| *hash);
-        Ok((number, true))
+        let number = u32::try_from(self.table.len()).map_err(|_| format!("The query has too many {what}"))?;
+        let bytes = if packed.is_some() { size_of::<Key>() + SLOT_BYTES } else { weight(key) };
+        memory.grow(bytes, what)?;
+        self.bytes += bytes;
+        self.keys.push([packed.map_or_else(|| Key::Values(key.into()), Key::Packed)].into_iter());
+        self.table.insert_unique(table_hash(hash), (hash, number), |(hash, _)| table_hash(*hash));
+        Ok((number as usize, true))
     }
 
-    pub(super) fn get(&self, number: usize) -> &[Value] {
-        self.keys.get(number)
+    fn key(&self, number: usize) -> &Key {
+        &self.keys.get(number)[0]
+    }
+
+    pub(super) fn get(&self, number: usize) -> Vec<Value> {
+        match self.key(number) {
+            Key::Packed(packed) => packed.values(),
+            Key::Values(values) => values.to_vec(),
+        }
     }
 
     pub(super) fn count(&self) -> usize {
         self.table.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn keys_have_one_number_exactly_if_their_values_are_equal() {
+        let mut values = vec![Value::Null, Value::Boolean(false), Value::Boolean(true), Value::Bytes("a".into())];
+        values.extend([0.0, -0.0, f64::NAN].map(Value::Double));
+        values.extend(["1.0", "1.00"].map(|text| Value::Decimal(text.parse().unwrap())));
+        for number in [0, 1, -1] {
+            values.extend([Value::Integer(number), Value::Time(number), Value::Date(number)]);
+            values.extend([Value::Bigint(number.into()), Value::Timestamp(number.into())]);
+        }
+        values.extend(["\0", "\u{1}", "\u{6}\0", "é"].map(Value::string));
+        values.extend((0..=32).chain([256, 257]).map(|length| Value::string("a".repeat(length))));
+
+        let (mut set, mut expected) = (KeySet::default(), BTreeMap::new());
+        let mut memory = Memory::new(usize::MAX, Box::new(|_, _| Ok(())));
+        for first in values.iter().chain(&values) {
+            for second in &values {
+                let (key, count) = (vec![first.clone(), second.clone()], expected.len());
+                let number = *expected.entry(key.clone()).or_insert(count);
+                assert_eq!(set.insert(&key, &mut memory, "groups"), Ok((number, number == count)), "{key:?}");
+                assert_eq!(set.get(number), key);
+            }
+        }
+        assert_eq!((set.count(), size_of::<Key>()), (expected.len(), 32));
     }
 }

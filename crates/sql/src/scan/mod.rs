@@ -15,6 +15,7 @@ mod groups;
 mod key_set;
 mod memory;
 mod output;
+mod packed_key;
 mod placement;
 mod reader;
 mod retention;

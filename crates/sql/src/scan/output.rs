@@ -102,8 +102,7 @@ impl Output {
             memory.shrink(self.candidates.drain(self.left..).map(|row| weight(&row)).sum());
             // The cutoff rejects the duplicates of the dropped rows.
             if let Some(seen) = &mut self.distinct {
-                let old = std::mem::take(seen);
-                memory.shrink((0..old.count()).map(|number| weight(old.get(number))).sum());
+                memory.shrink(std::mem::take(seen).bytes);
                 for row in &self.candidates {
                     seen.insert(row, memory, "distinct rows")?;
                 }
