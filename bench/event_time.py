@@ -29,12 +29,12 @@ QUERIES = {
 class Server(SqlServer):
     """A SQL server with its own service, and one query."""
 
-    def __init__(self, binary: str, node: SqlNode, name: str, query: str, stack: ExitStack) -> None:
+    def __init__(self, binary: str, node: SqlNode, name: str, query: str, state_mib: int, stack: ExitStack) -> None:
         properties = {
             "ksql.service.id": name,
             "ksql.streams.state.dir": node.directory / name,
             "ksql.streams.auto.offset.reset": "earliest",
-            "ottla.sql.state.memory.max.bytes": 64 << 20,
+            "ottla.sql.state.memory.max.bytes": state_mib << 20,
         }
         super().__init__(node.directory / name, binary, node, properties)
         stack.enter_context(self)
@@ -72,25 +72,26 @@ def produce(node: SqlNode, times_ms: range) -> None:
         subprocess.run(["kcat", "-P", "-K|", "-b", node.address, "-t", topic], input=lines, text=True, check=True)
 
 
-def history(binary: str, records: int) -> None:
+def history(binary: str, records: int, state_mib: int) -> None:
     print("| query | records | CPU s | peak MiB |\n|---|---|---|---|")
     for name, query in QUERIES.items():
         for count in [records // 10, records]:
             with ExitStack() as stack:
                 node, times_ms = start_node(binary, stack), range(0, count * 30_000, 30_000)
                 produce(node, times_ms)
-                server = Server(binary, node, "history", query, stack)
+                server = Server(binary, node, "history", query, state_mib, stack)
                 server.await_watermark(times_ms[-500])
                 print(f"| {name} | {count:,} | {server.cpu_seconds():.1f} | {peak_mib(server.pid):.0f} |", flush=True)
 
 
-def live(binary: str, baseline: str, rate: int, seconds: int) -> None:
+def live(binary: str, baseline: str, rate: int, seconds: int, state_mib: int) -> None:
     """Both servers read the same topics at the same time. The rate must be one that they keep up with."""
     print("| query | CPU s of the baseline | CPU s | ratio |\n|---|---|---|---|")
     for name, query in QUERIES.items():
         with ExitStack() as stack:
             node = start_node(binary, stack)
-            servers = [Server(baseline, node, "baseline", query, stack), Server(binary, node, "current", query, stack)]
+            binaries = {"baseline": baseline, "current": binary}
+            servers = [Server(path, node, role, query, state_mib, stack) for role, path in binaries.items()]
             for second in range(seconds):
                 produce(node, range(second * rate * 50, (second + 1) * rate * 50, 50))
                 time.sleep(1)
@@ -104,11 +105,12 @@ def main() -> None:
     parser.add_argument("binary")
     parser.add_argument("--baseline", help="measure live input beside this binary, instead of history")
     parser.add_argument("--records", type=int, default=1_000_000)
+    parser.add_argument("--state-mib", type=int, default=64, help="ottla.sql.state.memory.max.bytes, in MiB")
     options = parser.parse_args()
     if options.baseline:
-        live(options.binary, options.baseline, options.records // 30, 30)
+        live(options.binary, options.baseline, options.records // 30, 30, options.state_mib)
     else:
-        history(options.binary, options.records)
+        history(options.binary, options.records, options.state_mib)
 
 
 if __name__ == "__main__":
