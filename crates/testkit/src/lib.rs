@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   process   a broker (Ottla or Apache Kafka) as a child process: start, wait until it listens, kill -9, SIGTERM, restart
+//!   fixture   what a test calls to start a node or a cluster of such processes, and to connect clients to it
 //!   history   events that clients saw: values sent, acknowledged and read
 //!   checker/  one invariant per file: history -> violations
 //!   crash     the crash suite: kills a broker under load repeatedly, and checks the history
@@ -18,6 +19,7 @@ pub mod alerts;
 pub mod checker;
 pub mod clients;
 pub mod crash;
+pub mod fixture;
 pub mod guests;
 pub mod history;
 pub mod process;

@@ -19,6 +19,8 @@ use parking_lot::Mutex;
 use rustix::process::Pid;
 use tempfile::TempDir;
 
+use crate::fixture::Clients;
+
 /// Maximum time until a broker listens: a JVM on a busy machine is slow.
 const START_PATIENCE: Duration = Duration::from_secs(90);
 /// Maximum time until a broker ends after SIGTERM.
@@ -65,7 +67,8 @@ pub enum Program {
 /// A broker, running or not.
 #[derive(Debug)]
 pub struct Server {
-    program: Program,
+    pub(crate) program: Program,
+    pub(crate) clients: Clients,
     directory: TempDir,
     port: u16,
     controller_port: u16,
@@ -95,6 +98,7 @@ impl Server {
         let data = extra.iter().find(|(key, _)| *key == "log.dirs").map_or(own, |(_, dirs)| PathBuf::from(dirs));
         Ok(Self {
             program,
+            clients: Clients { bootstrap: format!("127.0.0.1:{port}") },
             directory,
             port,
             controller_port,
