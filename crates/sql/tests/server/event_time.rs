@@ -1,7 +1,7 @@
 //! Watermarks, late records, and the changelogs of windows.
 
 use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
-use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition, state_topic};
+use ottla_client::{ProducerRecord, TopicPartition, state_topic};
 use ottla_env::time;
 use serde_json::{Value as Json, json};
 
@@ -13,7 +13,7 @@ const DAILY: &str = "WINDOW TUMBLING (SIZE 1 DAY, GRACE PERIOD 0 SECONDS) GROUP 
 
 /// Writes a row for each partition and timestamp.
 async fn write(cluster: &Cluster, rows: &[(i32, i64)]) {
-    let producer = Producer::connect(ProducerConfig { client: cluster.client(), ..Default::default() }).await.unwrap();
+    let producer = cluster.producer(&[]).await;
     for (partition, timestamp_ms) in rows {
         let record =
             ProducerRecord::new("s", br#"{"g":1}"#).with_partition(*partition).with_timestamp_ms(*timestamp_ms);

@@ -153,7 +153,7 @@ fn a_row_whose_field_names_make_gigabytes_is_an_error() {
 fn schemas_of_the_registry_that_grow_when_they_are_read_are_refused() {
     with_runtime(async || {
         let node = Node::start().await;
-        let url = node.registry().await;
+        let url = node.server.registry().await;
         let (registry, sql) = (Rest::new(&url), node.cluster.sql(&[("ksql.schema.registry.url", &url)]).await);
         let register = async |topic: &str, language: &str, schema: String| {
             let body = json!({ "schemaType": language, "schema": schema }).to_string();

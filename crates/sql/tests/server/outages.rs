@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use ottla_client::TopicPartition;
 use ottla_client::admin::NewTopic;
 use ottla_http::{Handler, HttpServer, Incoming, Reply, Request, StatusCode};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Server;
 use serde_json::json;
 use tokio::sync::watch;
 
 use crate::server::event_time::explain;
-use crate::server::support::{Cluster, Node, Sql, binary, eventually, with_node, with_runtime};
+use crate::server::support::{Cluster, Node, Sql, eventually, with_node, with_runtime};
 
 const COUNT: &str = "CREATE TABLE t WITH (VALUE_FORMAT='JSON') AS SELECT v, COUNT(*) AS n FROM s GROUP BY v;";
 
@@ -177,21 +177,8 @@ fn a_restart_loop_is_an_error_until_it_ends_and_repeats_no_record() {
 
 /// Starts a second broker, which has the only replica of partition 1 of a new topic.
 async fn add_broker(first: &Node, name: &str) -> Server {
-    let (admin, voters) = (first.cluster.admin().await, format!("1@{}", first.server.controller_address()));
-    let properties = [
-        ("node.id", "2"),
-        ("process.roles", "broker"),
-        ("listeners", "PLAINTEXT://127.0.0.1:{port}"),
-        ("controller.quorum.voters", &voters),
-    ];
-    let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
-    let second = Server::new(Program::Ottla(binary().unwrap()), &properties).await.unwrap();
-    let mut second = second.with_environment(&[("CLUSTER_ID", &cluster_id)]);
-    second.start().await.unwrap();
-    second.ready().await;
-    let assignments = [(0, vec![1]), (1, vec![2])].into();
-    let topic = NewTopic { name: name.to_owned(), assignments, ..NewTopic::default() };
-    admin.create_topics(&[topic], false).await.unwrap().remove(name).unwrap().unwrap();
+    let second = first.server.add_broker(2, &[]).await;
+    first.cluster.assign(name, &[&[1], &[2]]).await;
     second
 }
 
@@ -293,7 +280,7 @@ fn check_too_few_replicas(properties: &[(&str, &str)]) {
         let mut second = Box::pin(add_broker(&first, "unused")).await;
         let (assignments, configs) = ([(0, vec![1, 2])].into(), [("min.insync.replicas".into(), "2".into())].into());
         let topic = NewTopic { name: "counts".to_owned(), assignments, configs, ..NewTopic::default() };
-        first.cluster.admin().await.create_topics(&[topic], false).await.unwrap().remove("counts").unwrap().unwrap();
+        first.cluster.create_topic(topic).await;
         // All other topics are created on the first node.
         second.stop().await.unwrap();
         let sql = first.cluster.sql(&[properties, &[("ksql.streams.auto.offset.reset", "earliest")]].concat()).await;

@@ -41,7 +41,7 @@ fn rows_go_from_a_statement_to_a_table() {
 fn a_topic_without_a_stream_is_looked_up_by_key() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
         node.cluster.create("orders", 3).await;
         let records = ["new", "paid"].map(|state| ("4711", format!("{{\"state\":\"{state}\"}}")));
         node.cluster.produce("orders", &records).await;

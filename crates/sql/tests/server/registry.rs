@@ -16,7 +16,7 @@ const URL: &str = "ksql.schema.registry.url";
 
 /// Registers a schema under a chosen id.
 async fn import(node: &Node, subject: &str, id: i32, schema_type: &str, schema: &Json) {
-    let registry = Rest::new(&node.registry().await);
+    let registry = Rest::new(&node.server.registry().await);
     let version = json!({ "id": id, "version": 1, "schemaType": schema_type, "schema": schema.to_string() });
     for (method, path, body) in [
         (Method::PUT, format!("/mode/{subject}"), json!({ "mode": "IMPORT" })),
@@ -32,7 +32,7 @@ async fn import(node: &Node, subject: &str, id: i32, schema_type: &str, schema: 
 fn a_foreign_key_join_finds_keys_with_another_schema_id() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[(URL, &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[(URL, &node.server.registry().await)]).await;
         for (table, id, column) in [("sales", 11, "shop BIGINT"), ("shops", 12, "town STRING")] {
             import(&node, &format!("{table}-key"), id, "AVRO", &json!("long")).await;
             sql.execute(&format!(
@@ -60,7 +60,7 @@ fn a_foreign_key_join_finds_keys_with_another_schema_id() {
 fn a_json_property_that_is_not_required_is_omitted() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[(URL, &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[(URL, &node.server.registry().await)]).await;
         sql.execute("CREATE STREAM s (a BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1); INSERT INTO s VALUES (7);").await;
         for (id, required) in [(1, json!([])), (2, json!(["A"]))] {
             let properties = json!({ "A": { "type": "integer" }, "NOTE": { "type": "string" } });
@@ -88,7 +88,7 @@ fn a_json_property_that_is_not_required_is_omitted() {
 fn a_silent_registry_delays_only_statements_that_need_it() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[(URL, &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[(URL, &node.server.registry().await)]).await;
         import(&node, "a-key", 1, "AVRO", &json!("long")).await;
         sql.execute(
             "CREATE STREAM a (v INT) WITH (KAFKA_TOPIC='a', FORMAT='AVRO', KEY_SCHEMA_ID=1, PARTITIONS=1);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{FutureExt as _, select};
-use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use ottla_client::ProducerRecord;
 use ottla_env::time::{self, Instant};
 use ottla_http::Method;
 use ottla_schemas::{Import, SchemaType};
@@ -34,7 +34,7 @@ const PARTITIONS: i32 = 4;
 
 /// Registers the schemas of a topic, with their ids if the case has some.
 async fn register(node: &Node, topic: &Json) {
-    let registry = Rest::new(&node.registry().await);
+    let registry = Rest::new(&node.server.registry().await);
     let put = async |path: String, body: serde_json::Value, method: Method| {
         let (status, answer) = registry.send(method, &path, &body.to_string(), "application/json").await;
         assert_eq!(status, 200, "{path}: {answer}");
@@ -85,7 +85,7 @@ pub(crate) async fn run(case: &Case, timeout: Duration) -> Result<(), String> {
     for topic in &case.topics {
         register(&node, topic).await;
     }
-    let sql = cluster.sql(&[("ksql.schema.registry.url", &node.registry().await)]).await;
+    let sql = cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
     let outcome = Run { case, sql: &sql, node: &node, timeout }.all().await;
     sql.server.stop().await;
     outcome
@@ -195,7 +195,7 @@ impl Run<'_> {
 
     /// Copies the schemas of the node's schema registry.
     async fn schemas(&self) -> Arc<Registry> {
-        let (copy, registry) = (Arc::new(Registry::default()), Rest::new(&self.node.registry().await));
+        let (copy, registry) = (Arc::new(Registry::default()), Rest::new(&self.node.server.registry().await));
         for subject in registry.get("/subjects").await.as_array().unwrap() {
             let subject = subject.as_str().unwrap();
             let found = registry.get(&format!("/subjects/{subject}/versions/latest")).await;
@@ -270,8 +270,7 @@ impl Run<'_> {
         }
         let registry = self.schemas().await;
         let catalog = self.catalog(&registry)?;
-        let config = ProducerConfig { client: self.node.cluster.client(), ..ProducerConfig::default() };
-        let producer = Producer::connect(config).await.unwrap();
+        let producer = self.node.cluster.producer(&[]).await;
         for record in inputs {
             let source = catalog.sources().find(|source| source.topic.name == record.topic);
             let source = source.ok_or_else(|| format!("no stream or table has the topic {}", record.topic))?;

@@ -5,7 +5,7 @@ use ottla_client::admin::NewTopic;
 use ottla_env::net::TcpStream;
 use serde_json::json;
 
-use crate::server::scans::{check, producer, response, topic};
+use crate::server::scans::{check, response, topic};
 use crate::server::support::{Node, with_node, with_runtime};
 
 /// Repeats a pattern, with `#` replaced by the numbers from 0.
@@ -17,7 +17,7 @@ fn list(pattern: &str, count: usize) -> String {
 fn many_partitions_keys_and_expressions() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
         node.cluster.create("many", 70).await;
         let (keys, padding) = (Vec::from_iter((0..1_500).map(|key| key.to_string())), "x".repeat(1_000));
         let records = keys.iter().map(|key| (key.as_str(), format!(r#"{{"n":{key},"p":"{padding}"}}"#)));
@@ -103,7 +103,7 @@ fn an_error_after_the_held_rows_aborts_the_response() {
 #[test]
 fn a_table_scan_that_outlasts_the_tombstones_warns() {
     with_node(async |cluster| {
-        let (sql, producer) = (cluster.sql(&[]).await, producer(&cluster, &[("transactional.id", "gaps")]).await);
+        let (sql, producer) = (cluster.sql(&[]).await, cluster.producer(&[("transactional.id", "gaps")]).await);
         producer.init_transactions().await.unwrap();
         for (name, retention) in [("brief", "0"), ("lasting", "3600000")] {
             let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", retention)];

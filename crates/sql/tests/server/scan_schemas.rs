@@ -4,13 +4,13 @@ use ottla_client::ProducerRecord;
 use ottla_http::Method;
 use serde_json::{Value as Json, json};
 
-use crate::server::scans::{check, producer, response};
+use crate::server::scans::{check, response};
 use crate::server::support::{Node, Rest, eventually, with_runtime};
 
 /// Creates a topic with one record for each version of its schema. The keys are `old` and `new`.
 async fn topic(node: &Node, name: &str, schema_type: &str, versions: [(&str, &[u8]); 2]) {
     node.cluster.create(name, 1).await;
-    let (registry, producer) = (Rest::new(&node.registry().await), producer(&node.cluster, &[]).await);
+    let (registry, producer) = (Rest::new(&node.server.registry().await), node.cluster.producer(&[]).await);
     registry.send(Method::PUT, "/config", r#"{"compatibility":"NONE"}"#, "application/json").await;
     for (key, (schema, data)) in [b"old", b"new"].into_iter().zip(versions) {
         let body = json!({ "schemaType": schema_type, "schema": schema }).to_string();
@@ -27,7 +27,7 @@ async fn topic(node: &Node, name: &str, schema_type: &str, versions: [(&str, &[u
 fn old_records_get_the_latest_defaults_and_removed_fields_are_reported() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
         let old = r#"{"type":"record","name":"R","fields":[{"name":"was","type":"int"},{"name":"gone","type":"int"},
             {"name":"ts","type":{"type":"long","logicalType":"timestamp-millis"}},
             {"name":"parts","type":{"type":"array","items":{"type":"record","name":"P","fields":[
@@ -104,7 +104,7 @@ fn old_records_get_the_latest_defaults_and_removed_fields_are_reported() {
 fn each_query_reports_the_data_that_its_converters_drop() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
         let tags = json!({ "type": "object", "additionalProperties": { "type": "integer" } });
         let schema = json!({ "type": "object", "properties": { "tags": tags } }).to_string();
         topic(&node, "t", "JSON", [(schema.as_str(), br#"{"tags":{"a":1}}"#.as_slice()); 2]).await;

@@ -1,6 +1,6 @@
 //! Pull queries that read the records of a topic.
 
-use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use ottla_client::{ProducerRecord, TopicPartition};
 use serde_json::{Value as Json, json};
 
 use crate::server::support::{Cluster, PATIENCE, Sql, eventually, with_node};
@@ -13,16 +13,10 @@ const SALES: [&str; 5] = [
     "{broken",
 ];
 
-pub(super) async fn producer(cluster: &Cluster, properties: &[(&str, &str)]) -> Producer {
-    let mut config = ProducerConfig { client: cluster.client(), ..ProducerConfig::default() };
-    properties.iter().for_each(|(name, value)| config.set(name, value).unwrap());
-    Producer::connect(config).await.unwrap()
-}
-
 /// Creates a topic with one partition.
 pub(super) async fn topic(cluster: &Cluster, name: &str, values: &[impl AsRef<str>]) {
     cluster.create(name, 1).await;
-    let producer = producer(cluster, &[("compression.type", "zstd")]).await;
+    let producer = cluster.producer(&[("compression.type", "zstd")]).await;
     for value in values {
         drop(producer.send(ProducerRecord::new(name, value.as_ref().as_bytes())).await.unwrap());
     }
@@ -161,7 +155,7 @@ fn the_sample_includes_the_range_that_a_query_selects() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         cluster.create("t", 1).await;
-        let producer = producer(&cluster, &[]).await;
+        let producer = cluster.producer(&[]).await;
         let (usual, other) = (r#"{"a":1,"price":0.5}"#, r#"{"a":1.5,"b":7,"price":3}"#);
         let start_ms = ottla_env::time::wall_clock_ms() - 10 * 3_600_000;
         for (hour, value) in (0..).zip([usual, usual, usual, other, usual, usual, usual]) {
@@ -226,7 +220,7 @@ fn workers_change_no_row_warning_or_error() {
              CREATE STREAM s (k STRING KEY, n INT, s STRING) WITH (KAFKA_TOPIC='large', VALUE_FORMAT='JSON');",
         )
         .await;
-        let producer = producer(&cluster, &[("compression.type", "zstd")]).await;
+        let producer = cluster.producer(&[("compression.type", "zstd")]).await;
         for n in 0..24_000 {
             let (key, text) = (format!("k{}", n % 997), "x".repeat(if n % 2_000 == 7 { 900_000 } else { n % 9 }));
             let value = if n % 1_001 == 0 { "{broken".to_owned() } else { format!(r#"{{"n":{n},"s":"{text}"}}"#) };
@@ -302,7 +296,7 @@ fn conditions_limit_what_is_read_and_tables_have_their_latest_rows() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         sql.execute("CREATE TABLE t (k STRING PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='updates', VALUE_FORMAT='JSON', PARTITIONS=2);").await;
-        let producer = producer(&cluster, &[]).await;
+        let producer = cluster.producer(&[]).await;
         for (partition, key, n, time) in
             [(0, "a", 0, 10), (0, "b", 2, 50), (0, "b", 3, 20), (0, "a", 4, 60), (1, "c", 5, 5)]
         {
@@ -344,7 +338,7 @@ fn only_committed_records_are_read() {
     with_node(async |cluster| {
         let sql = cluster.sql(&[]).await;
         topic(&cluster, "notes", &["first"]).await;
-        let producer = producer(&cluster, &[("transactional.id", "notes")]).await;
+        let producer = cluster.producer(&[("transactional.id", "notes")]).await;
         producer.init_transactions().await.unwrap();
         for value in ["aborted", "committed", "open"] {
             producer.begin_transaction().unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
-use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition, state_topic};
+use ottla_client::{ProducerRecord, TopicPartition, state_topic};
 use ottla_env::time;
 use ottla_protocol::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use serde_json::{Value as Json, json};
@@ -19,7 +19,7 @@ const MINUTE: i64 = 60_000;
 
 /// Writes a row for each partition, value and timestamp. The value is also the key.
 async fn write_at(cluster: &Cluster, topic: &str, rows: &[(i32, i32, i64)]) {
-    let producer = Producer::connect(ProducerConfig { client: cluster.client(), ..Default::default() }).await.unwrap();
+    let producer = cluster.producer(&[]).await;
     for (partition, v, timestamp_ms) in rows {
         let (key, value) = (v.to_string(), json!({ "v": v }).to_string());
         let record = ProducerRecord::new(topic, value.as_bytes()).with_key(key.as_bytes());

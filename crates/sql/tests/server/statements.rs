@@ -53,7 +53,7 @@ fn a_query_pauses_goes_on_and_ends() {
 fn a_new_topic_may_have_other_columns_than_the_deleted_one() {
     with_runtime(async || {
         let node = Node::start().await;
-        let registry = node.registry().await;
+        let registry = node.server.registry().await;
         let properties = [("ksql.schema.registry.url", registry.as_str())];
         let (sql, other) = (node.cluster.sql(&properties).await, node.cluster.sql(&properties).await);
         let subjects = async || {

@@ -1,49 +1,17 @@
 //! A node with quick streams groups, and servers in this process.
 
-use std::path::PathBuf;
+use std::ops::Deref;
 use std::time::Duration;
 
-use ottla_client::admin::NewTopic;
-use ottla_client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, ConsumerRecord, Producer, ProducerConfig, ProducerRecord,
-    TopicPartition,
-};
-use ottla_env::polling::Polling;
+use ottla_client::{ConsumerRecord, TopicPartition};
 pub(crate) use ottla_env::polling::{TEST_TIMEOUT as PATIENCE, eventually};
-use ottla_env::task::Runtime;
-use ottla_env::{fs, time};
+use ottla_env::time;
 use ottla_http::{Call, HttpClient, Method, Request};
 use ottla_sql::server::{SqlConfig, SqlServer, start};
+use ottla_testkit::fixture::{Clients, QUICK_STREAMS_GROUPS};
+pub(crate) use ottla_testkit::fixture::{binary, with_runtime};
 use ottla_testkit::process::{Program, Server};
 use serde_json::{Value as Json, json};
-
-const PROPERTIES: [(&str, &str); 10] = [
-    ("ottla.schema.registry.listener", "127.0.0.1:0"),
-    ("group.streams.initial.rebalance.delay.ms", "0"),
-    ("group.streams.assignment.interval.ms", "0"),
-    ("group.streams.min.heartbeat.interval.ms", "50"),
-    ("group.streams.heartbeat.interval.ms", "50"),
-    ("group.streams.min.session.timeout.ms", "1000"),
-    ("group.streams.session.timeout.ms", "15000"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100"),
-    ("offsets.topic.num.partitions", "1"),
-    ("transaction.state.log.num.partitions", "1"),
-];
-
-/// The `ottla` binary: that of the variable `OTTLA_BIN`, or that of the same build.
-pub(crate) fn binary() -> Option<PathBuf> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
-    std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
-}
-
-/// Runs a scenario that starts nodes, if there is a binary.
-pub(crate) fn with_runtime<F: Future<Output = ()>>(scenario: impl FnOnce() -> F) {
-    if binary().is_none() {
-        println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-        return;
-    }
-    Runtime::new(2).unwrap().block_on(scenario());
-}
 
 /// Runs a scenario with a cluster of one node.
 pub(crate) fn with_node<F: Future<Output = ()>>(scenario: impl FnOnce(Cluster) -> F) {
@@ -65,63 +33,34 @@ impl Node {
     }
 
     pub(crate) async fn start_with(extra: &[(&str, &str)]) -> Self {
-        let properties = [&PROPERTIES[..], extra].concat();
-        let mut server = Server::new(Program::Ottla(binary().unwrap()), &properties).await.unwrap();
-        server.start().await.unwrap();
-        server.ready().await;
-        let cluster = Cluster { bootstrap: server.address().to_string() };
+        let properties = [&[("ottla.schema.registry.listener", "127.0.0.1:0")], QUICK_STREAMS_GROUPS, extra].concat();
+        let server = Server::running(Program::Ottla(binary().unwrap()), &properties).await;
+        let cluster = Cluster(server.clients().clone());
         Self { server, cluster }
-    }
-
-    /// The address of the schema registry.
-    pub(crate) async fn registry(&self) -> String {
-        let url = async || {
-            let log = self.server.log();
-            let (_, rest) = log.rsplit_once("schema registry http://")?;
-            Some(format!("http://{}", rest.split([',', ' ', '\n']).next()?))
-        };
-        Polling::DEFAULT.find("the registry listens", url).await
     }
 }
 
-/// The way to a cluster.
+/// Connects clients and SQL servers to a cluster.
 #[derive(Clone)]
-pub(crate) struct Cluster {
-    pub(crate) bootstrap: String,
+pub(crate) struct Cluster(Clients);
+
+impl Deref for Cluster {
+    type Target = Clients;
+
+    fn deref(&self) -> &Clients {
+        &self.0
+    }
 }
 
 impl Cluster {
-    pub(crate) fn client(&self) -> ClientConfig {
-        let mut config = ClientConfig::default();
-        config.set("bootstrap.servers", &self.bootstrap).unwrap();
-        config
-    }
-
-    pub(crate) async fn admin(&self) -> Admin {
-        Admin::connect(&self.client()).await.unwrap()
-    }
-
-    pub(crate) async fn create(&self, topic: &str, partitions: i32) {
-        let new = NewTopic { name: topic.to_owned(), partitions: Some(partitions), ..NewTopic::default() };
-        self.admin().await.create_topics(&[new], false).await.unwrap().remove(topic).unwrap().unwrap();
-    }
-
     /// Writes records with a key.
     pub(crate) async fn produce(&self, topic: &str, records: &[(&str, String)]) {
-        let config = ProducerConfig { client: self.client(), ..ProducerConfig::default() };
-        let producer = Producer::connect(config).await.unwrap();
-        for (key, value) in records {
-            let record = ProducerRecord::new(topic, value.as_bytes()).with_key(key.as_bytes());
-            drop(producer.send(record).await.unwrap());
-        }
-        producer.close(PATIENCE).await.unwrap();
+        self.0.produce(topic, Vec::from_iter(records.iter().map(|(key, value)| (*key, value.as_str())))).await;
     }
 
     /// The first records of a topic.
     pub(crate) async fn records(&self, topic: &str, count: usize) -> Vec<ConsumerRecord> {
-        let mut config = ConsumerConfig { client: self.client(), ..ConsumerConfig::default() };
-        config.set("auto.offset.reset", "earliest").unwrap();
-        let mut consumer = Consumer::connect(config).await.unwrap();
+        let mut consumer = self.reader(&[]).await;
         let partitions = self.admin().await.cluster().topic(topic, false, PATIENCE).await.unwrap().partitions.len();
         consumer.assign((0..partitions).map(|partition| TopicPartition::new(topic, i32::try_from(partition).unwrap())));
         let mut records = Vec::new();

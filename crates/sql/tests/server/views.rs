@@ -10,7 +10,7 @@ use ottla_env::polling::Polling;
 use serde_json::{Value as Json, json};
 
 use crate::server::event_time::explain;
-use crate::server::scans::{check, producer, response};
+use crate::server::scans::{check, response};
 use crate::server::support::{Cluster, Node, PATIENCE, Sql, eventually, with_node, with_runtime};
 
 const SOURCES: &str = "
@@ -97,7 +97,7 @@ fn a_view_is_restored_followed_and_dropped() {
 fn a_view_reads_added_partitions_of_an_undeclared_topic_and_stops_at_another_type() {
     with_runtime(async || {
         let node = Node::start().await;
-        let (cluster, registry) = (&node.cluster, node.registry().await);
+        let (cluster, registry) = (&node.cluster, node.server.registry().await);
         let sql = cluster.sql(&[("ksql.schema.registry.url", &registry)]).await;
         let keys = Vec::from_iter((0..20).map(|key| key.to_string()));
         let records = Vec::from_iter(keys.iter().map(|key| (key.as_str(), format!(r#"{{"n":{key}}}"#))));
@@ -213,7 +213,7 @@ fn warnings_about_invalid_rows_survive_a_restart_and_end_with_these_rows() {
 fn a_view_keeps_large_rows_and_nulls_in_protobuf() {
     with_runtime(async || {
         let node = Node::start().await;
-        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.registry().await)]).await;
+        let sql = node.cluster.sql(&[("ksql.schema.registry.url", &node.server.registry().await)]).await;
         sql.execute(SOURCES).await;
         let text =
             String::from_iter((0..40_000_u64).map(|n| format!("{:016x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15))));
@@ -248,7 +248,7 @@ fn a_view_warns_if_it_may_have_missed_a_tombstone_or_has_lost_its_topic() {
         sql.has("SELECT * FROM t;", &[json!([2])]).await;
         sql.server.stop().await;
 
-        let producer = producer(&cluster, &[]).await;
+        let producer = cluster.producer(&[]).await;
         let tombstone = ProducerRecord { topic: "products", key: Some(b"cup"), ..ProducerRecord::default() };
         producer.send(tombstone).await.unwrap().wait().await.unwrap();
         eventually("compaction has removed the tombstone", async || {
