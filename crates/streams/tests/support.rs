@@ -1,37 +1,17 @@
 //! A node with quick streams groups, a word count, and what it wrote.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::ops::Deref;
 use std::time::Duration;
 
-use ottla_client::admin::{NewTopic, OffsetSpec};
-use ottla_client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, TopicPartition,
-};
+use ottla_client::TopicPartition;
+use ottla_client::admin::OffsetSpec;
 pub(crate) use ottla_env::polling::{TEST_TIMEOUT as PATIENCE, eventually};
-use ottla_env::task::Runtime;
-use ottla_env::{fs, time};
+use ottla_env::time;
 use ottla_streams::runtime::{Handlers, KafkaStreams, State, StreamsConfig};
 use ottla_streams::{Materialized, StreamsBuilder, Topology};
-use ottla_testkit::process::{Program, Server};
-
-const QUICK_GROUPS: [(&str, &str); 9] = [
-    ("group.streams.initial.rebalance.delay.ms", "0"),
-    ("group.streams.assignment.interval.ms", "0"),
-    ("group.streams.min.heartbeat.interval.ms", "50"),
-    ("group.streams.heartbeat.interval.ms", "50"),
-    ("group.streams.min.session.timeout.ms", "1000"),
-    ("group.streams.session.timeout.ms", "15000"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100"),
-    ("offsets.topic.num.partitions", "1"),
-    ("transaction.state.log.num.partitions", "1"),
-];
-
-/// The `ottla` binary: that of the variable `OTTLA_BIN`, or that of the same build.
-fn binary() -> Option<PathBuf> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
-    std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
-}
+use ottla_testkit::fixture::{self, Clients, QUICK_STREAMS_GROUPS};
+use ottla_testkit::process::Server;
 
 /// Runs a scenario with a cluster of one node.
 pub(crate) fn with_node<F: Future<Output = ()>>(scenario: impl FnOnce(Cluster) -> F) {
@@ -43,58 +23,29 @@ pub(crate) fn with_configured_node<F: Future<Output = ()>>(
     extra: &[(&str, &str)],
     scenario: impl FnOnce(Cluster) -> F,
 ) {
-    with_server(extra, |server| async move { scenario(Cluster { bootstrap: server.address().to_string() }).await });
+    with_server(extra, |server| async move { scenario(Cluster::of(&server)).await });
 }
 
 /// Passes the running node to a scenario.
 pub(crate) fn with_server<F: Future<Output = ()>>(extra: &[(&str, &str)], scenario: impl FnOnce(Server) -> F) {
-    if binary().is_none() {
-        println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-        return;
-    }
-    Runtime::new(2).unwrap().block_on(async { Box::pin(scenario(start_node(extra, &[]).await)).await });
+    fixture::with_server(&[QUICK_STREAMS_GROUPS, extra].concat(), scenario);
 }
 
-pub(crate) async fn start_node(extra: &[(&str, &str)], environment: &[(&str, &str)]) -> Server {
-    let properties = [&QUICK_GROUPS[..], extra].concat();
-    let mut server =
-        Server::new(Program::Ottla(binary().unwrap()), &properties).await.unwrap().with_environment(environment);
-    server.start().await.unwrap();
-    server.ready().await;
-    server
-}
-
-/// The way to a cluster.
+/// Connects clients and applications to a cluster.
 #[derive(Clone)]
-pub(crate) struct Cluster {
-    pub(crate) bootstrap: String,
+pub(crate) struct Cluster(pub(crate) Clients);
+
+impl Deref for Cluster {
+    type Target = Clients;
+
+    fn deref(&self) -> &Clients {
+        &self.0
+    }
 }
 
 impl Cluster {
-    pub(crate) fn client(&self) -> ClientConfig {
-        let mut config = ClientConfig::default();
-        config.set("bootstrap.servers", &self.bootstrap).unwrap();
-        config
-    }
-
-    pub(crate) async fn admin(&self) -> Admin {
-        Admin::connect(&self.client()).await.unwrap()
-    }
-
-    pub(crate) async fn create(&self, topic: &str, partitions: i32) {
-        let new = NewTopic { name: topic.to_owned(), partitions: Some(partitions), ..NewTopic::default() };
-        self.admin().await.create_topics(&[new], false).await.unwrap().remove(topic).unwrap().unwrap();
-    }
-
-    /// Writes records with a key.
-    pub(crate) async fn produce(&self, topic: &str, records: impl IntoIterator<Item = (&str, &str)>) {
-        let producer = ProducerConfig { client: self.client(), ..ProducerConfig::default() };
-        let producer = Producer::connect(producer).await.unwrap();
-        for (key, value) in records {
-            let record = ProducerRecord::new(topic, value.as_bytes()).with_key(key.as_bytes());
-            let _ = producer.send(record).await.unwrap();
-        }
-        producer.close(PATIENCE).await.unwrap();
+    pub(crate) fn of(server: &Server) -> Self {
+        Self(server.clients().clone())
     }
 
     /// Values of the counts topic for each word, in order, as a consumer reads them that sees only committed records.
@@ -104,10 +55,7 @@ impl Cluster {
         let wanted: BTreeMap<_, _> =
             (0..partitions).map(|p| (TopicPartition::new(topic, p), OffsetSpec::Latest)).collect();
         let ends = admin.list_offsets(&wanted).await.unwrap();
-        let mut config = ConsumerConfig { client: self.client(), ..ConsumerConfig::default() };
-        config.set("auto.offset.reset", "earliest").unwrap();
-        config.set("isolation.level", "read_committed").unwrap();
-        let mut consumer = Consumer::connect(config).await.unwrap();
+        let mut consumer = self.reader(&[("isolation.level", "read_committed")]).await;
         consumer.assign(wanted.into_keys());
         let mut counts: BTreeMap<String, Vec<i64>> = BTreeMap::new();
         for (tp, end) in ends {

@@ -5,17 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_client::admin::OffsetSpec;
-use ottla_client::{
-    Consumer, ConsumerConfig, ConsumerRecord, Producer, ProducerConfig, ProducerRecord, TopicPartition,
-};
+use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 
 use crate::applications::inputs::Application;
 use crate::support::{Cluster, PATIENCE};
 
 /// Writes the records of a part. Their seconds count from `base_ms` on.
 pub(crate) async fn write(cluster: &Cluster, part: &str, base_ms: i64) {
-    let config = ProducerConfig { client: cluster.client(), ..ProducerConfig::default() };
-    let producer = Producer::connect(config).await.unwrap();
+    let producer = cluster.producer(&[]).await;
     for line in part.lines() {
         let [topic, key, second, value] = line.trim().splitn(4, ' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
         let record = ProducerRecord {
@@ -69,9 +66,7 @@ pub(crate) async fn written(cluster: &Cluster, id: &str) -> BTreeMap<String, Lin
     let start = format!("{id}-");
     let is_wanted = |name: &str| name.starts_with(&start) && (name.ends_with("-changelog") || name.ends_with("-out"));
     let ends = ends(cluster, partitions(cluster, is_wanted).await).await;
-    let mut config = ConsumerConfig { client: cluster.client(), ..ConsumerConfig::default() };
-    config.set("auto.offset.reset", "earliest").unwrap();
-    let mut consumer = Consumer::connect(config).await.unwrap();
+    let mut consumer = cluster.reader(&[]).await;
     consumer.assign(ends.keys().cloned());
     let mut records: BTreeMap<String, Vec<ConsumerRecord>> = BTreeMap::new();
     for (tp, end) in &ends {

@@ -9,6 +9,7 @@ use ottla_env::task::Runtime;
 use ottla_streams::runtime::{Freshness, Handlers, KafkaStreams, StreamsConfig};
 use ottla_streams::store::{StateBudget, StateLimit};
 use ottla_streams::{Materialized, Optimization, StreamsBuilder};
+use ottla_testkit::fixture::Clients;
 
 use super::stores::restored_records;
 use crate::support::{Cluster, PATIENCE, eventually, run, with_configured_node, with_node};
@@ -58,7 +59,8 @@ async fn has_total(streams: &KafkaStreams, total: usize) {
 #[test]
 fn a_kill_during_processing_or_restoration_replays_only_the_end_of_the_changelog() {
     if let Some((bootstrap, directory)) = std::env::var(INSTANCE).unwrap_or_default().split_once(' ') {
-        let config = config(&Cluster { bootstrap: bootstrap.to_owned() }, directory.as_ref(), "exactly_once_v2");
+        let config =
+            config(&Cluster(Clients { bootstrap: bootstrap.to_owned() }), directory.as_ref(), "exactly_once_v2");
         let handlers = Handlers::default().on_restore(|progress| eprintln!("{}", progress.position));
         return Runtime::new(2).unwrap().block_on(async {
             let _streams = start(config, handlers, || eprintln!("processed")).await;

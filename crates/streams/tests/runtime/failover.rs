@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 
 use ottla_env::task::Runtime;
 use ottla_streams::runtime::{Handlers, TaskPhase};
+use ottla_testkit::fixture::Clients;
 
 use crate::support::{Cluster, PATIENCE, eventually, with_node};
 
@@ -29,7 +30,7 @@ async fn write_round(cluster: &Cluster) {
 /// The second process: runs until it is killed.
 fn second_instance(bootstrap: String) {
     Runtime::new(2).unwrap().block_on(async {
-        let _streams = Cluster { bootstrap }.start(&EXACTLY_ONCE, Handlers::default()).await;
+        let _streams = Cluster(Clients { bootstrap }).start(&EXACTLY_ONCE, Handlers::default()).await;
         std::future::pending::<()>().await
     });
 }

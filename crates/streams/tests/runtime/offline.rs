@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::NewTopic;
-use ottla_client::{Admin, TopicPartition};
+use ottla_client::TopicPartition;
 use ottla_streams::runtime::{Handlers, KafkaStreams, State, StreamsConfig};
 use ottla_streams::{EmitStrategy, StreamsBuilder, TimeWindows};
+use ottla_testkit::fixture::QUICK_STREAMS_GROUPS;
 use ottla_testkit::process::Server;
 use parking_lot::Mutex;
 
-use crate::support::{Cluster, PATIENCE, eventually, run, start_node, with_server};
+use crate::support::{Cluster, PATIENCE, eventually, run, with_server};
 
 #[test]
 fn windows_over_other_topics_close_while_a_partition_is_offline() {
@@ -24,31 +24,17 @@ fn windows_over_other_topics_close_while_a_leader_hangs() {
     check_outage(true);
 }
 
-async fn add_broker(first: &Server, admin: &Admin) -> Server {
-    let voters = format!("1@{}", first.controller_address());
-    let properties = [
-        ("node.id", "2"),
-        ("process.roles", "broker"),
-        ("listeners", "PLAINTEXT://127.0.0.1:{port}"),
-        ("controller.quorum.voters", &voters),
-    ];
-    let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
-    start_node(&properties, &[("CLUSTER_ID", &cluster_id)]).await
-}
-
 fn check_outage(hangs: bool) {
     let unfenced = [("ottla.failover.timeout.ms", "-1"), ("broker.session.timeout.ms", "600000")];
     with_server(if hangs { &unfenced[..] } else { &[] }, |first| async move {
-        let cluster = Cluster { bootstrap: first.address().to_string() };
+        let cluster = Cluster::of(&first);
         let admin = cluster.admin().await;
         // The coordinator and all other partitions stay on the first node.
         admin.group_offsets("app").await.unwrap();
         cluster.create("healthy", 2).await;
-        let mut second = Box::pin(add_broker(&first, &admin)).await;
+        let mut second = first.add_broker(2, QUICK_STREAMS_GROUPS).await;
         // The key `a` belongs to partition 0.
-        let assignments = [(0, vec![1]), (1, vec![2])].into();
-        let topic = NewTopic { name: "partial".to_owned(), assignments, ..NewTopic::default() };
-        admin.create_topics(&[topic], false).await.unwrap().remove("partial").unwrap().unwrap();
+        cluster.assign("partial", &[&[1], &[2]]).await;
         second.stop().await.unwrap();
 
         let (builder, closed) = (StreamsBuilder::new(), Arc::new(Mutex::new(BTreeSet::new())));
@@ -93,9 +79,8 @@ async fn stop_sink(first: &Server, cluster: &Cluster) -> Server {
     // The coordinator and all other partitions stay on the first node.
     admin.group_offsets("app").await.unwrap();
     cluster.create("in", 1).await;
-    let mut second = Box::pin(add_broker(first, &admin)).await;
-    let topic = NewTopic { name: "out".to_owned(), assignments: [(0, vec![2])].into(), ..NewTopic::default() };
-    admin.create_topics(&[topic], false).await.unwrap().remove("out").unwrap().unwrap();
+    let mut second = first.add_broker(2, QUICK_STREAMS_GROUPS).await;
+    cluster.assign("out", &[&[2]]).await;
     second.stop().await.unwrap();
     second
 }
@@ -118,7 +103,7 @@ const SHORT_TIMEOUTS: [(&str, &str); 3] =
 fn a_short_outage_of_a_sink_partition_is_reported_and_keeps_a_count_exact() {
     const RECORDS: usize = 100;
     with_server(&[], |first| async move {
-        let cluster = Cluster { bootstrap: first.address().to_string() };
+        let cluster = Cluster::of(&first);
         let mut second = Box::pin(stop_sink(&first, &cluster)).await;
         // The output does not fit into the producer's buffer.
         let streams = count(cluster.config("app", &[("buffer.memory", "2000")])).await;
@@ -140,7 +125,7 @@ fn a_short_outage_of_a_sink_partition_is_reported_and_keeps_a_count_exact() {
 #[test]
 fn an_application_closes_while_it_waits_for_an_offline_sink_partition() {
     with_server(&[], |first| async move {
-        let cluster = Cluster { bootstrap: first.address().to_string() };
+        let cluster = Cluster::of(&first);
         let _second = Box::pin(stop_sink(&first, &cluster)).await;
         let streams = count(cluster.config("app", &[])).await;
         cluster.produce("in", [("a", "1")]).await;
@@ -153,7 +138,7 @@ fn an_application_closes_while_it_waits_for_an_offline_sink_partition() {
 #[test]
 fn timeouts_limit_the_wait_for_an_offline_sink_partition() {
     with_server(&[], |first| async move {
-        let cluster = Cluster { bootstrap: first.address().to_string() };
+        let cluster = Cluster::of(&first);
         let _second = Box::pin(stop_sink(&first, &cluster)).await;
         let streams =
             count(cluster.config("app", &[&SHORT_TIMEOUTS[..], &[("task.timeout.ms", "5000")]].concat())).await;

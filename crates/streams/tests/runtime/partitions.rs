@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_client::{OffsetAndMetadata, Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_streams::StreamsBuilder;
 use ottla_streams::runtime::{Handlers, KafkaStreams};
 use parking_lot::Mutex;
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::support::{Cluster, PATIENCE, eventually, run, with_node, word_count};
 
 async fn write(cluster: &Cluster, topic: &str, partition: i32, text: &str) {
-    let producer = Producer::connect(ProducerConfig { client: cluster.client(), ..Default::default() }).await.unwrap();
+    let producer = cluster.producer(&[]).await;
     let record = ProducerRecord::new(topic, text.as_bytes()).with_key(text.as_bytes()).with_partition(partition);
     producer.send(record).await.unwrap().wait().await.unwrap();
     producer.close(PATIENCE).await.unwrap();

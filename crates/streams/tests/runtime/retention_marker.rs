@@ -1,7 +1,7 @@
 //! The empty transactions that precede output with old timestamps.
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition, state_topic};
+use ottla_client::{ProducerRecord, TopicPartition, state_topic};
 use ottla_streams::StreamsBuilder;
 use ottla_streams::runtime::{Handlers, KafkaStreams};
 
@@ -11,7 +11,7 @@ use crate::support::{Cluster, PATIENCE, eventually, run, with_configured_node, w
 async fn copy(cluster: &Cluster) -> KafkaStreams {
     cluster.create("in", 1).await;
     cluster.create("out", 2).await;
-    let producer = Producer::connect(ProducerConfig { client: cluster.client(), ..Default::default() }).await.unwrap();
+    let producer = cluster.producer(&[]).await;
     let record = ProducerRecord::new("in", b"old").with_key(b"a").with_timestamp_ms(1);
     producer.send(record).await.unwrap().wait().await.unwrap();
     let (builder, mut config) = (StreamsBuilder::new(), cluster.config("app", &[]));
