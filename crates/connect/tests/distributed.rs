@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ottla_client::admin::NewTopic;
-use ottla_client::{Producer, ProducerConfig, ProducerRecord, TopicPartition};
+use ottla_client::{ProducerRecord, TopicPartition};
 use ottla_connect::runtime::{Mode, Worker};
 use ottla_env::{fs, time};
 use serde_json::json;
@@ -127,10 +127,7 @@ fn tasks_move_while_the_status_topic_cannot_be_read_to_its_end() {
         eventually("each worker has a task", async || owner("a").await != owner("b").await).await;
 
         // An open transaction blocks the readers of its partition.
-        let mut config = ProducerConfig { client: node.client(), ..ProducerConfig::default() };
-        config.set("transactional.id", "open").unwrap();
-        config.set("transaction.timeout.ms", "600000").unwrap();
-        let producer = Producer::connect(config).await.unwrap();
+        let producer = node.producer(&[("transactional.id", "open"), ("transaction.timeout.ms", "600000")]).await;
         producer.init_transactions().await.unwrap();
         producer.begin_transaction().unwrap();
         let record = ProducerRecord { topic: "connect-status", key: Some(b"open"), ..ProducerRecord::default() };
@@ -219,7 +216,7 @@ fn a_restarted_worker_adds_replicas_only_to_topics_that_a_worker_has_reduced() {
         };
         has_replicas("configs", &[1]).await;
 
-        let _second = node.add_broker(2).await;
+        let _second = node.server.add_broker(2, &[]).await;
         let at = TopicPartition::new("statuses", 0);
         let moved = admin.alter_partition_reassignments(&[(at.clone(), Some(vec![2]))].into()).await.unwrap();
         assert!(moved[&at].is_ok(), "{moved:?}");

@@ -197,7 +197,7 @@ fn a_task_commits_what_it_has_written_before_its_partitions_move() {
         let written = async || fs::read_to_string(&output).unwrap_or_default().lines().count();
         eventually("all lines are written", async || written().await == 6).await;
         assert!(node.admin().await.group_offsets("connect-sink").await.unwrap().is_empty());
-        let mut other = node.consumer("connect-sink").await;
+        let mut other = node.consumer("connect-sink", &[("auto.offset.reset", "earliest")]).await;
         other.subscribe(["lines"]).unwrap();
         eventually("another member has a partition", async || {
             let again = other.poll(Duration::from_millis(50)).await.unwrap();

@@ -2,25 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::ops::Deref;
 use std::time::Duration;
 
-use ottla_client::admin::{NewTopic, OffsetSpec};
-use ottla_client::{Admin, ClientConfig, Consumer, ConsumerConfig, ConsumerRecord, Producer, ProducerConfig};
-use ottla_client::{ProducerRecord, TopicPartition};
+use ottla_client::admin::OffsetSpec;
+use ottla_client::{ConsumerRecord, ProducerRecord, TopicPartition};
 use ottla_connect::runtime::{Mode, Options, Plugins, Worker, WorkerConfig, start};
 use ottla_env::net::TcpStream;
 pub(crate) use ottla_env::polling::{TEST_TIMEOUT as PATIENCE, eventually};
-use ottla_env::task::Runtime;
-use ottla_env::{fs, time};
-use ottla_testkit::process::{Program, Server};
+use ottla_env::time;
+pub(crate) use ottla_testkit::fixture::binary;
+use ottla_testkit::fixture::{Clients, with_server};
+use ottla_testkit::process::Server;
 use serde_json::Value;
-
-/// The `ottla` binary: that of the variable `OTTLA_BIN`, or that of the same build.
-pub(crate) fn binary() -> Option<PathBuf> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
-    std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
-}
 
 /// Runs a scenario with a cluster of one node.
 pub(crate) fn with_node<F: Future<Output = ()>>(scenario: impl FnOnce(Node) -> F) {
@@ -32,22 +26,21 @@ pub(crate) fn with_configured_node<F: Future<Output = ()>>(
     properties: &[(&str, &str)],
     scenario: impl FnOnce(Node) -> F,
 ) {
-    let Some(binary) = binary() else {
-        println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-        return;
-    };
-    Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(Program::Ottla(binary), properties).await.unwrap();
-        server.start().await.unwrap();
-        server.ready().await;
-        scenario(Node { server, directory: tempfile::tempdir().unwrap() }).await;
-    });
+    with_server(properties, |server| scenario(Node { server, directory: tempfile::tempdir().unwrap() }));
 }
 
 /// A running node, and a directory for files.
 pub(crate) struct Node {
-    server: Server,
+    pub(crate) server: Server,
     directory: tempfile::TempDir,
+}
+
+impl Deref for Node {
+    type Target = Clients;
+
+    fn deref(&self) -> &Clients {
+        self.server.clients()
+    }
 }
 
 impl Node {
@@ -58,29 +51,6 @@ impl Node {
     /// The address of the broker.
     pub(crate) fn bootstrap(&self) -> String {
         self.server.address().to_string()
-    }
-
-    /// Starts a further broker. It runs until the result is dropped.
-    pub(crate) async fn add_broker(&self, id: i32) -> Server {
-        let (id, voters) = (id.to_string(), format!("1@{}", self.server.controller_address()));
-        let properties = [
-            ("node.id", id.as_str()),
-            ("process.roles", "broker"),
-            ("listeners", "PLAINTEXT://127.0.0.1:{port}"),
-            ("controller.quorum.voters", &voters),
-        ];
-        let cluster_id = self.admin().await.describe_cluster().await.unwrap().cluster_id;
-        let server = Server::new(Program::Ottla(binary().unwrap()), &properties).await.unwrap();
-        let mut server = server.with_environment(&[("CLUSTER_ID", &cluster_id)]);
-        server.start().await.unwrap();
-        server.ready().await;
-        server
-    }
-
-    pub(crate) fn client(&self) -> ClientConfig {
-        let mut config = ClientConfig::default();
-        config.set("bootstrap.servers", &self.bootstrap()).unwrap();
-        config
     }
 
     /// Starts a worker with these properties on top of those for strings, quick commits and a free port.
@@ -109,29 +79,12 @@ impl Node {
         worker
     }
 
-    pub(crate) async fn admin(&self) -> Admin {
-        Admin::connect(&self.client()).await.unwrap()
-    }
-
-    pub(crate) async fn create(&self, topic: &str, partitions: i32) {
-        let new = NewTopic { name: topic.to_owned(), partitions: Some(partitions), ..NewTopic::default() };
-        self.admin().await.create_topics(&[new], false).await.unwrap().remove(topic).unwrap().unwrap();
-    }
-
-    pub(crate) async fn consumer(&self, group: &str) -> Consumer {
-        let mut config = ConsumerConfig { client: self.client(), ..ConsumerConfig::default() };
-        config.set("group.id", group).unwrap();
-        config.set("auto.offset.reset", "earliest").unwrap();
-        Consumer::connect(config).await.unwrap()
-    }
-
     pub(crate) async fn produce(&self, topic: &str, values: &[&str]) {
         self.produce_to(topic, None, values).await;
     }
 
     pub(crate) async fn produce_to(&self, topic: &str, partition: Option<i32>, values: &[&str]) {
-        let producer = ProducerConfig { client: self.client(), ..ProducerConfig::default() };
-        let producer = Producer::connect(producer).await.unwrap();
+        let producer = self.producer(&[]).await;
         for value in values {
             let record = ProducerRecord { partition, ..ProducerRecord::new(topic, value.as_bytes()) };
             producer.send(record).await.unwrap().wait().await.unwrap();
@@ -159,10 +112,7 @@ impl Node {
         let tp = TopicPartition::new(topic, 0);
         let ends = self.admin().await.list_offsets(&[(tp.clone(), OffsetSpec::Latest)].into()).await.unwrap();
         let Ok(end) = &ends[&tp] else { return Vec::new() };
-        let mut config = ConsumerConfig { client: self.client(), ..ConsumerConfig::default() };
-        config.set("auto.offset.reset", "earliest").unwrap();
-        config.set("isolation.level", isolation).unwrap();
-        let mut consumer = Consumer::connect(config).await.unwrap();
+        let mut consumer = self.reader(&[("isolation.level", isolation)]).await;
         consumer.assign([tp.clone()]);
         let mut records = Vec::new();
         while consumer.position(&tp).is_none_or(|position| position < end.offset) {
