@@ -6,10 +6,9 @@ use ottla_env::polling::Polling;
 use ottla_env::task::Runtime;
 use ottla_http::{Call, HttpClient, Method};
 use ottla_rest_proxy::{RestConfig, start};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::fixture::ottla;
+use ottla_testkit::process::Server;
 use serde_json::json;
-
-use crate::support::binary;
 
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" \
                      password=\"admin-secret\" user_admin=\"admin-secret\" user_alice=\"alice-secret\" user_app=\"old\";";
@@ -28,12 +27,9 @@ const PROPERTIES: [(&str, &str); 9] = [
 /// The proxy itself has no login, so each request has the permissions of its own.
 #[test]
 fn the_cluster_decides_by_the_login_of_a_request() {
-    let Some(binary) = binary() else {
-        return println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-    };
+    let Some(program) = ottla() else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Server::new(Program::Ottla(binary), &PROPERTIES).await.unwrap();
-        node.start().await.unwrap();
+        let node = Server::listening(program, &PROPERTIES).await;
         let mut config = RestConfig::default();
         for (name, value) in [
             ("listeners", "http://127.0.0.1:0"),

@@ -1,13 +1,11 @@
 //! A node, a proxy in this process, and a client.
 
-use std::path::PathBuf;
-
-use ottla_env::polling::{Polling, TEST_TIMEOUT};
-use ottla_env::task::Runtime;
-use ottla_env::{fs, time};
+use ottla_env::polling::TEST_TIMEOUT;
+use ottla_env::time;
 use ottla_http::{Call, HttpClient, Method};
 use ottla_rest_proxy::{RestConfig, RestProxy, start};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::fixture::with_server;
+use ottla_testkit::process::Server;
 use serde_json::{Value, json};
 
 pub(crate) const V2: &str = "application/vnd.kafka.v2+json";
@@ -21,11 +19,6 @@ const PROPERTIES: [(&str, &str); 4] = [
     ("auto.create.topics.enable", "false"),
 ];
 
-pub(crate) fn binary() -> Option<PathBuf> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
-    std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
-}
-
 /// A proxy with its cluster.
 pub(crate) struct Proxy {
     client: HttpClient,
@@ -36,14 +29,8 @@ pub(crate) struct Proxy {
 
 /// Runs a scenario with a proxy for a cluster of one node.
 pub(crate) fn with_proxy(properties: &[(&str, &str)], scenario: impl AsyncFnOnce(&Proxy)) {
-    let Some(binary) = binary() else {
-        return println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-    };
-    Runtime::new(2).unwrap().block_on(async {
-        let mut node = Server::new(Program::Ottla(binary), &PROPERTIES).await.unwrap();
-        node.start().await.unwrap();
-        node.ready().await;
-        let registry = registry(&node).await;
+    with_server(&PROPERTIES, |node| async move {
+        let registry = node.registry().await;
         let mut config = RestConfig::default();
         let own = [
             ("listeners", "http://127.0.0.1:0"),
@@ -60,16 +47,6 @@ pub(crate) fn with_proxy(properties: &[(&str, &str)], scenario: impl AsyncFnOnce
         scenario(&proxy).await;
         proxy.proxy.stop().await;
     });
-}
-
-/// The address of the node's schema registry.
-async fn registry(node: &Server) -> String {
-    let url = async || {
-        let log = node.log();
-        let (_, rest) = log.rsplit_once("schema registry http://")?;
-        Some(format!("http://{}", rest.split([',', ' ', '\n']).next()?))
-    };
-    Polling::DEFAULT.find("the registry listens", url).await
 }
 
 impl Proxy {
