@@ -1,13 +1,10 @@
 //! A keeper against a node of ours, which runs as a process.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use ottla_client::ClientConfig;
-use ottla_env::fs;
 use ottla_env::polling::{TEST_TIMEOUT, eventually};
-use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::fixture::with_server;
 
 use super::*;
 use crate::{Freshness, Journal, Reads};
@@ -26,28 +23,6 @@ fn entry(key: &'static str) -> Entry {
     Entry { key: key.into(), value: Some("value".into()) }
 }
 
-/// The `ottla` binary: that of the variable `OTTLA_BIN`, or that of the same build.
-fn binary() -> Option<PathBuf> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
-    std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
-}
-
-/// Runs a scenario with the binary and a running node.
-fn with_server<F: Future<Output = ()>>(scenario: impl FnOnce(PathBuf, Server, ClientConfig) -> F) {
-    let Some(binary) = binary() else {
-        println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-        return;
-    };
-    Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(Program::Ottla(binary.clone()), &[]).await.unwrap();
-        server.start().await.unwrap();
-        server.ready().await;
-        let mut client = ClientConfig::default();
-        client.set("bootstrap.servers", &server.address().to_string()).unwrap();
-        scenario(binary, server, client).await;
-    });
-}
-
 fn open(name: &str, replication_factor: i16, client: &ClientConfig) -> (Journal<Keys>, Keeper<Keys>) {
     let configs = BTreeMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]);
     let (topic, client) = (TopicOptions { name: name.to_owned(), replication_factor, configs }, client.clone());
@@ -58,7 +33,8 @@ fn open(name: &str, replication_factor: i16, client: &ClientConfig) -> (Journal<
 fn with_node<F: Future<Output = ()>>(
     scenario: impl FnOnce(Box<dyn Fn() -> (Journal<Keys>, Keeper<Keys>)>, ClientConfig) -> F,
 ) {
-    with_server(|_, server, client| async move {
+    with_server(&[], |server| async move {
+        let client = server.clients().client();
         let config = client.clone();
         scenario(Box::new(move || open("keys", 1, &config)), client).await;
         drop(server);
@@ -258,7 +234,8 @@ fn the_last_known_retention_applies_while_it_cannot_be_read() {
 
 #[test]
 fn only_an_explicit_factor_is_completed_after_a_restart() {
-    with_server(|binary, first, client| async move {
+    with_server(&[], |first| async move {
+        let client = first.clients().client();
         let admin = Admin::connect(&client).await.unwrap();
         let start = |name: &str, is_explicit| {
             let (journal, keeper) = open(name, 2, &client);
@@ -277,19 +254,7 @@ fn only_an_explicit_factor_is_completed_after_a_restart() {
         };
         assert_eq!(replicas("explicit").await, [1]);
 
-        let voters = format!("1@{}", first.controller_address());
-        let properties = [
-            ("node.id", "2"),
-            ("process.roles", "broker"),
-            ("listeners", "PLAINTEXT://127.0.0.1:{port}"),
-            ("controller.quorum.voters", &voters),
-        ];
-        let cluster_id = admin.describe_cluster().await.unwrap().cluster_id;
-        let second = Server::new(Program::Ottla(binary), &properties).await.unwrap();
-        let mut second = second.with_environment(&[("CLUSTER_ID", &cluster_id)]);
-        second.start().await.unwrap();
-        second.ready().await;
-
+        let second = first.add_broker(2, &[]).await;
         let running = topics.map(|(name, is_explicit)| start(name, is_explicit));
         eventually("the replica is added", async || replicas("explicit").await == [1, 2]).await;
         let connect: Connect = Box::new(move || Some(client.clone()));
