@@ -8,6 +8,7 @@ use ottla_client::admin::ConfigResource;
 use ottla_env::fs;
 use ottla_env::task::{self, AbortOnDrop, Runtime};
 use ottla_protocol::Uuid;
+use ottla_testkit::fixture::ottla;
 use ottla_testkit::process::{Program, Server};
 
 use super::*;
@@ -18,16 +19,6 @@ use crate::RemoteLogSegmentState::{
 
 /// Properties of a cluster with one broker.
 const ONE_BROKER: &[(&str, &str)] = &[("remote.log.metadata.topic.replication.factor", "1")];
-
-/// The `ottla` binary: that of the variable `OTTLA_BIN`, or that of the same build.
-fn ottla() -> Option<Program> {
-    let built = || Some(std::env::current_exe().ok()?.parent()?.parent()?.join("ottla"));
-    let binary = std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path));
-    if binary.is_none() {
-        println!("NOT RUN: the binary `ottla` is not built; build it, or name it in OTTLA_BIN");
-    }
-    binary.map(Program::Ottla)
-}
 
 /// The directory with Apache Kafka's jars below `server/`.
 fn kafka() -> Option<PathBuf> {
@@ -44,9 +35,8 @@ fn kafka() -> Option<PathBuf> {
 fn with_node<F: Future<Output = ()>>(program: Option<Program>, scenario: impl FnOnce(Server, ClientConfig) -> F) {
     let Some(program) = program else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(program, &[("log.retention.bytes", "1048576")]).await.unwrap();
-        server.start().await.unwrap();
-        let client = ClientConfig { bootstrap_servers: vec![server.address().to_string()], ..ClientConfig::default() };
+        let server = Server::listening(program, &[("log.retention.bytes", "1048576")]).await;
+        let client = server.clients().client();
         scenario(server, client).await;
     });
 }
