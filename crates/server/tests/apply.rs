@@ -101,8 +101,7 @@ fn files_are_applied_checked_and_exported() {
 fn the_same_files_give_the_same_state_on_apache_kafka() {
     let Some(home) = kafka::server("ottla apply on Kafka") else { return };
     with_node(&AUTHORIZER, |node| async move {
-        let mut kafka = Server::new(Program::Kafka(home), &AUTHORIZER).await.unwrap();
-        kafka.start().await.unwrap();
+        let kafka = Server::listening(Program::Kafka(home), &AUTHORIZER).await;
         assert_eq!(history(&node.server), history(&kafka));
     });
 }
@@ -146,8 +145,7 @@ fn removing_a_property_needs_a_flag_only_if_the_default_keeps_less() {
 #[test]
 fn an_unchanged_file_applies_during_and_after_a_migration() {
     with_node(&AUTHORIZER, |old| async move {
-        let mut new = Server::new(Program::Ottla(binary()), &AUTHORIZER).await.unwrap();
-        new.start().await.unwrap();
+        let new = Server::listening(Program::Ottla(binary()), &AUTHORIZER).await;
         let text = format!("{TEAM}{}", topic("plain", ""));
         let execute = |server: &Server| {
             let ran = apply(server, "", &text, "--execute");

@@ -63,8 +63,7 @@ fn changes_name_their_author_also_after_a_crash() {
         ] {
             succeeds(server, "admin", words);
         }
-        server.kill().unwrap();
-        server.start().await.unwrap();
+        server.kill_and_restart().await;
         assert_recorded(
             &search(server, "admin", ""),
             &[
@@ -196,8 +195,7 @@ fn embedded_servers_record_their_users() {
 #[test]
 fn a_link_is_found_by_its_name() {
     with_node(&[], |node| async move {
-        let mut source = Server::new(Program::Ottla(binary()), &[]).await.unwrap();
-        source.start().await.unwrap();
+        let source = Server::listening(Program::Ottla(binary()), &[]).await;
         succeeds(&node.server, "", &format!("link create east --source {}", source.address()));
         succeeds(&node.server, "", "link delete east");
         let events = search(&node.server, "", "east");
@@ -240,20 +238,10 @@ fn a_standalone_server_sends_its_events_once_it_is_allowed_to() {
 fn a_search_covers_all_nodes_and_names_those_that_are_down() {
     Runtime::new(2).unwrap().block_on(async {
         let mut nodes = Vec::new();
-        let (controller, broker) = ("CONTROLLER://127.0.0.1:{port}", "PLAINTEXT://127.0.0.1:{port}");
-        for (id, role, listener) in [("1", "controller", controller), ("2", "broker", broker), ("3", "broker", broker)]
-        {
-            let properties = [
-                ("node.id", id),
-                ("process.roles", role),
-                ("listeners", listener),
-                ("advertised.listeners", listener),
-                ("controller.quorum.voters", "VOTERS"),
-            ];
-            nodes.push(Server::new(Program::Ottla(binary()), &properties).await.unwrap());
+        for (id, role) in [(1, "controller"), (2, "broker"), (3, "broker")] {
+            nodes.push(Server::member(Program::Ottla(binary()), id, role, &[]).await);
         }
-        let voters = format!("1@{}", nodes[0].address());
-        start(&mut nodes, &voters).await.unwrap();
+        start(&mut nodes).await;
         succeeds(&nodes[1], "", "topic create orders");
         let events = search(&nodes[2], "", "orders");
         assert_eq!(summaries(&events), ["broker User:ANONYMOUS CreateTopics orders success"]);

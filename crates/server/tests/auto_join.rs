@@ -2,18 +2,15 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use ottla_env::task::Runtime;
+use ottla_testkit::fixture::CLUSTER_ID;
 use ottla_testkit::process::{Program, Server, free_port_and_next};
 
 use crate::command_line::Running;
 use crate::support::{binary, eventually, ottla};
 
-const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
-
 async fn node(properties: &[(&str, &str)], kind: &str) -> Server {
     let node = Server::new(Program::Ottla(binary()), properties).await.unwrap();
-    let file = node.properties_file().display().to_string();
-    let formatted = ottla(["storage", "format", "-t", CLUSTER_ID, "-c", &file, kind]);
-    assert_eq!(formatted.code, Some(0), "{}", formatted.stderr);
+    node.format(CLUSTER_ID, &[kind]);
     node
 }
 

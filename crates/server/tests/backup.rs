@@ -11,14 +11,14 @@ use std::time::Duration;
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use ottla_client::admin::{ConfigResource, OffsetSpec};
 use ottla_client::{OffsetAndMetadata, ProducerRecord, RangeReader, TopicPartition};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::config_effects::schema_registry;
 use crate::kafka;
 use crate::support::http::{get, post};
-use crate::support::{Node, Ran, binary, eventually, ottla, with_node};
+use crate::support::{Node, Ran, eventually, ottla, with_node};
 
 const PROPERTIES: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -67,12 +67,6 @@ impl Directory {
     fn offline(&self, words: &str) -> Value {
         self.exits(0, None, words, "").stdout.parse().unwrap()
     }
-}
-
-async fn start(program: Program, properties: &[(&str, &str)]) -> Node {
-    let mut server = Server::new(program, properties).await.unwrap();
-    server.start().await.unwrap();
-    Node { server }
 }
 
 fn first(topic: &str) -> TopicPartition {
@@ -191,7 +185,7 @@ async fn round_trip(source: &Node, target: &Node) -> Directory {
 #[test]
 fn a_cluster_is_restored_as_it_was_at_a_time() {
     with_node(PROPERTIES, |source| async move {
-        let target = start(Program::Ottla(binary()), PROPERTIES).await;
+        let target = Node::start(PROPERTIES).await;
         let backup = round_trip(&source, &target).await;
         assert_eq!(backup.pack(1).metadata().unwrap().permissions().mode() & 0o077, 0);
         backup.exits(1, Some(&target), "restore", "never overwrites");
@@ -211,7 +205,7 @@ fn a_cluster_is_restored_as_it_was_at_a_time() {
 fn apache_kafka_is_a_source_but_no_target() {
     let Some(home) = kafka::server("a backup of Apache Kafka") else { return };
     with_node(PROPERTIES, |target| async move {
-        let source = start(Program::Kafka(home), &[kafka::ONE_NODE, PROPERTIES].concat()).await;
+        let source = Node::start_program(Program::Kafka(home), &[kafka::ONE_NODE, PROPERTIES].concat()).await;
         let backup = round_trip(&source, &target).await;
         backup.exits(1, Some(&source), "restore --topic orders=copy", "Apache Kafka cannot");
     });
@@ -220,7 +214,7 @@ fn apache_kafka_is_a_source_but_no_target() {
 #[test]
 fn schemas_keep_their_ids_or_nothing_is_written() {
     with_node(WITHOUT_AUTHORIZER, |source| async move {
-        let (backup, target) = (Directory::new(), start(Program::Ottla(binary()), WITHOUT_AUTHORIZER).await);
+        let (backup, target) = (Directory::new(), Node::start(WITHOUT_AUTHORIZER).await);
         for (subject, kind) in [("carts-value", "int"), ("orders-key", "long"), ("shop.Order", "string")] {
             register(&source, subject, kind).await;
         }
@@ -237,7 +231,7 @@ fn schemas_keep_their_ids_or_nothing_is_written() {
         assert_eq!(get(registry(&target).await, "/subjects/old-key/versions/1").await.json()["id"], 2);
         assert_eq!(register(&target, "next-value", "double").await, 4);
 
-        let empty = start(Program::Ottla(binary()), WITHOUT_AUTHORIZER).await;
+        let empty = Node::start(WITHOUT_AUTHORIZER).await;
         assert_eq!(get(registry(&empty).await, "/subjects").await.json(), json!([]));
         backup.run(&empty, "restore");
         assert_eq!(register(&empty, "next-value", "double").await, 4);
@@ -248,7 +242,7 @@ fn schemas_keep_their_ids_or_nothing_is_written() {
 #[test]
 fn the_schemas_topic_is_merged_into_an_existing_one() {
     with_node(WITHOUT_AUTHORIZER, |source| async move {
-        let (backup, target) = (Directory::new(), start(Program::Ottla(binary()), WITHOUT_AUTHORIZER).await);
+        let (backup, target) = (Directory::new(), Node::start(WITHOUT_AUTHORIZER).await);
         register(&source, "carts-value", "int").await;
         register(&source, "orders-value", "long").await;
         register(&target, "other-value", "int").await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, TopicPartition};
 use ottla_env::polling::TEST_TIMEOUT;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 
 use crate::kafka;
 use crate::support::{Node, binary, eventually, with_node};
@@ -36,8 +36,7 @@ const PROPERTIES: &[(&str, &str)] = &[
 ];
 
 async fn examples(program: Program) {
-    let mut node = Node { server: Server::new(program, PROPERTIES).await.unwrap() };
-    node.server.start().await.unwrap();
+    let mut node = Node::start_program(program, PROPERTIES).await;
     node.server.ready().await;
     let server = node.server.address().to_string();
     for topic in ["orders", "invoices", "queue"] {

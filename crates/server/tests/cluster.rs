@@ -3,30 +3,30 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::process::Command;
 use std::time::Duration;
 
 use ottla_admin::doctor::{checks, collect};
 use ottla_client::admin::{ClusterDescription, ConfigChange, ConfigResource, NewTopic};
 use ottla_client::connection::{Address, Connection, ConnectionOptions};
-use ottla_client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord, TopicPartition,
-};
+use ottla_client::{ProducerRecord, TopicPartition};
 use ottla_env::net::TcpStream;
 use ottla_env::task::Runtime;
-use ottla_env::{fs, time};
+use ottla_env::time;
 use ottla_protocol::Uuid;
 use ottla_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
 use ottla_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+pub(crate) use ottla_testkit::fixture::CLUSTER_ID;
+use ottla_testkit::fixture::{Clients, format_all, start_all, voters};
 use ottla_testkit::process::{Program, Server};
 
 use crate::command_line::Running;
 use crate::support::{binary, eventually, ottla, with_node};
 
-pub(crate) const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
-
 pub(crate) struct Cluster {
     nodes: [Server; 3],
+    clients: Clients,
     /// Addresses of the brokers.
     pub(crate) brokers: Vec<String>,
 }
@@ -35,24 +35,13 @@ pub(crate) struct Cluster {
 pub(crate) fn with_cluster<F: Future<Output = ()>>(roles: [&str; 3], scenario: impl FnOnce(Cluster) -> F) {
     Runtime::new(2).unwrap().block_on(async {
         let [a, b, c] = roles;
-        let mut nodes = [node("1", a).await, node("2", b).await, node("3", c).await];
-        let voters: Vec<String> =
-            nodes.iter().zip(roles).enumerate().filter_map(|(i, (node, roles))| voter(i + 1, node, roles)).collect();
-        for node in &nodes {
-            let file = node.properties_file();
-            let text = fs::read_to_string(&file).unwrap().replace("VOTERS", &voters.join(","));
-            fs::write_atomically(&file, text).unwrap();
-            let formatted = ottla(["storage", "format", "-t", CLUSTER_ID, "-c", &file.display().to_string()]);
-            assert_eq!(formatted.code, Some(0), "{}", formatted.stderr);
-        }
-        let [a, b, c] = &mut nodes;
-        let (a, b, c) = tokio::join!(a.start(), b.start(), c.start());
-        a.and(b).and(c).unwrap();
-        for node in &mut nodes {
-            node.ready().await;
-        }
+        let mut nodes = [node(1, a).await, node(2, b).await, node(3, c).await];
+        let voters = Vec::from_iter(voters(&nodes).split(',').map(str::to_owned));
+        format_all(&nodes, &[]);
+        start_all(&mut nodes).await;
         let brokers = nodes.iter().zip(roles).filter(|(_, roles)| roles.contains("broker"));
-        let cluster = Cluster { brokers: brokers.map(|(node, _)| node.address().to_string()).collect(), nodes };
+        let brokers = Vec::from_iter(brokers.map(|(node, _)| node.address().to_string()));
+        let cluster = Cluster { clients: Clients { bootstrap: brokers.join(",") }, brokers, nodes };
         // Tests connect to any broker, and each has its own copy of the metadata.
         for broker in &cluster.brokers {
             eventually("all brokers are active", async || listed_by(broker).await == cluster.brokers.len()).await;
@@ -67,8 +56,7 @@ pub(crate) fn with_cluster<F: Future<Output = ()>>(roles: [&str; 3], scenario: i
 
 /// The number of brokers in the metadata of one broker.
 async fn listed_by(broker: &str) -> usize {
-    let config = ClientConfig { bootstrap_servers: vec![broker.to_owned()], ..ClientConfig::default() };
-    Admin::connect(&config).await.unwrap().cluster().view().brokers.len()
+    Clients { bootstrap: broker.to_owned() }.admin().await.cluster().view().brokers.len()
 }
 
 /// The number of registered controllers that a voter knows. It is given as `ID@127.0.0.1:PORT`.
@@ -80,21 +68,8 @@ async fn registered_at(voter: &str) -> usize {
     connection.send(&request).await.map_or(0, |response| response.decode().unwrap().brokers.len())
 }
 
-async fn node(id: &str, roles: &str) -> Server {
-    let client = "PLAINTEXT://127.0.0.1:{port}";
-    let controller = "CONTROLLER://127.0.0.1:{controller_port}";
-    let (listeners, advertised) = match roles {
-        "broker" => (client.to_owned(), client),
-        // A server counts as started when its first port accepts connections.
-        "controller" => ("CONTROLLER://127.0.0.1:{port}".to_owned(), "CONTROLLER://127.0.0.1:{port}"),
-        _ => (format!("{client},{controller}"), client),
-    };
+async fn node(id: i32, roles: &str) -> Server {
     let properties = [
-        ("node.id", id),
-        ("process.roles", roles),
-        ("listeners", &listeners),
-        ("advertised.listeners", advertised),
-        ("controller.quorum.voters", "VOTERS"),
         ("offsets.topic.replication.factor", if roles == "controller" { "2" } else { "3" }),
         ("offsets.topic.num.partitions", "1"),
         // A controller alone keeps the defaults.
@@ -104,29 +79,18 @@ async fn node(id: &str, roles: &str) -> Server {
         ("broker.session.timeout.ms", "3000"),
         ("broker.heartbeat.interval.ms", "500"),
     ];
-    Server::new(Program::Ottla(binary()), &properties).await.unwrap()
+    Server::member(Program::Ottla(binary()), id, roles, &properties).await
 }
 
-fn voter(id: usize, node: &Server, roles: &str) -> Option<String> {
-    let address = match roles {
-        "broker" => return None,
-        "controller" => node.address(),
-        _ => node.controller_address(),
-    };
-    Some(format!("{id}@{address}"))
+impl Deref for Cluster {
+    type Target = Clients;
+
+    fn deref(&self) -> &Clients {
+        &self.clients
+    }
 }
 
 impl Cluster {
-    fn client(&self) -> ClientConfig {
-        let mut config = ClientConfig::default();
-        config.set("bootstrap.servers", &self.brokers.join(",")).unwrap();
-        config
-    }
-
-    pub(crate) async fn admin(&self) -> Admin {
-        Admin::connect(&self.client()).await.unwrap()
-    }
-
     async fn create(&self, topic: &str, replication_factor: i16) {
         let replication_factor = Some(replication_factor);
         let configs = [("min.insync.replicas".to_owned(), "2".to_owned())].into();
@@ -137,16 +101,7 @@ impl Cluster {
             configs,
             ..NewTopic::default()
         };
-        let mut created = self.admin().await.create_topics(&[new], false).await.unwrap();
-        created.remove(topic).unwrap().unwrap();
-    }
-
-    /// Creates a topic with these replicas.
-    pub(crate) async fn assign(&self, topic: &str, replicas: &[&[i32]]) {
-        let assignments = (0..).zip(replicas.iter().map(|ids| ids.to_vec())).collect();
-        let new = NewTopic { name: topic.to_owned(), assignments, ..NewTopic::default() };
-        let mut created = self.admin().await.create_topics(&[new], false).await.unwrap();
-        created.remove(topic).unwrap().unwrap();
+        self.create_topic(new).await;
     }
 
     /// Replicas of each partition.
@@ -157,8 +112,7 @@ impl Cluster {
 
     /// Writes numbered records with acks=all.
     async fn produce(&self, topic: &str, numbers: std::ops::Range<u32>) {
-        let producer =
-            Producer::connect(ProducerConfig { client: self.client(), ..ProducerConfig::default() }).await.unwrap();
+        let producer = self.producer(&[]).await;
         for number in numbers {
             let value = number.to_string();
             producer.send(ProducerRecord::new(topic, value.as_bytes())).await.unwrap().wait().await.unwrap();
@@ -167,8 +121,7 @@ impl Cluster {
 
     /// Writes records of 10 kB.
     pub(crate) async fn fill(&self, topic: &str, count: usize) {
-        let producer =
-            Producer::connect(ProducerConfig { client: self.client(), ..ProducerConfig::default() }).await.unwrap();
+        let producer = self.producer(&[]).await;
         for _ in 0..count {
             producer.send(ProducerRecord::new(topic, &[7; 10_000])).await.unwrap().wait().await.unwrap();
         }
@@ -176,10 +129,7 @@ impl Cluster {
 
     /// Reads `count` records as a member of a group.
     async fn consume(&self, topic: &str, group: &str, count: usize) -> Vec<String> {
-        let mut config = ConsumerConfig { client: self.client(), ..ConsumerConfig::default() };
-        config.set("group.id", group).unwrap();
-        config.set("auto.offset.reset", "earliest").unwrap();
-        let mut consumer = Consumer::connect(config).await.unwrap();
+        let mut consumer = self.consumer(group, &[("auto.offset.reset", "earliest")]).await;
         consumer.subscribe([topic]).unwrap();
         let mut values = Vec::new();
         eventually("all records", async || {
@@ -339,12 +289,10 @@ fn a_broker_is_drained_when_its_replicas_are_copied() {
 #[test]
 fn a_node_without_its_cluster_stops_when_it_is_asked() {
     Runtime::new(2).unwrap().block_on(async {
-        let broker = node("1", "broker").await;
-        let file = broker.properties_file();
-        let text = fs::read_to_string(&file).unwrap().replace("VOTERS", &format!("2@{}", broker.controller_address()));
-        fs::write_atomically(&file, text).unwrap();
-        let file = file.display().to_string();
-        assert_eq!(ottla(["storage", "format", "-t", CLUSTER_ID, "-c", &file]).code, Some(0));
+        let broker = node(1, "broker").await;
+        broker.set_voters(&format!("2@{}", broker.controller_address()));
+        broker.format(CLUSTER_ID, &[]);
+        let file = broker.properties_file().display().to_string();
         let mut running = Running::start(&["server", "-c", &file]);
         eventually("its port is bound", async || TcpStream::connect(broker.address()).await.is_ok()).await;
         running.interrupt();

@@ -18,7 +18,7 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::{ProducerRecord, TopicPartition};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use support::{Node, eventually, ottla};
 
 /// The last value of each key, and where it is.
@@ -74,8 +74,7 @@ fn each_goes_on_with_what_the_other_compacted() {
     let what = "compaction by Ottla and Kafka in turn";
     let Some(home) = kafka::server(what) else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Kafka(home), kafka::ONE_NODE).await.unwrap() };
-        node.server.start().await.unwrap();
+        let mut node = Node::start_program(Program::Kafka(home), kafka::ONE_NODE).await;
         let configs = [
             ("cleanup.policy", "compact"),
             ("min.cleanable.dirty.ratio", "0.01"),

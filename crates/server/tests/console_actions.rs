@@ -8,13 +8,12 @@ use ottla_client::ProducerRecord;
 use ottla_client::admin::{ConfigChange, ConfigResource, NewTopic};
 use ottla_env::task::Runtime;
 use ottla_http::{Handler, HttpServer, Incoming, Login, Reply, Request, StatusCode, header, text};
-use ottla_testkit::process::{Program, Server};
 use serde_json::{Value, json};
 
 use crate::cluster::with_cluster;
 use crate::command_line::Running;
 use crate::support::http::{address, get, post};
-use crate::support::{Node, binary, commit, eventually, ottla, with_node};
+use crate::support::{Node, commit, eventually, ottla, with_node};
 
 const HTTP: (&str, &str) = ("ottla.http.listener", "127.0.0.1:0");
 
@@ -276,8 +275,7 @@ fn connectors_are_those_of_the_worker() {
             ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
             ("allow.everyone.if.no.acl.found", "true"),
         ];
-        let mut node = Node { server: Server::new(Program::Ottla(binary()), &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start(&properties).await;
         eventually("the node is ready", async || node.server.log().contains("ready: ")).await;
         let http = address(&node).unwrap();
         assert_eq!(seen(http, "/console").await["connect"], format!("http://{}", worker.address()));

@@ -15,14 +15,14 @@ use ottla_http::{
     Handler, HttpConfig, HttpServer, Incoming, Query, Reply, Request, StatusCode, header, json, read_body,
 };
 use ottla_security::sha256;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::command_line::Running;
 use crate::kafka;
 use crate::support::http::{Answer, ask};
-use crate::support::{Node, binary, eventually, ottla, with_node};
+use crate::support::{Node, eventually, ottla, with_node};
 
 /// Starts a console for the clusters `prod` and `test`.
 async fn console(dir: &Path, nodes: [&Node; 2], more: &str) -> (Running, SocketAddr) {
@@ -47,12 +47,6 @@ async fn listening(server: &Running) -> SocketAddr {
     };
     eventually("the address", async || address().is_some()).await;
     address().unwrap()
-}
-
-async fn other_node() -> Node {
-    let mut node = Node { server: Server::new(Program::Ottla(binary()), &[]).await.unwrap() };
-    node.server.start().await.unwrap();
-    node
 }
 
 fn header_of<'a>(answer: &'a Answer, name: &str) -> Vec<&'a str> {
@@ -87,7 +81,7 @@ async fn asked(http: SocketAddr, session: &str, line: &str, body: &Value) -> Ans
 #[test]
 fn roles_hold_per_cluster_and_topic_and_changes_are_written_down() {
     with_node(&[], |prod| async move {
-        let test = other_node().await;
+        let test = Node::start(&[]).await;
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name).display().to_string();
         fs::write_atomically(path("users"), "ada: p&w,admins\nbob: p&w,dev\neve: p&w\n").unwrap();
@@ -200,8 +194,7 @@ fn the_audit_log_can_be_a_topic() {
 fn apache_kafka_can_be_one_of_the_clusters() {
     let Some(program) = kafka::server("a console for Apache Kafka") else { return };
     with_node(&[], |node| async move {
-        let mut other = Node { server: Server::new(Program::Kafka(program), kafka::ONE_NODE).await.unwrap() };
-        other.server.start().await.unwrap();
+        let other = Node::start_program(Program::Kafka(program), kafka::ONE_NODE).await;
         create_a_topic([&node, &other]).await;
     });
 }

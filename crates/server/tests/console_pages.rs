@@ -11,11 +11,11 @@ use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_env::time::Instant;
-use ottla_testkit::process::{Program, Server, free_port};
+use ottla_testkit::process::{Program, free_port};
 
 use crate::command_line::Running;
 use crate::support::http::{address, get};
-use crate::support::{Node, binary, commit, eventually};
+use crate::support::{Node, commit, eventually};
 
 const WALK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../compat/console/walk.js");
 /// The packages of the browser's driver, which `cargo xtask prepare` installs.
@@ -33,8 +33,7 @@ async fn node(worker: &str) -> Node {
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("super.users", "User:ANONYMOUS"),
     ];
-    let mut node = Node { server: Server::new(Program::Ottla(binary()), &properties).await.unwrap() };
-    node.server.start().await.unwrap();
+    let node = Node::start(&properties).await;
     eventually("the node is ready", async || node.server.log().contains("ready: ")).await;
     node.create("orders", &[]).await;
     node.create("dlq.orders", &[]).await;
@@ -108,8 +107,7 @@ fn the_first_view_of_a_large_cluster_is_fast() {
     };
     Runtime::new(2).unwrap().block_on(async {
         let properties = [("ottla.http.listener", "127.0.0.1:0")];
-        let mut node = Node { server: Server::new(Program::Ottla(release.into()), &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(Program::Ottla(release.into()), &properties).await;
         let admin = node.admin().await;
         for first in (0..5_000).step_by(500) {
             let topic = |i| NewTopic { name: format!("topic-{i:04}"), partitions: Some(2), ..NewTopic::default() };

@@ -9,7 +9,7 @@ use ottla_client::{Consumer, ErrorCode, ProducerRecord};
 use ottla_env::polling::TEST_TIMEOUT;
 use ottla_env::task::{self, Runtime};
 use ottla_env::time;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 
 use crate::kafka;
 use crate::support::{Node, binary, eventually};
@@ -160,8 +160,7 @@ async fn a_member_that_vanishes_is_replaced(node: &Node) {
 }
 
 async fn scenarios(program: Program) {
-    let mut node = Node { server: Server::new(program, PROPERTIES).await.unwrap() };
-    node.server.start().await.unwrap();
+    let node = Node::start_program(program, PROPERTIES).await;
     node.try_create("t", Some(PARTITIONS), &[]).await.unwrap();
     members_come_and_go(&node).await;
     a_static_member_keeps_its_partitions(&node).await;
@@ -180,8 +179,7 @@ fn consumers_of_both_protocols_share_a_topic() {
 fn consumers_of_java_and_rust_share_a_group() {
     let Some(tools) = kafka::Tools::found("a group with consumers of Java and Rust") else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Ottla(binary()), PROPERTIES).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start(PROPERTIES).await;
         node.try_create("t", Some(PARTITIONS), &[]).await.unwrap();
         let mut ours = member(&node, "mixed", NEW).await;
         share_evenly(&mut [&mut ours], 6).await;

@@ -217,8 +217,7 @@ fn records_beyond_the_memory_limit_survive_kills() {
         producer.flush().await;
         for count in [1, 80] {
             until(&node, "some deliveries", |status| status["delivered"].as_u64() >= Some(count)).await;
-            node.server.kill().unwrap();
-            node.server.start().await.unwrap();
+            node.server.kill_and_restart().await;
         }
         let expected: Vec<_> = (0..300).filter(|n| n % 3 != 0).map(|n| n.to_string()).collect();
         assert_eq!(delivered(&node, 200).await, expected);

@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 use ottla_client::Admin;
 use ottla_env::fs;
 use ottla_env::task::Runtime;
+use ottla_testkit::fixture::start_all;
 use ottla_testkit::process::{Program, Server};
 
 use crate::kafka::{self, Tools};
-use crate::secured::{SCRAM, certificates, client as secured_client, start, start_all, three_nodes, voters};
+use crate::secured::{SCRAM, certificates, client as secured_client, start, three_nodes};
 use crate::support::{Ran, binary, eventually, ottla};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"admin\" \
@@ -138,8 +139,7 @@ fn both_tools_do_the_same_on_both_brokers() {
     Runtime::new(2).unwrap().block_on(async {
         let mut sessions = Vec::new();
         for program in [Program::Kafka(home), Program::Ottla(binary())] {
-            let mut node = Server::new(program, &[&PROPERTIES[..], kafka::ONE_NODE].concat()).await.unwrap();
-            node.start().await.unwrap();
+            let node = Server::listening(program, &[&PROPERTIES[..], kafka::ONE_NODE].concat()).await;
             let server = node.address().to_string();
             for tool in [Tool::Kafkas(&tools), Tool::Ours] {
                 sessions.push(tool.session(&server, &alice, &bob));
@@ -166,8 +166,7 @@ fn tokens_stay_when_the_log_directory_changes_between_ottla_and_kafka() {
         for program in [Program::Kafka(home.clone()), Program::Ottla(binary()), Program::Kafka(home)] {
             // A snapshot at each stop, so that the next program reads the tokens from it.
             let more = [("log.dirs", &*data), ("metadata.log.max.record.bytes.between.snapshots", "1")];
-            let mut node = Server::new(program, &[&PROPERTIES[..], kafka::ONE_NODE, &more].concat()).await.unwrap();
-            node.start().await.unwrap();
+            let mut node = Server::listening(program, &[&PROPERTIES[..], kafka::ONE_NODE, &more].concat()).await;
             let server = node.address().to_string();
             tokens.push(Tool::Ours.create(&server, &alice).0);
             for token in &tokens {
@@ -191,8 +190,7 @@ fn a_token_is_good_on_every_node() {
     Runtime::new(2).unwrap().block_on(async {
         let key = ("delegation.token.secret.key", "key-secret".to_owned());
         let mut nodes = three_nodes(|_| [&stores[..], std::slice::from_ref(&key)].concat()).await;
-        let voters = voters(&nodes);
-        start(&mut nodes, &voters).await.unwrap();
+        start(&mut nodes).await;
         let admin = Admin::connect(&secured_client(&nodes[0], &trusted, "SCRAM-SHA-512", SCRAM)).await.unwrap();
         let token = admin.create_delegation_token(None, &[], None).await.unwrap();
         let (id, password) = (&token.id, token.hmac.password());
@@ -219,7 +217,7 @@ fn a_token_is_good_on_every_node() {
         for node in &mut nodes {
             node.stop().await.unwrap();
         }
-        start_all(&mut nodes).await.unwrap();
+        start_all(&mut nodes).await;
         let active = admin_of(&nodes[1], &trusted).await.describe_quorum().await.unwrap().leader_id;
         nodes[usize::try_from(active).unwrap() - 1].kill().unwrap();
         let alive: Vec<&Server> = nodes.iter().filter(|node| node.id().is_some()).collect();

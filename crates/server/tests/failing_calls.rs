@@ -146,8 +146,7 @@ fn offline_after_ms(calls: &str, properties: &[(&str, &str)]) -> i64 {
         let took_ms = if took_ms > DAY_MS / 2 { 0 } else { took_ms };
         println!("{calls}: offline {took_ms} ms after the first failure");
         note.store(took_ms, Ordering::Relaxed);
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         let end = node.offset("t", OffsetSpec::Latest).await;
         assert!(end >= acknowledged, "{acknowledged} were acknowledged, {end} are there");
         node.produce(ProducerRecord::new("t", b"x")).await.expect("a restart has looked at the directory again");
@@ -278,8 +277,7 @@ fn reads_succeed_without_preadv2() {
             node.create("t", &[]).await;
             node.fill("t", 3, 10).await;
             // Records of an earlier process are read through preadv2.
-            node.server.stop().await.unwrap();
-            node.server.start().await.unwrap();
+            node.server.restart().await;
             let Some(failing) = Failing::calls_with(&node, "preadv2", error).await else {
                 println!("NOT RUN: failing preadv2 needs strace, and to be allowed to trace");
                 return;

@@ -38,8 +38,7 @@ fn a_new_cluster_is_announced() {
         let log = node.server.log();
         let warning = log.lines().find(|line| line.contains("is creating the new cluster")).unwrap();
         assert!(warning.contains("WARN") && warning.contains(&cluster), "{warning}");
-        node.server.stop().await.unwrap();
-        node.server.start().await.unwrap();
+        node.server.restart().await;
         assert_eq!(node.server.log().matches("is creating the new cluster").count(), 1, "the second start finds it");
     });
 }

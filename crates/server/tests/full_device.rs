@@ -167,8 +167,7 @@ fn a_full_disk_is_told_and_passes() {
         assert_eq!(sent(&producer, &[b'y'; 500_000]).await.expect("at once"), acknowledged, "and without a gap");
         let log = node.server.log();
         assert!(!log.contains("log_directory_offline"), "{log}");
-        assert!(node.server.stop().await.unwrap().success());
-        node.server.start().await.unwrap();
+        assert!(node.server.restart().await.success());
         assert_eq!(node.offset("t", OffsetSpec::Latest).await, acknowledged + 1);
         node.server.kill().unwrap();
     });
@@ -337,8 +336,7 @@ fn a_killed_node_starts_on_a_full_disk() {
         node.create("t", &[]).await;
         let (filler, acknowledged) = fill_and_append(&node, &disk).await;
         for _ in 0..3 {
-            node.server.kill().unwrap();
-            node.server.start().await.unwrap();
+            node.server.kill_and_restart().await;
             assert_eq!(node.offset("t", OffsetSpec::Latest).await, acknowledged);
         }
         fs::remove_file(&filler).unwrap();

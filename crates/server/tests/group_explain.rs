@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_client::{Consumer, ConsumerConfig, ProducerRecord, ShareConsumer};
 use ottla_env::task::Runtime;
 use ottla_env::time;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use serde_json::Value;
 
 use crate::kafka;
@@ -30,8 +30,7 @@ fn explain(node: &Node, group: &str, format: &str) -> String {
 
 /// A node with a topic of three old records, of which `readers` has read one.
 async fn prepared(program: Program, properties: &[(&str, &str)]) -> Node {
-    let mut node = Node { server: Server::new(program, &[PROPERTIES, properties].concat()).await.unwrap() };
-    node.server.start().await.unwrap();
+    let node = Node::start_program(program, &[PROPERTIES, properties].concat()).await;
     node.create("t", &[]).await;
     for value in ["a", "b", "c"] {
         let record = ProducerRecord::new("t", value.as_bytes()).with_timestamp_ms(time::wall_clock_ms() - AGE_MS);
@@ -100,8 +99,7 @@ fn a_login_of_the_command_shows_the_last_rebalance() {
     ]
     .concat();
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Ottla(binary()), &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start(&properties).await;
         let login = |user: &str| {
             ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN"]
                 .map(str::to_owned)

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use ottla_client::{OffsetAndMetadata, Producer, ProducerRecord, TopicPartition};
 use ottla_env::task::{self, Runtime};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use serde_json::Value;
 
 use crate::kafka;
 use crate::support::http::{address, get};
-use crate::support::{Node, binary, eventually, ottla, with_node};
+use crate::support::{Node, eventually, ottla, with_node};
 
 /// Topics, the offset that a group of the same name has committed there, and the records that it can still get.
 const LAGS: [(&str, i64, i64); 7] = [
@@ -103,9 +103,7 @@ async fn metric(http: SocketAddr, name: &str, label: &str) -> BTreeMap<String, f
 #[test]
 fn only_records_that_a_group_can_get_are_lag() {
     Runtime::new(2).unwrap().block_on(async {
-        let server = Server::new(Program::Ottla(binary()), &[("ottla.http.listener", "127.0.0.1:0")]).await.unwrap();
-        let mut node = Node { server };
-        node.server.start().await.unwrap();
+        let node = Node::start(&[("ottla.http.listener", "127.0.0.1:0")]).await;
         let _open = prepare(&node).await;
         check_commands(&node);
         let http = address(&node).unwrap();
@@ -133,8 +131,7 @@ fn only_records_that_a_group_can_get_are_lag() {
 fn apache_kafka_tells_enough_for_the_same_lag() {
     let Some(home) = kafka::server("lag of groups against Kafka") else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Kafka(home), kafka::ONE_NODE).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(Program::Kafka(home), kafka::ONE_NODE).await;
         let _open = prepare(&node).await;
         check_commands(&node);
     });

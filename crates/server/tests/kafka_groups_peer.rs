@@ -16,7 +16,7 @@ use ottla_env::task::{self, JoinHandle, Runtime};
 use ottla_env::time;
 use ottla_protocol::messages::streams_group_heartbeat_request as q;
 use ottla_protocol::messages::streams_group_heartbeat_response as r;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use tokio::sync::watch;
 
 use crate::kafka;
@@ -240,8 +240,7 @@ pub(crate) fn on_both<F: Future<Output = ()>>(what: &str, scenario: impl Fn(Node
     Runtime::new(2).unwrap().block_on(async {
         for program in programs.into_iter().flatten() {
             println!("{program:?}");
-            let mut node = Node { server: Server::new(program, &properties).await.unwrap() };
-            node.server.start().await.unwrap();
+            let node = Node::start_program(program, &properties).await;
             scenario(node).await;
         }
     });
@@ -252,7 +251,7 @@ async fn prepare(node: &Node) {
     for group in GROUPS {
         let topic = format!("in-{group}");
         let new = NewTopic { name: topic.clone(), partitions: Some(PARTITIONS), ..NewTopic::default() };
-        node.admin().await.create_topics(&[new], false).await.unwrap().remove(&topic).unwrap().unwrap();
+        node.create_topic(new).await;
         let producer = node.producer(&[("linger.ms", "0")]).await;
         for i in 0..3 * PARTITIONS {
             let record = ProducerRecord::new(&topic, b"value").with_partition(i % PARTITIONS);

@@ -7,9 +7,8 @@ use std::time::Duration;
 use ottla_client::admin::acl::{AclBinding, Operation, PatternType, PermissionType, ResourceType};
 use ottla_client::admin::{NewTopic, OffsetSpec};
 use ottla_client::{ErrorCode, OffsetAndMetadata, ProducerRecord, TopicPartition};
-use ottla_testkit::process::{Program, Server};
 
-use crate::support::{Node, binary, ottla, with_node};
+use crate::support::{Node, ottla, with_node};
 
 const PROPERTIES: [(&str, &str); 4] = [
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
@@ -73,8 +72,7 @@ fn changes_beyond_the_record_limit_of_the_controller_are_split() {
 #[ignore = "deep: creates 4,000 partitions"]
 fn a_link_copies_more_topics_groups_and_acls_than_its_requests_hold() {
     with_node(&PROPERTIES, |source| async move {
-        let mut target = Node { server: Server::new(Program::Ottla(binary()), &PROPERTIES).await.unwrap() };
-        target.server.start().await.unwrap();
+        let target = Node::start(&PROPERTIES).await;
         let admin = source.admin().await;
         assert!(admin.create_topics(&topics(1_010, 2), false).await.unwrap().values().all(Result::is_ok));
         admin.create_acls(&Vec::from_iter((0..1_010).map(acl))).await.unwrap();

@@ -14,19 +14,17 @@ use ottla_link::client_properties::ClientProperties;
 use ottla_link::control::Control;
 use ottla_link::definition::Definition;
 use ottla_metadata::config::link::STATE_TOPIC;
-use ottla_testkit::process::{Program, Server, free_port};
+use ottla_testkit::process::free_port;
 use serde_json::{Value, json};
 
 use crate::secured::certificates;
-use crate::support::{Node, Ran, binary, eventually, http, ottla, with_node};
+use crate::support::{Node, Ran, eventually, http, ottla, with_node};
 
 const SMALL: [(&str, &str); 2] = [("offsets.topic.num.partitions", "1"), ("transaction.state.log.num.partitions", "1")];
 const AUTHORIZER: (&str, &str) = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
 
 async fn start(properties: &[(&str, &str)]) -> Node {
-    let mut server = Server::new(Program::Ottla(binary()), &[&SMALL, properties].concat()).await.unwrap();
-    server.start().await.unwrap();
-    Node { server }
+    Node::start(&[&SMALL, properties].concat()).await
 }
 
 fn run(node: &Node, line: &str) -> Ran {
@@ -164,8 +162,7 @@ fn one_of_two_links_fails_over_without_its_source() {
         reaches(&new, "b", 1).await;
 
         old.server.kill().unwrap();
-        new.server.kill().unwrap();
-        new.server.start().await.unwrap();
+        new.server.kill_and_restart().await;
         assert!(succeeds(&new, "link failover move").contains("aborted transactions"));
         let partition = &json_of(&new, "link status move")["topics"][0]["partitions"][0];
         assert_eq!((&partition["copied"], &partition["aborted"][0]["first_offset"]), (&json!(3), &json!(2)));
@@ -385,8 +382,7 @@ fn link_state_is_read_beyond_the_first_fetch() {
         }
         succeeds(&new, "link failover move");
         new.fill("a", 1, 10).await;
-        new.server.kill().unwrap();
-        new.server.start().await.unwrap();
+        new.server.kill_and_restart().await;
         eventually("the stored result", async || {
             json_of(&new, "link status move")["topics"][0]["partitions"][0]["copied"] == 3
         })

@@ -6,9 +6,8 @@ use crate::support;
 use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
 use support::service::rest_group_status;
-use support::{Node, binary, eventually, ottla};
+use support::{Node, eventually, ottla};
 
 const PARTITIONS: i32 = 4;
 
@@ -66,9 +65,7 @@ fn a_failed_disk_goes_alone_and_the_last_one_stops_the_node() {
     // High watermarks are written often, so that the disks are looked at.
     let properties = [("log.dirs", &*dirs), ("replica.high.watermark.checkpoint.interval.ms", "50")];
     Runtime::new(2).unwrap().block_on(async {
-        let server = Server::new(Program::Ottla(binary()), &properties).await.unwrap();
-        let mut node = Node { server };
-        node.server.start().await.unwrap();
+        let mut node = Node::start(&properties).await;
         node.try_create("t", Some(PARTITIONS), &[]).await.unwrap();
         let (in_b, in_a): (Vec<i32>, Vec<i32>) =
             (0..PARTITIONS).partition(|index| fs::exists(b.join(format!("t-{index}"))));

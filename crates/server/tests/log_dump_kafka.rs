@@ -22,7 +22,7 @@ use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_protocol::compression::Compression;
 use ottla_protocol::record_batch::{BatchBuilder, BatchHeader, set_base_offset};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use support::{Node, Ran, ottla, with_node};
 
 const LOGS: &[&str] = &[".log", ".checkpoint"];
@@ -127,8 +127,7 @@ fn over_a_directory_that_kafka_wrote() {
     let what = "DumpLogSegments beside `ottla log dump` over Kafka's directory";
     let (Some(tools), Some(home)) = (Tools::found(what), kafka::server(what)) else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Kafka(home), kafka::ONE_NODE).await.unwrap() };
-        node.server.start().await.unwrap();
+        let mut node = Node::start_program(Program::Kafka(home), kafka::ONE_NODE).await;
         use_it(&node).await;
         tools.transactions("t", &node.server.address().to_string());
         node.server.stop().await.unwrap();

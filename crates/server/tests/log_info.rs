@@ -10,7 +10,7 @@ use std::path::Path;
 use logs::{END, NOW, Written, batch, plain, written};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use serde_json::Value;
 use support::{Node, ottla, with_node};
 
@@ -109,8 +109,7 @@ fn a_running_node_is_shown_up_to_its_end() {
 fn a_running_kafka_is_shown_up_to_its_end() {
     let Some(home) = kafka::server("`ottla log info` over a running Kafka's directory") else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Kafka(home), kafka::ONE_NODE).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(Program::Kafka(home), kafka::ONE_NODE).await;
         node.create("t", &[("segment.bytes", "1048576")]).await;
         node.fill("t", 150, 10_000).await;
         let shown = json(&node.server.data());

@@ -15,7 +15,7 @@ use ottla_client::ProducerRecord;
 use ottla_env::fs;
 use ottla_env::task::Runtime;
 use ottla_protocol::record_batch::{BatchBuilder, set_base_offset, set_leader_epoch};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 use serde_json::Value;
 use support::{Node, Ran, eventually, ottla, with_node};
 
@@ -134,8 +134,7 @@ fn a_directory_that_kafka_wrote_is_sound() {
     let what = "`ottla log verify` over Kafka's directory";
     let (Some(tools), Some(home)) = (kafka::Tools::found(what), kafka::server(what)) else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Kafka(home), kafka::ONE_NODE).await.unwrap() };
-        node.server.start().await.unwrap();
+        let mut node = Node::start_program(Program::Kafka(home), kafka::ONE_NODE).await;
         node.create("t", &[("segment.bytes", "1048576"), ("index.interval.bytes", "1000")]).await;
         node.fill("t", 300, 10_000).await;
         tools.transactions("t", &node.server.address().to_string());

@@ -11,12 +11,12 @@ use ottla_client::{ConsumerRecord, KeyQuery, ProducerRecord, RangeReader, TopicP
 use ottla_env::fs;
 use ottla_http::path_segment;
 use ottla_records::{Decoder, Records, Schemas};
-use ottla_testkit::process::{Program, Server, free_port};
+use ottla_testkit::process::free_port;
 use serde_json::json;
 
 use crate::mcp::Client;
 use crate::support::http::{address, get, post};
-use crate::support::{Node, Ran, binary, eventually, ottla};
+use crate::support::{Node, Ran, eventually, ottla};
 
 const KEYS: u8 = 12;
 /// The earliest timestamp of a record.
@@ -44,9 +44,7 @@ fn with_platform(extra: &[(&str, &str)], scenario: impl AsyncFnOnce(Platform)) {
             ("ottla.sql.listener", sql_url.as_str()),
             ("log.retention.ms", "-1"),
         ];
-        let server = Server::new(Program::Ottla(binary()), &[&listeners[..], extra].concat()).await.unwrap();
-        let mut node = Node { server };
-        node.server.start().await.unwrap();
+        let node = Node::start(&[&listeners[..], extra].concat()).await;
         eventually("the addresses are logged", async || node.server.log().contains("schema registry http")).await;
         eventually("the registry is ready", async || get(registry, "/subjects").await.status == 200).await;
         eventually("SQL is ready", async || ottla(["sql", &sql_url, "-e", "SHOW STREAMS;"]).code == Some(0)).await;

@@ -37,13 +37,6 @@ pub(crate) async fn refused(node: &mut Server) -> String {
     node.log()
 }
 
-/// Formats the directories of a node.
-fn format(node: &Server, cluster_id: &str) -> Ran {
-    let ran = ottla(["storage", "format", "-t", cluster_id, "-c", &node.properties_file().display().to_string()]);
-    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
-    ran
-}
-
 /// `cluster describe` said that all brokers are active and no partition is offline.
 #[test]
 fn the_loss_of_the_majority_is_told_first() {
@@ -152,8 +145,8 @@ fn a_node_whose_disk_is_missing_is_not_sent_to_format_it() {
         let findings = json(&doctor)["findings"].as_array().unwrap().clone();
         let empty = findings.iter().find(|finding| finding["check"] == "empty-node").unwrap();
         assert_eq!(empty["severity"], "serious");
-        let formatted = format(node, CLUSTER_ID);
-        assert!(formatted.stderr.contains(&known), "{}", formatted.stderr);
+        let formatted = node.format(CLUSTER_ID, &[]);
+        assert!(formatted.contains(&known), "{formatted}");
     });
 }
 
@@ -163,9 +156,9 @@ fn a_node_of_another_cluster_ends_with_both_ids() {
     with_node(&[], |node| async move {
         let own = node.admin().await.describe_cluster().await.unwrap().cluster_id;
         let voters = format!("1@{}", node.server.controller_address());
-        let mut other = broker("2", &voters).await;
-        let formatted = format(&other, CLUSTER_ID);
-        assert!(formatted.stderr.contains(&own) && formatted.stderr.contains("it cannot join"), "{}", formatted.stderr);
+        let mut other = broker(2, &voters).await;
+        let formatted = other.format(CLUSTER_ID, &[]);
+        assert!(formatted.contains(&own) && formatted.contains("it cannot join"), "{formatted}");
         let said = refused(&mut other).await;
         assert!(said.contains(&format!("this node belongs to cluster {CLUSTER_ID}, but controller 1 at ")), "{said}");
         assert!(said.contains(&format!("to cluster {own}")), "{said}");
@@ -177,8 +170,8 @@ fn a_node_of_another_cluster_ends_with_both_ids() {
 fn a_node_id_that_another_broker_has_is_named_at_once() {
     with_cluster(["broker,controller", "broker", "broker"], |mut cluster| async move {
         let voters = format!("1@{}", cluster.node(1).controller_address());
-        let mut twin = broker("2", &voters).await;
-        format(&twin, CLUSTER_ID);
+        let mut twin = broker(2, &voters).await;
+        twin.format(CLUSTER_ID, &[]);
         let said = refused(&mut twin).await;
         assert!(
             said.contains(&format!("another broker is running with node.id=2 at {}", cluster.brokers[1])),
@@ -206,14 +199,10 @@ fn a_broker_is_unregistered_once_it_is_stopped() {
 }
 
 /// A broker beside these controllers. It is not formatted.
-async fn broker(id: &str, voters: &str) -> Server {
-    let properties = [
-        ("node.id", id),
-        ("process.roles", "broker"),
-        ("listeners", "PLAINTEXT://127.0.0.1:{port}"),
-        ("controller.quorum.voters", voters),
-    ];
-    Server::new(Program::Ottla(binary()), &properties).await.unwrap()
+async fn broker(id: i32, voters: &str) -> Server {
+    let broker = Server::member(Program::Ottla(binary()), id, "broker", &[]).await;
+    broker.set_voters(voters);
+    broker
 }
 
 #[test]

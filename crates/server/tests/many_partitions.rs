@@ -91,8 +91,7 @@ fn more_partitions_than_descriptors_are_written_in_turn() {
     let dir = tempfile::tempdir().unwrap();
     let program = Program::Ottla(limited(dir.path()));
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(program, &[]).await.unwrap() };
-        node.server.start().await.unwrap();
+        let mut node = Node::start_program(program, &[]).await;
         let begun = Instant::now();
         for topic in 0..TOPICS {
             node.try_create(&format!("t{topic}"), Some(PARTITIONS), &[]).await.unwrap();
@@ -160,8 +159,7 @@ fn a_scrape_of_ten_thousand_partitions_is_fast() {
     };
     Runtime::new(2).unwrap().block_on(async {
         let properties = [("ottla.http.listener", "127.0.0.1:0")];
-        let mut node = Node { server: Server::new(Program::Ottla(release.into()), &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(Program::Ottla(release.into()), &properties).await;
         for topic in 0..10 {
             node.try_create(&format!("t{topic}"), Some(1_000), &[]).await.unwrap();
         }

@@ -265,9 +265,7 @@ fn the_check_of_a_cluster_says_what_it_could_not_see() {
         report.assert_passes();
         assert!(report.0["not_checked"][0].as_str().unwrap().contains("JAAS files"), "{:#}", report.0);
         assert_eq!(report.0["next_nodes"], serde_json::json!([]));
-        let mut other = Server::new(Program::Ottla(binary()), &[]).await.unwrap();
-        other.start().await.unwrap();
-        other.ready().await;
+        let other = Server::running(Program::Ottla(binary()), &[]).await;
         Report::of(&node.server, &["-b", &other.address().to_string()]).find("other-cluster", "belongs to cluster");
     });
 }

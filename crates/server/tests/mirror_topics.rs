@@ -15,7 +15,7 @@ use ottla_link::target::{Append, Appended, OWNER, Target};
 use ottla_protocol::acl::{AclBinding, CLUSTER_NAME, Operation, PatternType, PermissionType, ResourceType};
 use ottla_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use ottla_protocol::record_batch::{BatchBuilder, BatchHeader, BatchOptions};
-use ottla_testkit::process::{Program, Server, free_port};
+use ottla_testkit::process::{Program, free_port};
 use serde_json::json;
 use source_log::{SourceLog, of_producer};
 
@@ -189,8 +189,7 @@ fn a_mirror_topic_is_compacted_and_indexed_across_its_gaps() {
         let source = SourceLog::new(5_000_000_000, 6);
         fill(&node, "t", "compact", &source).await;
         await_compaction(&node, "t", &source).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         target(&node).await.finish(&["t".to_owned()]).await.unwrap();
         check_promoted(&node, "t", &source).await;
         for key in [source.committed.first(), source.committed.last()].map(|offset| offset.unwrap().to_string()) {
@@ -248,8 +247,7 @@ fn apache_kafka_recovers_and_compacts_promoted_topics() {
         }
         let directory = data.display().to_string();
         let properties = [kafka::ONE_NODE, &[("log.dirs", directory.as_str()), FAST_CLEANER]].concat();
-        let mut kafka = Node { server: Server::new(Program::Kafka(home), &properties).await.unwrap() };
-        kafka.server.start().await.unwrap();
+        let kafka = Node::start_program(Program::Kafka(home), &properties).await;
 
         let ignored = append(&target(&kafka).await, "delete", source.end + 1, &source.fetch(0, 1)).await;
         assert_eq!(ignored.unwrap_err().code(), Some(ErrorCode::UnsupportedVersion));

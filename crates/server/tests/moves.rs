@@ -12,10 +12,9 @@ use ottla_client::{ProducerRecord, TopicPartition};
 use ottla_env::task::Runtime;
 use ottla_env::{fs, task, time};
 use ottla_protocol::ErrorCode;
-use ottla_testkit::process::{Program, Server};
 
 use moving::{alter, copies_in, lies_in, replica_in, two_dirs};
-use support::{Node, PATIENCE, binary, eventually, names, with_node};
+use support::{Node, PATIENCE, eventually, names, with_node};
 
 const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
@@ -97,13 +96,11 @@ fn a_move_outlives_a_kill_and_a_restart() {
         let copy = async |node: &Node| replica_in(node, "t", to).await.filter(|r| r.is_future && r.size_bytes > 0);
         eventually("it has begun", async || copy(&node).await.is_some()).await;
 
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         // A start after a kill truncates the future log to what was synced, here to nothing.
         eventually("it continues", async || copy(&node).await.is_some()).await;
         produce_numbers(&node, 100..120).await;
-        assert!(node.server.stop().await.unwrap().success());
-        node.server.start().await.unwrap();
+        assert!(node.server.restart().await.success());
         assert!(copy(&node).await.is_some_and(|copy| copy.offset_lag > 0), "it is still on its way");
         check_numbers(&node, 120).await;
 
@@ -113,8 +110,7 @@ fn a_move_outlives_a_kill_and_a_restart() {
         assert_eq!(alter(&node, "t", 0, to).await, ErrorCode::None);
         set_rate(&node, ConfigChange::Delete).await;
         eventually("it has moved", async || lies_in(&node, "t", to, from).await).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert!(lies_in(&node, "t", to, from).await, "and stays there");
         check_numbers(&node, 120).await;
 
@@ -188,9 +184,7 @@ fn a_partition_that_is_there_twice_is_refused() {
     let disks = tempfile::tempdir().unwrap();
     let ([a, b], log_dirs) = two_dirs(disks.path());
     Runtime::new(2).unwrap().block_on(async {
-        let server = Server::new(Program::Ottla(binary()), &[("log.dirs", &log_dirs)]).await.unwrap();
-        let mut node = Node { server };
-        node.server.start().await.unwrap();
+        let mut node = Node::start(&[("log.dirs", &log_dirs)]).await;
         node.create("t", &[]).await;
         produce_numbers(&node, 0..3).await;
         assert!(node.server.stop().await.unwrap().success());

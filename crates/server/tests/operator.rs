@@ -3,6 +3,7 @@
 
 use ottla_client::{ProducerRecord, TopicPartition};
 use ottla_env::fs;
+use ottla_testkit::process::{Program, Server, free_port};
 use serde_json::Value;
 
 use crate::support::{Node, Ran, ottla, with_node};
@@ -42,13 +43,10 @@ fn doctor_looks_at_a_node_as_a_client() {
 #[test]
 fn doctor_finds_an_advertised_address_that_nobody_serves() {
     ottla_env::task::Runtime::new(2).unwrap().block_on(async {
-        let free = ottla_testkit::process::free_port().await.unwrap();
-        let program = ottla_testkit::process::Program::Ottla(crate::support::binary());
+        let free = free_port().await.unwrap();
+        let program = Program::Ottla(crate::support::binary());
         let advertised = format!("PLAINTEXT://127.0.0.1:{free}");
-        let mut server =
-            ottla_testkit::process::Server::new(program, &[("advertised.listeners", &advertised)]).await.unwrap();
-        server.start().await.unwrap();
-        server.ready().await;
+        let server = Server::running(program, &[("advertised.listeners", &advertised)]).await;
         let ran = ottla(["doctor", "-o", "json", "-b", &server.address().to_string()]);
         assert_eq!((checks(&ran).first().map(String::as_str), ran.code), (Some("advertised-address"), Some(8)));
     });

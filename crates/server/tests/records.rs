@@ -7,11 +7,11 @@ use ottla_client::ProducerRecord;
 use ottla_client::admin::NewTopic;
 use ottla_env::fs;
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server, free_port};
+use ottla_testkit::process::free_port;
 use serde_json::{Value, json};
 
 use crate::support::http::{address, ask, get, post};
-use crate::support::{Node, binary, eventually, ottla, with_node};
+use crate::support::{Node, eventually, ottla, with_node};
 
 const SCHEMA: &str = r#"{"type":"record","name":"Order","fields":[
     {"name":"amount","type":{"type":"bytes","logicalType":"decimal","precision":12,"scale":2}},
@@ -139,8 +139,7 @@ fn a_search_leaves_out_damaged_records_and_names_them() {
         let http = SocketAddr::from(([127, 0, 0, 1], free_port().await.unwrap()));
         let listener = http.to_string();
         let properties = [("ottla.http.listener", listener.as_str())];
-        let mut node = Node { server: Server::new(Program::Ottla(binary()), &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let mut node = Node::start(&properties).await;
         node.create("orders", &[]).await;
         for value in ["one", "two", "three", "four", "five"] {
             node.produce(ProducerRecord::new("orders", value.as_bytes())).await.unwrap();

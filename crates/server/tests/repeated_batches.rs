@@ -10,7 +10,7 @@ use ottla_protocol::message::Records;
 use ottla_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ottla_protocol::record_batch::{BatchBuilder, BatchOptions};
 use ottla_protocol::{ErrorCode, Uuid};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 
 use crate::kafka;
 use crate::support::{Node, binary};
@@ -35,8 +35,7 @@ async fn send(connection: &Connection, topic_id: Uuid, sequence: i32) -> ErrorCo
 /// The answers to the first batch again, and to the last.
 fn answers(program: Program) -> [ErrorCode; 2] {
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(program, kafka::ONE_NODE).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(program, kafka::ONE_NODE).await;
         node.create(TOPIC, &[]).await;
         let topic_id = node.admin().await.describe_topics(&[TOPIC.to_owned()]).await.unwrap()[0].id;
         let address = Address::parse(&node.server.address().to_string()).unwrap();

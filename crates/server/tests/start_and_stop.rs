@@ -54,8 +54,7 @@ fn what_was_acknowledged_survives_a_kill() {
     with_node(&[], |mut node| async move {
         node.create("t", &[]).await;
         node.fill("t", 50, 100).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert_eq!(node.offset("t", OffsetSpec::Latest).await, 50);
         assert_eq!(node.produce(ProducerRecord::new("t", b"x")).await.unwrap().offset, 50);
     });

@@ -20,7 +20,7 @@ use ottla_env::task::Runtime;
 use ottla_env::time;
 use ottla_protocol::ErrorCode;
 use ottla_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 
 use crate::by_hand::{ByHand, PARTITIONS, Step, TOPIC, Way, Written};
 use crate::kafka;
@@ -255,8 +255,7 @@ async fn all_outcomes(program: Program, version: i16, restarts: bool) -> BTreeMa
         ways.retain(|way| !joins(way) && way.end <= 4 && way.add_partitions.is_none_or(|version| version <= 3));
     }
     let internal = [("offsets.topic.num.partitions", "5"), ("transaction.state.log.num.partitions", "5")];
-    let mut node = Node { server: Server::new(program, &[kafka::ONE_NODE, &internal].concat()).await.unwrap() };
-    node.server.start().await.unwrap();
+    let mut node = Node::start_program(program, &[kafka::ONE_NODE, &internal].concat()).await;
     if version < 2 {
         set_transaction_version(&node, version).await;
     }

@@ -56,8 +56,7 @@ fn read_committed_returns_the_records_of_committed_transactions() {
         node.produce(ProducerRecord::new("t", b"d")).await.unwrap();
         assert_eq!(read(&node, "read_committed", 3).await, ["a", "c", "d"]);
         assert_eq!(read(&node, "read_uncommitted", 4).await, ["a", "b", "c", "d"]);
-        node.server.stop().await.unwrap();
-        node.server.start().await.unwrap();
+        node.server.restart().await;
         assert_eq!(read(&node, "read_committed", 3).await, ["a", "c", "d"]);
     });
 }
@@ -129,8 +128,7 @@ fn a_committed_transaction_survives_a_crash() {
         producer.begin_transaction().unwrap();
         write(&producer, "a").await;
         producer.commit_transaction().await.unwrap();
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert_eq!(read(&node, "read_committed", 1).await, ["a"]);
     });
 }

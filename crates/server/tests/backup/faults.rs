@@ -6,6 +6,7 @@ use ottla_env::fs;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::*;
+use crate::support::binary;
 
 /// A command that is killed with SIGKILL when it is dropped.
 struct Running(Child);

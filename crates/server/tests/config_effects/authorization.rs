@@ -50,8 +50,7 @@ fn acls_decide_what_clients_may_do() {
         node.create("t", &[]).await;
         add(&node, &[acl(PermissionType::Deny, Operation::All, "t", "*")]).await;
         assert_eq!(write(&node, "t").await, None, "a super user");
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         let acls = node.admin().await.describe_acls(&AclFilter::ALL).await.unwrap();
         assert_eq!(acls, [acl(PermissionType::Deny, Operation::All, "t", "*")], "after a restart");
     });
@@ -132,8 +131,7 @@ fn early_start_listeners_serve_before_the_metadata_is_loaded() {
             let properties =
                 [AUTHORIZER, ("controller.quorum.voters", voters.as_str()), ("early.start.listeners", early)];
             let mut server = Server::new(Program::Ottla(binary()), &properties).await.unwrap();
-            let file = server.properties_file().display().to_string();
-            assert_eq!(crate::support::ottla(["storage", "format", "-t", "a cluster", "-c", &file]).code, Some(0));
+            server.format("a cluster", &[]);
             server.start().await.unwrap();
             // The node opens its early listeners before it asks for votes a second time.
             let first = silent.accept().await.unwrap();

@@ -11,11 +11,10 @@ use ottla_client::connection::{Address, Connection, ConnectionOptions};
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
 use ottla_env::{fs, task, time};
-use ottla_testkit::process::{Program, Server};
 
 use crate::config_effects::tls::client;
-use crate::secured::start;
-use crate::support::{Node, binary, eventually, with_node};
+use crate::secured::{controller_and_broker, start};
+use crate::support::{Node, eventually, with_node};
 
 pub(crate) const HEADER: &str = r#"{"alg":"ES256","kid":"k"}"#;
 
@@ -144,8 +143,7 @@ fn tokens_of_an_identity_provider_authenticate() {
             ("sasl.oauthbearer.scope.claim.name", "scopes"),
             ("sasl.oauthbearer.clock.skew.seconds", "60"),
         ];
-        let mut node = Node { server: Server::new(Program::Ottla(binary()), &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start(&properties).await;
         assert!(!accepts(&node, &provider.token("alice", "kafka", 600)).await, "there are no keys yet");
         provider.is_down.store(false, Ordering::Relaxed);
         eventually("the keys are fetched", async || accepts(&node, &provider.token("alice", "kafka", 600)).await).await;
@@ -186,32 +184,22 @@ fn nodes_get_tokens_for_each_other() {
         let url = Provider::new().serve().await;
         let (keys, tokens) = (format!("{url}/keys"), format!("{url}/token"));
         let handler = format!("{HANDLERS}.OAuthBearerLoginCallbackHandler");
-        let mut nodes = Vec::new();
-        for (id, roles, name) in [("1", "controller", "CONTROLLER"), ("2", "broker", "CLIENTS")] {
-            let listener = format!("{name}://127.0.0.1:{{port}}");
-            let properties = [
-                ("node.id", id),
-                ("process.roles", roles),
-                ("listeners", &*listener),
-                ("advertised.listeners", &listener),
-                ("listener.security.protocol.map", "CLIENTS:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
-                ("inter.broker.listener.name", "CLIENTS"),
-                ("controller.quorum.voters", "VOTERS"),
-                ("sasl.enabled.mechanisms", "OAUTHBEARER"),
-                ("sasl.mechanism.controller.protocol", "OAUTHBEARER"),
-                ("sasl.login.callback.handler.class", &handler),
-                ("sasl.oauthbearer.token.endpoint.url", &tokens),
-                ("sasl.oauthbearer.client.credentials.client.id", "node"),
-                ("sasl.oauthbearer.client.credentials.client.secret", "node-secret"),
-                ("sasl.oauthbearer.scope", "brokers"),
-                ("sasl.oauthbearer.jwks.endpoint.url", &keys),
-                ("sasl.oauthbearer.expected.audience", "kafka"),
-                ("sasl.oauthbearer.expected.issuer", "https://id.example"),
-                ("sasl.oauthbearer.sub.claim.name", "name"),
-            ];
-            nodes.push(Server::new(Program::Ottla(binary()), &properties).await.unwrap());
-        }
-        let voters = format!("1@{}", nodes[0].address());
-        start(&mut nodes, &voters).await.unwrap();
+        let properties = [
+            ("listener.security.protocol.map", "CLIENTS:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT"),
+            ("inter.broker.listener.name", "CLIENTS"),
+            ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+            ("sasl.mechanism.controller.protocol", "OAUTHBEARER"),
+            ("sasl.login.callback.handler.class", &handler),
+            ("sasl.oauthbearer.token.endpoint.url", &tokens),
+            ("sasl.oauthbearer.client.credentials.client.id", "node"),
+            ("sasl.oauthbearer.client.credentials.client.secret", "node-secret"),
+            ("sasl.oauthbearer.scope", "brokers"),
+            ("sasl.oauthbearer.jwks.endpoint.url", &keys),
+            ("sasl.oauthbearer.expected.audience", "kafka"),
+            ("sasl.oauthbearer.expected.issuer", "https://id.example"),
+            ("sasl.oauthbearer.sub.claim.name", "name"),
+        ];
+        let mut nodes = controller_and_broker(&properties).await;
+        start(&mut nodes).await;
     });
 }

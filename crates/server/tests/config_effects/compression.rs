@@ -43,8 +43,7 @@ fn coordinator_records_are_compressed() {
             |topic| stored(&node, topic).iter().map(|(h, _)| h.compression().unwrap()).collect::<BTreeSet<_>>();
         assert_eq!(codecs("__consumer_offsets"), [Compression::Zstd].into());
         assert_eq!(codecs("__share_group_state"), [Compression::Lz4].into());
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert_eq!(node.admin().await.group_offsets("g").await.unwrap(), offsets);
     });
 }

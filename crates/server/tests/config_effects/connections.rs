@@ -53,10 +53,7 @@ async fn closes(stream: &TcpStream) -> bool {
 pub(crate) const API_VERSIONS: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 
 async fn start(properties: &[(&str, &str)]) -> Node {
-    let mut server = Server::new(Program::Ottla(binary()), properties).await.unwrap();
-    server.start().await.unwrap();
-    server.ready().await;
-    Node { server }
+    Node { server: Server::running(Program::Ottla(binary()), properties).await }
 }
 
 /// How many bytes of requests the broker takes from a client that reads no response.

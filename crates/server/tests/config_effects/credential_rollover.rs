@@ -15,7 +15,7 @@ use ottla_security::sasl::scram::ScramMechanism::{Sha256, Sha512};
 use ottla_testkit::process::Server;
 use parking_lot::Mutex;
 
-use crate::secured::{PLAIN, SCRAM, certificates, client, start, three_nodes, voters};
+use crate::secured::{PLAIN, SCRAM, certificates, client, start, three_nodes};
 use crate::support::{eventually, ottla};
 
 const TOPIC: &str = "orders";
@@ -166,8 +166,7 @@ fn all_credentials_change_under_load() {
             ]
         })
         .await;
-        let voters = voters(&nodes);
-        start(&mut nodes, &voters).await.unwrap();
+        start(&mut nodes).await;
         let admin = Admin::connect(&client(&nodes[0], &trusted, "SCRAM-SHA-512", SCRAM)).await.unwrap();
         eventually("three brokers", async || admin.describe_cluster().await.unwrap().brokers.len() == 3).await;
         admin.set_password("alice", &"first".into(), &[Sha512], 4096).await.unwrap();

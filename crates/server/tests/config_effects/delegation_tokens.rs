@@ -58,8 +58,7 @@ fn clients_authenticate_with_a_token() {
         }
         let known = alice.describe_delegation_tokens(None).await.unwrap();
         assert_eq!(known, std::slice::from_ref(&token));
-        node.server.stop().await.unwrap();
-        node.server.start().await.unwrap();
+        node.server.restart().await;
         Admin::connect(&bearer(&node, "SCRAM-SHA-256", &token)).await.unwrap();
         let strangers = [
             DelegationToken { hmac: ottla_client::admin::TokenHmac::new(b"other"), ..token.clone() },

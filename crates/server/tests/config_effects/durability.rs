@@ -76,8 +76,7 @@ fn flush_by_time() {
 /// Ends a node with -9, starts it again, and counts the threads that opened its logs.
 pub(crate) async fn opening_threads(node: &mut Node, logs: usize) -> usize {
     let before = node.events("log_loaded").len();
-    node.server.kill().unwrap();
-    node.server.start().await.unwrap();
+    node.server.kill_and_restart().await;
     eventually("all logs are open", async || node.events("log_loaded").len() == before + logs).await;
     let lines = node.events("log_loaded");
     lines[before..].iter().map(|line| line["thread"].to_string()).collect::<BTreeSet<_>>().len()

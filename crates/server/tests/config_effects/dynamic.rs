@@ -34,11 +34,6 @@ async fn described(node: &Node, of: &ConfigResource, name: &str) -> Option<Confi
     entries.into_iter().find(|entry| entry.name == name)
 }
 
-async fn restart(node: &mut Node) {
-    assert!(node.server.stop().await.unwrap().success());
-    node.server.start().await.unwrap();
-}
-
 #[test]
 fn cordoned_directories_take_nothing_from_then_on() {
     let other = tempfile::tempdir().unwrap();
@@ -54,7 +49,7 @@ fn cordoned_directories_take_nothing_from_then_on() {
         set(&node, &THIS, key, &a.display().to_string()).await;
         node.try_create("t", Some(4), &[]).await.unwrap();
         assert_eq!(held("t"), (0, 4), "a takes no new partition");
-        restart(&mut node).await;
+        assert!(node.server.restart().await.success());
         node.try_create("after", Some(4), &[]).await.unwrap();
         assert_eq!(held("after"), (0, 4), "nor after a restart");
         try_change(&node, &THIS, key, ConfigChange::Append(b.display().to_string())).await.unwrap();
@@ -95,7 +90,7 @@ fn a_brokers_own_goes_before_that_of_all_and_that_before_the_starts() {
         set(&node, &THIS, key, "2000").await;
         assert!(!takes(&node, "t", 4000).await, "at once");
         assert!(takes(&node, "own", 15_000).await, "a topic's own goes before its broker's");
-        restart(&mut node).await;
+        assert!(node.server.restart().await.success());
         assert!(!takes(&node, "t", 4000).await && takes(&node, "t", 1000).await, "after a restart");
         let entry = described(&node, &THIS, key).await.unwrap();
         assert_eq!((entry.value.as_deref(), entry.source), (Some("2000"), ConfigSource::DynamicBroker));
@@ -158,7 +153,7 @@ fn connection_limits_change() {
         let overrides = "max.connections.per.ip.overrides";
         set(&node, &THIS, overrides, "127.0.0.1:4").await;
         eventually("the fifth is refused", async || last_is_refused(&node, 5).await).await;
-        restart(&mut node).await;
+        assert!(node.server.restart().await.success());
         eventually("the fifth is refused after a restart", async || last_is_refused(&node, 5).await).await;
         restore(&node, &THIS, overrides).await;
         set(&node, &ALL, "max.connections.per.ip", "4").await;
@@ -182,7 +177,7 @@ fn cleaner_threads_come_and_go() {
         let refused = try_change(&node, &THIS, "log.cleaner.threads", ConfigChange::Set("5".into())).await.unwrap_err();
         assert!(refused.to_string().contains("should not be greater than double the current value 2"), "{refused}");
         delete(&node, &THIS, "log.cleaner.threads").await;
-        restart(&mut node).await;
+        assert!(node.server.restart().await.success());
         eventually("four clean after a restart", async || cleaners(&node) == 4).await;
     });
 }

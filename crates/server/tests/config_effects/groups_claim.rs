@@ -9,6 +9,7 @@ use ottla_env::{fs, time};
 use ottla_http::basic_authorization;
 use ottla_protocol::ErrorCode;
 use ottla_security::ClientSecurity;
+use ottla_testkit::fixture::VOTERS;
 use ottla_testkit::process::{Program, Server};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
@@ -99,13 +100,10 @@ async fn two_nodes(issuer: &Issuer, of_voter: &[(&str, &str)]) -> [Node; 2] {
     ];
     let mut servers = Vec::new();
     for own in [of_voter, &of_broker] {
-        let properties = [&issuer.properties(), own, &[("controller.quorum.voters", "VOTERS")]].concat();
+        let properties = [&issuer.properties(), own, &[VOTERS]].concat();
         servers.push(Server::new(Program::Ottla(binary()), &properties).await.unwrap());
     }
-    // A dedicated controller listens on the port for which the start waits.
-    let voters =
-        format!("1@{}", if of_voter.is_empty() { servers[0].controller_address() } else { servers[0].address() });
-    start(&mut servers, &voters).await.unwrap();
+    start(&mut servers).await;
     std::array::from_fn(|_| Node { server: servers.remove(0) })
 }
 

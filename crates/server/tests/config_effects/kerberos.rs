@@ -2,11 +2,12 @@
 
 use ottla_env::task::Runtime;
 use ottla_env::{fs, time};
+use ottla_testkit::fixture::VOTERS;
 use ottla_testkit::process::{Program, Server};
 
 use crate::config_effects::tls::secured;
 use crate::kdc::{self, Kdc};
-use crate::secured::{start, voters};
+use crate::secured::start;
 use crate::support::{Node, Ran, binary, eventually};
 
 /// The login configuration of Apache Kafka's documentation.
@@ -34,7 +35,7 @@ async fn two_nodes(kdc: &Kdc, more: &str, properties: &[(&str, &str)]) -> Vec<Se
         let own = [
             ("node.id", id),
             ("advertised.listeners", "CLIENTS://localhost:{port}"),
-            ("controller.quorum.voters", "VOTERS"),
+            VOTERS,
             ("sasl.kerberos.service.name", "kafka"),
             ("min.insync.replicas", "2"),
             ("default.replication.factor", "2"),
@@ -42,8 +43,7 @@ async fn two_nodes(kdc: &Kdc, more: &str, properties: &[(&str, &str)]) -> Vec<Se
         let all = secured("CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", &[&own[..], properties].concat());
         nodes.push(node(kdc, more, &all).await);
     }
-    let voters = voters(&nodes);
-    start(&mut nodes, &voters).await.unwrap();
+    start(&mut nodes).await;
     nodes
 }
 

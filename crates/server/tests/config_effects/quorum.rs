@@ -46,8 +46,7 @@ fn a_quorum_is_static_or_dynamic() {
         assert_eq!(found.addresses, [("localhost".to_owned(), port)], "as the property says");
         assert_eq!((found.voters[0].0, found.kraft_version.unwrap_or(0)), (1, 0));
         node.create("t", &[]).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert_eq!(quorum(&node).await, found);
         node.fill("t", 1, 10).await;
     });
@@ -55,8 +54,7 @@ fn a_quorum_is_static_or_dynamic() {
         let found = quorum(&node).await;
         assert_eq!((found.voters.as_slice(), found.kraft_version), ([(1, true)].as_slice(), Some(1)));
         node.create("t", &[]).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert_eq!(quorum(&node).await, found);
         node.fill("t", 1, 10).await;
     });

@@ -181,8 +181,7 @@ fn check(program: Program) -> String {
             ("listener.name.clients.oauthbearer.sasl.oauthbearer.expected.audience", "kafka"),
             ("listener.name.clients.oauthbearer.sasl.oauthbearer.expected.issuer", "https://id.example"),
         ];
-        let mut node = Node { server: Server::new(program, &properties).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(program, &properties).await;
         let valid = [first(&token(&provider, HEADER, &[]))];
         let is_accepted = async || authenticate(&node.server, "OAUTHBEARER", &valid).await == "0 \"\"";
         eventually("the keys are read", is_accepted).await;

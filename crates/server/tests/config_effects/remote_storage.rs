@@ -44,8 +44,7 @@ fn the_class_name_chooses_the_storage() {
 
         for is_restarted in [false, true] {
             if is_restarted {
-                node.server.kill().unwrap();
-                node.server.start().await.unwrap();
+                node.server.kill_and_restart().await;
             }
             assert_eq!(node.offset("t", OffsetSpec::Earliest).await, 0);
             let (mut consumer, mut read) =

@@ -41,8 +41,7 @@ fn a_node_that_asks_everybody_for_a_login_lets_nobody_pass_by_the_rest_listener(
     let mut properties = PLAIN.to_vec();
     properties.push(FREE_PORT);
     Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(Program::Ottla(binary()), &secured(SASL, &properties)).await.unwrap();
-        server.start().await.unwrap();
+        let server = Server::listening(Program::Ottla(binary()), &secured(SASL, &properties)).await;
         eventually("the address is logged", async || address(&server.log()).is_some()).await;
         let refused = get(address(&server.log()).unwrap(), "/topics").await;
         assert_eq!(refused.status, 401);

@@ -47,8 +47,7 @@ fn schema_registry_listener() {
         let from_a_page = ask(http, "GET /subjects", &[("Origin", "http://example.com")], "").await;
         assert_eq!(from_a_page.status, 403);
         // A restart reads the schemas from the topic.
-        node.server.stop().await.unwrap();
-        node.server.start().await.unwrap();
+        node.server.restart().await;
         let starts = || node.server.log().matches("schema registry http://").count();
         eventually("the new address is logged", async || starts() == 2).await;
         let http = address(&node).unwrap();

@@ -8,14 +8,13 @@ use ottla_client::{Error, ProducerRecord};
 use ottla_env::net::TcpListener;
 use ottla_env::{fs, task};
 use ottla_protocol::{ErrorCode, hex};
-use ottla_testkit::process::{Program, Server};
 use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::config_effects::schema_registry::address;
 use crate::config_effects::tls::store;
 use crate::support::http::{ask, post};
-use crate::support::{Node, binary, eventually, ottla, with_node};
+use crate::support::{Node, eventually, ottla, with_node};
 
 const REGISTRY: (&str, &str) = ("ottla.schema.registry.listener", "127.0.0.1:0");
 const VALUES: (&str, &str) = ("confluent.value.schema.validation", "true");
@@ -38,13 +37,6 @@ async fn register(registry: SocketAddr, subject: &str, name: &str) -> i32 {
 /// Data with the id of its schema. The record of these tests has no fields.
 fn framed(id: i32) -> Vec<u8> {
     [&[0], &id.to_be_bytes()[..]].concat()
-}
-
-/// Another node, with these properties.
-async fn started(properties: &[(&str, &str)]) -> Node {
-    let mut server = Server::new(Program::Ottla(binary()), properties).await.unwrap();
-    server.start().await.unwrap();
-    Node { server }
 }
 
 /// Sends values in one batch, and returns the result of each.
@@ -196,7 +188,7 @@ fn a_registry_elsewhere() {
         let bearer =
             [("confluent.bearer.auth.credentials.source", "STATIC_TOKEN"), ("confluent.bearer.auth.token", "t")];
         for (login, expected) in [(basic, "basic ytpi"), (bearer, "bearer t")] {
-            let node = started(&[&[("confluent.schema.registry.url", &*url)], &login[..]].concat()).await;
+            let node = Node::start(&[&[("confluent.schema.registry.url", &*url)], &login[..]].concat()).await;
             node.create("orders", &[VALUES]).await;
             assert_eq!(node.produce(ProducerRecord::new("orders", &framed(7))).await.unwrap().offset, 0);
             assert_eq!(std::mem::take(&mut *logins.lock()), [expected]);
@@ -247,7 +239,7 @@ fn a_registry_with_tls() {
         };
         refuses_unknown(&registry).await;
         for stores in [&with_java_stores[..], &with_pem[..]] {
-            let node = started(&[&[("confluent.schema.registry.url", &*url)], stores].concat()).await;
+            let node = Node::start(&[&[("confluent.schema.registry.url", &*url)], stores].concat()).await;
             node.create("orders", &[VALUES]).await;
             refuses_unknown(&node).await;
         }

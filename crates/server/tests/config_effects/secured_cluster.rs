@@ -1,12 +1,11 @@
 //! Nodes that reach each other through TLS and SASL only.
 
 use ottla_client::admin::NewTopic;
-use ottla_client::{Admin, ClientConfig, Producer, ProducerConfig, ProducerRecord};
+use ottla_client::{Admin, Producer, ProducerConfig, ProducerRecord};
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
 
-use crate::secured::{SCRAM, certificates, client, format_all, start, three_nodes, voters};
-use crate::support::{binary, eventually};
+use crate::secured::{SCRAM, certificates, client, controller_and_broker, format_all, start, three_nodes};
+use crate::support::eventually;
 
 #[test]
 fn brokers_and_controllers_authenticate() {
@@ -15,8 +14,7 @@ fn brokers_and_controllers_authenticate() {
     let trusted = stores[1].1.clone();
     Runtime::new(2).unwrap().block_on(async {
         let mut nodes = three_nodes(|_| stores.to_vec()).await;
-        let voters = voters(&nodes);
-        start(&mut nodes, &voters).await.unwrap();
+        start(&mut nodes).await;
         let client = client(&nodes[0], &trusted, "SCRAM-SHA-512", SCRAM);
         let admin = Admin::connect(&client).await.unwrap();
         eventually("three brokers", async || admin.describe_cluster().await.unwrap().brokers.len() == 3).await;
@@ -46,32 +44,20 @@ fn brokers_check_the_host_names_of_others() {
     let [key, trusted] = certificates(&root.path().join("ca"), "elsewhere.example");
     for (algorithm, joins) in [("", true), ("https", false)] {
         Runtime::new(2).unwrap().block_on(async {
-            let mut nodes = Vec::new();
-            for (id, roles, listener) in [("1", "controller", "CONTROLLER"), ("2", "broker", "CLIENTS")] {
-                let listener = format!("{listener}://127.0.0.1:{{port}}");
-                let properties = [
-                    ("node.id", id),
-                    ("process.roles", roles),
-                    ("listeners", &*listener),
-                    ("advertised.listeners", &listener),
-                    ("listener.security.protocol.map", "CLIENTS:PLAINTEXT,CONTROLLER:SSL"),
-                    ("inter.broker.listener.name", "CLIENTS"),
-                    ("controller.quorum.voters", "VOTERS"),
-                    (key.0, &key.1),
-                    (trusted.0, &trusted.1),
-                    ("ssl.endpoint.identification.algorithm", algorithm),
-                ];
-                nodes.push(Server::new(Program::Ottla(binary()), &properties).await.unwrap());
-            }
-            let voters = format!("1@{}", nodes[0].address());
-            format_all(&nodes, &voters);
+            let properties = [
+                ("listener.security.protocol.map", "CLIENTS:PLAINTEXT,CONTROLLER:SSL"),
+                ("inter.broker.listener.name", "CLIENTS"),
+                (key.0, &key.1),
+                (trusted.0, &trusted.1),
+                ("ssl.endpoint.identification.algorithm", algorithm),
+            ];
+            let mut nodes = controller_and_broker(&properties).await;
+            format_all(&nodes);
             for node in &mut nodes {
                 node.start().await.unwrap();
             }
-            let mut client = ClientConfig::default();
-            client.set("bootstrap.servers", &nodes[1].address().to_string()).unwrap();
             if joins {
-                Admin::connect(&client).await.unwrap();
+                nodes[1].clients().admin().await;
             } else {
                 let refuses = async || nodes[1].log().contains("NotValidForName");
                 eventually("the broker refuses the certificate of the controller", refuses).await;

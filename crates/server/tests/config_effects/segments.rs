@@ -95,8 +95,7 @@ fn preallocated_segments() {
         node.fill("broker", 11, 100_000).await;
         assert!(length(&node, "broker", first) < 1_048_576, "cut when it was closed");
         // What is left of the last one after a kill is zeros, and they are no records.
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         assert_eq!(node.offset("broker", OffsetSpec::Latest).await, 12);
         node.fill("broker", 1, 10).await;
         assert_eq!(node.offset("broker", OffsetSpec::Latest).await, 13);

@@ -40,8 +40,7 @@ fn sql_listener() {
         assert_eq!(created.status, 200, "{created:?}");
         assert_eq!(started(), 1);
         // After a restart the query runs before anybody connects.
-        node.server.stop().await.unwrap();
-        node.server.start().await.unwrap();
+        node.server.restart().await;
         eventually("the server starts for its query", async || {
             node.server.log().matches("started the SQL server").count() == 2
         })
@@ -195,14 +194,11 @@ fn queries_that_end_their_node_wait_for_a_resume() {
         let started = |node: &Node| node.server.log().matches("started a query").count();
         assert_eq!(ksql(ready(&node, 1).await, TABLES).await.status, 200);
         eventually("the queries run", async || started(&node) == 2).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         eventually("they run again after one end", async || started(&node) == 4).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         eventually("a second end stops them", async || node.server.log().contains("so they are stopped")).await;
-        node.server.stop().await.unwrap();
-        node.server.start().await.unwrap();
+        node.server.restart().await;
         let http = ready(&node, 4).await;
         eventually("they wait, also after a stop in order", async || {
             let states = states(http).await;
@@ -227,8 +223,7 @@ fn queries_that_end_their_node_wait_for_a_resume() {
         .await;
         eventually("the log tells that it runs", async || started(&node) == 5).await;
         eventually("the state of the terminated query is deleted", async || directories() == 1).await;
-        node.server.kill().unwrap();
-        node.server.start().await.unwrap();
+        node.server.kill_and_restart().await;
         eventually("a later end counts anew", async || started(&node) == 6).await;
     });
 }

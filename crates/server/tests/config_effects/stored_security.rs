@@ -70,8 +70,7 @@ async fn set(node: &Node, properties: &[(&str, &str)], changes: &[(&str, &str)])
 }
 
 async fn restart(server: &mut Server) {
-    server.stop().await.unwrap();
-    server.start().await.unwrap();
+    server.restart().await;
     server.ready().await;
 }
 

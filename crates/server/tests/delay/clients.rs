@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use ottla_env::task::Runtime;
-use ottla_testkit::process::{Program, Server};
+use ottla_testkit::process::Program;
 
 use super::{SMALL, STRICT, Standalone, delivered, fails, reject_records, run, until, with_small_node};
 use crate::kafka;
@@ -62,8 +62,7 @@ fn other_clients_delay_records() {
 fn standalone_servers_deliver_in_apache_kafka() {
     let Some(jars) = kafka::server("delayed delivery in Apache Kafka") else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut node = Node { server: Server::new(Program::Kafka(jars.clone()), &SMALL).await.unwrap() };
-        node.server.start().await.unwrap();
+        let node = Node::start_program(Program::Kafka(jars.clone()), &SMALL).await;
         node.create("orders", &STRICT).await;
         create_topics(&node, " --standalone");
         fails(&node, "delay create orders", "--standalone");

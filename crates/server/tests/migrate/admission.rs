@@ -11,8 +11,6 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use ottla_admin::configs;
-use ottla_client::Admin;
-use ottla_client::ClientConfig;
 use ottla_client::admin::{ConfigChange, ConfigResource, NewTopic};
 use ottla_env::fs;
 use ottla_env::task::Runtime;
@@ -182,15 +180,9 @@ async fn verdicts(case: &Case, files: &Files) -> BTreeMap<String, Option<bool>> 
     verdicts
 }
 
-async fn admin(server: &Server) -> Admin {
-    let mut config = ClientConfig::default();
-    config.set("bootstrap.servers", &server.address().to_string()).unwrap();
-    Admin::connect(&config).await.unwrap()
-}
-
 /// Returns once the broker has applied all earlier metadata, and a snapshot contains it.
 async fn settle(server: &Server, marker: &str) {
-    let admin = admin(server).await;
+    let admin = server.clients().admin().await;
     admin.create_topic_if_missing(NewTopic { name: marker.to_owned(), ..NewTopic::default() }, false).await.unwrap();
     let is_in_snapshot = |path: &PathBuf| {
         path.extension().is_some_and(|end| end == "checkpoint")
@@ -205,8 +197,7 @@ async fn settle(server: &Server, marker: &str) {
 
 async fn restart(server: &mut Server, marker: &str) {
     settle(server, &format!("before-{marker}")).await;
-    server.stop().await.unwrap();
-    server.start().await.unwrap();
+    server.restart().await;
     settle(server, &format!("after-{marker}")).await;
 }
 
@@ -220,7 +211,7 @@ async fn run(seed: u64, kafka: &Program, files: &Files, dir: &Path) -> Vec<Strin
     let file: Vec<(&str, &str)> = case.file.iter().map(|(name, value)| (&**name, &**value)).collect();
     let mut server = Server::new(kafka.clone(), &file).await.unwrap().with_environment(&[("KAFKA_OPTS", &options)]);
     server.start().await.unwrap();
-    let admin = admin(&server).await;
+    let admin = server.clients().admin().await;
     admin.set_password("carol", &"first".into(), &[ScramMechanism::Sha256], 4096).await.unwrap();
     for (index, (name, value)) in case.dynamic.iter().enumerate() {
         let change = [(name.clone(), ConfigChange::Set(value.clone()))];
@@ -326,10 +317,9 @@ fn a_value_that_kafka_ignored_does_not_turn_client_authentication_off() {
             ("metadata.log.max.record.bytes.between.snapshots", "1"),
             (NAME, "required"),
         ];
-        let mut server = Server::new(Program::Kafka(home), &[&authority.stores()[..], &more].concat()).await.unwrap();
-        server.start().await.unwrap();
+        let mut server = Server::listening(Program::Kafka(home), &[&authority.stores()[..], &more].concat()).await;
         let change = [(NAME.to_owned(), ConfigChange::Set("none".to_owned()))];
-        admin(&server).await.alter_configs(&ConfigResource::Broker(Some(1)), &change, false).await.unwrap();
+        server.clients().admin().await.alter_configs(&ConfigResource::Broker(Some(1)), &change, false).await.unwrap();
         settle(&server, "stored").await;
         let anonymous = [("security.protocol", "SSL"), ("ssl.truststore.location", &*authority.truststore)];
         assert!(connection(address, &anonymous).await.is_none());
@@ -351,8 +341,7 @@ fn a_value_that_kafka_ignored_does_not_turn_client_authentication_off() {
 fn the_differences_from_kafka_3_are_listed_with_remedies_that_work() {
     let Some(home) = kafka_3("the differences from Kafka 3") else { return };
     Runtime::new(2).unwrap().block_on(async {
-        let mut server = Server::new(Program::Kafka(home.path().to_owned()), &[]).await.unwrap();
-        server.start().await.unwrap();
+        let mut server = Server::listening(Program::Kafka(home.path().to_owned()), &[]).await;
         let address = server.address().to_string();
         let configs = "message.timestamp.difference.max.ms=3600000";
         for (topic, more) in [("strict", &["--config", configs][..]), ("open", &["--config", "segment.bytes=102400"])] {

@@ -6,6 +6,7 @@ use ottla_client::Admin;
 use ottla_client::admin::NewTopic;
 use ottla_env::fs;
 use ottla_env::task::Runtime;
+use ottla_testkit::fixture::start_all;
 use ottla_testkit::process::{Program, Server};
 
 use super::{Report, append, repair};
@@ -26,9 +27,9 @@ async fn cluster(dir: &Path, program: Program) -> (Vec<Server>, [String; 4]) {
     ];
     let more = |_| stores.iter().cloned().chain(for_kafka.map(|(name, value)| (name, value.to_owned()))).collect();
     let mut nodes = secured::three_nodes(more).await;
-    secured::format_all(&nodes, &secured::voters(&nodes));
+    secured::format_all(&nodes);
     nodes.iter_mut().for_each(|node| node.set_program(program.clone()));
-    secured::start_all(&mut nodes).await.unwrap();
+    start_all(&mut nodes).await;
     let (file, trusted) = (dir.join("client.properties"), &stores[1].1);
     let client = format!(
         "security.protocol=SASL_SSL\nssl.truststore.location={trusted}\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config={SCRAM}"

@@ -5,23 +5,23 @@ pub mod http;
 pub mod service;
 
 use std::future::Future;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use ottla_client::admin::{NewTopic, OffsetSpec};
-use ottla_client::{Admin, ClientConfig, Consumer, ConsumerConfig, Error, Producer, ProducerConfig, ProducerRecord};
+use ottla_client::{Admin, Error, ProducerRecord};
 use ottla_client::{OffsetAndMetadata, RecordMetadata, TopicPartition};
 use ottla_env::fs;
 use ottla_env::polling::Polling;
 #[allow(unused_imports, reason = "each scenario uses a part of it")]
 pub use ottla_env::polling::{TEST_TIMEOUT as PATIENCE, eventually};
 use ottla_env::task::Runtime;
+use ottla_testkit::fixture::Clients;
+pub use ottla_testkit::fixture::NO_PROFILES;
 use ottla_testkit::process::{Program, Server};
 
 /// Waits for the effect of a shortened interval. It gives up before a default of 30 seconds or more has that effect.
 pub const BEFORE_DEFAULTS: Polling = Polling::millis(20, 30_000);
-
-/// Disables the developer's profiles, as `.cargo/config.toml` does, also if the tests are run without Cargo.
-pub const NO_PROFILES: [(&str, &str); 2] = [("OTTLA_PROFILES_DIR", ""), ("OTTLA_PROFILE", "")];
 
 /// Commits an offset of a topic's first partition. Returns when the groups can be listed, which takes all partitions of
 /// the offsets topic.
@@ -71,32 +71,23 @@ pub fn is_installed(program: &str) -> bool {
     found
 }
 
+impl Deref for Node {
+    type Target = Clients;
+
+    fn deref(&self) -> &Clients {
+        self.server.clients()
+    }
+}
+
 impl Node {
-    pub fn client(&self) -> ClientConfig {
-        let mut config = ClientConfig::default();
-        config.set("bootstrap.servers", &self.server.address().to_string()).unwrap();
-        config
+    /// Starts a single node, and waits until it accepts connections.
+    pub async fn start(properties: &[(&str, &str)]) -> Self {
+        Self::start_program(Program::Ottla(binary()), properties).await
     }
 
-    pub async fn admin(&self) -> Admin {
-        Admin::connect(&self.client()).await.unwrap()
-    }
-
-    pub async fn producer(&self, properties: &[(&str, &str)]) -> Producer {
-        let mut config = ProducerConfig { client: self.client(), ..ProducerConfig::default() };
-        for (name, value) in properties {
-            config.set(name, value).unwrap();
-        }
-        Producer::connect(config).await.unwrap()
-    }
-
-    pub async fn consumer(&self, group: &str, properties: &[(&str, &str)]) -> Consumer {
-        let mut config = ConsumerConfig { client: self.client(), ..ConsumerConfig::default() };
-        config.set("group.id", group).unwrap();
-        for (name, value) in properties {
-            config.set(name, value).unwrap();
-        }
-        Consumer::connect(config).await.unwrap()
+    /// As [`Self::start`], with Apache Kafka or another build.
+    pub async fn start_program(program: Program, properties: &[(&str, &str)]) -> Self {
+        Self { server: Server::listening(program, properties).await }
     }
 
     /// Creates a topic of one partition.

@@ -4,12 +4,11 @@
 use std::path::Path;
 
 use ottla_client::ClientConfig;
-use ottla_env::fs;
-use ottla_testkit::process::{ProcessError, Program, Server};
+use ottla_testkit::fixture::{self, VOTERS, start_all};
+use ottla_testkit::process::{Program, Server};
 
 use crate::support::{binary, ottla};
 
-const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 /// The login module of the controllers.
 pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"node\" \
                          password=\"node-secret\" user_node=\"node-secret\";";
@@ -36,7 +35,7 @@ pub async fn three_nodes(more: impl Fn(usize) -> Vec<(&'static str, String)>) ->
             ("advertised.listeners", "SASL_SSL://127.0.0.1:{port}"),
             ("listener.security.protocol.map", "SASL_SSL:SASL_SSL,CONTROLLER:SASL_SSL"),
             ("security.inter.broker.protocol", "SASL_SSL"),
-            ("controller.quorum.voters", "VOTERS"),
+            VOTERS,
             ("offsets.topic.replication.factor", "3"),
             ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"),
             ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512"),
@@ -50,47 +49,23 @@ pub async fn three_nodes(more: impl Fn(usize) -> Vec<(&'static str, String)>) ->
     nodes
 }
 
-/// The voters of [`three_nodes`].
-pub fn voters(nodes: &[Server]) -> String {
-    let voter = |(id, node): (usize, &Server)| format!("{id}@{}", node.controller_address());
-    (1..).zip(nodes).map(voter).collect::<Vec<_>>().join(",")
+/// A controller, and a broker whose listener is named `CLIENTS`. They are not started.
+pub async fn controller_and_broker(properties: &[(&str, &str)]) -> [Server; 2] {
+    let listener = "CLIENTS://127.0.0.1:{port}";
+    let of_broker = [&[("listeners", listener), ("advertised.listeners", listener)], properties].concat();
+    let controller = Server::member(Program::Ottla(binary()), 1, "controller", properties).await;
+    [controller, Server::member(Program::Ottla(binary()), 2, "broker", &of_broker).await]
 }
 
 /// Formats the nodes and starts them.
-pub async fn start(nodes: &mut [Server], voters: &str) -> Result<(), ProcessError> {
-    format_all(nodes, voters);
-    start_all(nodes).await
+pub async fn start(nodes: &mut [Server]) {
+    format_all(nodes);
+    start_all(nodes).await;
 }
 
-/// Writes the voters into the properties of all nodes, and formats them.
-pub fn format_all(nodes: &[Server], voters: &str) {
-    for node in nodes {
-        let file = node.properties_file();
-        fs::write_atomically(&file, fs::read_to_string(&file).unwrap().replace("VOTERS", voters)).unwrap();
-        let user = "SCRAM-SHA-512=[name=broker,password=broker-secret]";
-        let file = file.display().to_string();
-        let formatted = ottla(["storage", "format", "-t", CLUSTER_ID, "-c", &file, "--add-scram", user]);
-        assert_eq!(formatted.code, Some(0), "{}", formatted.stderr);
-    }
-}
-
-/// Starts formatted nodes together, and waits until all are ready.
-pub async fn start_all(nodes: &mut [Server]) -> Result<(), ProcessError> {
-    match nodes {
-        [a, b] => {
-            let (a, b) = tokio::join!(a.start(), b.start());
-            a.and(b)?;
-        }
-        [a, b, c] => {
-            let (a, b, c) = tokio::join!(a.start(), b.start(), c.start());
-            a.and(b).and(c)?;
-        }
-        _ => unreachable!("clusters here have two or three nodes"),
-    }
-    for node in nodes {
-        node.ready().await;
-    }
-    Ok(())
+/// Formats the nodes as one cluster, with the user of [`SCRAM`].
+pub fn format_all(nodes: &[Server]) {
+    fixture::format_all(nodes, &["--add-scram", "SCRAM-SHA-512=[name=broker,password=broker-secret]"]);
 }
 
 /// A client that begins with one node, and authenticates by SCRAM.

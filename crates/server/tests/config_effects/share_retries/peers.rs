@@ -87,9 +87,7 @@ fn a_franz_go_worker_retries() {
 }
 
 async fn start(program: Program, properties: &[(&str, &str)]) -> Node {
-    let mut server = Server::new(program, &[BROKER, kafka::ONE_NODE, properties].concat()).await.unwrap();
-    server.start().await.unwrap();
-    Node { server }
+    Node::start_program(program, &[BROKER, kafka::ONE_NODE, properties].concat()).await
 }
 
 #[test]
