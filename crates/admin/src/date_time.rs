@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-#[doc(hidden)]
-pub const DAY_MS: i64 = 86_400_000;
+use ottla_protocol::calendar::{DAY_MS, Day, days_of_month};
 
 /// Parses a time in milliseconds since 1970, or a date such as `2026-01-01` or `2026-01-01T12:30:00+01:00`. Dates are
 /// UTC unless they have an offset.
@@ -82,19 +81,8 @@ fn numbers(text: &str, separator: char) -> Option<[i64; 3]> {
 /// Counts the days from 1970-01-01 to a date, in the proleptic Gregorian calendar. `None` for a date that does not
 /// exist.
 fn day_of(year: i64, month: i64, day: i64) -> Option<i64> {
-    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let length = match month {
-        4 | 6 | 9 | 11 => 30,
-        2 => 28 + i64::from(is_leap),
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1..=length).contains(&day) || !(1..=9999).contains(&year) {
-        return None;
-    }
-    // Years begin in March, so that the leap day is the last of its year.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    Some(365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1 - 719_468)
+    let exists = matches!((year, month), (1..=9999, 1..=12)) && (1..=days_of_month(year, month)).contains(&day);
+    exists.then(|| Day { year, month, day }.to_epoch())
 }
 
 /// Milliseconds since the Unix epoch, shown as UTC.
@@ -103,28 +91,11 @@ pub struct Utc(pub i64);
 
 impl fmt::Display for Utc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (year, month, day) = date_of(self.0.div_euclid(DAY_MS));
+        let Day { year, month, day } = Day::from_epoch(self.0.div_euclid(DAY_MS));
         let ms = self.0.rem_euclid(DAY_MS);
         let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
     }
-}
-
-/// The civil date of a day counted from 1970-01-01, in the proleptic Gregorian calendar. Years are counted from March,
-/// so that the leap day is the last of its year.
-#[doc(hidden)]
-pub fn date_of(day: i64) -> (i64, i64, i64) {
-    const DAYS_OF_400_YEARS: i64 = 146_097;
-    const DAYS_FROM_MARCH_0000_TO_1970: i64 = 719_468;
-    let shifted = day + DAYS_FROM_MARCH_0000_TO_1970;
-    let era = shifted.div_euclid(DAYS_OF_400_YEARS);
-    let day_of_era = shifted.rem_euclid(DAYS_OF_400_YEARS);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day_of_month = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    (era * 400 + year_of_era + i64::from(month <= 2), month, day_of_month)
 }
 
 /// A time in milliseconds since 1970 as Kafka's tools print it, such as `2026-01-31T12:30`, in UTC.
@@ -148,7 +119,7 @@ mod tests {
     #[test]
     fn a_day_has_one_date() {
         for day in (-200_000..200_000).step_by(61) {
-            let (year, month, day_of_month) = date_of(day);
+            let Day { year, month, day: day_of_month } = Day::from_epoch(day);
             assert_eq!(day_of(year, month, day_of_month), Some(day));
         }
     }

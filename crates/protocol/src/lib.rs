@@ -15,6 +15,7 @@
 //!   schemas  the ids of schemas in keys, values and headers                          schema_id
 //!   texts    hexadecimal digits, numbers as Java prints them                           hex, java
 //!            numbers and times in record headers                                      header_value
+//!   dates    days since the Unix epoch as year, month and day                         calendar
 //! ```
 //!
 //! The crate has no socket, file, clock or configuration. Untrusted bytes cannot make it panic, and every allocation
@@ -24,6 +25,8 @@
 
 pub mod acl;
 pub mod api;
+#[doc(hidden)]
+pub mod calendar;
 pub mod compression;
 pub mod control_record;
 pub mod error_code;

@@ -1,6 +1,6 @@
 //! [`DateFormat`]: the part of java.text.SimpleDateFormat that consists of numbers.
 
-use crate::date_time::{DAY_MS, date_of};
+use ottla_protocol::calendar::{DAY_MS, Day};
 
 /// A format of times.
 #[derive(Debug, Clone)]
@@ -40,7 +40,7 @@ impl DateFormat {
 
     /// A time in milliseconds since 1970, in UTC.
     pub(crate) fn format(&self, ms: i64) -> String {
-        let (year, month, day) = date_of(ms.div_euclid(DAY_MS));
+        let Day { year, month, day } = Day::from_epoch(ms.div_euclid(DAY_MS));
         let of_day = ms.rem_euclid(DAY_MS);
         let part = |part: &Part| match *part {
             Part::Text(letter) => letter.to_string(),

@@ -2,12 +2,10 @@
 
 use std::fmt;
 
+use ottla_protocol::calendar::{self, Day};
+
 /// The milliseconds of a day.
-pub const DAY_MS: i64 = 86_400_000;
-/// The days from 1 March of the year 0 to the Unix epoch.
-const EPOCH_DAYS: i64 = 719_468;
-/// The days of 400 years.
-const ERA_DAYS: i64 = 146_097;
+pub const DAY_MS: i64 = calendar::DAY_MS;
 
 /// A moment as a date and a time of day. It prints as `2026-12-22T10:11:12.013Z`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,16 +24,9 @@ impl Moment {
     /// The moment that lies milliseconds after the Unix epoch.
     #[must_use]
     pub fn from_ms(ms: i64) -> Self {
-        let days = ms.div_euclid(DAY_MS) + EPOCH_DAYS;
-        let (era, day_of_era) = (days.div_euclid(ERA_DAYS), days.rem_euclid(ERA_DAYS));
-        let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        // Years begin in March here, so that a leap day is the last one.
-        let month_from_march = (5 * day_of_year + 2) / 153;
-        let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-        let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
+        let Day { year, month, day } = Day::from_epoch(ms.div_euclid(DAY_MS));
         Self {
-            year: year_of_era + era * 400 + i64::from(month <= 2),
+            year,
             month: u32::try_from(month).unwrap_or_default(),
             day: u32::try_from(day).unwrap_or_default(),
             ms: ms.rem_euclid(DAY_MS),
@@ -45,12 +36,9 @@ impl Moment {
     /// The milliseconds since the Unix epoch. A day or a month beyond the last one counts on into the next.
     #[must_use]
     pub fn to_ms(self) -> i64 {
-        let months = i64::from(self.month) - 3;
-        let (year, month_from_march) = (self.year + months.div_euclid(12), months.rem_euclid(12));
-        let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
-        let day_of_year = (153 * month_from_march + 2) / 5 + i64::from(self.day) - 1;
-        let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-        (era * ERA_DAYS + day_of_era - EPOCH_DAYS) * DAY_MS + self.ms
+        let months = i64::from(self.month) - 1;
+        let (year, month) = (self.year + months.div_euclid(12), months.rem_euclid(12) + 1);
+        Day { year, month, day: i64::from(self.day) }.to_epoch() * DAY_MS + self.ms
     }
 
     /// The date, such as `2026-12-22`.
@@ -70,7 +58,7 @@ impl Moment {
     #[must_use]
     pub fn java_text(self) -> String {
         let name = |names: &'static str, place: usize| names.get(place * 3..place * 3 + 3).unwrap_or_default();
-        let weekday = usize::try_from((self.to_ms().div_euclid(DAY_MS) + 4).rem_euclid(7)).unwrap_or_default();
+        let weekday = usize::try_from(calendar::day_of_week(self.to_ms().div_euclid(DAY_MS)) % 7).unwrap_or_default();
         let month = name("JanFebMarAprMayJunJulAugSepOctNovDec", (self.month as usize).saturating_sub(1));
         let seconds = self.ms / 1_000;
         format!(

@@ -8,7 +8,6 @@
 //!                        └─ parse ── resolve        PARSE_DATE and the like, the property TIMESTAMP_FORMAT
 //! ```
 
-mod calendar;
 mod fields;
 mod informal;
 mod interval;
@@ -24,6 +23,8 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod zone;
+
+use ottla_protocol::calendar;
 
 pub(crate) use calendar::{DAY_MS, Day};
 pub(crate) use informal::{date_numbers, time_of_day};

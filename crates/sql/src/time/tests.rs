@@ -1,5 +1,6 @@
 //! Patterns print and parse as Java's `DateTimeFormatter` does in English.
 
+use super::calendar::{Day, day_of_week, days_of_month};
 use super::{Moment, Pattern, TimeError, Zone};
 
 /// 2029-05-11T21:46:17.123Z, a Friday.
@@ -193,5 +194,26 @@ proptest::proptest! {
     fn no_literal_panics(text in "[0-9TZ:.+-]{0,30}|\\PC{0,12}") {
         let results = (super::parse_timestamp(&text), super::parse_date(&text), super::parse_time(&text));
         proptest::prop_assert!(results.0.is_ok() || results.0.is_err_and(|error| error.0.contains("Write it like")));
+    }
+}
+
+#[test]
+fn days_agree_with_another_calendar() {
+    let epoch = jiff::civil::date(1970, 1, 1);
+    for days in (-2_000_000..2_900_000).step_by(997).chain(-800..800) {
+        let Ok(expected) = epoch.checked_add(jiff::Span::new().days(days)) else { continue };
+        let day = Day::from_epoch(days);
+        assert_eq!(
+            (day.year, day.month, day.day, day.day_of_year(), day_of_week(days)),
+            (
+                i64::from(expected.year()),
+                i64::from(expected.month()),
+                i64::from(expected.day()),
+                i64::from(expected.day_of_year()),
+                i64::from(expected.weekday().to_monday_one_offset()),
+            )
+        );
+        assert_eq!(day.to_epoch(), days);
+        assert_eq!(days_of_month(day.year, day.month), i64::from(expected.days_in_month()));
     }
 }

@@ -1,5 +1,7 @@
 //! Points in time and durations as text.
 
+use ottla_protocol::calendar::Day;
+
 const SECONDS_PER_DAY: i64 = 86_400;
 /// 0001-01-01T00:00:00Z.
 const FIRST_SECOND: i64 = -62_135_596_800;
@@ -51,7 +53,7 @@ pub(super) fn timestamp(seconds: i64, nanos: i64) -> Option<String> {
     if !(FIRST_SECOND..=LAST_SECOND).contains(&seconds) || !NANOS.contains(&nanos) {
         return None;
     }
-    let (year, month, day) = date(seconds.div_euclid(SECONDS_PER_DAY));
+    let Day { year, month, day } = Day::from_epoch(seconds.div_euclid(SECONDS_PER_DAY));
     let second = seconds.rem_euclid(SECONDS_PER_DAY);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{}Z", fraction(nanos)))
@@ -66,7 +68,7 @@ pub(super) fn read_timestamp(text: &str) -> Option<(i64, i64)> {
     });
     let number = |from: usize, to: usize| start.get(from..to)?.parse::<i64>().ok();
     is_pattern.then_some(())?;
-    let (year, month, day) = (number(0, 4)?, number(5, 7)?, number(8, 10)?);
+    let date = Day { year: number(0, 4)?, month: number(5, 7)?, day: number(8, 10)? };
     let (hour, minute, second) = (number(11, 13)?, number(14, 16)?, number(17, 19)?);
     let (nanos, zone) = match rest.strip_prefix('.') {
         Some(rest) => {
@@ -75,8 +77,8 @@ pub(super) fn read_timestamp(text: &str) -> Option<(i64, i64)> {
         }
         None => (0, rest),
     };
-    let days = days(year, month, day);
-    if date(days) != (year, month, day) || hour > 23 || minute > 59 || second > 59 {
+    let days = date.to_epoch();
+    if Day::from_epoch(days) != date || hour > 23 || minute > 59 || second > 59 {
         return None;
     }
     let seconds = days * SECONDS_PER_DAY + hour * 3600 + minute * 60 + second - offset(zone)?;
@@ -98,45 +100,16 @@ fn offset(zone: &str) -> Option<i64> {
     Some(sign * (part(hours)? * 3600 + part(minutes)? * 60))
 }
 
-/// The days since 1970-01-01. Years are counted from March, so that a leap day is the last day of its year.
-fn days(year: i64, month: i64, day: i64) -> i64 {
-    let year = if month <= 2 { year - 1 } else { year };
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    year * 365 + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + day_of_year - 719_468
-}
-
-/// The date of a day since 1970-01-01.
-fn date(days: i64) -> (i64, i64, i64) {
-    let days = days + 719_468;
-    let era = days.div_euclid(146_097);
-    let day_of_era = days.rem_euclid(146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month + 2) / 5 + 1;
-    let year = year_of_era + era * 400 + i64::from(month >= 10);
-    (year, if month < 10 { month + 3 } else { month - 9 }, day)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn each_day_has_the_date_that_follows_the_day_before() {
-        let mut expected = (1, 1, 1);
-        for day in FIRST_SECOND / SECONDS_PER_DAY..=LAST_SECOND / SECONDS_PER_DAY {
-            assert_eq!(date(day), expected);
-            assert_eq!(days(expected.0, expected.1, expected.2), day);
-            let (year, month, day) = expected;
-            let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-            let length = [31, if is_leap { 29 } else { 28 }, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-            expected = match (month, day) {
-                (12, 31) => (year + 1, 1, 1),
-                (month, day) if day == length[usize::try_from(month - 1).unwrap()] => (year, month + 1, 1),
-                (month, day) => (year, month, day + 1),
-            };
+    fn timestamps_reach_from_the_year_1_to_the_year_9999() {
+        assert_eq!(timestamp(FIRST_SECOND, 0).as_deref(), Some("0001-01-01T00:00:00Z"));
+        assert_eq!(read_timestamp("9999-12-31T23:59:59Z"), Some((LAST_SECOND, 0)));
+        for date in ["0000-12-31", "2026-00-10", "2026-13-01", "2026-99-99", "2026-02-29"] {
+            assert_eq!(read_timestamp(&format!("{date}T00:00:00Z")), None, "{date}");
         }
-        assert_eq!(expected, (10_000, 1, 1));
     }
 }
