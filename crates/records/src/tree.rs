@@ -1,12 +1,15 @@
 //! [`Tree`]: a value as JSON that keeps every digit of its numbers and the order of its members.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
+use ottla_schemas::json::node::Node;
+use ottla_schemas::json::reader::{self, Build, Cause, STANDARD, SyntaxError};
+use ottla_schemas::json::writer::{self, Escapes, View};
 use serde::{Serialize, Serializer, ser};
 use serde_json::value::RawValue;
 
 /// Most levels of nested values.
-pub(crate) const MAX_DEPTH: usize = 500;
+pub(crate) const MAX_DEPTH: usize = reader::MAX_DEPTH;
 
 /// A value as JSON that keeps every digit of its numbers and the order of its members. It prints as compact JSON.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,10 +42,20 @@ impl Tree {
     /// # Errors
     /// When the text is not one JSON value, or nested too deeply.
     pub fn parse(text: &str) -> Result<Self, NotJson> {
-        let mut parser = Parser { text, at: 0, depth: 0 };
-        let value = parser.value()?;
-        parser.skip_space();
-        if parser.at < text.len() { Err(parser.fault("expected end of input")) } else { Ok(value) }
+        reader::parse::<Self, STANDARD>(text).map_err(|SyntaxError { cause, at }| {
+            let cause = match cause {
+                Cause::Value => "expected a value",
+                Cause::OpeningQuote => "expected a field name",
+                Cause::ClosingQuote => "the closing quotation mark is missing",
+                Cause::InvalidString => "invalid string",
+                Cause::Colon => "expected `:`",
+                Cause::CommaOr(b']') => "expected `,` or `]`",
+                Cause::CommaOr(_) => "expected `,` or `}`",
+                Cause::End => "expected end of input",
+                Cause::TooDeep => "values are nested too deeply",
+            };
+            NotJson { cause, at: text.get(..at).map_or(0, |before| before.chars().count()) + 1 }
+        })
     }
 
     /// A text.
@@ -83,34 +96,44 @@ impl Tree {
             Self::Null | Self::List(_) | Self::Object(_) => None,
         }
     }
+
+    fn view(&self) -> View<'_, String, Self> {
+        match self {
+            Self::Null => View::Null,
+            Self::Bool(value) => View::Bool(*value),
+            Self::Number(text) => View::Number(text.into()),
+            Self::Text(text) => View::String(text),
+            Self::List(elements) => View::Array(elements),
+            Self::Object(members) => View::Object(members),
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Build<'_> for Tree {
+    type Name = String;
+
+    fn from_scalar(scalar: Node<'_>) -> Option<Self> {
+        Some(match scalar {
+            Node::Bool(value) => Self::Bool(value),
+            Node::Number(text) => Self::Number(text.to_owned()),
+            Node::String(text) => Self::Text(text.into_owned()),
+            _ => Self::Null,
+        })
+    }
+
+    fn from_elements(elements: Vec<Self>) -> Self {
+        Self::List(elements)
+    }
+
+    fn from_members(members: Vec<(String, Self)>) -> Self {
+        Self::Object(members)
+    }
 }
 
 impl fmt::Display for Tree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(value) => write!(f, "{value}"),
-            Self::Number(number) => f.write_str(number),
-            Self::Text(text) => quoted(f, text),
-            Self::List(elements) => {
-                f.write_char('[')?;
-                for (i, element) in elements.iter().enumerate() {
-                    f.write_str(if i == 0 { "" } else { "," })?;
-                    element.fmt(f)?;
-                }
-                f.write_char(']')
-            }
-            Self::Object(members) => {
-                f.write_char('{')?;
-                for (i, (name, value)) in members.iter().enumerate() {
-                    f.write_str(if i == 0 { "" } else { "," })?;
-                    quoted(f, name)?;
-                    f.write_char(':')?;
-                    value.fmt(f)?;
-                }
-                f.write_char('}')
-            }
-        }
+        writer::write(self, Self::view, Escapes::Terminal, f)
     }
 }
 
@@ -118,146 +141,6 @@ impl Serialize for Tree {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Other numbers than those of `f64` would be rounded.
         RawValue::from_string(self.to_string()).map_err(ser::Error::custom)?.serialize(serializer)
-    }
-}
-
-fn quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    let quoted = serde_json::to_string(text).map_err(|_| fmt::Error)?;
-    // Escapes these characters, because terminals interpret them as control codes.
-    let is_code = |c: char| matches!(c, '\u{7f}'..='\u{9f}');
-    let mut rest = quoted.as_str();
-    while let Some((before, code)) = rest.find(is_code).and_then(|at| rest.split_at_checked(at)) {
-        f.write_str(before)?;
-        let mut chars = code.chars();
-        write!(f, "\\u{:04x}", chars.next().map_or(0, u32::from))?;
-        rest = chars.as_str();
-    }
-    f.write_str(rest)
-}
-
-struct Parser<'t> {
-    text: &'t str,
-    at: usize,
-    depth: usize,
-}
-
-impl<'t> Parser<'t> {
-    fn fault(&self, cause: &'static str) -> NotJson {
-        NotJson { cause, at: self.text.get(..self.at).map_or(0, |before| before.chars().count()) + 1 }
-    }
-
-    fn peek(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
-    }
-
-    fn skip_space(&mut self) {
-        while matches!(self.peek(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
-            self.at += 1;
-        }
-    }
-
-    /// Takes a byte if it is the next one after white space.
-    fn take(&mut self, byte: u8) -> bool {
-        self.skip_space();
-        let is_next = self.peek() == Some(byte);
-        self.at += usize::from(is_next);
-        is_next
-    }
-
-    fn value(&mut self) -> Result<Tree, NotJson> {
-        if self.depth == MAX_DEPTH {
-            return Err(self.fault("values are nested too deeply"));
-        }
-        self.depth += 1;
-        self.skip_space();
-        let value = match self.peek() {
-            Some(b'{') => self.object()?,
-            Some(b'[') => self.list()?,
-            Some(b'"') => Tree::Text(self.string()?),
-            Some(b't') => self.word("true", Tree::Bool(true))?,
-            Some(b'f') => self.word("false", Tree::Bool(false))?,
-            Some(b'n') => self.word("null", Tree::Null)?,
-            _ => self.number()?,
-        };
-        self.depth -= 1;
-        Ok(value)
-    }
-
-    fn word(&mut self, word: &str, value: Tree) -> Result<Tree, NotJson> {
-        if !self.text.get(self.at..).is_some_and(|rest| rest.starts_with(word)) {
-            return Err(self.fault("expected a value"));
-        }
-        self.at += word.len();
-        Ok(value)
-    }
-
-    fn number(&mut self) -> Result<Tree, NotJson> {
-        let rest = self.text.get(self.at..).unwrap_or_default();
-        let is_part = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.' | 'e' | 'E');
-        let number = rest.split(|c| !is_part(c)).next().unwrap_or_default();
-        if serde_json::from_str::<&RawValue>(number).is_err() {
-            return Err(self.fault("expected a value"));
-        }
-        self.at += number.len();
-        Ok(Tree::Number(number.to_owned()))
-    }
-
-    fn string(&mut self) -> Result<String, NotJson> {
-        let start = self.at;
-        let rest = self.text.as_bytes().get(start + 1..).unwrap_or_default();
-        let mut is_escaped = false;
-        let end = rest.iter().position(|byte| {
-            let is_end = *byte == b'"' && !is_escaped;
-            is_escaped = *byte == b'\\' && !is_escaped;
-            is_end
-        });
-        let whole = end.and_then(|end| self.text.get(start..start + end + 2));
-        let whole = whole.ok_or_else(|| self.fault("the closing quotation mark is missing"))?;
-        let text = serde_json::from_str(whole).map_err(|_| self.fault("invalid string"))?;
-        self.at += whole.len();
-        Ok(text)
-    }
-
-    fn list(&mut self) -> Result<Tree, NotJson> {
-        self.at += 1;
-        let mut elements = Vec::new();
-        if self.take(b']') {
-            return Ok(Tree::List(elements));
-        }
-        loop {
-            elements.push(self.value()?);
-            if self.take(b']') {
-                return Ok(Tree::List(elements));
-            }
-            if !self.take(b',') {
-                return Err(self.fault("expected `,` or `]`"));
-            }
-        }
-    }
-
-    fn object(&mut self) -> Result<Tree, NotJson> {
-        self.at += 1;
-        let mut members = Vec::new();
-        if self.take(b'}') {
-            return Ok(Tree::Object(members));
-        }
-        loop {
-            self.skip_space();
-            if self.peek() != Some(b'"') {
-                return Err(self.fault("expected a field name"));
-            }
-            let name = self.string()?;
-            if !self.take(b':') {
-                return Err(self.fault("expected `:`"));
-            }
-            members.push((name, self.value()?));
-            if self.take(b'}') {
-                return Ok(Tree::Object(members));
-            }
-            if !self.take(b',') {
-                return Err(self.fault("expected `,` or `}`"));
-            }
-        }
     }
 }
 

@@ -1,5 +1,12 @@
 //! [`Json`]: a JSON value whose objects keep the order of their members.
 
+#[doc(hidden)]
+pub mod node;
+#[doc(hidden)]
+pub mod reader;
+#[doc(hidden)]
+pub mod writer;
+
 use std::fmt;
 
 use serde::de::{MapAccess, SeqAccess, Visitor};

@@ -3,9 +3,10 @@
 use std::collections::HashSet;
 
 use super::Schema;
-use super::text::{MAX_NESTING, write, write_string};
+use super::text::{write, write_string};
 use super::types::{Definition, Field, Kind, Name, NamedId, NamedType, Order, Properties, Type};
 use crate::json::Json;
+use crate::json::reader::MAX_DEPTH;
 
 /// Writes a schema. The named types in `known` are written as names only. `None` if the text is nested too deeply.
 pub(super) fn text(schema: &Schema, known: &[NamedId]) -> Option<String> {
@@ -30,7 +31,7 @@ struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     fn schema_type(&mut self, schema_type: &'a Type, namespace: &str) {
-        if self.nesting > MAX_NESTING || self.is_too_deep {
+        if self.nesting > MAX_DEPTH || self.is_too_deep {
             self.is_too_deep = true;
             return;
         }

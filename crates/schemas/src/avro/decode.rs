@@ -4,10 +4,10 @@ use ottla_protocol::varint;
 
 use super::Schema;
 use super::data::{Fault, InvalidData, MAX_DEPTH};
-use super::text::last_of_each_key;
 use super::types::{Definition, Kind, NamedId, Primitive, Type};
 use crate::allowance::Allowance;
 use crate::json::Json;
+use crate::json::node::last_of_each_key;
 
 /// Values and names that a byte of a record may make.
 const COST_PER_BYTE: usize = 8;

@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+use ottla_schemas::json::node::Node;
+use ottla_schemas::json::reader::{self, Build, COMMENTS, SyntaxError};
+use ottla_schemas::json::writer::{self, Escapes, View};
+
 /// A JSON value whose numbers keep their digits, so that `1.0` and `1.00` stay different decimals.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Json {
@@ -41,117 +45,47 @@ impl Json {
 
     /// Reads a text that is one value. Comments are allowed, as in Jackson.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let mut reader = Reader { text, at: 0 };
-        let value = reader.value()?;
-        reader.blanks();
-        if reader.at == text.len() { Ok(value) } else { Err(reader.unexpected()) }
+        reader::parse::<Self, COMMENTS>(text).map_err(|SyntaxError { at, .. }| {
+            let line = text[..at].matches('\n').count() + 1;
+            format!("line {line}: unexpected '{}'", text[at..].chars().take(20).collect::<String>())
+        })
+    }
+
+    fn view(&self) -> View<'_, String, Self> {
+        match self {
+            Self::Null => View::Null,
+            Self::Bool(value) => View::Bool(*value),
+            Self::Number(text) => View::Number(text.into()),
+            Self::Text(text) => View::String(text),
+            Self::Array(elements) => View::Array(elements),
+            Self::Object(members) => View::Object(members),
+        }
+    }
+}
+
+impl Build<'_> for Json {
+    type Name = String;
+
+    fn from_scalar(scalar: Node<'_>) -> Option<Self> {
+        Some(match scalar {
+            Node::Bool(value) => Self::Bool(value),
+            Node::Number(text) => Self::Number(text.to_owned()),
+            Node::String(text) => Self::Text(text.into_owned()),
+            _ => Self::Null,
+        })
+    }
+
+    fn from_elements(elements: Vec<Self>) -> Self {
+        Self::Array(elements)
+    }
+
+    fn from_members(members: Vec<(String, Self)>) -> Self {
+        Self::Object(members)
     }
 }
 
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(value) => write!(f, "{value}"),
-            Self::Number(text) => f.write_str(text),
-            Self::Text(text) => f.write_str(&serde_json::to_string(text).map_err(|_| fmt::Error)?),
-            Self::Array(elements) => {
-                let elements: Vec<String> = elements.iter().map(ToString::to_string).collect();
-                write!(f, "[{}]", elements.join(","))
-            }
-            Self::Object(members) => {
-                let member = |(name, value): &(String, Json)| format!("{}:{value}", Json::Text(name.clone()));
-                write!(f, "{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
-            }
-        }
-    }
-}
-
-struct Reader<'t> {
-    text: &'t str,
-    at: usize,
-}
-
-impl Reader<'_> {
-    fn rest(&self) -> &str {
-        &self.text[self.at..]
-    }
-
-    fn unexpected(&self) -> String {
-        let line = self.text[..self.at].matches('\n').count() + 1;
-        format!("line {line}: unexpected '{}'", self.rest().chars().take(20).collect::<String>())
-    }
-
-    fn blanks(&mut self) {
-        loop {
-            self.at = self.text.len() - self.rest().trim_start().len();
-            if !self.rest().starts_with("//") {
-                return;
-            }
-            self.at += self.rest().find('\n').unwrap_or(self.rest().len());
-        }
-    }
-
-    fn take(&mut self, token: &str) -> bool {
-        self.blanks();
-        let found = self.rest().starts_with(token);
-        self.at += if found { token.len() } else { 0 };
-        found
-    }
-
-    /// The elements up to a closing bracket.
-    fn list<T>(
-        &mut self,
-        close: &str,
-        mut element: impl FnMut(&mut Self) -> Result<T, String>,
-    ) -> Result<Vec<T>, String> {
-        let mut list = Vec::new();
-        while !self.take(close) {
-            if !list.is_empty() && !self.take(",") {
-                return Err(self.unexpected());
-            }
-            list.push(element(self)?);
-        }
-        Ok(list)
-    }
-
-    fn value(&mut self) -> Result<Json, String> {
-        for (word, value) in [("null", Json::Null), ("true", Json::Bool(true)), ("false", Json::Bool(false))] {
-            if self.take(word) {
-                return Ok(value);
-            }
-        }
-        if self.take("[") {
-            return self.list("]", Self::value).map(Json::Array);
-        }
-        if self.take("{") {
-            let member = |reader: &mut Self| {
-                let name = reader.string()?;
-                if reader.take(":") { Ok((name, reader.value()?)) } else { Err(reader.unexpected()) }
-            };
-            return self.list("}", member).map(Json::Object);
-        }
-        if self.rest().starts_with('"') {
-            return self.string().map(Json::Text);
-        }
-        let is_number = |letter: char| letter.is_ascii_digit() || "+-.eE".contains(letter);
-        let length = self.rest().find(|letter| !is_number(letter)).unwrap_or(self.rest().len());
-        if length == 0 {
-            return Err(self.unexpected());
-        }
-        let number = self.rest()[..length].to_owned();
-        self.at += length;
-        Ok(Json::Number(number))
-    }
-
-    fn string(&mut self) -> Result<String, String> {
-        self.blanks();
-        let mut texts = serde_json::Deserializer::from_str(self.rest()).into_iter::<String>();
-        let text = texts
-            .next()
-            .ok_or_else(|| self.unexpected())?
-            .map_err(|error| format!("{error}: {}", self.unexpected()))?;
-        self.at += texts.byte_offset();
-        Ok(text)
+        writer::write(self, Self::view, Escapes::Standard, f)
     }
 }

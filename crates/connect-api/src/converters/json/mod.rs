@@ -13,12 +13,13 @@ use std::sync::Arc;
 
 pub(super) use branch::Unions;
 pub(super) use dialect::{ADDITIONAL, Dialect, OMITTED, ONE_OF, UNDECLARED};
-pub(super) use node::Node;
+pub(super) use node::parse_json;
 use ottla_env::cache::Cache;
 pub(super) use read::{Registered, ValueReader};
 pub(super) use write::ValueWriter;
 
 use self::keys::Keys;
+use self::node::Node;
 use super::class::ConverterClass;
 use crate::config::{Config, ConfigKey, ConfigType, Importance, Valid};
 use crate::data::{Data, Schema, Value};
@@ -121,7 +122,7 @@ impl JsonConverter {
         let null_is_default = config.boolean(&REPLACE_NULL)?;
         let reader = ValueReader { dialect: Dialect::Kafka, null_is_default };
         let content = config.string(&CONTENT)?;
-        let content = if content.is_empty() { None } else { schema::read(reader, &Node::parse(&content)?)? };
+        let content = if content.is_empty() { None } else { schema::read(reader, &parse_json(&content)?)? };
         let numeric_decimals = config.string(&DECIMAL_FORMAT)?.eq_ignore_ascii_case("NUMERIC");
         let max_cached = usize::try_from(config.int(&CACHE_SIZE)?).unwrap_or_default();
         let max_bytes = max_cached.saturating_mul(MAX_CACHED_TEXT);
@@ -199,7 +200,7 @@ impl JsonConverter {
             return Ok(Data { schema, value });
         }
         let is_null = !self.has_schemas && payload.trim().is_empty();
-        let node = if is_null { None } else { Some(Node::parse(payload)?) };
+        let node = if is_null { None } else { Some(parse_json(payload)?) };
         let value = self.reader.value(schema.as_deref(), node.as_ref())?;
         Ok(Data { schema, value })
     }
@@ -208,14 +209,14 @@ impl JsonConverter {
     /// a cached text is one JSON value, so the split is correct if the payload is one too.
     fn known_envelope<'t>(&self, text: &'t str) -> Option<(Option<Arc<Schema>>, Node<'t>)> {
         let (schema, payload) = text.strip_prefix("{\"schema\":")?.strip_suffix('}')?.rsplit_once(",\"payload\":")?;
-        Some((self.schemas.get(schema)?, Node::parse(payload).ok()?))
+        Some((self.schemas.get(schema)?, parse_json(payload).ok()?))
     }
 
     fn schema(&self, text: &str) -> Result<Option<Arc<Schema>>, DataError> {
         if let Some(schema) = self.schemas.get(text) {
             return Ok(schema);
         }
-        let schema = schema::read(self.reader, &Node::parse(text)?)?;
+        let schema = schema::read(self.reader, &parse_json(text)?)?;
         self.remember(&self.schemas, text.into(), schema.clone(), text.len());
         Ok(schema)
     }

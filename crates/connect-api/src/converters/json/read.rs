@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::branch::{Unions, branch};
 use super::dialect::{ADDITIONAL, Dialect, UNDECLARED};
-use super::node::{FEW_MEMBERS, Node, by_name};
+use super::node::{FEW_MEMBERS, Node, by_name, parse_json};
 use crate::DataError;
 use crate::converters::filling::Filling;
 use crate::converters::projection::{ANY_JSON, UNREAD, is_field_of};
@@ -57,7 +57,7 @@ impl ValueReader {
     pub(in crate::converters) fn record(self, registered: &Registered, text: &str) -> Result<Value, DataError> {
         let (filling, steps) = (Filling::default(), Cell::new(FREE_STEPS + STEPS_PER_BYTE * text.len()));
         let reading = Reading { registered: Some((registered, &steps)), ..self.within(&filling) };
-        reading.value(Some(&registered.schema), Some(&Node::parse(text)?))
+        reading.value(Some(&registered.schema), Some(&parse_json(text)?))
     }
 
     /// The reader for values that have one limit for their nulls and defaults.

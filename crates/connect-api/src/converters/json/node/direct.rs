@@ -10,7 +10,7 @@ const OUTER_MEMBERS: usize = 8;
 
 /// The value of a text. `None` if the text is invalid or repeats a name in an object: the reader of nodes handles both.
 pub(in crate::converters::json) fn read(text: &str) -> Option<Value> {
-    let mut reader = Reader { text, at: 0 };
+    let mut reader = Reader::new(text);
     let found = value(&mut reader, 0)?;
     reader.end().ok()?;
     Some(found)
@@ -43,7 +43,7 @@ fn number(text: &str) -> Option<Value> {
 }
 
 fn object(reader: &mut Reader<'_>, depth: usize) -> Option<Vec<(Value, Value)>> {
-    reader.at += 1;
+    reader.take(b'{');
     let mut entries = Vec::with_capacity(if depth == 0 { OUTER_MEMBERS } else { 0 });
     let mut goes_on = !reader.take_after_blanks(b'}');
     while goes_on {
@@ -56,7 +56,7 @@ fn object(reader: &mut Reader<'_>, depth: usize) -> Option<Vec<(Value, Value)>> 
 }
 
 fn array(reader: &mut Reader<'_>, depth: usize) -> Option<Vec<Value>> {
-    reader.at += 1;
+    reader.take(b'[');
     let mut elements = Vec::new();
     let mut goes_on = !reader.take_after_blanks(b']');
     while goes_on {
@@ -83,11 +83,11 @@ fn repeats_name(entries: &[(Value, Value)]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::converters::json::{Dialect, Node, ValueReader};
+    use crate::converters::json::{Dialect, ValueReader, parse_json};
 
     fn through_nodes(text: &str) -> Option<Value> {
         let reader = ValueReader { dialect: Dialect::Kafka, null_is_default: true };
-        let node = Node::parse(text).ok()?;
+        let node = parse_json(text).ok()?;
         reader.value(None, Some(&node)).ok()
     }
 

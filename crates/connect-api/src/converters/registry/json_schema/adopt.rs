@@ -12,7 +12,7 @@ use ottla_schemas::json_schema::{Criterion, Node, NodeId, ObjectRule, Rest, Rule
 use self::project::{is_union, undeclared, untyped};
 use super::options::{ENUM, NULL_SYMBOL, Options};
 use crate::DataError;
-use crate::converters::json::{ADDITIONAL, Node as JsonNode, OMITTED, ONE_OF, ValueReader};
+use crate::converters::json::{ADDITIONAL, OMITTED, ONE_OF, ValueReader, parse_json};
 use crate::converters::projection::{Target, column, element, projected_struct, unmatched};
 use crate::converters::registry::Budget;
 use crate::converters::registry::union_orders::UnionOrders;
@@ -296,7 +296,7 @@ impl<'a> Adopter<'a> {
         if let Some(default) = node.default.as_ref().filter(|default| **default != Json::Null) {
             let text = default.to_string();
             // JSON Schema does not require a default to be valid.
-            schema.default = self.values.value(Some(&schema), Some(&JsonNode::parse(&text)?)).ok();
+            schema.default = self.values.value(Some(&schema), Some(&parse_json(&text)?)).ok();
         }
         Ok(schema)
     }
