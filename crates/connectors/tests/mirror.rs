@@ -14,9 +14,8 @@ use ottla_client::{
 };
 use ottla_connect::runtime::{Mode, start};
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{OffsetReader, Plugin as _, SourceKey, SourceRecord, SourceTask};
+use ottla_connect_api::connector::{Plugin as _, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Value};
-use ottla_connect_api::{DataError, Work};
 use ottla_connectors::mirror::Mirror;
 use ottla_env::diagnostic::Diagnostics;
 use ottla_env::net::TcpListener;
@@ -27,16 +26,7 @@ use ottla_testkit::process::{Program, Server};
 use serde_json::json;
 
 use crate::support::{binary, eventually, get, options};
-
-/// What the worker has stored, for any partition.
-#[derive(Debug, Clone)]
-struct Stored(Option<SourceKey>);
-
-impl OffsetReader for Stored {
-    fn offset<'a>(&'a self, _: &'a SourceKey) -> Work<'a, Result<Option<SourceKey>, DataError>> {
-        Box::pin(async { Ok(self.0.clone()) })
-    }
-}
+use crate::testing::Stored;
 
 /// Two clusters, `A` and `B`, with clients.
 struct Clusters {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use ottla_connect::runtime::Mode;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::SinkRecord;
-use ottla_connect_api::data::{Data, Record, Value};
+use ottla_connect_api::data::{Data, Value};
 use ottla_connectors::mqtt::MqttSink;
 use ottla_env::task::Runtime;
 
@@ -14,7 +14,7 @@ use crate::support::{Node, config, eventually, get, with_node};
 use crate::systems::mosquitto::Mosquitto;
 use crate::systems::with_access;
 use crate::systems::worker::KilledWorker;
-use crate::testing::{batch, open};
+use crate::testing::{self, batch, open};
 
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
 
@@ -190,9 +190,7 @@ fn a_batch_of_several_mebibytes_is_published_in_order() {
         let values = [("a", 600_000), ("b", 600_000), ("c", 1_100_000), ("d", 1)].map(|(text, n)| text.repeat(n));
         let record = |(offset, text): (i64, &String)| {
             let value = Data { schema: None, value: Value::String(text.clone()) };
-            let (topic, headers) = ("orders".to_owned(), Vec::new());
-            let record = Record { topic, partition: None, key: Data::NULL, value, timestamp_ms: None, headers };
-            SinkRecord { record, partition: 0, offset }
+            SinkRecord { record: testing::record("orders", Data::NULL, value), partition: 0, offset }
         };
         for qos in ["1", "2"] {
             let properties = broker.access().into_iter().chain([("mqtt.qos", qos.to_owned())]);

@@ -1,6 +1,5 @@
 //! The MQTT sink with brokers that reject messages or MQTT 5.
 
-use ottla_connect_api::config::Config;
 use ottla_connect_api::data::Value;
 use ottla_connect_api::sink::SinkResult;
 use ottla_connectors::mqtt::MqttSink;
@@ -8,15 +7,14 @@ use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
 
 use crate::redis_failover::records;
-use crate::support::config;
 use crate::systems::mosquitto::Mosquitto;
 use crate::systems::with_access;
-use crate::testing::{batch, open, places};
+use crate::testing::{batch, config, open, places};
 
 async fn publish(properties: &[(&str, &str)], topic: &str, count: i64) -> SinkResult {
     let mut records = records(&[topic], 0..count);
     records.iter_mut().for_each(|record| record.record.value.value = Value::String("x".to_owned()));
-    open(&MqttSink, Config(config(properties))).put(batch(records)).await
+    open(&MqttSink, config(properties)).put(batch(records)).await
 }
 
 #[test]
@@ -89,7 +87,7 @@ fn a_tolerant_task_skips_only_the_messages_that_are_too_large_or_invalid() {
             }
             stream
         };
-        let mut task = open(&MqttSink, Config(config(&properties)));
+        let mut task = open(&MqttSink, config(&properties));
         let progress = tokio::join!(task.put(batch(records)), broker).0.unwrap();
         assert_eq!(places(&progress.rejected), [1, 2]);
     });

@@ -3,17 +3,15 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin, SinkRecord, SourceTask};
-use ottla_connect_api::data::{Data, Record, Value};
+use ottla_connect_api::data::{Data, Value};
 use ottla_connectors::redis::{RedisKeysSource, RedisSink, RedisStreamSource};
 use ottla_env::task::Runtime;
 
-use crate::support::{config, eventually};
+use crate::support::eventually;
 use crate::systems::redis::{Redis, RedisCluster};
 use crate::systems::with_access;
-use crate::tasks::Offset;
-use crate::testing::{batch, open};
+use crate::testing::{self, Stored, batch, config, open};
 
 fn body(number: i64) -> Value {
     Value::Map(vec![(Value::String("n".to_owned()), Value::String(number.to_string()))])
@@ -22,9 +20,8 @@ fn body(number: i64) -> Value {
 /// Each number as a record of each topic.
 pub(crate) fn records(topics: &[&str], numbers: Range<i64>) -> Vec<SinkRecord> {
     let record = |topic: &str, offset| {
-        let (topic, value) = (topic.to_owned(), Data { schema: None, value: body(offset) });
-        let record = Record { topic, partition: None, key: Data::NULL, value, timestamp_ms: None, headers: Vec::new() };
-        SinkRecord { record, partition: 0, offset }
+        let value = Data { schema: None, value: body(offset) };
+        SinkRecord { record: testing::record(topic, Data::NULL, value), partition: 0, offset }
     };
     numbers.flat_map(|number| topics.iter().map(move |topic| record(topic, number))).collect()
 }
@@ -51,8 +48,8 @@ fn tasks_follow_a_sentinel_failover() {
         stopped.kill();
         let mut access = primary.access();
         access[0].1 = format!("rediss-sentinel://localhost:{},localhost:{}/1#main", stopped.port, sentinel.port);
-        let properties = |own| Config(config(&with_access(&[own], &access)));
-        let source = |plugin: &dyn Plugin, own| plugin.source_task(properties(own), Arc::new(Offset(None))).unwrap();
+        let properties = |own| config(&with_access(&[own], &access));
+        let source = |plugin: &dyn Plugin, own| plugin.source_task(properties(own), Arc::new(Stored(None))).unwrap();
         let mut sink = open(&RedisSink, properties(("redis.multiexec", "true")));
         let mut stream = source(&RedisStreamSource, ("redis.stream.name", "s"));
         let mut keys = source(&RedisKeysSource, ("redis.keys.pattern", "key:*"));
@@ -88,12 +85,12 @@ fn entries_are_written_once_and_in_order_while_their_slot_migrates() {
         let [from_id, to_id] = [from, to].map(|port| run(port, &["CLUSTER", "MYID"]).remove(0));
         let migrate = |key| run(from, &["MIGRATE", "127.0.0.1", &to.to_string(), key, "0", "60000"]);
         let uri = format!("redis://127.0.0.1:{from}");
-        let properties = |own| Config(config(&[("redis.uri", &uri), ("redis.cluster", "true"), own]));
+        let properties = |own| config(&[("redis.uri", &uri), ("redis.cluster", "true"), own]);
         // The first node has all three, and two are in slot 5061.
         let streams = ["{bar}early", "{bar}late", "hello"];
         let mut sink = open(&RedisSink, properties(("redis.key.ttl", "1000")));
         let source =
-            RedisStreamSource.source_task(properties(("redis.stream.name", streams[0])), Arc::new(Offset(None)));
+            RedisStreamSource.source_task(properties(("redis.stream.name", streams[0])), Arc::new(Stored(None)));
         let mut source = source.unwrap();
         let mut transfer = async |numbers: Range<i64>| {
             sink.put(batch(records(&streams, numbers.clone()))).await.unwrap();
@@ -126,7 +123,7 @@ fn a_planned_failover_loses_no_records() {
         let (mut first, sentinel) = (primary.sentinel().await, primary.sentinel().await);
         let mut access = primary.access();
         access[0].1 = format!("rediss-sentinel://localhost:{},localhost:{}/1#main", first.port, sentinel.port);
-        let mut sink = open(&RedisSink, Config(config(&with_access(&[], &access))));
+        let mut sink = open(&RedisSink, config(&with_access(&[], &access)));
         sink.put(batch(records(&["s"], 0..1))).await.unwrap();
         first.kill();
         sink.put(batch(records(&["s"], 1..2))).await.unwrap();
@@ -161,7 +158,7 @@ fn a_failover_by_an_unlisted_sentinel_loses_no_records() {
         .await;
         let mut access = primary.access();
         access[0].1 = format!("rediss-sentinel://localhost:{}/1#main", listed.port);
-        let mut sink = open(&RedisSink, Config(config(&with_access(&[], &access))));
+        let mut sink = open(&RedisSink, config(&with_access(&[], &access)));
         sink.put(batch(records(&["s"], 0..1))).await.unwrap();
         eventually("the replica is up to date", async || replica.run(&["XLEN", "s"]) == ["1"]).await;
         other.run(&["SENTINEL", "FAILOVER", "main"]);

@@ -3,22 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{OffsetReader, Plugin, SourceKey, SourceRecord, SourceTask};
-use ottla_connect_api::{DataError, Work};
+use ottla_connect_api::DataError;
+use ottla_connect_api::connector::{Plugin, SourceKey, SourceRecord, SourceTask};
 use ottla_env::time;
 
-use crate::support::config;
-
-/// The offset of a connector with one source partition.
-#[derive(Debug)]
-pub(crate) struct Offset(pub(crate) Option<SourceKey>);
-
-impl OffsetReader for Offset {
-    fn offset<'a>(&'a self, _: &'a SourceKey) -> Work<'a, Result<Option<SourceKey>, DataError>> {
-        Box::pin(async { Ok(self.0.clone()) })
-    }
-}
+use crate::testing::{Stored, config};
 
 /// Creates a task. Of two properties with the same name, the later one counts.
 pub(crate) fn source(
@@ -26,9 +15,9 @@ pub(crate) fn source(
     properties: &[(&str, &str)],
     offset: Option<SourceKey>,
 ) -> Box<dyn SourceTask> {
-    let config = Config(config(properties));
+    let config = config(properties);
     assert_eq!([plugin.check(&config), plugin.refused(&config)].concat(), []);
-    plugin.source_task(config, Arc::new(Offset(offset))).unwrap()
+    plugin.source_task(config, Arc::new(Stored(offset))).unwrap()
 }
 
 /// The next records that have a topic, at least one.

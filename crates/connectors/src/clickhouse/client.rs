@@ -245,10 +245,11 @@ mod tests {
 
     use ottla_connect_api::config::Config;
     use ottla_env::task::Runtime;
-    use ottla_http::{Handler, HttpServer, Incoming, Reply, StatusCode, text};
+    use ottla_http::{Handler, Incoming, Reply, StatusCode, text};
     use parking_lot::Mutex;
 
     use super::*;
+    use crate::testing::serve;
 
     #[test]
     fn errors_are_classified_in_the_formats_of_all_versions() {
@@ -324,11 +325,10 @@ mod tests {
                 (Profile(vec![new, old, wait], Some(vec![old])), "", [None, None, Some("1")]),
                 (Profile(vec![new, old], Some(vec![])), "insert_distributed_sync=0", [None, Some("0"), None]),
             ] {
-                let listen = vec!["127.0.0.1:0".parse().unwrap()];
-                let http = HttpServer::start("mock", listen, Arc::new(profile)).await.unwrap();
+                let http = serve(Arc::new(profile)).await;
                 let port = http.address().port().to_string();
                 let properties = [("hostname", "127.0.0.1"), ("port", port.as_str()), ("clickhouseSettings", own)];
-                let config = Config(properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+                let config = Config::from(properties);
                 let settings = Client::new(Settings::new(&config).unwrap()).insert_settings().await.unwrap();
                 assert_eq!([new, old, wait].map(|name| settings.get(name).map(String::as_str)), expected);
             }
@@ -339,11 +339,9 @@ mod tests {
     fn inserts_continue_after_an_upgrade_and_name_the_setting_after_a_downgrade() {
         Runtime::new(1).unwrap().block_on(async {
             let mock = Arc::new(Mock::default());
-            let http =
-                HttpServer::start("mock", vec!["127.0.0.1:0".parse().unwrap()], Arc::clone(&mock)).await.unwrap();
-            let properties = [("hostname", "127.0.0.1".to_owned()), ("port", http.address().port().to_string())];
-            let settings =
-                Settings::new(&Config(properties.map(|(name, value)| (name.to_owned(), value)).into())).unwrap();
+            let http = serve(Arc::clone(&mock)).await;
+            let port = http.address().port().to_string();
+            let settings = Settings::new(&Config::from([("hostname", "127.0.0.1"), ("port", &port)])).unwrap();
             let mut clients = [(); 2].map(|()| Client::new(settings.clone()));
             for (client, has_token, expected) in [
                 (0, false, "&insert_deduplicate=0"),

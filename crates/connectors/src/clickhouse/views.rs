@@ -198,11 +198,12 @@ mod tests {
     use ottla_connect_api::config::Config;
     use ottla_env::diagnostic::Diagnostics;
     use ottla_env::task::Runtime;
-    use ottla_http::{Handler, HttpServer, Incoming, Reply, Request, StatusCode, text};
+    use ottla_http::{Handler, Incoming, Reply, Request, StatusCode, text};
     use parking_lot::Mutex;
 
     use super::super::settings::Settings;
     use super::*;
+    use crate::testing::serve;
 
     /// Returns these error codes, and then a table without views.
     #[derive(Debug)]
@@ -225,11 +226,10 @@ mod tests {
                 (vec![202; 2], ("key_not_checked", false)),
                 (vec![497], ("key_not_checked", true)),
             ] {
-                let mock = Arc::new(Mock(Mutex::new(errors)));
-                let http = HttpServer::start("mock", vec!["127.0.0.1:0".parse().unwrap()], mock).await.unwrap();
+                let http = serve(Arc::new(Mock(Mutex::new(errors)))).await;
                 let port = http.address().port().to_string();
                 let properties = [("hostname", "127.0.0.1"), ("port", port.as_str()), ("retryCount", "1")];
-                let config = Config(properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+                let config = Config::from(properties);
                 let (settings, task) = (Settings::new(&config).unwrap(), Diagnostics::default());
                 let (_, may_cache) = task.scope(keys(&Client::new(settings.clone()), &settings.table("t"))).await;
                 let codes: String = task.list().iter().map(|entry| &*entry.code).collect();

@@ -123,10 +123,7 @@ impl KeyColumns {
 mod tests {
     use super::super::properties::{SCHEMA_EXCLUDE, SCHEMA_INCLUDE};
     use super::*;
-
-    fn config(properties: &[(&str, &str)]) -> Config {
-        Config(properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
-    }
+    use crate::testing::config;
 
     fn table(schema: &str, table: &str) -> TableId {
         TableId { schema: schema.to_owned(), table: table.to_owned() }

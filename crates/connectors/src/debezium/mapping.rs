@@ -128,7 +128,7 @@ mod tests {
             ("column.mask.with.2.chars", r"public\.t\.card"),
             ("column.propagate.source.type", ".*"),
         ];
-        let mappings = Mappings::new(&Config(config.map(|(k, v)| (k.to_owned(), v.to_owned())).into())).unwrap();
+        let mappings = Mappings::new(&Config::from(config)).unwrap();
         let id = TableId { schema: "public".to_owned(), table: "t".to_owned() };
         let origin = SourceType { name: "varchar".to_owned(), length: Some(9), scale: None, is_text: true };
         let of = |column| mappings.of(&id, column, &origin).unwrap().unwrap();

@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn topics_and_schemas_are_named_after_tables() {
         let config = [("topic.prefix", "shop"), ("schema.name.adjustment.mode", "avro")];
-        let names = Names::new(&Config(config.map(|(k, v)| (k.to_owned(), v.to_owned())).into())).unwrap();
+        let names = Names::new(&Config::from(config)).unwrap();
         let id = TableId { schema: "public".to_owned(), table: "größe 1".to_owned() };
         assert_eq!(names.topic(&id), "shop.public.gr__e_1");
         assert_eq!(

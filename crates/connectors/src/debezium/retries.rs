@@ -46,9 +46,11 @@ mod tests {
 
     #[test]
     fn attempts_that_fail_in_a_row_are_counted() {
-        let config =
-            [("topic.prefix", "shop"), ("errors.max.retries", "2"), ("retriable.restart.connector.wait.ms", "1")];
-        let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        let config = Config::from([
+            ("topic.prefix", "shop"),
+            ("errors.max.retries", "2"),
+            ("retriable.restart.connector.wait.ms", "1"),
+        ]);
         let common = Common::new(&config, "mysql").unwrap();
         Runtime::new(1).unwrap().block_on(async {
             let mut task = CaptureTask::new(SourceKey::new(), 1, |output| {

@@ -80,13 +80,12 @@ mod tests {
 
     #[test]
     fn a_configuration_may_have_the_query_of_a_table() {
-        let config = [
+        let config = Config::from([
             ("topic.prefix", "shop"),
             ("snapshot.select.statement.overrides", "s.a"),
             ("snapshot.select.statement.overrides.s.a", "SELECT 1"),
             ("snapshot.include.collection.list", "s[.]a"),
-        ];
-        let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        ]);
         let common = Common::new(&config, "mysql").unwrap();
         let [a, b] = ["a", "b"].map(|table| TableId { schema: "s".to_owned(), table: table.to_owned() });
         let select = |id| select(&common, id, &["x", "y"], |name| format!("<{name}>"));

@@ -78,10 +78,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-
-    fn field(name: &str, schema: Schema) -> Field {
-        Field { name: name.to_owned(), schema: Arc::new(schema) }
-    }
+    use crate::testing::field;
 
     #[test]
     fn values_take_the_form_that_indexes_read() {

@@ -3,7 +3,7 @@
 mod caches;
 
 use std::collections::VecDeque;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
@@ -11,12 +11,12 @@ use ottla_connect_api::connector::{Errant, Plugin as _, SinkRecord};
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
 use ottla_connect_api::sink::{Progress, SinkError};
 use ottla_env::task::Runtime;
-use ottla_http::{Handler, HttpServer, Incoming, Reply, Request, StatusCode, read_body, text};
+use ottla_http::{Handler, Incoming, Reply, Request, StatusCode, read_body, text};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use super::DocumentSink::{self, Elasticsearch, OpenSearch};
-use crate::testing::{batch, open, places};
+use crate::testing::{self, batch, object, open, places, serve};
 
 const CONFLICT: &str = r#"{"errors":true,"items":[{"index":{"status":409,"error":{"type":"version_conflict_engine_exception","reason":"[k0]: version conflict, current version [5] is higher or equal to the one provided [0]"}}}]}"#;
 const MALFORMED: &str = r#"{"errors":true,"items":[{"index":{"status":400,"error":{"type":"mapper_parsing_exception","reason":"failed to parse field [n] of type [integer] in document with id 'k0'","caused_by":{"type":"number_format_exception","reason":"For input string: \"x\""}}}},{"index":{"status":201}}]}"#;
@@ -62,7 +62,7 @@ struct Outcome {
 
 fn config(url: &str, properties: &[(&str, &str)]) -> Config {
     let basic = [("connection.url", url), ("retry.backoff.ms", "1"), ("schema.ignore", "true")];
-    Config(basic.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    testing::config(&[&basic, properties].concat())
 }
 
 /// Puts records into a new task, and flushes it.
@@ -74,8 +74,7 @@ fn put(
 ) -> Outcome {
     Runtime::new(2).unwrap().block_on(async {
         let node = Arc::new(Node { answers: Mutex::new(answers.iter().copied().collect()), ..Node::default() });
-        let listen = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))];
-        let server = HttpServer::start("node", listen, Arc::clone(&node)).await.unwrap();
+        let server = serve(Arc::clone(&node)).await;
         let config = config(&server.address().to_string(), properties);
         assert_eq!(sink.check(&config), []);
         let mut task = open(&sink, config);
@@ -107,13 +106,12 @@ fn put(
 
 fn record(offset: i64, value: Data) -> SinkRecord {
     let key = Data { schema: None, value: Value::String(format!("k{offset}")) };
-    let record =
-        Record { topic: "T".to_owned(), partition: None, key, value, timestamp_ms: Some(1_000), headers: Vec::new() };
+    let record = Record { timestamp_ms: Some(1_000), ..testing::record("T", key, value) };
     SinkRecord { record, partition: 3, offset }
 }
 
 fn number(number: i64) -> Data {
-    Data { schema: None, value: Value::Map(vec![(Value::String("n".to_owned()), Value::Int64(number))]) }
+    object(&[("n", Value::Int64(number))])
 }
 
 fn numbers(count: i64) -> Vec<SinkRecord> {
@@ -309,9 +307,8 @@ fn an_error_about_the_whole_request_rejects_no_record() {
 fn an_ambiguous_error_rejects_a_document_only_if_its_index_accepts_another() {
     let answer = r#"{"errors":true,"items":[{"index":{"status":201}},
         {"index":{"status":400,"error":{"type":"illegal_argument_exception","reason":"field [a] is null"}}}]}"#;
-    let value = || Data { schema: None, value: Value::Map(vec![(Value::String("n".to_owned()), Value::Int64(1))]) };
-    for (topic, first, expected) in [("t", value(), Some(vec![1])), ("u", value(), None), ("t", Data::NULL, None)] {
-        let mut records = vec![record(0, first), record(1, value())];
+    for (topic, first, expected) in [("t", number(1), Some(vec![1])), ("u", number(1), None), ("t", Data::NULL, None)] {
+        let mut records = vec![record(0, first), record(1, number(1))];
         records[0].record.topic = topic.to_owned();
         let outcome = put(Elasticsearch, &[(200, answer)], &[("behavior.on.null.values", "delete")], records);
         assert_eq!(outcome.bulks.len(), 1);

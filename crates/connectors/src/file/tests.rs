@@ -4,29 +4,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{OffsetReader, Plugin as _, SinkRecord, SourceKey, SourceRecord, SourceTask};
+use ottla_connect_api::connector::{Plugin as _, SinkRecord, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
-use ottla_connect_api::{DataError, Work};
 use ottla_env::fs::{self, File};
 use ottla_env::task::Runtime;
 use ottla_schemas::json::Json;
 
 use super::{FileStreamSink, FileStreamSource};
-use crate::testing::{batch, open};
-
-/// What the worker has stored, for any partition.
-#[derive(Debug)]
-struct Stored(Option<SourceKey>);
-
-impl OffsetReader for Stored {
-    fn offset<'a>(&'a self, _: &'a SourceKey) -> Work<'a, Result<Option<SourceKey>, DataError>> {
-        Box::pin(async { Ok(self.0.clone()) })
-    }
-}
+use crate::testing::{self, Stored, batch, open};
 
 fn config(path: &Path, others: &[(&str, &str)]) -> Config {
     let path = [("file", path.to_str().unwrap())];
-    Config(path.iter().chain(others).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    testing::config(&[&path, others].concat())
 }
 
 fn source(path: &Path, stored: Option<SourceKey>) -> Box<dyn SourceTask> {
@@ -80,14 +69,7 @@ fn a_stored_position_that_is_no_number_fails_the_task() {
 }
 
 fn sink_record(value: Data) -> SinkRecord {
-    let record = Record {
-        topic: "orders".to_owned(),
-        partition: Some(0),
-        key: Data::NULL,
-        value,
-        timestamp_ms: None,
-        headers: Vec::new(),
-    };
+    let record = Record { partition: Some(0), ..testing::record("orders", Data::NULL, value) };
     SinkRecord { record, partition: 0, offset: 0 }
 }
 

@@ -3,34 +3,25 @@
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{OffsetReader, Plugin as _, SourceKey, SourceRecord};
+use ottla_connect_api::connector::{Plugin as _, SourceKey, SourceRecord};
 use ottla_connect_api::data::{Type, Value};
-use ottla_connect_api::{DataError, Work};
 use ottla_env::task::Runtime;
 use ottla_schemas::json::Json;
 
 use super::Datagen;
 use super::properties::NAMES;
 use super::source::ITERATION;
-
-#[derive(Debug)]
-struct Stored(Option<i64>);
-
-impl OffsetReader for Stored {
-    fn offset<'a>(&'a self, _: &'a SourceKey) -> Work<'a, Result<Option<SourceKey>, DataError>> {
-        let stored = self.0.map(|count| SourceKey::from([(ITERATION.to_owned(), Json::Number(count.into()))]));
-        Box::pin(async { Ok(stored) })
-    }
-}
+use crate::testing::{self, Stored};
 
 fn config(properties: &[(&str, &str)]) -> Config {
     let all = [("kafka.topic", "t"), ("max.interval", "0"), ("iterations", "20"), ("random.seed", "1")];
-    Config(all.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    testing::config(&[&all, properties].concat())
 }
 
 fn records(properties: &[(&str, &str)], stored: Option<i64>) -> Vec<SourceRecord> {
     let config = config(properties);
     assert_eq!(Datagen.check(&config), []);
+    let stored = stored.map(|count| SourceKey::from([(ITERATION.to_owned(), Json::Number(count.into()))]));
     let mut task = Datagen.source_task(config, Arc::new(Stored(stored))).unwrap();
     Runtime::new(1).unwrap().block_on(async { task.poll().await.unwrap() })
 }

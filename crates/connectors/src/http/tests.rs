@@ -1,20 +1,20 @@
 //! The task and a server on loopback.
 
 use std::collections::VecDeque;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_connect_api::DataError;
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Plugin as _, SinkRecord};
-use ottla_connect_api::data::{Data, Record, Value};
+use ottla_connect_api::data::{Data, Value};
 use ottla_connect_api::sink::SinkError;
 use ottla_env::task::Runtime;
-use ottla_http::{Handler, HttpServer, Incoming, Reply, Request, StatusCode, read_body, text};
+use ottla_http::{Handler, Incoming, Reply, Request, StatusCode, read_body, text};
 use parking_lot::Mutex;
 
 use super::HttpSink;
-use crate::testing::{batch, open};
+use crate::testing::{self, batch, open, serve};
 
 /// The status that the server sends with `Retry-After: 1`.
 const THROTTLED: u16 = 509;
@@ -63,23 +63,14 @@ fn put(
     properties: &[(&str, &str)],
     values: &[Value],
 ) -> (Result<Vec<Errant>, SinkError>, Vec<String>) {
-    let record = |(offset, value): (i64, &Value)| SinkRecord {
-        record: Record {
-            topic: "t".to_owned(),
-            partition: None,
-            key: Data::NULL,
-            value: Data { schema: None, value: value.clone() },
-            timestamp_ms: None,
-            headers: Vec::new(),
-        },
-        partition: 3,
-        offset,
+    let record = |(offset, value): (i64, &Value)| {
+        let value = Data { schema: None, value: value.clone() };
+        SinkRecord { record: testing::record("t", Data::NULL, value), partition: 3, offset }
     };
     let records = (0..).zip(values).map(record);
     Runtime::new(2).unwrap().block_on(async {
         let target = Arc::new(Target { statuses: Mutex::new(statuses.iter().copied().collect()), ..Target::default() });
-        let listen = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))];
-        let server = HttpServer::start("target", listen, Arc::clone(&target)).await.unwrap();
+        let server = serve(Arc::clone(&target)).await;
         let config = config(&format!("http://{}{path}", server.address()), properties);
         assert_eq!(HttpSink.check(&config), []);
         let mut task = open(&HttpSink, config);

@@ -3,16 +3,15 @@
 use std::sync::Arc;
 
 use ottla_connect_api::config::Config;
-use ottla_connect_api::connector::{OffsetReader, Plugin as _, SinkRecord, SourceKey, SourceRecord, SourceTask};
+use ottla_connect_api::connector::{Plugin as _, SinkRecord, SourceKey, SourceRecord, SourceTask};
 use ottla_connect_api::data::{Data, Record, Value};
 use ottla_connect_api::sink::{Sink, SinkContext};
-use ottla_connect_api::{DataError, Work};
 use ottla_env::task::Runtime;
 
 use super::Mongo;
 use super::bson::{Bson, Document, Style};
 use super::client::{Access, Client};
-use crate::testing::{batch, open_with, places};
+use crate::testing::{self, Stored, batch, open_with, places};
 use server::MongoDb;
 
 mod connections;
@@ -23,16 +22,6 @@ mod server;
 
 /// A machine with other tests needs some time to start a server.
 const PATIENT: &str = "replicaSet=rs&serverSelectionTimeoutMS=300000";
-
-/// What a worker has stored.
-#[derive(Debug)]
-struct Stored(Option<SourceKey>);
-
-impl OffsetReader for Stored {
-    fn offset<'a>(&'a self, _: &'a SourceKey) -> Work<'a, Result<Option<SourceKey>, DataError>> {
-        Box::pin(async { Ok(self.0.clone()) })
-    }
-}
 
 fn config(server: &MongoDb, user: &str, properties: &[(&str, &str)]) -> Config {
     let access = server.access(user, PATIENT);
@@ -211,10 +200,7 @@ fn record(offset: i64, key: &str, value: &str) -> SinkRecord {
         "" => Data::NULL,
         text => Data { schema: None, value: Value::String(text.to_owned()) },
     };
-    let (key, value) = (data(key), data(value));
-    let record =
-        Record { topic: "orders".to_owned(), partition: None, key, value, timestamp_ms: None, headers: Vec::new() };
-    SinkRecord { record, partition: 0, offset }
+    SinkRecord { record: testing::record("orders", data(key), data(value)), partition: 0, offset }
 }
 
 fn sink(server: &MongoDb, properties: &[(&str, &str)]) -> Box<dyn Sink> {

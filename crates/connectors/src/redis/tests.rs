@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin as _, SinkRecord, SourceKey, SourceTask as _};
 use ottla_connect_api::converters::JsonConverter;
-use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
+use ottla_connect_api::data::{Data, Record, Schema, Type, Value};
 use ottla_env::net::{TcpListener, TcpStream};
 use ottla_env::task::Runtime;
 
@@ -17,20 +16,16 @@ use super::write::commands;
 use super::{RedisSink, RedisStreamSource, keys};
 use crate::capture_task::CaptureTask;
 use crate::login::NamedOnly;
-use crate::testing::{batch, open};
+use crate::testing::{self, batch, config, field, object, open};
 
 mod capacities;
-
-fn config(properties: &[(&str, &str)]) -> Config {
-    Config(properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
-}
 
 fn text(text: &str) -> Data {
     Data { schema: None, value: Value::String(text.to_owned()) }
 }
 
 fn record(key: Data, value: Data) -> Record {
-    Record { topic: "t".to_owned(), partition: None, key, value, timestamp_ms: None, headers: Vec::new() }
+    testing::record("t", key, value)
 }
 
 /// The words of the commands that a record becomes, or why it has none.
@@ -49,13 +44,7 @@ fn words(properties: &[(&str, &str)], record: &Record) -> Result<String, String>
 #[test]
 fn each_type_has_its_commands() {
     let number = |number| Data { schema: None, value: Value::Float64(number) };
-    let object = Data {
-        schema: None,
-        value: Value::Map(vec![
-            (Value::String("a".to_owned()), Value::Int32(1)),
-            (Value::String("b".to_owned()), Value::Null),
-        ]),
-    };
+    let object = object(&[("a", Value::Int32(1)), ("b", Value::Null)]);
     let time = Data { schema: None, value: Value::Int64(9) };
     let (k, v) = (text("k"), text("v"));
     for (kind, record, written, deleted) in [
@@ -78,7 +67,6 @@ fn each_type_has_its_commands() {
 
 #[test]
 fn fields_of_a_struct_are_texts_with_their_defaults() {
-    let field = |name: &str, schema: Schema| Field { name: name.to_owned(), schema: schema.into() };
     let with_default = Schema { default: Some(Value::Int32(7)), ..Schema::new(Type::Int32).optional() };
     let fields = vec![field("a", with_default), field("b", Schema::new(Type::String).optional())];
     let value = Data {

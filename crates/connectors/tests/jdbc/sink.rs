@@ -1,18 +1,16 @@
 //! The sink stores a value exactly, or rejects its record and names the table, the column and the remedy.
 
-use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Plugin, SinkRecord};
 use ottla_connect_api::converters::JsonConverter;
-use ottla_connect_api::data::{Data, Decimal, Record, Value};
+use ottla_connect_api::data::{Data, Decimal, Value};
 use ottla_connect_api::sink::Sink;
 use ottla_connectors::jdbc::JdbcSink;
 use ottla_env::task::Runtime;
 use serde_json::{Value as Json, json};
 
-use crate::support::config;
 use crate::systems::mysql::{Make, Mysql};
 use crate::systems::postgres::Postgres;
-use crate::testing::{batch, open, places};
+use crate::testing::{self, batch, config, open, places};
 
 /// 2026-03-04 15:30 UTC.
 pub(crate) const AT: i64 = 1_772_638_200_000;
@@ -51,7 +49,7 @@ pub(crate) fn data(fields: &[(&str, &str, Json)]) -> Data {
         (schema["field"], schema["optional"]) = (json!(name), json!(true));
         schemas.push(schema);
     }
-    let converter = JsonConverter::new(&Config(config(&[("replace.null.with.default", "false")]))).unwrap();
+    let converter = JsonConverter::new(&config(&[("replace.null.with.default", "false")])).unwrap();
     let mut data = converter.read(super::order(&json!(schemas), &payload).as_bytes()).unwrap();
     if let Value::Struct(values) = &mut data.value {
         decimals.into_iter().for_each(|(index, value)| values[index] = value);
@@ -60,9 +58,7 @@ pub(crate) fn data(fields: &[(&str, &str, Json)]) -> Data {
 }
 
 fn record(table: &str, key: Data, value: Data) -> SinkRecord {
-    let record =
-        Record { topic: table.to_owned(), partition: None, key, value, timestamp_ms: None, headers: Vec::new() };
-    SinkRecord { record, partition: 0, offset: 0 }
+    SinkRecord { record: testing::record(table, key, value), partition: 0, offset: 0 }
 }
 
 /// A record with the key `id` and the field `v`.
@@ -72,7 +68,7 @@ pub(crate) fn row(table: &str, id: i64, kind: &str, value: Json) -> SinkRecord {
 }
 
 pub(crate) fn start(plugin: &dyn Plugin, properties: &[(&str, &str)]) -> Box<dyn Sink> {
-    open(plugin, Config(config(properties)))
+    open(plugin, config(properties))
 }
 
 /// Fails with the cause if a record is rejected.

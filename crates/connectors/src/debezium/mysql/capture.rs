@@ -173,13 +173,12 @@ mod tests {
 
     /// The error, whether a snapshot follows, and whether a user has to help.
     fn outcome(mode: &str, message: &str) -> (String, bool, bool) {
-        let config = [
+        let config = Config::from([
             ("topic.prefix", "shop"),
             ("database.hostname", "db"),
             ("database.user", "debezium"),
             ("snapshot.mode", mode),
-        ];
-        let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        ]);
         let settings = Settings::new(&config, "mysql").unwrap();
         let error = ServerError { code: NOT_SENT, message: message.to_owned(), state: "HY000".to_owned() };
         let mut task = CaptureTask::new(SourceKey::new(), 1, |output| {

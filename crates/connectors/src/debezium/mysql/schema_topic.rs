@@ -276,14 +276,13 @@ mod tests {
     use super::*;
 
     fn settings() -> Settings {
-        let config = [
+        let config = Config::from([
             ("topic.prefix", "server"),
             ("database.hostname", "db"),
             ("database.user", "debezium"),
             // Each record has a position.
             ("max.batch.size", "1"),
-        ];
-        let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        ]);
         Settings::new(&config, "mariadb").unwrap()
     }
 

@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_configuration_of_debezium_is_read() {
-        let config = [
+        let config = Config::from([
             ("topic.prefix", "shop"),
             ("database.hostname", "db"),
             ("database.user", "debezium"),
@@ -192,8 +192,7 @@ mod tests {
             ("schema.history.internal.kafka.topic", "history"),
             ("schema.history.internal.kafka.bootstrap.servers", "kafka:9092"),
             ("schema.history.internal.producer.security.protocol", "SSL"),
-        ];
-        let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        ]);
         assert!(config.check(&p::ALL).is_empty() && MYSQL.refused(&config).is_empty());
         let settings = Settings::new(&config, "mysql").unwrap();
         assert_eq!((settings.server_id, settings.forms.time), (4_000_000_000, TimeMode::AdaptiveTimeMicroseconds));

@@ -264,16 +264,14 @@ fn after_gap(settings: &Settings, cause: &str) -> Result<bool, ClassifiedError> 
 
 #[cfg(test)]
 mod tests {
-    use ottla_connect_api::config::Config;
-
     use super::super::position::Kind;
     use super::*;
+    use crate::testing::config;
 
     fn outcome(properties: &[(&str, &str)], kept: Option<(u64, u64)>) -> Result<bool, ClassifiedError> {
         let required =
             [("topic.prefix", "s"), ("database.hostname", "h"), ("database.user", "u"), ("database.dbname", "d")];
-        let all = required.iter().chain(properties);
-        let config = Config(all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect());
+        let config = config(&[&required, properties].concat());
         let mut position = Position::default();
         position.end(Lsn(100));
         let kept = kept.map(|(restart, confirmed)| Kept {

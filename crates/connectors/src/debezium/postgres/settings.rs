@@ -221,6 +221,7 @@ fn identities(config: &Config) -> Result<Vec<(JavaPatterns, String)>, InvalidCon
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::config;
 
     fn settings(properties: &[(&str, &str)]) -> Result<Settings, InvalidConfig> {
         let required = [
@@ -229,8 +230,7 @@ mod tests {
             ("database.user", "cdc"),
             ("database.dbname", "shop"),
         ];
-        let all = required.iter().chain(properties);
-        Settings::new(&Config(all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()))
+        Settings::new(&config(&[&required, properties].concat()))
     }
 
     #[test]

@@ -1,12 +1,9 @@
-use ottla_connect_api::config::Config;
-
 use super::super::source::source_schema;
 use super::*;
+use crate::testing::config;
 
 fn common(properties: &[(&str, &str)]) -> Common {
-    let all = [("topic.prefix", "shop")].iter().chain(properties);
-    let config = Config(all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect());
-    Common::new(&config, "postgresql").unwrap()
+    Common::new(&config(&[&[("topic.prefix", "shop")], properties].concat()), "postgresql").unwrap()
 }
 
 fn shape(common: &Common) -> Shape {

@@ -99,8 +99,11 @@ mod tests {
 
     fn channels(path: &Path) -> Channels {
         let file = path.display().to_string();
-        let config = [("signal.enabled.channels", "file"), ("signal.file", &file), ("signal.poll.interval.ms", "1")];
-        let config = Config(config.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        let config = Config::from([
+            ("signal.enabled.channels", "file"),
+            ("signal.file", &file),
+            ("signal.poll.interval.ms", "1"),
+        ]);
         Channels::new(&SignalSettings::new(&config).unwrap())
     }
 

@@ -139,7 +139,7 @@ mod tests {
     fn properties_of_java_are_passed_over() {
         let read = |name: &str, value: &str| {
             let own = [("topic.prefix", "shop"), ("signal.kafka.bootstrap.servers", "kafka:9092"), (name, value)];
-            SignalTopic::new(&Config(own.map(|(name, value)| (name.to_owned(), value.to_owned())).into()))
+            SignalTopic::new(&Config::from(own))
         };
         let topic = read("signal.consumer.interceptor.of.java", "x").unwrap();
         assert_eq!((&*topic.partition.topic, topic.key.as_str()), ("shop-signal", "shop"));

@@ -53,8 +53,8 @@ impl Mappings {
 
 fn with_tasks(node: Mappings, test: impl AsyncFnOnce(&Mappings, &mut dyn Sink, &mut dyn Sink)) {
     Runtime::new(2).unwrap().block_on(async {
-        let (node, listen) = (Arc::new(node), vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))]);
-        let server = HttpServer::start("node", listen, Arc::clone(&node)).await.unwrap();
+        let node = Arc::new(node);
+        let server = serve(Arc::clone(&node)).await;
         let task = || open(&Elasticsearch, config(&server.address().to_string(), &[]));
         test(&node, &mut *task(), &mut *task()).await;
         server.stop().await;

@@ -121,10 +121,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-
-    fn field(name: &str, schema: Schema) -> ottla_connect_api::data::Field {
-        ottla_connect_api::data::Field { name: name.to_owned(), schema: Arc::new(schema) }
-    }
+    use crate::testing::field;
 
     #[test]
     fn a_schema_becomes_columns() {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{Errant, Offsets, Plugin as _, SinkRecord};
-use ottla_connect_api::data::{Data, Field, Record, Schema, Type, Value};
+use ottla_connect_api::data::{Data, Schema, Type, Value};
 use ottla_connect_api::sink::{Sink, SinkBatch, SinkContext};
 use ottla_env::{fs, task::Runtime, time};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
@@ -25,12 +25,20 @@ use super::IcebergSink;
 use super::format::manifest::locations;
 use super::format::manifest_list::ManifestList;
 use super::format::metadata::{MAIN, Metadata};
-use crate::testing::{batch, open_with};
+use crate::testing::{self, batch, field, object, open_with, text};
 
 fn config(properties: &[(&str, &str)]) -> Config {
     let basic = [("name", "lake"), ("iceberg.tables", "shop.orders"), ("iceberg.control.commit.interval-ms", "1")];
-    Config(basic.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    testing::config(&[&basic, properties].concat())
 }
+
+/// Sends each record to the existing table that its field `table` names.
+const ROUTED: [(&str, &str); 4] = [
+    ("iceberg.tables", ""),
+    ("iceberg.tables.dynamic-enabled", "true"),
+    ("iceberg.tables.route-field", "table"),
+    ("iceberg.tables.auto-create-enabled", "false"),
+];
 
 /// A task for the tables of a directory, which it makes.
 fn task(root: &Path, properties: &[(&str, &str)]) -> Box<dyn Sink> {
@@ -49,25 +57,8 @@ fn task_with(root: &Path, properties: &[(&str, &str)], context: &mut SinkContext
     open_with(&IcebergSink, config, context)
 }
 
-fn text(text: &str) -> Value {
-    Value::String(text.to_owned())
-}
-
-/// An object without a schema.
-fn object(members: &[(&str, Value)]) -> Data {
-    Data { schema: None, value: Value::Map(members.iter().map(|(name, value)| (text(name), value.clone())).collect()) }
-}
-
 fn record(partition: i32, offset: i64, value: Data) -> SinkRecord {
-    let record = Record {
-        topic: "orders".to_owned(),
-        partition: None,
-        key: Data::NULL,
-        value,
-        timestamp_ms: None,
-        headers: Vec::new(),
-    };
-    SinkRecord { record, partition, offset }
+    SinkRecord { record: testing::record("orders", Data::NULL, value), partition, offset }
 }
 
 /// Records of a partition whose field `n` is `partition * 100 + offset`.
@@ -138,19 +129,18 @@ fn rows(table: &Metadata, branch: &str) -> Vec<Json> {
 }
 
 /// The numbers of [`numbers`] that a table has.
+fn numbers_in(table: &Metadata, branch: &str) -> Vec<i64> {
+    let mut numbers: Vec<i64> = rows(table, branch).iter().map(|row| row["n"].as_i64().unwrap()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
 fn stored(root: &Path) -> Vec<i64> {
-    let mut stored: Vec<i64> =
-        rows(&metadata(root, "shop/orders"), MAIN).iter().map(|row| row["n"].as_i64().unwrap()).collect();
-    stored.sort_unstable();
-    stored
+    numbers_in(&metadata(root, "shop/orders"), MAIN)
 }
 
 fn run<T>(scenario: impl Future<Output = T>) -> T {
     Runtime::new(2).unwrap().block_on(scenario)
-}
-
-fn field(name: &str, schema: Schema) -> Field {
-    Field { name: name.to_owned(), schema: Arc::new(schema) }
 }
 
 #[test]
@@ -223,9 +213,7 @@ fn records_go_to_the_tables_that_their_field_names() {
     });
     for (name, expected) in [("shop/a", vec![0, 3]), ("shop/b", vec![1])] {
         let table = metadata(directory.path(), name);
-        let mut numbers: Vec<_> = rows(&table, "new").iter().map(|row| row["n"].as_i64().unwrap()).collect();
-        numbers.sort_unstable();
-        assert_eq!((numbers, table.head(MAIN)), (expected, None), "{name}");
+        assert_eq!((numbers_in(&table, "new"), table.head(MAIN)), (expected, None), "{name}");
     }
 }
 

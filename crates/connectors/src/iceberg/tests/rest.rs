@@ -5,7 +5,7 @@ use ottla_connect_api::data::{Data, Schema, Type, Value};
 use ottla_connect_api::sink::Sink;
 
 use super::server::{CatalogServer, Fault};
-use super::{commit, config, numbers, object, put, record, rows, run, write};
+use super::{ROUTED, commit, config, numbers, numbers_in, object, put, record, rows, run, write};
 use crate::iceberg::IcebergSink;
 use crate::iceberg::format::metadata::MAIN;
 use crate::testing::{batch, open};
@@ -25,10 +25,7 @@ fn task(uri: &str, properties: &[(&str, &str)]) -> Box<dyn Sink> {
 }
 
 fn stored(server: &CatalogServer) -> Vec<i64> {
-    let table = server.table("shop.orders");
-    let mut stored: Vec<i64> = rows(&table, MAIN).iter().map(|row| row["n"].as_i64().unwrap()).collect();
-    stored.sort_unstable();
-    stored
+    numbers_in(&server.table("shop.orders"), MAIN)
 }
 
 #[test]
@@ -104,13 +101,7 @@ fn no_record_is_skipped_when_the_catalog_changes_its_prefix() {
         let (server, _http, uri) = CatalogServer::start(directory.path().to_str().unwrap()).await;
         let row = |n| vec![record(0, n, object(&[("table", super::text("shop.orders")), ("n", Value::Int64(n))]))];
         write(&mut *task(&uri, &[]), row(0)).await;
-        let routed = [
-            ("iceberg.tables", ""),
-            ("iceberg.tables.dynamic-enabled", "true"),
-            ("iceberg.tables.route-field", "table"),
-            ("iceberg.tables.auto-create-enabled", "false"),
-        ];
-        let mut task = task(&uri, &routed);
+        let mut task = task(&uri, &ROUTED);
         write(&mut *task, row(1)).await;
         *server.prefix.lock() = Some("before-a-write");
         task.put(batch(row(2))).await.unwrap();

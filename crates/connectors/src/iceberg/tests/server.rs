@@ -2,7 +2,7 @@
 //! uses. Its tables are in a directory.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_env::time;
@@ -14,6 +14,7 @@ use crate::iceberg::format::metadata::Metadata;
 use crate::iceberg::format::schema::Schema;
 use crate::iceberg::format::spec::Spec;
 use crate::iceberg::format::update::{apply, new_table};
+use crate::testing::serve;
 
 /// What happens to the next commit.
 #[derive(Debug, Clone, Copy)]
@@ -46,8 +47,7 @@ type Answer = Result<Value, (u16, String)>;
 impl CatalogServer {
     pub(super) async fn start(root: &str) -> (Arc<Self>, HttpServer, String) {
         let server = Arc::new(Self { root: root.to_owned(), ..Self::default() });
-        let listen = vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 0))];
-        let http = HttpServer::start("catalog", listen, Arc::clone(&server)).await.unwrap();
+        let http = serve(Arc::clone(&server)).await;
         let uri = format!("http://{}/lake/", http.address());
         (server, http, uri)
     }

@@ -82,13 +82,7 @@ fn tables_and_columns_that_others_add_are_used_before_the_next_commit() {
         vec![record(partition, offset, object(&members))]
     };
     run(async {
-        let routed = [
-            ("iceberg.tables", ""),
-            ("iceberg.tables.dynamic-enabled", "true"),
-            ("iceberg.tables.route-field", "table"),
-            ("iceberg.tables.auto-create-enabled", "false"),
-        ];
-        let (mut sink, mut other) = (task(directory.path(), &routed), task(directory.path(), &[EVOLVE]));
+        let (mut sink, mut other) = (task(directory.path(), &ROUTED), task(directory.path(), &[EVOLVE]));
         put(&mut *sink, batch(row(0, 0, &["n"]))).await;
         write(&mut *other, row(1, 0, &["n"])).await;
         // More fields without a column than the task remembers.

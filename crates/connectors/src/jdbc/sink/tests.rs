@@ -7,7 +7,7 @@ use ottla_env::task::Runtime;
 
 use super::super::credentials;
 use super::*;
-use crate::testing::{batch, places};
+use crate::testing::{batch, config, places};
 
 /// A file, and a task with the properties that all tests share.
 struct Shop {
@@ -30,8 +30,7 @@ impl Shop {
     fn task_with(&self, properties: &[(&str, &str)], context: &mut SinkContext) -> JdbcSinkTask {
         let url = format!("jdbc:sqlite:{}", self.path());
         let all = [("connection.url", url.as_str()), ("retry.backoff.ms", "1")];
-        let config = all.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        let mut task = JdbcSinkTask::new(&Config(config.collect())).unwrap();
+        let mut task = JdbcSinkTask::new(&config(&[&all, properties].concat())).unwrap();
         task.open(context);
         task
     }

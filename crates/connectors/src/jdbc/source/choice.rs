@@ -101,10 +101,7 @@ impl Mapping {
 mod tests {
     use super::super::super::properties::TIMESTAMP_MAPPING;
     use super::*;
-
-    fn config(properties: &[(&str, &str)]) -> Config {
-        Config(properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
-    }
+    use crate::testing::config;
 
     #[test]
     fn expressions_choose_tables_by_their_whole_names() {

@@ -1,7 +1,5 @@
 //! The connector and its tasks on an SQLite file.
 
-use std::collections::BTreeMap;
-
 use ottla_connect_api::connector::{Connector as _, SourceKey};
 use ottla_connect_api::data::Value;
 use ottla_env::task::Runtime;
@@ -10,6 +8,7 @@ use super::super::credentials;
 use super::super::url::DatabaseUrl;
 use super::connector::JdbcTables;
 use super::*;
+use crate::testing;
 
 /// The positions that the worker has stored.
 #[derive(Debug, Default)]
@@ -48,8 +47,7 @@ impl Shop {
     fn config(&self, properties: &[(&str, &str)]) -> Config {
         let url = self.url();
         let all = [("connection.url", url.as_str()), ("poll.interval.ms", "0"), ("topic.prefix", "shop-")];
-        let config = all.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        Config(config.collect::<BTreeMap<_, _>>())
+        testing::config(&[&all, properties].concat())
     }
 
     /// A task that goes on after these records.

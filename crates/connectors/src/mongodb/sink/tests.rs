@@ -12,14 +12,14 @@ use super::model::Model;
 use super::settings::{Settings, of_topic};
 use crate::mongodb::Mongo;
 use crate::mongodb::bson::{Document, Style};
+use crate::testing;
 
 const STRATEGIES: &str = "com.mongodb.kafka.connect.sink.writemodel.strategy.";
 const IDS: &str = "com.mongodb.kafka.connect.sink.processor.id.strategy.";
 const CHANGES: &str = "com.mongodb.kafka.connect.sink.cdc.";
 
 fn config(properties: &[(&str, &str)]) -> Config {
-    let all = [("database", "shop")].iter().chain(properties);
-    Config(all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    testing::config(&[&[("database", "shop")], properties].concat())
 }
 
 fn text(text: &str) -> Data {
@@ -28,8 +28,7 @@ fn text(text: &str) -> Data {
 }
 
 fn record(key: Data, value: Data) -> SinkRecord {
-    let record =
-        Record { topic: "t".to_owned(), partition: None, key, value, timestamp_ms: Some(5), headers: Vec::new() };
+    let record = Record { timestamp_ms: Some(5), ..testing::record("t", key, value) };
     SinkRecord { record, partition: 3, offset: 7 }
 }
 

@@ -1,6 +1,5 @@
 //! Records of events.
 
-use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::Plugin as _;
 use ottla_connect_api::data::{Data, Value, java_text};
 use ottla_schemas::json::Json;
@@ -9,15 +8,12 @@ use super::events::{Maker, copy_offset, offset};
 use super::settings::{Settings, Start};
 use crate::mongodb::Mongo;
 use crate::mongodb::bson::{Document, Timestamp};
+use crate::testing::config;
 
 const INSERT: &str = "{_id: {_data: '82'}, operationType: 'insert', ns: {db: 'shop', coll: 'orders'}, \
                       documentKey: {_id: 1}, fullDocument: {_id: 1, n: 2.5, at: ISODate('1970-01-01T00:00:01Z')}}";
 const DELETE: &str =
     "{_id: {_data: '83'}, operationType: 'delete', ns: {db: 'shop', coll: 'orders'}, documentKey: {_id: 1}}";
-
-fn config(properties: &[(&str, &str)]) -> Config {
-    Config(properties.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
-}
 
 /// Topic, key and value of the record of an event.
 fn published(properties: &[(&str, &str)], event: &str) -> Option<[String; 3]> {

@@ -45,7 +45,7 @@ fn a_gap_is_reported_to_the_task_that_skips_it() {
         });
         for (token, expected) in [("recent", &[][..]), ("expired", &["changes_missing"][..])] {
             let properties = [("connection.uri", uri.as_str()), ("database", "shop"), ("errors.tolerance", "all")];
-            let config = Config(properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+            let config = Config::from(properties);
             let offset = [("_id".to_owned(), Json::String(format!(r#"{{"_data": "{token}"}}"#)))].into();
             let mut task = Mongo::Source.source_task(config, Arc::new(Stored(Some(offset)))).unwrap();
             let reported = Diagnostics::default();

@@ -104,10 +104,10 @@ impl Rotation {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::config;
 
     fn rotation(properties: &[(&str, &str)]) -> Rotation {
-        let all = [("flush.size", "3"), ("timezone", "UTC")].iter().chain(properties);
-        Rotation::new(&Config(all.map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()), true).unwrap()
+        Rotation::new(&config(&[&[("flush.size", "3"), ("timezone", "UTC")], properties].concat()), true).unwrap()
     }
 
     #[test]

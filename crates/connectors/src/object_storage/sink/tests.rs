@@ -18,7 +18,7 @@ use parquet::record::RowAccessor as _;
 
 use super::super::ObjectSink;
 use super::{ObjectTask, Settings};
-use crate::testing::batch;
+use crate::testing::{self, batch, object};
 
 fn config(properties: &[(&str, &str)]) -> Config {
     let basic = [
@@ -27,7 +27,7 @@ fn config(properties: &[(&str, &str)]) -> Config {
         ("flush.size", "2"),
         ("retry.backoff.ms", "1"),
     ];
-    Config(basic.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
+    testing::config(&[&basic, properties].concat())
 }
 
 pub(in super::super) fn task(root: &Path, properties: &[(&str, &str)]) -> ObjectTask {
@@ -46,20 +46,13 @@ fn task_with(root: &Path, properties: &[(&str, &str)], context: &mut SinkContext
 
 pub(in super::super) fn record(partition: i32, offset: i64, value: Data) -> SinkRecord {
     let key = Data { schema: Some(Arc::new(Schema::new(Type::String))), value: Value::String(format!("k{offset}")) };
-    let record = Record {
-        topic: "t".to_owned(),
-        partition: None,
-        key,
-        value,
-        timestamp_ms: Some(offset * 1_000),
-        headers: Vec::new(),
-    };
+    let record = Record { timestamp_ms: Some(offset * 1_000), ..testing::record("t", key, value) };
     SinkRecord { record, partition, offset }
 }
 
 /// An object without a schema.
 fn number(number: i64) -> Data {
-    Data { schema: None, value: Value::Map(vec![(Value::String("n".to_owned()), Value::Int64(number))]) }
+    object(&[("n", Value::Int64(number))])
 }
 
 fn numbers(offsets: std::ops::Range<i64>) -> Vec<SinkRecord> {
@@ -216,10 +209,7 @@ pub(in super::super) fn row_schema() -> Arc<Schema> {
 }
 
 pub(in super::super) fn row(schema: &Arc<Schema>, id: i64, items: Value) -> Data {
-    let counts = Value::Map(vec![
-        (Value::String("a".to_owned()), Value::Int32(1)),
-        (Value::String("b".to_owned()), Value::Null),
-    ]);
+    let counts = object(&[("a", Value::Int32(1)), ("b", Value::Null)]).value;
     let price = Value::Bytes(vec![0x04, 0xd2].into());
     let value = vec![Value::Int64(id), Value::String(format!("n{id}")), items, counts, Value::Int64(id), price];
     Data { schema: Some(Arc::clone(schema)), value: Value::Struct(value) }

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_api::config::Config;
 use ottla_connect_api::connector::{
     OffsetReader, Plugin as _, SourceKey, SourceRecord, SourceTask as _, offset_tombstone,
 };
@@ -19,7 +18,7 @@ use super::super::ObjectSource;
 use super::super::sink::tests::{record, row, row_schema, task};
 use super::progress::{MAX_TOMBSTONES, PAGE_FILES};
 use super::{MAX_FILES, ObjectSourceTask, Settings, Skipped};
-use crate::testing::batch;
+use crate::testing::{batch, config};
 
 /// The offsets that a worker has stored.
 #[derive(Debug, Default)]
@@ -53,8 +52,7 @@ impl OffsetReader for Stored {
 
 fn source(root: &Path, properties: &[(&str, &str)], offsets: Arc<Stored>) -> ObjectSourceTask {
     let basic = [("s3.bucket.name", "b"), ("s3.poll.interval.ms", "10"), ("record.batch.max.size", "2")];
-    let all = basic.iter().chain(properties).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    let config = Config(all.collect());
+    let config = config(&[&basic, properties].concat());
     assert_eq!(ObjectSource.check(&config), []);
     let mut settings = Settings::new(&config).unwrap();
     settings.store = ObjectStoreConfig::Directory(root.to_owned());
