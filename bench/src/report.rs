@@ -1,6 +1,5 @@
 //! Writes `RESULTS.md` and its plot from the rows of one run, and `other-results.md` from those of one other run.
 
-mod emulated;
 pub mod latency;
 mod plot;
 pub mod streams;
@@ -16,7 +15,6 @@ use crate::run::Run;
 use crate::spread::{cell, median, quantity};
 use crate::targets::{self, better_kafka};
 use crate::workload::Workload;
-use emulated::Production;
 use plot::Bar;
 
 /// With more steal time, in percent, a tail latency mostly shows the pauses of the virtual machine.
@@ -156,7 +154,7 @@ pub fn summary(workload: &'static Workload, results: &Results) -> String {
 pub fn write(results: &Results) -> Result<()> {
     let root = paths::root();
     results::write(&results::path(), results)?;
-    let [main, other] = pages(results, Production::read()?.as_ref());
+    let [main, other] = pages(results);
     std::fs::write(root.join("bench/RESULTS.md"), main)?;
     std::fs::write(root.join("bench/other-results.md"), other)?;
     let readme = readme(results, &std::fs::read_to_string(root.join("README.md"))?);
@@ -165,11 +163,11 @@ pub fn write(results: &Results) -> Result<()> {
 }
 
 /// `RESULTS.md` and `other-results.md`.
-fn pages(results: &Results, production: Option<&Production>) -> [String; 2] {
-    [main_page(results, production), other_page(results)]
+fn pages(results: &Results) -> [String; 2] {
+    [main_page(results), other_page(results)]
 }
 
-fn main_page(results: &Results, production: Option<&Production>) -> String {
+fn main_page(results: &Results) -> String {
     let mut text = String::from("# Results\n");
     let Some(first @ Row { date, commit, machine, .. }) = results.first_row() else { return text };
     let lines = || Line::all(results).filter(|line| line.is_current());
@@ -182,12 +180,9 @@ fn main_page(results: &Results, production: Option<&Production>) -> String {
          The [notes](NOTES.md) describe the method, and `results.json` has every round."
     );
     let headline = Line::headline(results).filter_map(|(line, _)| line.with_rounds());
-    table(&mut text, &introduction, HEADER, headline.chain(production.into_iter().flat_map(Production::lines)));
-    if let Some(production) = production {
-        let _ = writeln!(text, "\n{}", production.origin());
-    }
+    table(&mut text, &introduction, HEADER, headline);
     text.push_str(
-        "\n![The results without emulation as a bar chart](summary.svg)\n\n\
+        "\n![The results as a bar chart](summary.svg)\n\n\
          [Other workloads](other-results.md), [emulated hardware](hardware.md), [Streams and SQL](scaling.md), [key lookups](lookups.md), [queues](queues.md) and [cluster links](link.md) were measured with other builds.\n",
     );
     table(
@@ -297,7 +292,7 @@ mod tests {
     #[test]
     fn every_listed_figure_is_on_the_page_of_its_build_without_internal_names_or_empty_cells() {
         let results = results::read(&results::path()).unwrap();
-        let pages = pages(&results, Production::read().unwrap().as_ref());
+        let pages = pages(&results);
         let text = pages.concat();
         assert_eq!(Line::all(&results).count(), results.rows.len(), "every row has a workload");
         for line in Line::all(&results) {
@@ -319,7 +314,7 @@ mod tests {
         let row = Row { date, commit, machine, load, stolen_percent: None, rounds: vec![round.into()] };
         let workloads = || WORKLOADS.iter().filter(|workload| crate::rows::is_in_headline_run(workload));
         let rows = workloads().map(|workload| (workload.name.to_owned(), row.clone())).collect();
-        let page = main_page(&Results { rows, ..Results::default() }, None);
+        let page = main_page(&Results { rows, ..Results::default() });
         assert!(workloads().all(|workload| page.contains(workload.title)), "{page}");
         for cells in [
             "consume 1 KB, warm | broker CPU | at most 1.1 × the baseline | 1 ns/record",

@@ -65,10 +65,16 @@ const TEN: Steady = Steady {
     ..OTTLA_ONLY
 };
 const TEN_REPLICATED: Steady = Steady { replicas: 3, is_beside_kafka: true, is_beside_floor: true, ..TEN };
-/// Five million records a round from ten processes. Batch size and requests in flight are the Java producer's defaults.
+/// Five million records a round from ten processes. Batch size, requests in flight and retries are as in Java.
 const TEN_RDKAFKA: Steady = Steady {
     traffic: Traffic { producers: 10, ..TEN.traffic },
-    generator: Generator::Rdkafka(&["linger.ms=5", "batch.size=16384", "max.in.flight.requests.per.connection=5"]),
+    generator: Generator::Rdkafka(&[
+        "linger.ms=5",
+        "batch.size=16384",
+        "max.in.flight.requests.per.connection=5",
+        "message.send.max.retries=2147483647",
+        "retry.backoff.ms=100",
+    ]),
     is_beside_floor: false,
     is_saturating: true,
     ..TEN_REPLICATED

@@ -1,6 +1,6 @@
 //! `bench`: starts the harness in Rust, or one of the benchmarks in Python. `bench/README.md` describes them.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::prepare;
 use crate::shell::{BENCH, Cmd, root};
@@ -52,36 +52,21 @@ const SCRIPTS: &[Script] = &[
 /// The verb.
 pub(crate) fn verb(args: &[String]) -> Result<()> {
     match SCRIPTS.iter().find(|script| args.first().is_some_and(|name| name == script.name)) {
-        Some(script) if script.name == "hardware" => hardware(script, &args[1..]),
+        Some(script) if script.name == "hardware" => {
+            script.command(&args[1..])?.env("PYTHONPATH", root().join("bench")).run()
+        }
         Some(script) => script.command(&args[1..])?.run(),
-        None => harness().args(args).run(),
+        None => Cmd::cargo(["run", "--release", "--quiet", "--manifest-path", BENCH, "--"]).args(args).run(),
     }
-}
-
-fn harness() -> Cmd {
-    Cmd::cargo(["run", "--release", "--quiet", "--manifest-path", BENCH, "--"])
-}
-
-/// Also rewrites `bench/RESULTS.md`, whose first table shows the row `production`, if that row is new.
-fn hardware(script: &Script, args: &[String]) -> Result<()> {
-    let production = || {
-        let rows: serde_json::Value =
-            serde_json::from_slice(&std::fs::read(root().join("bench/hardware.json")).ok()?).ok()?;
-        rows.get("production").cloned()
-    };
-    let before = production();
-    let measured = script.command(args)?.env("PYTHONPATH", root().join("bench")).run();
-    if production() != before {
-        harness().args(["report"]).run()?;
-    }
-    measured
 }
 
 impl Script {
     /// Builds and installs what the script needs.
     fn command(&self, args: &[String]) -> Result<Cmd> {
         let measures = !args.iter().any(|arg| matches!(arg.as_str(), "--help" | "-h" | "report"));
-        if measures && !args.iter().any(|arg| arg.starts_with("--ottla")) {
+        let names_binary = args.iter().any(|arg| arg.starts_with("--ottla"));
+        ensure!(!names_binary || matches!(self.binary, Binary::Flag), "{} has no --ottla: set OTTLA_BIN", self.name);
+        if measures && !names_binary {
             Build::Release.make()?;
         }
         if let Some([package, name]) = self.example.filter(|_| measures) {
