@@ -63,7 +63,10 @@ fn optimized(out: &Path, profdata: &Path) -> Result<PathBuf> {
     empty_dir(&dir)?;
     let instrumented = with_flags(&["-Cprofile-generate", "-Cllvm-args=-pgo-temporal-instrumentation"]);
     // GNU ld reads the C library before the wrapper, so an alias of `_exit` must make it keep the real function.
-    link(instrumented, out, &[compile("write_profile", out)?, "-Wl,--wrap=_exit,--undefined=_Exit".to_owned()])?;
+    let wrap_exit = "-Wl,--wrap=_exit,--undefined=_Exit".to_owned();
+    // The compiler keeps unused functions in an instrumented binary. Some of them need versioned symbols, which a
+    // static C library lacks.
+    link(instrumented, out, &[compile("write_profile", out)?, wrap_exit, "-Wl,--gc-sections".to_owned()])?;
 
     let (load, start) = (training::load(&binary, &dir.join("load"))?, training::start(&binary, &dir.join("start"))?);
     let (counts, order) = (dir.join("counts.profdata"), dir.join("order.profdata"));
