@@ -54,9 +54,9 @@ impl Columns<'_> {
     ) -> Result<Option<Compiled>, StatementError> {
         let Some(condition) = condition else { return Ok(None) };
         let compiled = compile(condition, self, self.functions)?;
-        match type_of(&compiled) {
-            SqlType::Boolean => Ok(Some(compiled)),
-            other => Err(StatementError(format!("{clause} requires a BOOLEAN, not {other}."))),
+        match compiled.sql_type() {
+            None | Some(SqlType::Boolean) => Ok(Some(compiled)),
+            Some(other) => Err(StatementError(format!("{clause} requires a BOOLEAN, not {other}."))),
         }
     }
 }

@@ -268,6 +268,7 @@ fn a_condition_that_is_never_true_reads_no_record() {
         for (query, rows, read) in [
             ("* FROM numbers WHERE 1 = 0", "", 0),
             ("* FROM s WHERE n > 0 AND (1 > 2 OR FALSE)", "", 0),
+            ("DISTINCT n FROM s WHERE NULL", "", 0),
             ("COUNT(*), MAX(n) FROM s WHERE 0 = 1", "[0,null]", 0),
             ("COUNT(*) FROM (SELECT 2 / COUNT(*) AS x FROM s) WHERE 1 = 0", "[0]", 0),
             ("* FROM (SELECT a.n FROM s a FULL JOIN numbers b ON a.n = b.n) j WHERE 1 = 0", "", 0),
