@@ -75,6 +75,40 @@ pub fn switches(id: u32) -> Result<u64> {
     Ok(sum)
 }
 
+/// The clock ticks of the harness's running JVMs: those of their compiler threads, and those of all threads.
+pub fn jvm_ticks() -> Result<(u64, u64)> {
+    let (mut compiling, mut all) = (0, 0);
+    for process in std::fs::read_dir("/proc")? {
+        let path = process?.path();
+        let Some(jvm) = Stat::read(&path).filter(|stat| stat.name == "java" && stat.parent == std::process::id())
+        else {
+            continue;
+        };
+        all += jvm.ticks;
+        let threads = std::fs::read_dir(path.join("task"))?.filter_map(|thread| Stat::read(&thread.ok()?.path()));
+        compiling += threads.filter(|thread| thread.name.contains("CompilerThre")).map(|stat| stat.ticks).sum::<u64>();
+    }
+    Ok((compiling, all))
+}
+
+/// Fields of the file `stat` of a process or thread.
+struct Stat {
+    /// At most 15 characters.
+    name: String,
+    parent: u32,
+    /// User and system time.
+    ticks: u64,
+}
+
+impl Stat {
+    fn read(directory: &std::path::Path) -> Option<Self> {
+        let text = std::fs::read_to_string(directory.join("stat")).ok()?;
+        let (name, rest) = text.split_once('(')?.1.rsplit_once(')')?;
+        let field = |index| rest.split_whitespace().nth(index)?.parse::<u64>().ok();
+        Some(Self { name: name.to_owned(), parent: field(1)?.try_into().ok()?, ticks: field(11)? + field(12)? })
+    }
+}
+
 /// Takes as many descriptors as this process may have, for its children too, and gives their number.
 pub fn raise_descriptor_limit() -> Result<u64> {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;

@@ -7,6 +7,7 @@ use anyhow::Result;
 use crate::broker::Kind;
 use crate::load::Load;
 use crate::options::Options;
+use crate::process;
 use crate::run::{Run, WarmUp};
 
 /// Sent before anything is measured: creates the topic, loads code, fills caches.
@@ -20,6 +21,9 @@ const COMPILER_SLICE: u64 = 20;
 /// The cost is steady if none of this many last rounds is more than [`TOLERANCE`] below the best round before them.
 const LAST_ROUNDS: usize = 2;
 const TOLERANCE: f64 = 0.05;
+/// The largest share of the CPU time that the compiler threads may take in the last round. The cost can stay level for
+/// several rounds while they still work.
+const COMPILING_MAX: f64 = 0.1;
 
 /// A hundredth of the load; of a JVM, when it is new, as much as its compiler wants to see.
 pub fn fixed(
@@ -46,18 +50,20 @@ pub fn fixed(
     Ok(())
 }
 
-/// Repeats `round` until its cost is steady or the time limit has passed. Does nothing for a broker without a JVM.
+/// Repeats `round` until its cost is steady and little is compiled, or until the time limit. Only a JVM needs this.
 pub fn until_steady(kind: &Kind, options: &Options, mut round: impl FnMut() -> Result<Run>) -> Result<Option<WarmUp>> {
     if !kind.has_compiler() {
         return Ok(None);
     }
-    let (began, mut costs) = (Instant::now(), Vec::new());
-    while !is_steady(&costs) && began.elapsed() < options.warm_up.mul_f64(options.scale) {
-        let run = round()?;
-        println!("warm-up    {:12} {run}", kind.name);
+    let (began, mut costs, mut is_warm) = (Instant::now(), Vec::new(), false);
+    while !is_warm && began.elapsed() < options.warm_up.mul_f64(options.scale) {
+        let (before, run, after) = (process::jvm_ticks()?, round()?, process::jvm_ticks()?);
+        let compiling = after.0.saturating_sub(before.0) as f64 / after.1.saturating_sub(before.1) as f64;
+        println!("warm-up    {:12} compiling {:.0} %, {run}", kind.name, compiling * 100.0);
         costs.push(run.cpu_ns);
+        is_warm = is_steady(&costs) && compiling <= COMPILING_MAX;
     }
-    Ok(Some(WarmUp { seconds: began.elapsed().as_secs(), is_steady: is_steady(&costs) }))
+    Ok(Some(WarmUp { seconds: began.elapsed().as_secs(), is_steady: is_warm }))
 }
 
 fn is_steady(costs: &[f64]) -> bool {
