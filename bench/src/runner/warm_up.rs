@@ -50,7 +50,8 @@ pub fn fixed(
     Ok(())
 }
 
-/// Repeats `round` until its cost is steady and little is compiled, or until the time limit. Only a JVM needs this.
+/// Repeats `round` until its cost is steady and the JIT compiler is nearly idle, or until the time limit has passed.
+/// Does nothing for a broker without a JVM.
 pub fn until_steady(kind: &Kind, options: &Options, mut round: impl FnMut() -> Result<Run>) -> Result<Option<WarmUp>> {
     if !kind.has_compiler() {
         return Ok(None);

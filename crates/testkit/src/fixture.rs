@@ -41,7 +41,7 @@ pub fn binary() -> Option<PathBuf> {
     std::env::var_os("OTTLA_BIN").map(PathBuf::from).or_else(built).filter(|path| fs::exists(path))
 }
 
-/// The program of [`binary`]. Reports the test as skipped if there is none.
+/// Returns the `ottla` executable that [`binary`] finds. If there is none, reports the test as skipped.
 pub fn ottla() -> Option<Program> {
     let program = binary().map(Program::Ottla);
     if program.is_none() {
