@@ -270,7 +270,7 @@ fn every_place_that_opens_a_listener_has_its_row() {
         let name = file.strip_prefix(&crates).unwrap().display().to_string();
         // `env` has the sockets, `http` the servers, and the testkit is no part of the program.
         let is_below = ["env/", "http/", "testkit/"].iter().any(|part| name.starts_with(part));
-        if is_below || name.contains("tests") || name.ends_with("/testing.rs") {
+        if is_below || name.contains("tests") || name == "connectors/src/testing.rs" {
             continue;
         }
         let text = ottla_env::fs::read_to_string(&file).unwrap();
