@@ -95,11 +95,14 @@ impl Mysql {
         for (name, text) in [("users.sql", users.join("\n")), ("cert.pem", certified.cert.pem()), ("key.pem", key)] {
             fs::write_atomically(path(name), text).unwrap();
         }
+        // A server runs as root only if this option says so.
+        let user = Command::new("id").arg("-un").output().unwrap().stdout;
+        let user = format!("--user={}", String::from_utf8(user).unwrap().trim());
         let made = make
             .installer(&program)
             // A server that starts deletes the temporary tables in this directory, those of other servers too.
             .env("TMPDIR", directory.path())
-            .arg("--user=root")
+            .arg(&user)
             .arg(format!("--datadir={}", path("data").display()))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -110,7 +113,7 @@ impl Mysql {
         drop(listener);
         let child = Command::new(program)
             .env("TMPDIR", directory.path())
-            .args(["--no-defaults", "--user=root", "--bind-address=127.0.0.1", "--skip-name-resolve"])
+            .args(["--no-defaults", &user, "--bind-address=127.0.0.1", "--skip-name-resolve"])
             .args(["--server-id=7", "--log-bin=binlog", "--binlog-format=ROW"])
             // No test pulls the plug.
             .args(["--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0"])
