@@ -1,7 +1,7 @@
 //! Watermarks, late records, and the changelogs of windows.
 
 use ottla_client::admin::{ConfigChange, ConfigResource, OffsetSpec};
-use ottla_client::{ProducerRecord, TopicPartition, state_topic};
+use ottla_client::{OffsetAndMetadata, ProducerRecord, TopicPartition, state_topic};
 use ottla_env::time;
 use serde_json::{Value as Json, json};
 
@@ -109,6 +109,7 @@ fn a_pull_query_returns_only_the_windows_that_emit_final_has_closed() {
             for query in &queries {
                 assert!(sql.rows(query).await.is_empty(), "{query}");
             }
+            assert_eq!(sql.stream(&queries[1]).await[0]["diagnostics"], Json::Null);
             sql.execute(&format!("INSERT INTO e (ROWTIME, k, v) VALUES ({close_ms}, 'c', 1);")).await;
             let closed = [json!(["a", 1]), json!(["b", 1])];
             let closed = if table == "t" { &closed[..] } else { &closed[..1] };
@@ -118,6 +119,37 @@ fn a_pull_query_returns_only_the_windows_that_emit_final_has_closed() {
             sql.has(&queries[0], closed).await;
             sql.has(&queries[1], &closed[..1]).await;
         }
+        sql.server.stop().await;
+    });
+}
+
+#[test]
+fn a_lookup_finds_closed_windows_after_the_offsets_of_emit_final_are_reset() {
+    with_node(async |cluster| {
+        let sql = cluster.sql(&[]).await;
+        sql.execute(STREAM).await;
+        write(&cluster, &[(0, 1), (0, 2), (0, DAY), (1, DAY)]).await;
+        sql.execute(&format!("CREATE TABLE t AS SELECT g, COUNT(*) AS n FROM s {DAILY} EMIT FINAL;")).await;
+        let (lookup, closed) = ("SELECT WINDOWSTART, n FROM t WHERE g = 1;", [json!([0, 2])]);
+        sql.has(lookup, &closed).await;
+        let group = explain(&sql).await["queryDescription"]["consumerGroupId"].take();
+        sql.server.stop().await;
+
+        // Tools that reset offsets commit no metadata.
+        let (admin, group) = (cluster.admin().await, group.as_str().unwrap());
+        let mut offsets = admin.group_offsets(group).await.unwrap();
+        offsets.values_mut().for_each(|at| *at = OffsetAndMetadata::new(at.offset));
+        admin.alter_group_offsets(group, &offsets).await.unwrap();
+
+        let sql = cluster.sql(&[]).await;
+        sql.has_tasks().await;
+        for query in [lookup, "SELECT WINDOWSTART, n FROM t;"] {
+            assert_eq!(sql.rows(query).await, closed, "{query}");
+        }
+        let request = json!({ "sql": lookup, "properties": { "ksql.query.pull.table.scan.enabled": "false" } });
+        let (_, body) = sql.post("/query-stream", &request, "application/vnd.ksqlapi.delimited.v1").await;
+        let header: Json = serde_json::from_str(body.lines().next().unwrap()).unwrap();
+        assert_eq!(header["diagnostics"][0]["code"], "close_time_unknown", "{body}");
         sql.server.stop().await;
     });
 }

@@ -14,7 +14,7 @@ use twox_hash::XxHash3_64;
 
 use super::Asked;
 use super::routes::Routes;
-use super::stores::{DELETED_ROWS, DISCONNECTED, Wanted};
+use super::stores::{CLOSE_TIME_UNKNOWN, DELETED_ROWS, DISCONNECTED, Wanted};
 use crate::causes::PROCESSING_ERROR;
 use crate::expression::{COMPARED_AS_TEXT, DIGITS_DROPPED};
 use crate::functions::{COLLECTION_FULL, INACCURATE_AGGREGATE, LIKELY_MISTAKE};
@@ -144,7 +144,7 @@ fn warnings_in(response: &str, is_lookup: bool) -> Vec<Diagnostic> {
     let header = first.get("header").unwrap_or(&first);
     let mut found = warnings::read(header);
     found.retain(|warning| match &*warning.code {
-        DISCONNECTED | DELETED_ROWS | PROCESSING_ERROR | DIGITS_DROPPED | COMPARED_AS_TEXT => true,
+        DISCONNECTED | DELETED_ROWS | CLOSE_TIME_UNKNOWN | PROCESSING_ERROR | DIGITS_DROPPED | COMPARED_AS_TEXT => true,
         COLLECTION_FULL | INACCURATE_AGGREGATE => is_lookup,
         _ => false,
     });

@@ -12,9 +12,9 @@ use ottla_streams::BoxError;
 use ottla_streams::runtime::{Freshness, QueryError, TaskPhase};
 use parking_lot::Mutex;
 
-use super::Asked;
 use super::forward::{IS_FORWARDED, requested_partitions};
 use super::routes::{Routes, routes, unavailable};
+use super::{Asked, TABLE_SCAN};
 use crate::server::engine::Engine;
 use crate::server::fault::Fault;
 use crate::server::query_report::QueryReport;
@@ -35,6 +35,7 @@ const MAX_UNCONFIRMED: Duration = Duration::from_secs(3);
 /// The codes of the warnings about a server's stores.
 pub(super) const DISCONNECTED: &str = "server_disconnected";
 pub(super) const DELETED_ROWS: &str = "deleted_rows";
+pub(super) const CLOSE_TIME_UNKNOWN: &str = "close_time_unknown";
 
 /// What a query wants of a store.
 pub(super) struct Wanted {
@@ -206,11 +207,13 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
     let (shared, unconfirmed) = (Arc::clone(&wanted), streams.unconfirmed_for());
     let found = streams.query_with_close_time(&store, Freshness::Active, move |store, emitted_ms| {
         let (mut rows, mut counted, mut full, mut has_key) = (Vec::new(), Counted::default(), None, false);
+        let mut may_omit_rows = false;
         wanted.view.read(store, wanted.keys.as_deref(), |found| {
             has_key = true;
-            if wanted.view.is_visible(&found, emitted_ms)
-                && let Some(row) = wanted.selection.apply(&found)
-            {
+            if !wanted.view.is_visible(&found, emitted_ms) {
+                // The time is committed with the offsets, and is lost when they expire or are reset.
+                may_omit_rows |= emitted_ms.is_none();
+            } else if let Some(row) = wanted.selection.apply(&found) {
                 let bytes = row.iter().map(Value::weight).sum();
                 full = match rows.len() {
                     MAX_ROWS.. => Some(Full::Rows),
@@ -225,7 +228,7 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
         })?;
         wanted.is_too_large.fetch_or(full.is_some(), Ordering::Relaxed);
         match full {
-            None => Ok((rows, counted, has_key)),
+            None => Ok((rows, counted, has_key, may_omit_rows)),
             Some(Full::Rows) => Err(BoxError::from(format!(
                 "a pull query is limited to {MAX_ROWS} rows per partition: specify the key, or set a LIMIT"
             ))),
@@ -244,14 +247,20 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
         Err(QueryError::NotRunning(_)) => Vec::new(),
         found => found.map_err(unreadable)?,
     };
-    let mut all = Found::default();
-    for (task, (rows, counted, has_key)) in found {
+    let (mut all, mut may_omit_any) = (Found::default(), false);
+    for (task, (rows, counted, has_key, may_omit_rows)) in found {
         // A task that moves between two threads can answer in both.
         if only.is_none_or(|only| only.contains(&task.partition)) && all.partitions.insert(task.partition) {
             all.rows.extend(rows);
             all.counted.push(counted);
             all.has_key |= has_key;
+            may_omit_any |= may_omit_rows;
         }
+    }
+    if may_omit_any {
+        let message = "The result may omit closed windows: the query has no record of which windows it has emitted";
+        let remedy = format!("Set {TABLE_SCAN}=true, or retry after the query has processed another record");
+        shared.warnings.lock().push(Diagnostic::warning(CLOSE_TIME_UNKNOWN, "", message).with_remedy(remedy));
     }
     if !all.partitions.is_empty() {
         // The server may have lost or regained its connection during the read.
