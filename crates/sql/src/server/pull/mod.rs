@@ -264,7 +264,7 @@ impl Engine {
                     rows.warnings.retain(|warning| warning.code != CLOSE_TIME_UNKNOWN);
                     return Ok(rows);
                 }
-                if may_scan { scan().await.or(Ok(rows)) } else { Ok(rows) }
+                if may_scan { scan().await } else { Ok(rows) }
             }
             rows => rows,
         }

@@ -259,7 +259,7 @@ async fn read(running: &Running, wanted: Arc<Wanted>, only: Option<&BTreeSet<i32
     }
     if may_omit_any {
         let message = "The result may omit closed windows: the query has no record of which windows it has emitted";
-        let remedy = format!("Set {TABLE_SCAN}=true, or retry after the query has processed another record");
+        let remedy = format!("Set {TABLE_SCAN}=true, or retry after its watermark has advanced");
         shared.warnings.lock().push(Diagnostic::warning(CLOSE_TIME_UNKNOWN, "", message).with_remedy(remedy));
     }
     if !all.partitions.is_empty() {
