@@ -26,6 +26,8 @@ STANDS_STILL_S = 25
 # librdkafka doubles its pause before a connection up to 10 s, and forgets that after 10 s without one. Faults come
 # sooner here. With the default, clients would pause during most of them.
 QUICK = {"reconnect.backoff.max.ms": 400}
+# The default of broker.heartbeat.interval.ms.
+HEARTBEAT_INTERVAL_S = 2
 
 
 def now_us():
@@ -304,6 +306,13 @@ class Run:
         """Records that the fault that has just ended isolated a broker from its followers."""
         self.history.add("isolated", round(self.fault * 1e6), now_us())
 
+    def note_lost_heartbeats(self) -> None:
+        """Records that the fault that has just ended blocked the heartbeats of a broker, but not its followers.
+
+        They stop fetching when the broker is fenced, and its session began with the last heartbeat before the fault.
+        """
+        self.history.add("isolated", round((self.fault - HEARTBEAT_INTERVAL_S) * 1e6), now_us())
+
     def gaps_ms(self):
         """Longest time without any acknowledgement since the fault, and without one of some partition."""
         now, acks = time.monotonic(), [ack for ack in self.acks if ack[0] >= self.fault]
@@ -377,4 +386,4 @@ def supervised(call, *args):
 if __name__ == "__main__":
     run = Run(sys.argv[1], sys.argv[2])
     serve({"begin": run.begin, "fault": run.note_fault, "gaps": run.gaps_ms, "goes-on": run.goes_on, "renew": run.renew,
-           "isolated": run.note_isolation, "end": run.finish})
+           "isolated": run.note_isolation, "lost-heartbeats": run.note_lost_heartbeats, "end": run.finish})

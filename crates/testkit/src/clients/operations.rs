@@ -14,7 +14,7 @@
 //!   found     ASKED T GROUP TOPIC PARTITION OFFSET        -1 for none
 //!   shared    T GROUP TOPIC PARTITION OFFSET COUNT        a member of a share group got the record
 //!   accepted  T GROUP TOPIC PARTITION OFFSET COUNT        its acknowledgement was stored
-//!   isolated  FROM TO                                     clients reached a broker that no follower could fetch from
+//!   isolated  FROM TO                                     clients reached a broker that the controller could not hear
 //!   log       TOPIC PARTITION OFFSET P#N                  the committed records at the end
 //!   log-end   TOPIC PARTITION LAST HIGH                   last stable offset and high watermark at the end
 //!   copy      FROM TO                                     an application copies one topic to the other exactly once

@@ -131,6 +131,8 @@ impl<'a> Piece<'a> {
         fault.cause(cluster, &nodes, Duration::from_millis(lasts_ms))?;
         if matches!(fault, Fault::Isolate | Fault::DropSent | Fault::DropReceived) {
             clients.librdkafka.ask("isolated")?;
+        } else if fault == Fault::BlockOutgoing {
+            clients.librdkafka.ask("lost-heartbeats")?;
         }
         clients.await_progress()?;
         let gaps = clients.librdkafka.ask("gaps")?;
